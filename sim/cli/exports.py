@@ -154,7 +154,8 @@ def export(
 
     CloudFormation, ARM, Kubernetes, Helm, Prometheus rules and Grafana dashboards: topology,
     limits, settings and alert rules are the scenario's. All plans are inspected first, and none is
-    written if one lacks what a deployment must have.
+    written if one lacks what a deployment must have. Their README.md says what was checked, and
+    what was not: no provider has read them, and nothing was started.
     """
     from sim.study import deployment
     from sim.world.cloud.inspection import CHECKS
@@ -183,7 +184,10 @@ def export(
         shown = "all regions" if everywhere else ", ".join(reached) or "nobody"
         sites.add_row(site.region, site.block, str(site.zones), str(site.validators), shown)
     screen.print(sites)
-    screen.out(f"{plural(len(CHECKS), 'check')} found nothing wrong")
+    screen.print(
+        f"{plural(len(CHECKS), 'check')} of what the plans state found nothing wrong. Not checked: "
+        f"whether a provider accepts them, and whether the network starts"
+    )
     for what in dict.fromkeys(plan.what for plan in plans):
         paths = [plan.path for plan in plans if plan.what == what]
         more = f" and {len(paths) - 1} more" if len(paths) > 1 else ""

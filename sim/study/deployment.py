@@ -7,7 +7,7 @@ inspection refuses. Must not know: how templates look, how results are printed.
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -25,11 +25,18 @@ from sim.world.cloud.deployment import (
     default_blocks,
     default_replica,
 )
-from sim.world.cloud.inspection import inspect
+from sim.world.cloud.inspection import CHECKS, inspect
 from sim.world.cloud.settings import Clouds
 from sim.world.network.regions import zones_of
 
 _DAY_NS, _HOUR_NS = 86_400 * 10**9, 3_600 * 10**9
+_NOT_CHECKED = (
+    "- Whether a provider accepts them: quotas, names that are taken, permissions, machine types",
+    "  and services that a region lacks. No provider has read these files.",
+    "- Whether the network starts: nothing was started. The images of the Kubernetes and Helm",
+    "  plans are placeholders; creto-sim has no validator for production.",
+    "- What it costs.",
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -166,13 +173,41 @@ def monitoring(scenario: Scenario) -> Iterator[PlanFile]:
         yield PlanFile(f"grafana/{name}.json", "Grafana", text)
 
 
+def _read_me(scenario: Scenario, made: Sequence[PlanFile]) -> PlanFile:
+    """Return a page that says what the plans are, what was checked, and what was not."""
+    folders: dict[str, str] = {plan.path.partition("/")[0]: plan.what for plan in made}
+    checked = [f"- {(check.__doc__ or '').strip()}" for check in CHECKS.values()]
+    lines = [
+        f"# Deployment plans of {scenario.name}",
+        "",
+        f"The network that scenario `{scenario.digest[:16]}` simulates, as plans.",
+        "",
+        "| folder | for |",
+        "|---|---|",
+        *(f"| {folder}/ | {what} |" for folder, what in folders.items()),
+        "",
+        "## Checked in every plan",
+        "",
+        *checked,
+        "",
+        "## Not checked",
+        "",
+        *_NOT_CHECKED,
+    ]
+    return PlanFile("README.md", "what was checked, and what was not", "\n".join(lines) + "\n")
+
+
 def write(scenario: Scenario, folder: Path) -> list[PlanFile]:
     """Write the plans of a scenario below `folder`; return them.
 
     Raises PlanRefused or ValueError before anything is written, FileExistsError where a file is
-    there already with another content.
+    there already with another content; a README.md that is there stays.
     """
     made = [*plans(deployment(scenario)), *monitoring(scenario)]
+    guide = _read_me(scenario, made)
+    mine = folder / guide.path
+    if not mine.exists() or mine.read_text(encoding="utf-8") == guide.text:
+        made.append(guide)
     for plan in made:
         file = folder / plan.path
         if file.exists() and file.read_text(encoding="utf-8") != plan.text:

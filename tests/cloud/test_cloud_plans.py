@@ -349,6 +349,20 @@ def test_files_are_repeatable_and_never_overwritten(tmp_path: Path) -> None:
     assert first.read_text() == "mine"
 
 
+def test_their_readme_says_what_was_checked_and_what_was_not(tmp_path: Path) -> None:
+    written = {plan.path for plan in write(scenario("seven_nodes"), tmp_path / "new")}
+    assert "README.md" in written
+    checked, unchecked = (tmp_path / "new/README.md").read_text().split("## Not checked")
+    assert all(f"- {check.__doc__}" in checked for check in CHECKS.values())
+    assert "placeholders" in unchecked
+    assert all(f"| {path.partition('/')[0]}/ |" in checked for path in written - {"README.md"})
+    mine = tmp_path / "mine/README.md"
+    mine.parent.mkdir()
+    mine.write_text("my notes")
+    write(scenario("seven_nodes"), mine.parent)
+    assert mine.read_text() == "my notes"
+
+
 def test_configuration_is_the_scenario_s() -> None:
     asked = scenario("seven_nodes", "consensus.epoch_blocks=17")
     listed = next(p for p in plans(deployment(asked)) if p.what == "Kubernetes")

@@ -42,6 +42,7 @@ from sim.cli.terminal import (
     percent,
     plural,
     print_data,
+    rounded,
     table,
 )
 
@@ -521,6 +522,8 @@ def compare(
 
 def _print_differences(screen: Console, found: Comparison) -> None:
     """Print one row for each point and metric with pairs that differ."""
+    from sim.study.overview import plain_name
+
     if not found.differences:
         return
     several = len({row.settings for row in found.differences}) > 1
@@ -530,12 +533,14 @@ def _print_differences(screen: Console, found: Comparison) -> None:
         unit = row.metric.unit
         differences.add_row(
             *([settings_cell(row.settings)] if several else []),
-            row.metric.name,
+            plain_name(row.metric),
             f"{row.difference.n}" + (f" (-{row.unmeasured})" if row.unmeasured else ""),
             amount(row.left_mean, unit),
             amount(row.right_mean, unit),
             interval(row.difference, unit),
-            "" if row.relative is None else f"{row.relative * 100:+.3g} %",
+            ""
+            if row.relative is None
+            else f"{'+' * (row.relative > 0)}{rounded(row.relative * 100, 2)} %",
             style="bold" if row.clear else "",
         )
     _print_table(screen, differences)

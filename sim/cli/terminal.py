@@ -8,6 +8,7 @@ import io
 import os
 import sys
 from collections.abc import Iterable
+from math import floor, log10
 from typing import TYPE_CHECKING, Any, TextIO, cast
 
 from rich.box import SIMPLE_HEAD
@@ -23,6 +24,7 @@ WIDEST = 110
 COLOURS = {"met": "green", "missed": "yellow", "violated": "red", "inconclusive": "magenta"}
 _SCALES = {
     "ns": ((1e9, "s"), (1e6, "ms"), (1e3, "us"), (1, "ns")),
+    "ppm": ((1e4, "%"),),
     "bytes": ((1e9, "GB"), (1e6, "MB"), (1e3, "kB"), (1, "B")),
 }
 
@@ -59,13 +61,20 @@ def join(*parts: str, by: str = "  ") -> str:
     return by.join(filter(None, parts))
 
 
-def amount(value: float, unit: str, digits: int = 5) -> str:
+def rounded(value: float, digits: int) -> str:
+    """Return a number with that many digits or all before the point: `2,491`, `0.0123`."""
+    size = floor(log10(abs(value))) if value else 0
+    text = f"{value:,.{max(digits - 1 - size, 0)}f}"
+    return text.rstrip("0").rstrip(".") if "." in text else text
+
+
+def amount(value: float, unit: str, digits: int = 4) -> str:
     """Return a figure with a few digits, in a readable multiple of its unit."""
     scales = _SCALES.get(unit)
     if scales is None:
-        return f"{value:,.0f}" if abs(value) >= 10_000 else f"{value:.{digits}g}"
+        return rounded(value, digits)
     scale, name = next((pair for pair in scales if abs(value) >= pair[0]), scales[-1])
-    return f"{value / scale:.{digits}g} {name}"
+    return f"{rounded(value / scale, digits)} {name}"
 
 
 def interval(value: Interval, unit: str) -> str:
@@ -77,7 +86,7 @@ def interval(value: Interval, unit: str) -> str:
 
 def percent(share: float) -> str:
     """Return `95 %`."""
-    return f"{share * 100:.4g} %"
+    return f"{rounded(share * 100, 4)} %"
 
 
 _ERRORS = "creto-sim"

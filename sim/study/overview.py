@@ -59,10 +59,15 @@ class PointRow:
     unmeasured: Mapping[str, int]
 
 
+def plain_name(metric: RunMetric) -> str:
+    """Return a metric's name without its unit, as `expect` has it."""
+    return metric.name.removesuffix("_ns").removesuffix("_ppm")
+
+
 def metric_of(name: str) -> RunMetric:
     """Return a metric by its name, with or without its unit; RunError with the closest name."""
     for metric in METRICS:
-        if name in (metric.name, metric.name.removesuffix("_ns").removesuffix("_ppm")):
+        if name in (metric.name, plain_name(metric)):
             return metric
     known = (metric.name for metric in METRICS)
     raise RunError(f"no metric {name!r}; {hint(name, known, 'results/README.md lists all')}")

@@ -9,9 +9,11 @@ import pytest
 from rich.console import Console
 
 from sim.cli import runs
+from sim.cli.terminal import amount, interval
 from sim.engine.run import RunOutcome
 from sim.monitor.verdict import Verdict, VerdictLine
 from sim.scenario.load import load_scenario
+from sim.study.statistics.intervals import Interval
 
 ROOT = Path(__file__).parents[2]
 
@@ -64,3 +66,24 @@ def test_without_a_terminal_there_are_plain_whole_lines(monkeypatch: pytest.Monk
     assert lines[1] == f"warning: {'take care ' * 20}"
     assert "missed: commit_latency_p99 at most 10 s: 11.2346 s" in lines
     assert "verdict: interrupted" in lines
+
+
+@pytest.mark.parametrize(
+    ("value", "unit", "text"),
+    [
+        (352_145_678, "ns", "352.1 ms"),
+        (250_300_000.4, "ns", "250.3 ms"),
+        (60 * 10**9, "ns", "60 s"),
+        (1_858, "count", "1,858"),
+        (14.3333333, "count", "14.33"),
+        (-2_889_000, "bytes", "-2.889 MB"),
+        (0, "ns", "0 ns"),
+    ],
+)
+def test_figures_have_few_digits_and_no_exponent(value: float, unit: str, text: str) -> None:
+    assert amount(value, unit) == text
+
+
+def test_half_of_an_interval_has_two_digits_and_no_exponent() -> None:
+    found = Interval(352_145_678.0, 102_145_678.0, 602_145_678.0, 0.95, 5)
+    assert interval(found, "ns") == "352.1 ms ± 250 ms"

@@ -283,7 +283,7 @@ def test_the_last_line_on_workers_tells_what_they_cost() -> None:
 
 
 def test_amounts_read_well() -> None:
-    assert amount(142_606_336, "ns") == "142.61 ms"
+    assert amount(142_606_336, "ns") == "142.6 ms"
     assert amount(-4_500_000_000, "ns", 2) == "-4.5 s"
     assert amount(0, "ns") == "0 ns"
     assert amount(467_000, "bytes") == "467 kB"

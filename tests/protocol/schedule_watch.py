@@ -161,6 +161,8 @@ class Watch:
     def _check_accused(self, world: World, node: int, vote: Vote) -> None:
         """Whoever counts two votes of one voter in one view has to accuse him."""
         core = world.cores[node]
+        if core.chain.halted:  # it answers nothing any more
+            return
         if core.epoch != vote.epoch or vote.view not in core._collectors:
             return
         if not core.chain.epoch.weights.weights[vote.voter]:

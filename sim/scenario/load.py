@@ -39,6 +39,11 @@ NOT_INHERITED = ("name", "title", "question", "sweep")
 """Keys that every scenario states itself."""
 
 
+def scenario_of(scenario: Scenario | str | os.PathLike[str]) -> Scenario:
+    """Return a scenario as it is, or load the file at a path."""
+    return scenario if isinstance(scenario, Scenario) else load_scenario(scenario)
+
+
 def load_scenario(
     path: str | os.PathLike[str],
     overrides: Sequence[str] = (),

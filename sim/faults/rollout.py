@@ -91,6 +91,7 @@ MONITORS = (
     "conflict_noticed",
     "evidence_proposed",
     "jail",
+    "penalty",
     "reconciliation",
     "supply_conservation",
     "no_lost_message",

@@ -13,6 +13,7 @@ from typing import Any, ClassVar, NamedTuple, TypeAlias, TypeVar, get_args
 
 from sim.protocol.chain import Chain
 from sim.protocol.effects import Observation
+from sim.protocol.ledger import Ledger
 from sim.protocol.messages import Message, TimeoutMessage, VoteMessage
 from sim.protocol.types import Block, BlockId, EpochParameters
 from sim.settings.quantities import DURATION
@@ -138,6 +139,8 @@ class MonitorContext:
     """When that bound begins to hold."""
     offence_rules: OffenceRules | None = None
     """None if the consequences of offences are not judged."""
+    ledger: Ledger | None = None
+    """Holds the stakes after each block; None if penalties are not judged."""
     cap_ppm: int = 1_000_000
     """The most voting weight that a validator may have."""
     baseline: bool = False

@@ -1,8 +1,8 @@
-"""Monitors of what follows an offence: it is noticed, proposed, and costs the vote.
+"""Monitors of what follows an offence: it is noticed, proposed, and costs vote and stake.
 
 One class a step: conviction by who holds the proof, evidence in the blocks of who has it, jail from
-the next epoch on. They see observations, proposals, and what adversaries' validators send to honest
-ones. Must not know how a validator does any of it.
+the next epoch on, the penalty. They see observations, proposals, and what adversaries' validators
+send to honest ones. Must not know how a validator does any of it.
 """
 
 from __future__ import annotations
@@ -13,7 +13,9 @@ from typing import TypeAlias
 from sim.monitor.base import NOBODY, Monitor, MonitorContext, OffenceRules, first, remember
 from sim.protocol.effects import Accused, Certified, Committed, Dropped, ViewChanged
 from sim.protocol.messages import Message, VoteMessage
+from sim.protocol.stake_manager import StakeState
 from sim.protocol.types import Block, BlockId, Vote
+from sim.protocol.weighted_voting import PPM
 
 OffenceKey: TypeAlias = tuple[str, int, int, int]
 """(kind, offender, epoch, view)."""
@@ -230,3 +232,56 @@ class Jail(OffenceMonitor):
                     weight=weight,
                     why="convicted in the epoch before, and votes",
                 )
+
+
+class Penalty(OffenceMonitor):
+    """An offender pays with all that it had at stake at the offence, bonded or on its way out.
+
+    Judged when the epoch of its first conviction closes: it has lost the offence's fraction, and
+    of the rest the share that those convicted with it bring about. More may be due.
+    """
+
+    name = "penalty"
+
+    def __init__(self, context: MonitorContext) -> None:
+        super().__init__(context)
+        self._convicted = 0
+        self._due: dict[int, tuple[int, int, int, int]] = {}
+        """By offender of this epoch: what it owned, had at stake, its fraction in ppm, and when."""
+
+    def _committed(self, node: int, now_ns: int, seen: Committed) -> None:
+        block, ledger = self._first_committed(seen.block), self._context.ledger
+        if block is None or ledger is None or self._context.conflict_ns is not None:
+            return
+        if not (block.evidence or self._due) or not ledger.knows(block.parent):
+            return
+        terms, before = ledger.parameters.stake, ledger.state(block.parent).books.stake
+        for evidence in block.evidence:
+            who, age = evidence.offender, block.epoch - evidence.epoch
+            if 0 <= age < self._rules.evidence_epochs and not self._convicted >> who & 1:
+                self._convicted |= 1 << who
+                at_stake = _staked(before, who, evidence.epoch + terms.unbonding_epochs)
+                owned = _staked(before, who) + before.free[who]
+                self._due[who] = (owned, at_stake, terms.slash_ppm(evidence.kind), now_ns)
+        if ledger.is_root(block.id):
+            total = sum(_staked(before, who) for who in range(len(before.free)))
+            total += sum(max(0, operation.amount) for operation in block.operations)
+            guilty = terms.correlation_multiplier * sum(due[1] for due in self._due.values())
+            share_ppm = min(PPM, guilty * PPM // max(1, total))
+            self._judge(ledger.state(block.id).books.stake, share_ppm, now_ns)
+
+    def _judge(self, after: StakeState, share_ppm: int, now_ns: int) -> None:
+        for who, (owned, at_stake, slash_ppm, since_ns) in self._due.items():
+            owed = at_stake - at_stake * (PPM - slash_ppm) * (PPM - share_ppm) // (PPM * PPM)
+            paid = owned - _staked(after, who) - after.free[who]
+            # Each of two penalties rounds down once for the bond and for each epoch's unbonding.
+            if paid < owed - 2 * (self._rules.evidence_epochs + 2):
+                why = "an offender kept stake that it had at the offence"
+                self._fire(NOBODY, now_ns, since_ns, offender=who, owed=owed, paid=paid, why=why)
+        self._due.clear()
+
+
+def _staked(stake: StakeState, who: int, released_from: int = 0) -> int:
+    """Return a validator's bonded stake, and what it unbonds until that epoch or a later one."""
+    leaving = [e for e in stake.unbonding if e.validator == who]
+    return stake.bonded[who] + sum(e.amount for e in leaving if e.release_epoch >= released_from)

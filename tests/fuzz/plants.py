@@ -137,6 +137,17 @@ def unverified_sync(patch: Patch) -> None:
     patch.setattr(Signatures, "verify", verify)
 
 
+def forgetful_penalty(patch: Patch) -> None:
+    """The correlation penalty spares what was unbonded before the epoch of the conviction."""
+    sound = ledger_module.stakes._charge_company
+
+    def charge(state: StakeState, parameters: StakeParameters) -> StakeState:
+        late = tuple(each._replace(since=each.epoch) for each in state.convictions)
+        return sound(state._replace(convictions=late), parameters)
+
+    patch.setattr(ledger_module.stakes, "_charge_company", charge)
+
+
 @dataclass(frozen=True)
 class Plant:
     """A bug, the monitors of which one has to catch it, and the scenarios that this may take."""
@@ -170,6 +181,7 @@ PLANTS: dict[str, Plant] = {
     "timeout certificate not persisted": Plant(forgotten_timeout_certificate, ("liveness",)),
     "tree limited as a whole": Plant(crowded_tree, ("liveness",)),
     "sync that passes on what it has not verified": Plant(unverified_sync, (INTERNAL_ERROR,)),
+    "penalty that forgets unbonded stake": Plant(forgetful_penalty, ("penalty",)),
     "monitor that compares only commits": Plant(unseen_fork, ("conflict_noticed",)),
 }
 

@@ -1,4 +1,4 @@
-"""Twenty bugs are planted one by one; the search alone finds each and shrinks it to a few lines.
+"""Bugs are planted one by one; the search alone finds each and shrinks it to a few lines.
 
 Workers plant the bug before their first task; the search knows nothing of it. Which monitor catches
 what is in `plants.PLANTS`. What was saved is run alone, in a process with the bug and in one
@@ -22,7 +22,7 @@ from tests.fuzz.plants import PLANTS, planted
 
 LINES = 15
 """Most lines of YAML of a shrunk scenario, comments apart."""
-QUICK = ("quorum off by one",)
+QUICK = ("quorum off by one", "penalty that forgets unbonded stake")
 ROOT = Path(__file__).resolve().parents[2]
 
 RUN_PLANTED = """
@@ -77,4 +77,4 @@ def test_the_bugs_that_detectors_know_are_among_them() -> None:
     from tests.protocol.test_planted_bugs import BUGS
 
     assert set(BUGS) < set(PLANTS)
-    assert len(PLANTS) == 20
+    assert len(PLANTS) == 21

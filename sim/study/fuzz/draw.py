@@ -60,6 +60,8 @@ OVER_BUDGET_PERCENT = 15
 """Scenarios in which more weight may sign twice than two quorums have in common."""
 PLANLESS_PERCENT = 15
 """Scenarios with adversaries in which all of them send any message."""
+FLIGHT_PERCENT = 15
+"""Scenarios without other offenders in which one tries to save its stake."""
 REGIONS = ("aws:us-gov-west-1", "aws:us-gov-east-1", "aws:eu-central-1", "aws:ap-southeast-2")
 SIZES = (4, 4, 4, 5, 6, 7, 7, 7, 8, 10, 10, 13)
 STAKE = 1_000_000
@@ -139,6 +141,8 @@ def _drawn(die: Die, seed: int, number: int) -> Settings:
         drawn["operations"] = _operations(die, drawn["validators"], heal_ms + within_ms)
     if "agents" in on or (over and consensus.get("on_safety_violation") and die.chance(70)):
         drawn["agents"] = _agents(die, drawn["validators"]["placement"])
+    if not (over or absent or {"adversaries", "amnesia"} & set(on)) and die.chance(FLIGHT_PERCENT):
+        _flight(die, drawn, everyone, heal_ms)
     live = {"commit_within": time_text(within_ms), "after": time_text(heal_ms)}
     drawn["expect"] = [{"safety": "violated"}] if over else [{"safety": "held"}, {"liveness": live}]
     return drawn
@@ -292,6 +296,17 @@ def _operations(die: Die, validators: Settings, end_ms: int) -> list[Settings]:
             asked["amount"] = die.pick((STAKE // 10, STAKE // 2, STAKE))
         found.append(asked)
     return found
+
+
+def _flight(die: Die, drawn: Settings, everyone: list[int], heal_ms: int) -> None:
+    """Draw who votes twice and unbonds at once, in epochs so short that the proof may come late."""
+    who, start_ms = die.pick(everyone), die.time_ms(200, heal_ms // 2)
+    window = {"start": time_text(start_ms), "end": time_text(heal_ms)}
+    drawn["consensus"] |= {"epoch_blocks": die.whole(3, 5), "late_vote_leaders": 0}
+    drawn["adversaries"] = [{"kind": "double_vote", "nodes": {"ids": [who]}, **window}]
+    at = time_text(start_ms - die.time_ms(0, 200))
+    unbond = {"kind": "unbond", "validator": who, "at": at, "amount": STAKE // 2}
+    drawn.setdefault("operations", []).append(unbond)
 
 
 def _agents(die: Die, regions: list[str]) -> Settings:

@@ -12,7 +12,7 @@ from sim.faults.places import in_place
 from sim.protocol.ledger import GenesisAccount, Ledger
 from sim.scenario.exposure import genesis_stakes
 from sim.scenario.model import Scenario
-from sim.scenario.sections import LognormalStake, Validators
+from sim.scenario.sections import DEALT_STAKES, Validators
 from sim.settings.selection import (
     ByStake,
     ByWeight,
@@ -41,9 +41,9 @@ def validator_regions(scenario: Scenario) -> list[str]:
 
 
 def stakes(validators: Validators, chance: Chance) -> list[int]:
-    """Return the genesis stake of each validator, in stake units; lognormal ones are dealt out."""
+    """Return the genesis stake of each validator, in stake units."""
     amounts = genesis_stakes(validators)
-    if not isinstance(validators.stake, LognormalStake):
+    if not isinstance(validators.stake, DEALT_STAKES):
         return amounts
     order = chance.stream("validators/stake").permutation(validators.count)
     return [amounts[int(i)] for i in order]

@@ -27,9 +27,9 @@ from sim.protocol.adaptive_quorum import LEVELS
 from sim.protocol.types import WeightTable
 from sim.protocol.weighted_voting import WeightParameters, weight_table
 from sim.scenario.sections import (
+    DEALT_STAKES,
     EqualStake,
     ListedStake,
-    LognormalStake,
     Validators,
     Weights,
     ZipfStake,
@@ -113,7 +113,7 @@ def unavailable_ppm(validators: Validators, weights: Weights, adversaries: Any, 
 
 
 def genesis_stakes(validators: Validators) -> list[int]:
-    """Return the genesis stakes; lognormal ones in ascending order, before they are dealt out."""
+    """Return the genesis stakes; Zipf and lognormal ones sorted, before they are dealt out."""
     rule, count = validators.stake, validators.count
     if isinstance(rule, EqualStake):
         return [rule.amount] * count
@@ -160,7 +160,7 @@ def named(selection: Any, validators: Validators, weights: Weights) -> list[int]
         return [index for index in selection.ids if index < validators.count]
     if isinstance(selection, InRegion | InZone | OfProvider):
         return in_place(selection, validators.placement.each(validators.count))
-    if isinstance(validators.stake, LognormalStake):  # dealt out by chance
+    if isinstance(validators.stake, DEALT_STAKES):
         return None
     table = genesis_weights(validators, weights)
     return _named(selection, validators, genesis_stakes(validators), table.weights)
@@ -186,7 +186,9 @@ def _least_share(validators: Validators, weights: Weights, selections: list[Any]
 def _how_many(selection: Any, validators: Validators) -> int:
     if isinstance(selection, Random):
         return selection.random
-    return len(selection.ids) if isinstance(selection, Ids) else 0
+    if isinstance(selection, Ids):
+        return len(selection.ids)
+    return len(in_place(selection, validators.placement.each(validators.count)))
 
 
 def _named(
@@ -201,8 +203,7 @@ def _named(
         return list(up_to_share(weights, selection.heaviest_ppm, heaviest=True))
     if isinstance(selection, Lightest):
         return list(up_to_share(weights, selection.lightest_ppm, heaviest=False))
-    dealt = not isinstance(validators.stake, EqualStake | ListedStake | ZipfStake)
-    if isinstance(selection, Random) or dealt:
+    if isinstance(selection, Random) or isinstance(validators.stake, DEALT_STAKES):
         return None
     if isinstance(selection, Ids):
         return [index for index in selection.ids if index < validators.count]

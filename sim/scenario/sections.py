@@ -68,14 +68,17 @@ class Network:
     """With `shared`, each lane may use bandwidth that the other left unused in the previous 100
     ms."""
     loss_ppb: Annotated[int, probability("0 %", "50 %")] = 10_000
-    """Probability that a message is lost (assumption: 1e-5 on cloud backbones)."""
+    """Probability that a packet of 1,460 bytes is lost (assumption: 1e-5 on cloud backbones). A
+    consensus message that loses a packet arrives one round trip later. An agent's message between
+    gateways counts as one packet, and is lost with it."""
     rules: tuple[Rule, ...] = ()
     """Rules that delay, drop or change messages on some links. The first rule that matches
     decides."""
     regions: dict[str, Coordinates] = field(default_factory=dict)
     """Regions that the scenario defines in addition to the known cloud regions, by name."""
     delays: Delays = REGIONAL
-    """How the delay of a message between two computers is modelled."""
+    """How the delay of a message between two nodes is modelled. The last mile between an agent and
+    its gateway is `agents.access`."""
 
 
 @settings
@@ -89,11 +92,11 @@ class EqualStake:
 
 @settings
 class ZipfStake:
-    """Zipf stakes: validator i (from 0) has largest / (i + 1)**exponent, rounded down."""
+    """Zipf stakes, largest / rank**exponent rounded down, assigned at random in each replicate."""
 
     kind: Literal["zipf"]
     largest: Annotated[int, Count(1, 10**15)]
-    """Stake of validator 0, in stake units."""
+    """Stake of rank 1, in stake units."""
     exponent_micro: Annotated[int, decimal("0", "4")] = 1_000_000
     """Exponent. With 0, all stakes are equal."""
 
@@ -119,6 +122,8 @@ class ListedStake:
 
 
 Stakes: TypeAlias = Annotated[EqualStake | ZipfStake | LognormalStake | ListedStake, ByKind()]
+DEALT_STAKES = (ZipfStake, LognormalStake)
+"""Stakes that a keyed permutation assigns: in order, the first region would get all large ones."""
 
 
 @settings
@@ -374,8 +379,11 @@ class Crypto:
 
     signatures: Literal["modelled", "real"] = "modelled"
     """`modelled` simulates sizes and costs only. `real` signs and verifies every message."""
-    suite: Literal["pqcrypto", "pycryptodome"] = "pqcrypto"
-    """Library that signs when signatures are real."""
-    costs: Annotated[str, Text(200, what="a cost table or a path to one")] = "pqcrypto"
+    suite: Literal["pqcrypto", "pycryptodome"] = "pycryptodome"
+    """Library that signs when signatures are real. It also selects the costs in a file that has
+    those of several suites."""
+    costs: Annotated[str, Text(200, what="a cost table or a path to one")] = "pycryptodome"
     """Simulated time of each operation: the name of a cost table, or the path of a file written by
-    `creto-sim calibrate`, relative to the working folder."""
+    `creto-sim calibrate`, relative to the working folder. The default is the faster of the two
+    suites that are checked against test vectors: 0.48 ms to sign, 0.16 ms to verify, measured on
+    one Zen 5 core. `pqcrypto`, an unoptimised reference, takes 13.3 ms and 0.26 ms."""

@@ -32,7 +32,7 @@ from sim.scenario.protocols import (
     Streamlet,
     Tendermint,
 )
-from sim.scenario.sections import Consensus, Network, Validators, Workers
+from sim.scenario.sections import Consensus, Crypto, Network, Validators, Workers
 from sim.settings.fields import Placement
 from sim.study.figures import COLOURS, new_figure, style
 from sim.study.short_table import ShortTable
@@ -64,8 +64,8 @@ BANDWIDTH_BITS_PER_S = 10 * 10**9
 WORKERS = 8
 HEADER_BYTES = 8 * 1024
 """More than a block without transactions takes besides the certificate in it."""
-SLACK_NS = 150 * MS
-"""Left to signing in Streamlet's epoch: 20 attempts at 5 ms leave it in one signature of 300."""
+SLACK_NS = 10 * MS
+"""Left to signing in Streamlet's epoch: a proposal and a vote of 50 attempts each fit into it."""
 
 
 class CommitTimes(NullRecorder):
@@ -195,7 +195,7 @@ def epoch_ns(validators: int, delay_ns: int) -> int:
     A proposal is sent n - 1 times on one uplink and its certificate verified by all workers; then
     everybody verifies n - 1 votes.
     """
-    costs = load_costs("pqcrypto")
+    costs = load_costs(Crypto().costs)
     proposal = validators * SIGNATURE_BYTES + HEADER_BYTES
     bits_per_s = BANDWIDTH_BITS_PER_S // 2
     sending_ns = (validators - 1) * proposal * 8 * 10**9 // bits_per_s

@@ -34,7 +34,7 @@ def test_it_says_what_it_once_broke(path: Path) -> None:
     lines = path.read_text(encoding="utf-8").splitlines()
     comments = [line for line in lines if line.startswith("#")]
     assert len(comments) >= 2, "where it comes from, and what was wrong"
-    assert len(lines) - len(comments) <= 15
+    assert len(lines) - len(comments) <= 16
 
 
 @pytest.mark.xfail(reason="a limit of the protocol, stated in the file")

@@ -93,6 +93,8 @@ def test_calibration_measures_and_reads_back(tmp_path: Path) -> None:
     path.write_text(costs.costs_text(models), encoding="utf-8")
     assert costs.load_costs(str(path)) == model
     assert costs.load_costs(str(path), "pycryptodome") == model
+    path.write_text(costs.costs_text({"mine": model, **models}), encoding="utf-8")
+    assert costs.load_costs(str(path), "pycryptodome") == model
     with pytest.raises(ValueError, match="which suite is meant"):
         costs.load_costs(str(path), "pqcrypto")
     with pytest.raises(ValueError, match="at least 20"):

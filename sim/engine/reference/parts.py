@@ -22,6 +22,7 @@ from sim.world.agents.kinds import DELIVERED, GATEWAY_DOWN, NEVER, PPB, PPM, SEC
 from sim.world.agents.parameters import PlaneParameters
 from sim.world.agents.tables import Counters, Drained, capped_bucket
 from sim.world.chance import I64, mix
+from sim.world.network.jitter import shape_table
 from sim.world.network.tables import NetworkTables
 
 
@@ -268,6 +269,7 @@ class ReferenceLinks:
         self.spread = network.spread_ns.tolist()
         self.loss = network.loss_ppb.tolist()
         self.shape = network.shape.tolist()
+        self.access_shape = list(shape_table())
         self.changed: dict[tuple[int, int], LinkChange] = {}
 
     def change(self, change: LinkChange) -> None:

@@ -319,7 +319,7 @@ class Reference:
             raise Lost(kinds.ACCESS_LOSS)
         bits = mix(self.keys[f"{way}_delay"], m.ident, m.attempt)
         median, spread = last_mile.delay_ns, last_mile.spread_ns
-        yield self.env.timeout(jittered(median, spread, self.links.shape, bits))
+        yield self.env.timeout(jittered(median, spread, self.links.access_shape, bits))
 
     def wire_bytes(self, m: Message) -> int:
         """Bytes of a message inside a batch: signatures do not compress."""

@@ -16,7 +16,7 @@ from sim.attacks.on_agents import AgentAttack, LyingHost, TablePoisoning
 from sim.attacks.patience import LevelThenSilence, Sleeper
 from sim.attacks.triggers import ByLevel, Range
 from sim.faults.kinds import AgentFault, MassDisconnect, OverloadBurst, ShardLoss
-from sim.scenario.exposure import named
+from sim.scenario.exposure import genesis_weights, named
 from sim.scenario.rules.agents import dht_nodes, flows_of, gateways_and_regions
 from sim.scenario.rules.rulebook import Finding, each, inside, needs
 from sim.scenario.sections import Ledger, Validators, Weights
@@ -126,8 +126,11 @@ def _selections_choose_somebody(
     for path, item in (*each("faults", faults), *each("adversaries", adversaries)):
         nodes = getattr(item, "nodes", None)
         for kind, key in ((selection.Heaviest, "heaviest"), (selection.Lightest, "lightest")):
-            if isinstance(nodes, kind) and not named(nodes, validators, weights):
-                share = SHARE.format(getattr(nodes, f"{key}_ppm"))
+            if not isinstance(nodes, kind):
+                continue
+            share_ppm, table = getattr(nodes, f"{key}_ppm"), genesis_weights(validators, weights)
+            if not selection.up_to_share(table.weights, share_ppm, heaviest=key == "heaviest"):
+                share = SHARE.format(share_ppm)
                 yield (
                     (*path, "nodes", key),
                     f"chooses nobody: the {key} validator owns more than {share} of the weight",

@@ -18,7 +18,7 @@ from sim.scenario.checks import needing
 from sim.scenario.exposure import genesis_weights, named
 from sim.scenario.rules.faults import unknown_figure
 from sim.scenario.rules.rulebook import Finding, expecting, hint, needs
-from sim.scenario.sections import EqualStake, ListedStake, Validators, Weights, ZipfStake
+from sim.scenario.sections import DEALT_STAKES, Validators, Weights
 from sim.settings.quantities import DURATION, SHARE
 from sim.world.cloud.deployment import PROVIDERS, default_blocks, holds, partition_of
 from sim.world.cloud.settings import (
@@ -347,7 +347,7 @@ def _copies_outlast_what_they_are_for(
 ) -> Iterator[Finding]:
     """Yield each region without a site of a place whose loss leaves no quorum."""
     sites = _sites(clouds)
-    if not sites or not isinstance(validators.stake, EqualStake | ListedStake | ZipfStake):
+    if not sites or isinstance(validators.stake, DEALT_STAKES):
         # Stakes that are dealt out by chance settle no region's weight.
         return
     table = genesis_weights(validators, weights)

@@ -135,7 +135,7 @@ def message_costs(folder: Path) -> str:
         "source": "1/mu a message",
     }
     path = folder / "costs.json"
-    text = json.dumps({"schema": "creto-sim/costs/1", "suites": {"pqcrypto": figures}})
+    text = json.dumps({"schema": "creto-sim/costs/1", "suites": {"clique": figures}})
     path.write_text(text, encoding="utf-8")
     return str(path)
 

@@ -102,10 +102,13 @@ def load_costs(costs: str, suite: str | None = None) -> CostModel:
     if not path.is_file():
         raise ValueError(f"costs {costs}: neither a file nor one of {', '.join(known)}")
     models = parse_costs(path.read_text(encoding="utf-8"), path.name)
-    if suite is None and len(models) == 1:
+    if len(models) == 1:
         return next(iter(models.values()))
     if suite is None or suite not in models:
-        raise ValueError(f"costs {path.name}: has {', '.join(models)}; which suite is meant?")
+        raise ValueError(
+            f"costs {path.name}: has {', '.join(models)}; which suite is meant? Name it in "
+            "`crypto.suite`, or leave only one in the file"
+        )
     return models[suite]
 
 

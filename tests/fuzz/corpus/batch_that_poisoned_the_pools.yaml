@@ -15,4 +15,5 @@ adversaries: [{kind: any_message, nodes: {ids: [4, 6]}, every: 5 ms, start: 0 s,
 operations: [{kind: top_up, validator: 0, at: 12400 ms, amount: 1000000}]
 agents: {count: 30, placement: {aws:us-gov-west-1: 100 %},
   workload: {transactions: {arrivals: {kind: poisson, rate: 5 /s}}}}
+crypto: {costs: pqcrypto}
 expect: [{safety: held}, {liveness: {commit_within: 11 s, after: 3250 ms}}]

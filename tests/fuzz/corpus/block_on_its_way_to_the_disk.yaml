@@ -10,4 +10,5 @@ validators: {count: 4, placement: [aws:us-gov-east-1, aws:eu-central-1]}
 consensus: {timer_base: 400 ms, timer_max: 1600 ms, min_block_interval: 50 ms}
 adversaries: [{kind: double_vote, nodes: {ids: [3]}}]
 faults: [{kind: slow_disk, nodes: {ids: [0]}, at: 500 ms, write: 5 ms}]
+crypto: {costs: pqcrypto}
 expect: [{safety: held}]

@@ -10,4 +10,5 @@ validators: {count: 6, placement: [aws:us-gov-east-1]}
 consensus: {timer_base: 400 ms, timer_max: 1600 ms, min_block_interval: 200 ms,
   dissemination: {kind: gossip, fanout: 5}}
 adversaries: [{kind: twins, nodes: {ids: [0, 1, 3, 4]}, end: 3 s}]
+crypto: {costs: pqcrypto}
 expect: [{safety: violated}]

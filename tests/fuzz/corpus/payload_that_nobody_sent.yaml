@@ -11,4 +11,5 @@ consensus: {timer_base: 400 ms, timer_max: 400 ms, min_block_interval: 100 ms, l
 adversaries: [{kind: any_message, nodes: {ids: [0]}, every: 5 ms, end: 3 s}]
 agents: {count: 30, placement: {aws:us-gov-west-1: 100 %},
   workload: {transactions: {arrivals: {kind: poisson, rate: 5 /s}}}}
+crypto: {costs: pqcrypto}
 expect: [{safety: held}, {liveness: {commit_within: 4600 ms, after: 3 s}}]

@@ -10,4 +10,5 @@ network: {bandwidth: 1 Gbit/s}
 validators: {count: 7, placement: [aws:us-gov-west-1]}
 consensus: {timer_base: 300 ms, timer_max: 300 ms, min_block_interval: 100 ms, epoch_blocks: 10}
 adversaries: [{kind: any_message, nodes: {ids: [0, 1]}, every: 10 ms, end: 3 s}]
+crypto: {costs: pqcrypto}
 expect: [{safety: held}, {liveness: {commit_within: 4200 ms, after: 3 s}}]

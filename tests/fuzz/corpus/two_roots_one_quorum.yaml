@@ -14,4 +14,5 @@ consensus:
   epoch_blocks: 3
   late_vote_leaders: 0
 adversaries: [{kind: twins, nodes: {ids: [0, 1]}, end: 3 s}]
+crypto: {costs: pqcrypto}
 expect: [{safety: violated}]

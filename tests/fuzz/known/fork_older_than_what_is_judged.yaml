@@ -11,6 +11,7 @@ consensus:
   min_block_interval: 50 ms
   epoch_blocks: 3
   late_vote_leaders: 0
+crypto: {costs: pqcrypto}
 expect: [{safety: violated}]
 duration: 11 s
 adversaries: [{kind: twins, nodes: {ids: [0, 1, 2]}, end: 6000 ms}]

@@ -203,7 +203,7 @@ def send_at(plane: Any, slot: int, t: int, drawn: Any) -> None:
         if below64(bits, access.loss_ppb):
             lose(plane, slot, t, kinds.ACCESS_LOSS)
             return
-    delay = jittered64(access.median_ns, access.spread_ns, plane.links.shape, drawn)
+    delay = jittered64(access.median_ns, access.spread_ns, plane.links.access_shape, drawn)
     if (agent.marks & LEASED) != 0 and t + delay <= plane.horizon_ns[0]:
         message.entitled = 1
     else:

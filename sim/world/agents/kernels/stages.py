@@ -395,7 +395,8 @@ def last_mile(plane: Any, slot: int, t: int, t1: int, access_class: int, j: int)
     if below64(plane.drawn[LOSS, j], access.loss_ppb):
         lose(plane, slot, t, kinds.ACCESS_LOSS)
         return
-    delay = jittered64(access.median_ns, access.spread_ns, plane.links.shape, plane.drawn[DELAY, j])
+    bits = plane.drawn[DELAY, j]
+    delay = jittered64(access.median_ns, access.spread_ns, plane.links.access_shape, bits)
     if t + delay <= t1:
         finish(plane, slot, t + delay, kinds.DELIVERED)
     else:

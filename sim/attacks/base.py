@@ -157,6 +157,11 @@ class ValidatorAttack:
         """Whether its members are honest until one of them is `Corrupted`."""
         return False
 
+    @property
+    def has_struck(self) -> bool:
+        """Whether it has begun on a member that was up, and waits for nothing of its own."""
+        return self.has_begun
+
     def findings(self) -> Iterator[Finding]:
         """Yield what is wrong with its settings: the path inside the attack, and a message."""
         yield from ()
@@ -164,6 +169,7 @@ class ValidatorAttack:
     def join(self, coalition: Coalition) -> None:
         """Take the coalition's means, before anything runs."""
         self.coalition = coalition
+        self.has_begun = False
         self.prepare()
 
     def prepare(self) -> None:

@@ -44,6 +44,10 @@ class Sleeper(ValidatorAttack):
     def signs_twice(self) -> bool:
         return self.then != "silent"
 
+    @property
+    def has_struck(self) -> bool:
+        return self.awake
+
     def findings(self) -> Iterator[Finding]:
         if self.until_reputation_ppm is None and self.until_height is None:
             yield (), "never wakes: state `until_reputation` or `until_height`"

@@ -8,8 +8,8 @@ Must not know: what the attack does.
 
 from __future__ import annotations
 
-from functools import partial
-from typing import TYPE_CHECKING, Annotated, Literal, Protocol, TypeAlias
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Annotated, Literal, TypeAlias
 
 from sim.settings.fields import ByKey, Count, settings, share
 from sim.world.chance import Chance, mix
@@ -133,15 +133,24 @@ PublicWhen: TypeAlias = Annotated[_Public, ByKey("a trigger that the whole netwo
 When: TypeAlias = Annotated[_Public | ByReputation, ByKey("a trigger")]
 
 
-class Trigger(Protocol):
-    """Return whether the attack acts in a view, as a member's core sees it."""
+@dataclass(slots=True, eq=False)
+class Trigger:
+    """The trigger of one attack in one run. `key`: of its draws."""
 
-    def __call__(self, core: Validator, epoch: int, view: int) -> bool: ...
+    when: When
+    key: int
+    has_held: bool = False
+
+    def __call__(self, core: Validator, epoch: int, view: int) -> bool:
+        """Return whether the attack acts in a view, as a member's core sees it."""
+        holds = self.when.holds(self.key, core, epoch, view)
+        self.has_held |= holds
+        return holds
 
 
 def trigger_of(when: When | None, chance: Chance, purpose: str) -> Trigger | None:
     """Return the trigger of an attack, None if it always acts. `purpose` names its draws."""
-    return None if when is None else partial(when.holds, chance.key(f"{purpose}/when"))
+    return None if when is None else Trigger(when, chance.key(f"{purpose}/when"))
 
 
 def next_height(core: Validator) -> int:

@@ -187,9 +187,11 @@ def _supervise(
 
 def print_banner(screen: Console, scenario: Scenario) -> None:
     """Print what is about to run, in a box; without a terminal, as plain lines."""
+    from sim.engine.untested import foreseen
     from sim.scenario.warnings import warnings_of
 
     warnings = [f"warning: {warning}" for warning in warnings_of(scenario)]
+    warnings += [f"warning: {sentence}" for sentence in foreseen(scenario)]
     if not screen.is_terminal:
         for line in (f"{scenario.title}: {size_of(scenario)}", *warnings):
             screen.out(line)
@@ -214,19 +216,28 @@ def _print_headlines(
 
 def print_verdict(screen: Console, outcome: RunOutcome) -> None:
     """Print the verdict, its lines, and the time and memory that the run took."""
-    word = outcome.verdict.outcome if outcome.state == "complete" else outcome.state
+    from sim.monitor.verdict import tally
+
+    verdict = outcome.verdict
+    word = verdict.outcome if outcome.state == "complete" else outcome.state
+    shown = list(verdict.lines)
+    if verdict.points and len(shown) > ROWS:
+        shown = [line for line in shown if line.outcome == verdict.outcome][:ROWS]
     if screen.is_terminal:
-        lines = table(
-            Column("", no_wrap=True), Column("expected", ratio=1), Column("found", ratio=1)
-        )
-        for line in outcome.verdict.lines:
+        texts = (Column(head, ratio=1, overflow="fold") for head in ("expected", "found"))
+        lines = table(Column("", no_wrap=True), *texts)
+        for line in shown:
             mark = Text(line.outcome, style=COLOURS.get(line.outcome, ""))
             lines.add_row(mark, line.expectation, line.found)
         screen.print(lines)
-        screen.out(f"verdict: {word}", style=f"bold {COLOURS.get(word, 'magenta')}")
     else:
-        for text in (*map(str, outcome.verdict.lines), f"verdict: {word}"):
-            screen.out(text)
+        for line in shown:
+            screen.out(str(line))
+    if left := len(verdict.lines) - len(shown):
+        screen.out(f"{plural(left, 'more line')} in summary.json", style="dim")
+    if verdict.points:
+        screen.out(f"points: {tally([each.outcome for each in verdict.points])}; the worst decides")
+    screen.out(f"verdict: {word}", style=f"bold {COLOURS.get(word, 'magenta')}")
     peak_bytes = max((result.peak_memory_bytes for result in outcome.results), default=0)
     taken = join(
         f"{outcome.wall_ns / 1e9:.1f} s wall clock",

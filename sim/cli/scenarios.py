@@ -14,7 +14,15 @@ from rich.padding import Padding
 from rich.table import Table
 from rich.text import Text
 
-from sim.cli.exit_codes import MET, USAGE, UsageError, command_line, print_error, with_exit_code
+from sim.cli.exit_codes import (
+    INCONCLUSIVE,
+    MET,
+    USAGE,
+    UsageError,
+    command_line,
+    print_error,
+    with_exit_code,
+)
 from sim.cli.options import Overrides
 from sim.cli.terminal import console, join, plural, print_data
 
@@ -177,7 +185,11 @@ def check(
     ],
     set_: Overrides = None,
 ) -> int:
-    """Check scenarios: print all errors with their places, or the size of the run."""
+    """Check scenarios: print all errors with their places, or the size of the run.
+
+    Exits with 3 where it is known beforehand that something would not be tested.
+    """
+    from sim.engine.untested import foreseen
     from sim.scenario.estimate import least_memory_bytes
     from sim.scenario.offered import offered
     from sim.scenario.warnings import warnings_of
@@ -198,6 +210,9 @@ def check(
         print(f"{name}: ok: {size_of(loaded)}, {traffic}{memory}, {digest}")
         for warning in warnings_of(loaded):
             print_error(f"{name}: warning: {warning}")
+        for sentence in foreseen(loaded):
+            code = code or INCONCLUSIVE
+            print(f"{name}: not tested: {sentence}")
     return code
 
 

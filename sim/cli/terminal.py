@@ -22,6 +22,7 @@ if TYPE_CHECKING:
 WIDEST = 110
 """Lines longer than this are hard to read, whatever the terminal is."""
 COLOURS = {"met": "green", "missed": "yellow", "violated": "red", "inconclusive": "magenta"}
+COLOURS["not tested"] = "cyan"
 _SCALES = {
     "ns": ((1e9, "s"), (1e6, "ms"), (1e3, "us"), (1, "ns")),
     "ppm": ((1e4, "%"),),

@@ -136,6 +136,8 @@ class MonitorContext:
     """Longest time without a commit; None if the scenario states none."""
     start_ns: int = 0
     """When that bound begins to hold."""
+    further_bounds: tuple[tuple[int, int], ...] = ()
+    """The same two figures of each further bound that the scenario states."""
     offence_rules: OffenceRules | None = None
     """None if the consequences of offences are not judged."""
     cap_ppm: int = 1_000_000
@@ -221,7 +223,7 @@ class Monitor:
         """Take in that a validator need no longer answer for what it signs."""
 
     def healed(self, now_ns: int) -> None:
-        """Take in that the last fault or attack ended."""
+        """Take in that a fault or an attack ended."""
 
     def finish(self, now_ns: int) -> None:
         """Judge what only the end of the run can show."""

@@ -6,10 +6,11 @@ Owns: which monitors run, and which validators they believe. Must not know: SimP
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 
 from sim.monitor import branches, pinned, progress, punishment, safety, votes
 from sim.monitor.base import KEEP, Handler, Monitor, MonitorContext, Violation, handlers_of
-from sim.monitor.progress import NoLostMessage, NoLostRegistration, SupplyConservation
+from sim.monitor.progress import Liveness, NoLostMessage, NoLostRegistration, SupplyConservation
 from sim.protocol.chain import Chain
 from sim.protocol.effects import Committed, Observation
 from sim.protocol.messages import Message
@@ -36,6 +37,10 @@ class Monitors:
         made = {type(monitor): monitor for monitor in counting}
         self.active = [
             made.get(kind) or kind(context) for kind in _kinds() if kind.applies(context)
+        ]
+        self.active += [
+            Liveness(replace(context, commit_within_ns=within_ns, start_ns=start_ns))
+            for within_ns, start_ns in context.further_bounds
         ]
         recorded = {} if recorder is None else recorder
         self._believed = _routes(self.active, recorded)
@@ -100,9 +105,14 @@ class Monitors:
             monitor.distrusted(node)
 
     def healed(self, now_ns: int) -> None:
-        """Take in that the last fault or attack ended."""
+        """Take in that a fault or an attack ended."""
         for monitor in self.active:
             monitor.healed(now_ns)
+
+    def open_heal_ns(self, now_ns: int) -> int | None:
+        """Return the last heal if a commit is expected after it and has not come."""
+        heals = (each.open_heal_ns(now_ns) for each in self.active if isinstance(each, Liveness))
+        return next(filter(None, heals), None)
 
     def received(self, node: int, now_ns: int, message: Message) -> None:
         """Take in a verified message of a validator in doubt that is about to reach `node`."""

@@ -15,9 +15,9 @@ from sim.protocol.effects import Committed
 class Liveness(Monitor):
     """New heights are committed within a bound.
 
-    The clock starts with the run, or at `start_ns`, and anew at each heal and at each first commit
-    of a new height by an honest validator. Time under a fault counts: a heal forgives what went
-    before it.
+    The clock starts with the run, or at `start_ns`, and anew at each first commit of a new height
+    by an honest validator. Time under a fault counts, and a heal does not restart the clock: the
+    proof of a wait that outlasted one says when it was.
     """
 
     name = "liveness"
@@ -27,13 +27,18 @@ class Liveness(Monitor):
         self._bound_ns = context.commit_within_ns or 0
         self._start_ns = self._since_ns = context.start_ns
         self._height = 0
+        self._healed_ns = 0
 
     @classmethod
     def applies(cls, context: MonitorContext) -> bool:
         return context.commit_within_ns is not None
 
     def healed(self, now_ns: int) -> None:
-        self._since_ns = max(now_ns, self._start_ns)
+        self._healed_ns = now_ns
+
+    def open_heal_ns(self, now_ns: int) -> int | None:
+        """Return the last heal before `now_ns` if no commit has followed it."""
+        return self._healed_ns if self._since_ns < self._healed_ns < now_ns else None
 
     def _committed(self, node: int, now_ns: int, seen: Committed) -> None:
         if seen.height <= self._height:
@@ -55,6 +60,7 @@ class Liveness(Monitor):
                 height=self._height,
                 waited_ns=waited_ns,
                 bound_ns=self._bound_ns,
+                **({"healed_ns": self._healed_ns} if self._healed_ns > self._since_ns else {}),
             )
 
 

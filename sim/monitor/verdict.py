@@ -1,23 +1,26 @@
 """The verdict of a run: what was expected, what was found, and what that proves.
 
-Owns: how violations and metrics turn into met, violated, missed or inconclusive, the lines that
-give the evidence, and the exit codes. Must not know: how figures were measured.
+Owns: how violations and metrics turn into an outcome, the lines that give the evidence, and the
+exit codes. Must not know: how figures were measured.
 
 violated: an invariant broke that the scenario does not expect to break. missed: nothing broke, but
 a figure that was asked for was not reached. inconclusive: the run ended early, or there was nothing
-to measure. met: everything else; over several replicates it is stated as a bound, not as a proof.
+to measure. not tested: the run reached its end without what the expectation is about. met:
+everything else; over the replicates of one point it is stated as a bound, not as a proof.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
 from itertools import groupby
 from typing import Any, NamedTuple
 
 from sim.monitor.base import Violation
 from sim.monitor.binomial import upper_bound_ppm
 from sim.monitor.progress import Liveness as LivenessMonitor
+from sim.record.histogram import AtLeast
 from sim.scenario.checks import (
     CountCheck,
     DurationCheck,
@@ -32,10 +35,11 @@ from sim.scenario.checks import (
 )
 from sim.settings.quantities import DURATION, SHARE, SIZE
 
-OUTCOMES = ("met", "inconclusive", "missed", "violated")
+NOT_TESTED = "not tested"
+OUTCOMES = ("met", NOT_TESTED, "inconclusive", "missed", "violated")
 """From best to worst: the worst line decides."""
 
-EXIT_CODES: Mapping[str, int] = {"met": 0, "violated": 1, "missed": 1, "inconclusive": 3}
+EXIT_CODES: Mapping[str, int] = dict(zip(OUTCOMES, (0, 3, 3, 1, 1), strict=True))
 
 CONFLICT = frozenset(
     ("agreement", "certificate_uniqueness", "commit_monotonicity", "ledger_equality", "validity")
@@ -49,6 +53,23 @@ _NAMED = 3
 SAFETY = CONFLICT | {"conflict_noticed", "vote_safety"}
 """What `safety: held` asks to hold. However many are dishonest, no honest one may break the rules
 of voting, and no monitor may miss a conflict: `safety: violated` does not ask for that."""
+
+_ACHIEVED = ("_committed", "_delivered", "_share", "_success", "epochs")
+"""Endings of the metrics that a fault lowers; it raises the others, if anything."""
+_AT_THE_END = ("_last", "_pending", "_open", "_unseen", "_unused", "_left", "_incomplete", "_since")
+"""Endings of the metrics that describe the end of a run: they may fall as it goes on."""
+
+
+@dataclass(frozen=True, slots=True)
+class Coverage:
+    """How much of its scenario a replicate that reached its end has run."""
+
+    end_ns: int
+    absent: Mapping[str, str] = field(default_factory=dict)
+    """Faults, attacks and other events that never happened: name -> why."""
+    shortened: bool = False
+    open_heal_ns: int | None = None
+    """The last heal, if no commit followed it."""
 
 
 class VerdictLine(NamedTuple):
@@ -68,10 +89,12 @@ class Verdict:
 
     outcome: str
     lines: tuple[VerdictLine, ...]
+    points: tuple[Verdict, ...] = ()
+    """The verdict of each point of a sweep; `outcome` is then that of the worst."""
 
     @property
     def exit_code(self) -> int:
-        """0 met, 1 violated or missed, 3 inconclusive."""
+        """0 met, 1 violated or missed, 3 not tested or inconclusive."""
         return EXIT_CODES[self.outcome]
 
     @property
@@ -79,6 +102,18 @@ class Verdict:
         """The lines as text, worst first."""
         ranked = sorted(self.lines, key=lambda line: -OUTCOMES.index(line.outcome))
         return tuple(str(line) for line in ranked)
+
+    @property
+    def summary(self) -> dict[str, list[str]]:
+        """What `summary.json` keeps beside the outcome."""
+        outcomes = [point.outcome for point in self.points] or [self.outcome]
+        return {"evidence": list(self.evidence), "point_verdicts": outcomes}
+
+
+def tally(outcomes: Sequence[str]) -> str:
+    """Count outcomes, best first: `2 met, 1 missed`."""
+    counts = Counter(outcomes)
+    return ", ".join(f"{counts[word]:,} {word}" for word in OUTCOMES if counts[word])
 
 
 def _worst(outcomes: Sequence[str]) -> str:
@@ -92,12 +127,14 @@ def judge(
     metrics: Mapping[str, int | None],
     levels: Sequence[int],
     complete: bool,
+    coverage: Coverage | None = None,
 ) -> Verdict:
     """Judge one replicate.
 
     `checks`: the scenario's `expect` list. `levels`: the quorum level of each epoch in order.
     `complete`: whether the run reached its end; what the rest of an interrupted run could still
-    have changed is inconclusive. Raises TypeError for a check of no known kind.
+    have changed is inconclusive. `coverage`: what a complete run left out; by default nothing.
+    Raises TypeError for a check of no known kind.
     """
     lines: list[VerdictLine] = []
     expected: set[str] = set()
@@ -115,12 +152,59 @@ def judge(
                 lines.append(_bounds(check, metrics, complete))
             case _:
                 raise TypeError(f"no way to judge {type(check).__name__}")
+    if complete and coverage is not None:
+        for index, (check, line) in enumerate(zip(checks, lines, strict=True)):
+            if why := _why_untested(check, line.outcome, metrics, coverage):
+                lines[index] = VerdictLine(line.expectation, NOT_TESTED, f"{line.found}, but {why}")
+        lines += [VerdictLine(name, NOT_TESTED, why) for name, why in coverage.absent.items()]
     lines += [
         VerdictLine(f"{violation.monitor} holds", "violated", str(violation))
         for violation in violations
         if violation.monitor not in expected
     ]
     return Verdict(_worst([line.outcome for line in lines]), tuple(lines))
+
+
+def _why_untested(
+    check: Any, outcome: str, metrics: Mapping[str, int | None], coverage: Coverage
+) -> str:
+    """Return why a run does not settle an expectation; nothing if it does."""
+    if outcome == "violated" or _stands(check, outcome, metrics, coverage.shortened):
+        return ""
+    if coverage.absent:
+        first, *more = coverage.absent
+        return f"without {first}" + (f" and {len(more)} more" if more else "")
+    if not isinstance(check, Liveness):
+        return "the run was shortened" if coverage.shortened and outcome != "met" else ""
+    waits = {
+        "the last heal": coverage.open_heal_ns,
+        "the last commit": metrics.get("halted_since_ns"),
+        "the bound's start": check.liveness.after_ns or 0,
+    }
+    for what, since_ns in waits.items():
+        if since_ns is not None and coverage.end_ns - since_ns < check.liveness.commit_within_ns:
+            left = DURATION.approximate(max(0, coverage.end_ns - since_ns), 3)
+            return f"only {left} were left after {what}"
+    return ""
+
+
+def _stands(check: Any, outcome: str, metrics: Mapping[str, int | None], shortened: bool) -> bool:
+    """Return True if neither more faults nor the rest of a shortened run would turn an outcome."""
+    match check:
+        case Safety():
+            return outcome == "met" and check.safety == "violated"
+        case Level():
+            return outcome == "met" and check.level.returned is None
+        case Liveness():
+            return outcome != "met"
+    if outcome == "met":
+        return shortened and _bounds(check, metrics, complete=False).outcome == "met"
+    if outcome != "missed":
+        return False
+    low = (metrics[summary_name(check)] or 0) < (bounds(check)[0] or 0)
+    if check.metric.endswith(_ACHIEVED):
+        return low and not shortened
+    return not low and not (shortened and check.metric.endswith(_AT_THE_END))
 
 
 def _safety(check: Safety, violations: Sequence[Violation], complete: bool) -> VerdictLine:
@@ -143,16 +227,18 @@ def _safety(check: Safety, violations: Sequence[Violation], complete: bool) -> V
 
 
 def _liveness(check: Liveness, violations: Sequence[Violation], complete: bool) -> VerdictLine:
-    words = f"a commit within {DURATION.format(check.liveness.commit_within_ns)}"
-    start = "the start"
-    if check.liveness.after_ns:
-        start = DURATION.format(check.liveness.after_ns)
-        words += f" after {start}"
-    for violation in violations:
-        if violation.monitor == LivenessMonitor.name:
-            return VerdictLine(words, "violated", str(violation))
+    within_ns, after_ns = check.liveness.commit_within_ns, check.liveness.after_ns or 0
+    words = f"a commit within {DURATION.format(within_ns)}"
+    if after_ns:
+        words += f" after {DURATION.format(after_ns)}"
+    for each in violations:
+        ours = each.proof.get("bound_ns", within_ns) == within_ns
+        if each.monitor == LivenessMonitor.name and ours and each.window_from_ns >= after_ns:
+            # A chain that waited for a heal, and no longer than its bound after it, is not broken.
+            back = "healed_ns" in each.proof and each.time_ns - each.proof["healed_ns"] <= within_ns
+            return VerdictLine(words, "missed" if back else "violated", str(each))
     if complete:
-        return VerdictLine(words, "met", f"never longer, from {start} and from the last heal")
+        return VerdictLine(words, "met", "never longer")
     return VerdictLine(words, "inconclusive", "never longer so far")
 
 
@@ -189,13 +275,16 @@ def _bounds(check: MetricCheck, metrics: Mapping[str, int | None], complete: boo
     value = metrics.get(name)
     if value is None:
         return VerdictLine(words, "inconclusive", "nothing to measure")
-    found = _text(check, value, digits=6)
+    found = "> " * isinstance(value, AtLeast) + _text(check, value, digits=6)
     low = at_least is not None and value < at_least
     high = at_most is not None and value > at_most
+    if complete and isinstance(value, AtLeast) and not high and (low or at_most is not None):
+        return VerdictLine(words, NOT_TESTED, f"{found} when the run ended")
     if complete:
         return VerdictLine(words, "missed" if low or high else "met", found)
     # What only grows stays past a bound that it has passed; the rest may still move anywhere.
-    grows = name != "level_last" and "latency" not in name and not isinstance(check, ShareCheck)
+    moves = check.metric.endswith((*_AT_THE_END, "_p50", "_p99", "_mean"))
+    grows = not moves and not isinstance(check, ShareCheck)
     if grows and high:
         return VerdictLine(words, "missed", f"{found} so far")
     if grows and not low and at_most is None:
@@ -211,18 +300,36 @@ def _text(check: MetricCheck, value: int, digits: int | None = None) -> str:
     return dimension.format(value) if digits is None else dimension.approximate(value, digits)
 
 
-def combine(verdicts: Sequence[Verdict], points: int = 1) -> Verdict:
-    """Join the verdicts of replicates: the worst decides, and what was met becomes a bound.
+def by_point(verdicts: Iterable[tuple[int, Verdict]], points: int) -> Verdict:
+    """Judge each point by its own replicates, which are given as (point, verdict).
 
-    What many runs miss alike is one line, which names the first of them. Runs of several points of
-    a sweep are no draws of one chance, so they have no bound.
+    Runs of different points are no draws of one chance: no line counts them together.
+    """
+    groups: list[list[Verdict]] = [[] for _ in range(points)]
+    for point, verdict in verdicts:
+        groups[point].append(verdict)
+    each = tuple(map(combine, groups))
+    if points == 1:
+        return each[0]
+    lines = []
+    for point, verdict in enumerate(each):
+        shown = [line for line in verdict.lines if line.outcome != "met" or len(verdict.lines) == 1]
+        for words, outcome, found in shown or [VerdictLine("every expectation", "met", "in 1 run")]:
+            lines.append(VerdictLine(f"point {point}, {words}", outcome, found))
+    return Verdict(_worst([verdict.outcome for verdict in each]), tuple(lines), each)
+
+
+def combine(verdicts: Sequence[Verdict]) -> Verdict:
+    """Join the verdicts of one point's replicates: the worst decides, what was met becomes a bound.
+
+    What many runs miss alike is one line, which names the first of them.
     """
     if not verdicts:
         return Verdict("inconclusive", (VerdictLine("a run", "inconclusive", "no replicate ran"),))
     if len(verdicts) == 1:
         return verdicts[0]
     outcome = _worst([verdict.outcome for verdict in verdicts])
-    lines = [VerdictLine("every replicate meets it", outcome, bound_line(verdicts, points))]
+    lines = [VerdictLine("every replicate meets it", outcome, bound_line(verdicts))]
     alike: dict[tuple[str, str], list[tuple[int, str]]] = {}
     for number, verdict in enumerate(verdicts):
         for line in verdict.lines:
@@ -244,17 +351,15 @@ def _joined(words: str, outcome: str, cases: Sequence[tuple[int, str]], runs: in
     return VerdictLine(f"{words}, in {len(cases):,} of {runs:,} runs", outcome, named + rest)
 
 
-def bound_line(verdicts: Sequence[Verdict], points: int = 1) -> str:
-    """Return how many conclusive runs met it and, if all are of one point, the bound at 95 %."""
-    conclusive = [verdict for verdict in verdicts if verdict.outcome != "inconclusive"]
+def bound_line(verdicts: Sequence[Verdict]) -> str:
+    """Return how many conclusive runs of a point met it, and the bound at 95 %."""
+    left = [each.outcome for each in verdicts if each.outcome in (NOT_TESTED, "inconclusive")]
+    conclusive = [verdict for verdict in verdicts if verdict.outcome not in left]
     if not conclusive:
         return f"none of {len(verdicts)} runs was conclusive"
     failures = sum(verdict.outcome != "met" for verdict in conclusive)
-    left = len(verdicts) - len(conclusive)
-    rest = f"; {left} inconclusive" if left else ""
+    rest = f"; {tally(left)}" if left else ""
     counts = f"{len(conclusive) - failures} of {len(conclusive)} runs met it"
-    if points > 1:
-        return f"{counts}, at {points} settings{rest}"
     bound = upper_bound_ppm(failures, len(conclusive))
     return (
         f"{counts}: a run fails with a chance of at most "

@@ -53,9 +53,9 @@ class LivenessBound:
     """When the network counts as live."""
 
     commit_within_ns: Annotated[int, duration("1 ms", "1 d")]
-    """Longest time without a commit, counted from the start and from the last heal."""
+    """Longest time without a commit, time under faults and attacks included."""
     after_ns: Annotated[int, duration("0 s", "365 d")] | None = None
-    """The bound holds from this time on; by default from the start."""
+    """The bound holds from this time on, such as that of a heal; by default from the start."""
 
 
 @settings

@@ -12,7 +12,7 @@ from collections.abc import Sequence
 from pathlib import Path as FilePath
 from typing import Any
 
-from sim.scenario.model import Point, Scenario, validate, with_values
+from sim.scenario.model import DURATION_NS, Point, Scenario, validate, with_values
 from sim.scenario.naming import own_name
 from sim.scenario.settle import Settler, settled
 from sim.scenario.sweep import MAX_POINTS, values_at
@@ -28,7 +28,7 @@ from sim.settings.document import (
 )
 from sim.settings.errors import Finding, Key, Path, ScenarioError, ScenarioErrors
 from sim.settings.fields import is_settings, item_of, without_none
-from sim.settings.quantities import QuantityError
+from sim.settings.quantities import DURATION, QuantityError
 from sim.settings.reading import MISSING
 from sim.text import TextError, read_text
 
@@ -53,7 +53,8 @@ def load_scenario(
     """Load, resolve and check the scenario at `path`.
 
     `overrides`: `a.b.c=value` each, applied in order, checked as if they stood in the file; `seed`
-    and `replicates` replace the file's. Raises ScenarioErrors with everything that is wrong, and
+    and `replicates` replace the file's. A shorter `duration` among them may end the run before
+    events of the file (`Scenario.fallen_away`). Raises ScenarioErrors with all that is wrong, and
     OSError where the file cannot be read.
     """
     errors: list[ScenarioError] = []
@@ -64,21 +65,35 @@ def load_scenario(
     if root is None:
         raise ScenarioErrors(errors)
     assert isinstance(root.content, dict)
+    stated = root.content.get("duration") or YamlNode(root.place, DURATION.format(DURATION_NS))
     for rank, override in enumerate(extra, 1):
         _override(root, override, rank, errors)
     settled(root, errors, whole=True)
     refuse_unsettled(root, errors)
     _own_keys(root, FilePath(path), errors)
+    scenario, found = _checked(root, errors)
+    is_set = root.content.get("duration", stated) is not stated
+    if found and is_set and all(error.file != "--set" for error in found):
+        root.content.setdefault("shortened_from", stated)
+        scenario, found = _checked(root, errors)
+    if found or scenario is None:
+        raise ScenarioErrors(sorted(found, key=_file_order(os.fspath(path))))
+    return scenario
+
+
+def _checked(
+    root: YamlNode, earlier: list[ScenarioError]
+) -> tuple[Scenario | None, list[ScenarioError]]:
+    """Return the scenario of a tree, and all errors: the `earlier` ones and its own."""
+    assert isinstance(root.content, dict)
     scenario, findings = validate(root.plain())
     if "extends" in root.content:
         # What is missing here may be there in the parent that could not be read.
         findings = [each for each in findings if not each[1].endswith(MISSING)]
-    errors += _placed(root, findings)
+    errors = earlier + _placed(root, findings)
     if scenario is not None and not errors and scenario.sweep is not None:
         errors += _sweep_errors(root, scenario)
-    if errors or scenario is None:
-        raise ScenarioErrors(sorted(errors, key=_file_order(os.fspath(path))))
-    return scenario
+    return scenario, errors
 
 
 def _file_order(path: str) -> Any:

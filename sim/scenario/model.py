@@ -18,6 +18,7 @@ from sim.scenario.checks import Check
 from sim.scenario.protocols import CRETO, Protocol
 from sim.scenario.recording import STANDARD, Record
 from sim.scenario.rules.applied import broken_rules
+from sim.scenario.rules.rulebook import inside
 from sim.scenario.sections import (
     Consensus,
     Crypto,
@@ -39,6 +40,8 @@ from sim.world.cloud.settings import Clouds
 from sim.world.compliance.settings import Compliance
 
 __all__ = ["Network", "Point", "Scenario", "validate", "with_values"]
+
+DURATION_NS = 60_000_000_000
 
 
 @settings
@@ -62,8 +65,11 @@ class Scenario:
     until: Until | None = None
     """Add replicates until a confidence interval is narrow enough. `replicates` is then the size of
     the pilot."""
-    duration_ns: Annotated[int, duration("100 ms", "365 d")] = 60_000_000_000
+    duration_ns: Annotated[int, duration("100 ms", "365 d")] = DURATION_NS
     """Simulated time of a run."""
+    shortened_from_ns: Annotated[int, duration("100 ms", "365 d")] | None = None
+    """Duration that the scenario was written for, where `--set duration=...` ends the run before
+    some of its events. What depends on them is not tested. Default: not shortened."""
     record: Record = STANDARD
     """Tables and samples that are kept."""
     network: Network
@@ -118,6 +124,18 @@ class Scenario:
         """Return every field, defaults included, as YAML that loads to an equal scenario."""
         return written(to_plain(self))
 
+    def fallen_away(self) -> list[str]:
+        """Name what a shortened run ends too early for: `faults.1 (crash)`, `expect.2`."""
+        if self.shortened_from_ns is None:
+            return []
+        sections = {yaml_key(item.name): getattr(self, item.name) for item in fields(self)}
+        values, names = dict(inside((), self)), set()
+        for path, _ in broken_rules(sections):
+            item = path[: next((i + 1 for i, step in enumerate(path) if isinstance(step, int)), 2)]
+            kind = getattr(values[item], "kind", "")
+            names.add(".".join(map(str, item)) + (kind and f" ({kind})"))
+        return sorted(names)
+
     def points(self) -> tuple[Point, ...]:
         """Return one scenario for each point of the sweep, or this one if there is no sweep.
 
@@ -158,7 +176,10 @@ def with_values(scenario: Scenario, values: Mapping[str, Any]) -> tuple[dict[str
 def validate(plain: Mapping[str, Any]) -> tuple[Scenario | None, list[Finding]]:
     """Return the scenario of plain YAML values, or None and everything that is wrong with them."""
     valid, findings = read_fields(Scenario, plain)
-    findings += broken_rules(valid)
+    whole = dict(valid)
+    if valid.get("shortened_from") and "duration" in valid:
+        whole["duration"] = max(valid["duration"], valid["shortened_from"])
+    findings += broken_rules(whole)
     if findings:
         return None, findings
     return Scenario(**{item.name: valid[yaml_key(item.name)] for item in fields(Scenario)}), []

@@ -119,7 +119,7 @@ class AttackedCore:
         out: list[Edited] = []
         for rank, timed in enumerate(self._attacks):
             if not self._begun[rank] and timed.is_on(self._me, now_ns):
-                self._begun[rank] = True
+                self._begun[rank] = timed.attack.has_begun = True
                 out += _addressed(timed.attack.begin(self._me, now_ns), rank)
         return out
 

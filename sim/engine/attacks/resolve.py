@@ -62,10 +62,7 @@ def attach(
     monitors: Monitors,
     census: Census,
 ) -> None:
-    """Put attacks in the place of the cores they own, and their times into the event loop.
-
-    The end of an attack restarts the clock of liveness.
-    """
+    """Put attacks in the place of the cores they own, and their times into the event loop."""
     cores = {node: driver.nodes[node].validator for node in attacks}
     joined: dict[int, None] = {}
     for node, owners in attacks.items():
@@ -78,7 +75,7 @@ def attach(
                 members = {member: cores[member] for member in cores if timed in attacks[member]}
                 timed.attack.join(_coalition(timed, members, driver, census))
             driver.env.at(timed.start_ns, _begin, (driver, node))
-            rows = [("begin", timed.start_ns)]
+            rows = [("begin", timed.start_ns)] if timed.start_ns < scenario.duration_ns else []
             if timed.end_ns <= scenario.duration_ns:
                 rows.append(("end", timed.end_ns))
                 driver.env.at(timed.end_ns, monitors.healed, timed.end_ns, URGENT)

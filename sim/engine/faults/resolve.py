@@ -94,7 +94,7 @@ def fault_injections(scenario: Scenario, census: Census) -> list[Injection]:
     """
     found: list[Injection] = []
     for index, fault in enumerate(scenario.faults):
-        if isinstance(fault, Rollout):
+        if isinstance(fault, Rollout) or fault.at_ns >= scenario.duration_ns:
             continue
         draws = fault_key(scenario, index)
         injections = _injections(fault, index, draws, census, scenario.duration_ns)

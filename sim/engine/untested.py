@@ -1,0 +1,99 @@
+"""What a scenario states and its run does not come to: faults and attacks that never strike.
+
+Owns the sentences that say so, before a run and after it. Must not know what that means for an
+expectation: the verdict decides.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from itertools import islice, product
+from typing import TYPE_CHECKING, Any
+
+from sim.attacks.triggers import ByEpochs, ByHeights, ByProbability, ByViews
+from sim.engine.faults.resolve import fault_injections
+from sim.engine.genesis import Census, stakes, validator_regions
+from sim.faults.base import TimedFault, ValidatorFault
+from sim.scenario.exposure import genesis_weights
+from sim.scenario.model import Scenario
+from sim.scenario.protocols import Creto
+from sim.world.chance import Chance
+
+if TYPE_CHECKING:
+    from sim.engine.resolved import ResolvedScenario
+
+_RUNS_FORESEEN = 32
+"""Runs of a study whose faults are drawn beforehand."""
+
+
+def absent(resolved: ResolvedScenario) -> dict[str, str]:
+    """Return the events that a replicate, run to its end, did not come to: name -> why."""
+    scenario = resolved.scenario
+    found = dict.fromkeys(_idle_faults(scenario, resolved.census), "it never struck")
+    owning = [timed for each in resolved.validator_attacks.values() for timed in each]
+    begun: list[Any] = [*resolved.agent_attacks, *(t for t in owning if t.attack.has_struck)]
+    triggers = {timed.place: timed.trigger for timed in begun}
+    for place, attack in enumerate(scenario.adversaries):
+        name = f"adversaries.{place} ({attack.kind})"
+        if place not in triggers:
+            found[name] = "it never struck"
+        elif triggers[place] is not None and not triggers[place].has_held:
+            found[name] = "it never met its trigger"
+    late = (name for name in scenario.fallen_away() if not name.startswith(("expect", "record")))
+    return found | dict.fromkeys(late, "the run was shortened")
+
+
+def foreseen(scenario: Scenario) -> list[str]:
+    """Return a sentence for each thing that is known not to be tested before anything runs."""
+    found: dict[str, str] = {}
+    points = scenario.points()
+    for number, point in islice(product(range(scenario.replicates), points), _RUNS_FORESEEN):
+        where = f" at point {point.index}" * (len(points) > 1)
+        where += f" in replicate {number}" * (scenario.replicates > 1)
+        for sentence in _foreseen(point.scenario, number):
+            found.setdefault(sentence, sentence + where)
+    return list(found.values())
+
+
+def _foreseen(scenario: Scenario, replicate: int) -> Iterator[str]:
+    late = scenario.fallen_away()
+    if late:
+        yield f"the shortened run ends too early for {', '.join(late)}"
+    if any(getattr(fault, "every", None) for fault in scenario.faults):
+        chance = Chance(scenario.seed, replicate)
+        dealt = stakes(scenario.validators, chance)
+        weights = genesis_weights(scenario.validators, scenario.weights, dealt).weights
+        idle = _idle_faults(scenario, Census(validator_regions(scenario), dealt, weights, chance))
+        yield from (f"{name} never strikes with this seed" for name in idle if name not in late)
+    for place, attack in enumerate(scenario.adversaries):
+        if _is_out_of_reach(attack.when, scenario):
+            yield f"adversaries.{place} ({attack.kind}) cannot meet its trigger"
+
+
+def _idle_faults(scenario: Scenario, census: Census) -> Iterator[str]:
+    """Yield the names of the faults that never begin, or strike nobody."""
+    struck = {
+        each.index
+        for each in fault_injections(scenario, census)
+        if each.nodes or not isinstance(each.fault, ValidatorFault)
+    }
+    for index, fault in enumerate(scenario.faults):
+        if isinstance(fault, TimedFault) and index not in struck:
+            yield f"faults.{index} ({fault.kind})"
+
+
+def _is_out_of_reach(when: Any, scenario: Scenario) -> bool:
+    """Return True if a trigger has no chance, or waits for more views than fit into the run."""
+    consensus = scenario.consensus
+    match when:
+        case ByProbability():
+            return not when.probability_ppm
+        case ByHeights(heights=numbers) | ByViews(views=numbers):
+            views = numbers.lowest - 2
+        case ByEpochs():
+            views = (when.epochs.lowest - 2) * consensus.epoch_blocks
+        case _:
+            return False
+    view_ns = min(consensus.min_block_interval_ns, consensus.timer_base_ns)
+    # Twice the run: fast clocks and leaders that don't wait shorten some views.
+    return isinstance(scenario.protocol, Creto) and views * view_ns > 2 * scenario.duration_ns

@@ -13,10 +13,12 @@ from inspect import signature
 from types import NoneType
 from typing import TYPE_CHECKING, Annotated, Any, Literal, get_args, get_origin, get_type_hints
 
+from sim.attacks.any_word import WordForger
 from sim.attacks.base import EVERYTHING, Alarm, Coalition, Edited, ValidatorAttack
 from sim.protocol.effects import Broadcast, Send
 from sim.protocol.events import BlocksReceived, Event, MessageReceived
 from sim.protocol.evidence import KINDS as OFFENCES
+from sim.protocol.hosting.replica import Replica
 from sim.protocol.messages import (
     BlocksResponse,
     CoreMessage,
@@ -104,9 +106,12 @@ class AnyMessage(ValidatorAttack):
         sent = Broadcast(message) if everybody else Send(to, message)
         return [sent, Alarm("message", self.every_ns)]
 
-    def _forger(self, me: int) -> Forger:
+    def _forger(self, me: int) -> Forger | WordForger:
         self._made += 1
-        return Forger(self._heard, self.coalition, me, self._made)
+        forger, core = Forger(self._heard, self.coalition, me, self._made), self.coalition.cores[me]
+        if isinstance(core, Replica):
+            return WordForger(core, self.coalition.members, forger.below, self.coalition.sign)
+        return forger
 
 
 class Heard:
@@ -403,7 +408,7 @@ _PARTS = (Block, CertificateRef, EpochProof, Evidence, Operation, PayloadRef, QC
 
 def _fields(kind: type) -> dict[str, Any]:
     """Return what can be exchanged in a type: the names of fields and their types."""
-    hints, fixed = get_type_hints(kind), ("kind", "signature", "signatures")
+    hints, fixed = get_type_hints(kind), ("kind", "others", "signature", "signatures")
     return {name: hints[name] for name in signature(kind).parameters if name not in fixed}
 
 

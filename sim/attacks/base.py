@@ -17,9 +17,11 @@ from sim.protocol.effects import Broadcast, Effect, Send
 from sim.protocol.events import Event
 from sim.protocol.messages import Message, Proposal, TimeoutMessage, VoteMessage
 from sim.protocol.types import Block, Operation, Vote
+from sim.protocol.words import Word
 from sim.settings.distributions import Instant
 from sim.settings.errors import Finding
 from sim.settings.fields import STRICT
+from sim.settings.own import ClassName, ClassSettings
 from sim.settings.selection import End, Owned
 from sim.world.network.dissemination import star_order
 
@@ -199,6 +201,16 @@ class ValidatorAttack:
         return []
 
 
+@dataclass(kw_only=True)
+class OwnAttack(ValidatorAttack):
+    """An attack of your own: a subclass of `sim.attacks.base.ValidatorAttack`."""
+
+    kind: ClassName
+    """`file.py:Class`, counted from the scenario's folder, or `package.module:Class`."""
+    settings: ClassSettings | None = None
+    """Values for the annotated attributes of the class."""
+
+
 def message_of(effect: Edited) -> Message | None:
     """Return what a Send or Broadcast carries, None for any other effect."""
     return effect.message if isinstance(effect, Send | Broadcast) else None
@@ -221,6 +233,8 @@ def view_of(effect: Edited, core: Validator) -> tuple[int, int]:
         return message.block.epoch, message.block.view
     if isinstance(message, TimeoutMessage):
         return message.timeout.epoch, message.timeout.view
+    if isinstance(message, Word):
+        return message.height, message.view
     return core.epoch, core.view
 
 

@@ -9,6 +9,7 @@ from typing import Annotated, TypeAlias
 
 from sim.attacks import (
     any_message,
+    base,
     flooding,
     invented_history,
     leading,
@@ -52,6 +53,7 @@ Attack: TypeAlias = Annotated[
     | on_agents.LookupMisroute
     | on_agents.Eclipse
     | on_agents.TablePoisoning
-    | on_agents.LyingHost,
+    | on_agents.LyingHost
+    | base.OwnAttack,
     ByKind(),
 ]

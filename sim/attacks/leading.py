@@ -3,18 +3,18 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Annotated, Literal, cast
+from typing import Annotated, Any, Literal, cast
 
-from sim.attacks.base import Delayed, Edited, ValidatorAttack, with_blocks
+from sim.attacks.any_word import twin_of
+from sim.attacks.base import Delayed, Edited, ValidatorAttack, message_of, with_blocks
+from sim.protocol.baselines import hotstuff
 from sim.protocol.effects import Broadcast, Send, TimeoutCertified, ViewChanged
-from sim.protocol.messages import Proposal
+from sim.protocol.messages import Proposal, proposed_block
 from sim.protocol.pacemaker import delay_ns, leader
-from sim.protocol.types import Block, EpochParameters, Operation
+from sim.protocol.types import QC, Block, EpochParameters, Operation
+from sim.protocol.words import Word
 from sim.settings.fields import Count, duration, share
 from sim.world.chance import mix
-
-if TYPE_CHECKING:
-    from sim.protocol.baselines.hotstuff import HotStuff
 
 _LEAST_MARGIN = 32
 """The margin of a late proposal never falls below this part of a timer."""
@@ -44,13 +44,14 @@ class Equivocate(ValidatorAttack):
     certified, and nobody sees both."""
 
     def change(self, me: int, effect: Edited, now_ns: int) -> list[Edited]:
-        if not isinstance(effect, Broadcast) or not isinstance(effect.message, Proposal):
+        if not isinstance(effect, Broadcast) or not (block := proposed_block(effect.message)):
             return [effect]
-        block = effect.message.block
         twin = replace(block, payload=(), attendance=(), operations=(), signature=b"")
-        if twin.id == block.id:
+        sides = [effect.message, Proposal(twin)]
+        if isinstance(effect.message, Word):
+            sides[1] = effect.message._replace(value=twin_of(twin))
+        elif twin.id == block.id:
             return [effect]
-        sides = (effect.message, Proposal(twin))
         friends = [member for member in self.coalition.members if member != me]
         out: list[Edited] = [Send(to, side) for to in friends for side in sides]
         others = self.coalition.others()
@@ -90,8 +91,7 @@ class DelayProposals(ValidatorAttack):
             self._entered_ns[me] = now_ns
             if effect.reason == "certificate":
                 self._learn((effect.epoch, effect.view - 1), lost=False)
-        elif isinstance(effect, Broadcast) and isinstance(effect.message, Proposal):
-            block = effect.message.block
+        elif isinstance(effect, Broadcast) and (block := proposed_block(effect.message)):
             return [Delayed(effect, self._hold_ns(me, (block.epoch, block.view), now_ns))]
         return [effect]
 
@@ -180,16 +180,21 @@ class Forking(ValidatorAttack):
 
     def edit(self, me: int, effects: list[Edited], now_ns: int) -> list[Edited]:
         # Scenarios are refused where the validators run anything else.
-        core = cast("HotStuff", self.coalition.cores[me])
-
-        def overwriting(block: Block) -> Block:
-            lock = core.locked_qc
-            locked = core.blocks.get(lock.block)
-            if locked is None or locked.height + 1 >= block.height:
-                return block
-            return replace(block, parent=locked.id, height=locked.height + 1, justify=lock)
-
-        return with_blocks(effects, me, overwriting)
+        rules: hotstuff.HotStuff = cast("Any", self.coalition.cores[me]).rules
+        honest = next((m for m in map(message_of, effects) if type(m) is hotstuff.Proposal), None)
+        lock = rules.locked
+        if honest is None or lock.height + 1 >= honest.value.height:
+            return effects
+        on = QC(0, lock.view, lock.id, 0)
+        place: dict[str, Any] = {"parent": lock.id, "height": lock.height + 1, "justify": on}
+        proof = tuple(filter(None, [rules.certificate(hotstuff.Vote, lock)]))
+        fork = honest._replace(value=replace(honest.value, payload=(), **place), proof=proof)
+        return [
+            e._replace(message=fork)
+            if isinstance(e, Send | Broadcast) and e.message is honest
+            else e
+            for e in effects
+        ]
 
 
 @dataclass(kw_only=True)

@@ -8,17 +8,21 @@ from typing import Annotated, Literal
 
 from sim.attacks.base import EVERYTHING, Edited, ValidatorAttack, message_of, view_of
 from sim.protocol.effects import Broadcast, RequestBlocks, Send
-from sim.protocol.messages import Message, Proposal, TimeoutMessage, VoteMessage
+from sim.protocol.messages import Message, TimeoutMessage, VoteMessage, proposed_block
+from sim.protocol.words import YES, Again, Word
 from sim.settings.errors import Finding
 from sim.settings.fields import share
 from sim.settings.selection import End
 
-MESSAGES: dict[str, type[Message]] = {
-    "votes": VoteMessage,
-    "proposals": Proposal,
-    "timeouts": TimeoutMessage,
-}
-"""What can be withheld."""
+
+def _subject(message: Message | None) -> str:
+    """Return as what a message can be withheld. A word that names no block counts as a timeout."""
+    if proposed_block(message) is not None:
+        return "proposals"
+    if isinstance(message, Word):
+        return "votes" if type(message.value) is bytes and message.value != YES else "timeouts"
+    kinds: dict[type, str] = {VoteMessage: "votes", TimeoutMessage: "timeouts"}
+    return kinds.get(type(message), "")
 
 
 @dataclass(kw_only=True)
@@ -71,11 +75,13 @@ class Withhold(ValidatorAttack):
             yield ("what",), "withholds nothing"
 
     def prepare(self) -> None:
-        self._withheld = tuple(MESSAGES[name] for name in self.what)
         self._victims = frozenset(self.coalition.select(self.victims))
 
     def change(self, me: int, effect: Edited, now_ns: int) -> Iterator[Edited]:
-        if not isinstance(message_of(effect), self._withheld):
+        if isinstance(effect, Send) and isinstance(effect.message, Again):
+            kept = tuple(part for part in effect.message.proof if _subject(part) not in self.what)
+            yield Send(effect.to, Again(kept)) if effect.to in self._victims else effect
+        elif _subject(message_of(effect)) not in self.what:
             yield effect
         elif isinstance(effect, Broadcast):
             everyone = range(self.coalition.identities)

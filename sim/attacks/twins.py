@@ -28,6 +28,7 @@ from sim.protocol.effects import (
 )
 from sim.protocol.events import Event
 from sim.protocol.messages import Message
+from sim.protocol.words import Certificate, Word
 from sim.settings.errors import Finding
 from sim.settings.fields import Flag, duration, to_plain
 from sim.settings.selection import End
@@ -67,7 +68,7 @@ class DoubledValidators(ValidatorAttack):
 
     decides = EVERYTHING
     # What is observed of second copies: their certificates are as real as any.
-    observed: ClassVar[tuple[type[Any], ...]] = (Certified,)
+    observed: ClassVar[tuple[type[Any], ...]] = (Certified, Certificate)
 
     def prepare(self) -> None:
         self._second: dict[int, Validator] = {}
@@ -179,7 +180,7 @@ def _content(message: Message) -> object:
         return ("evidence", *message.evidence.key())
     if isinstance(message, messages.BlocksRequest):
         return ("request", *message)
-    return message
+    return (type(message), message.signed_bytes()) if isinstance(message, Word) else message
 
 
 @dataclass(kw_only=True)

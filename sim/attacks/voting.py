@@ -6,11 +6,12 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Annotated, Any, Literal
 
-from sim.attacks.base import Alarm, Delayed, Edited, ValidatorAttack, own_vote
-from sim.protocol.effects import RequestPayload, Send
+from sim.attacks.base import Alarm, Delayed, Edited, ValidatorAttack, message_of, own_vote
+from sim.protocol.effects import Broadcast, RequestPayload, Send
 from sim.protocol.events import PayloadReady
 from sim.protocol.messages import VoteMessage
 from sim.protocol.types import BlockId, digest
+from sim.protocol.words import Ballot
 from sim.settings.fields import Flag, duration
 
 _VIEWS_KEPT = 64
@@ -34,6 +35,8 @@ class DoubleVote(ValidatorAttack):
 
     def change(self, me: int, effect: Edited, now_ns: int) -> Iterator[Edited]:
         yield effect
+        if isinstance(effect, Send) and isinstance(ballot := effect.message, Ballot):
+            yield Broadcast(ballot._replace(value=digest(self.coalition.key, ballot.view)))
         vote = own_vote(effect, me)
         if vote is None or not isinstance(effect, Send):
             return
@@ -63,7 +66,7 @@ class LazyVote(ValidatorAttack):
     """Whether they vote before they hold the payload."""
 
     def change(self, me: int, effect: Edited, now_ns: int) -> Iterator[Edited]:
-        if own_vote(effect, me) is not None:
+        if own_vote(effect, me) is not None or isinstance(message_of(effect), Ballot):
             yield Delayed(effect, self.amount_ns)
         elif self.blind and isinstance(effect, RequestPayload) and effect.refs:
             yield Alarm(PayloadReady(effect.refs, effect.request_id), 0)

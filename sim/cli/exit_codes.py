@@ -76,6 +76,9 @@ def _error_code(error: Exception) -> int:
         count = len(error.errors)
         print_error(f"creto-sim: {count} error{'s' if count > 1 else ''}; nothing was run")
         return USAGE
+    if type(error).__name__ == "AuthorError":
+        print_error(str(error))
+        return USAGE
     if isinstance(error, NotADirectoryError):
         print_error(f"creto-sim: {error.filename}: a file stands where a folder is needed")
         return USAGE

@@ -22,13 +22,22 @@ from sim.cli.exit_codes import (
 )
 from sim.cli.options import ScenarioFile
 from sim.cli.progress import Pace, live_line, time_left, with_elapsed
-from sim.cli.scenarios import find, label, ships
+from sim.cli.scenarios import find, label, parts_of, ships
 from sim.cli.terminal import console, join, plural, print_data
 
 if TYPE_CHECKING:
     from sim.study.fuzz.campaign import Failure, FuzzProgress, Search
 
 app = typer.Typer()
+
+ProtocolOption = Annotated[
+    str | None,
+    typer.Option(
+        metavar="KIND",
+        help="pbft, simplex, ..., FILE.py:Class, or a scenario file, whose protocol and own "
+        "attacks, faults and monitors are taken. Default: the main protocol.",
+    ),
+]
 
 
 @app.command(epilog="Example: creto-sim fuzz --runs 1000 --seed 7")
@@ -56,6 +65,7 @@ def fuzz(
         int | None,
         typer.Option(metavar="K", min=0, help="Print scenario K of the seed and run nothing."),
     ] = None,
+    protocol: ProtocolOption = None,
 ) -> int:
     """Run random scenarios until an invariant breaks; shrink what breaks it to a few lines.
 
@@ -63,15 +73,13 @@ def fuzz(
     has to move. Scenario K of a seed is always the same. A failure is saved as a file that
     `creto-sim run` alone reproduces. Exits with 1 if something broke, with 3 if a worker failed.
     """
-    from sim.study.fuzz.campaign import search
+    from sim.study.fuzz.campaign import get_ready, search
+    from sim.study.sweep import warm_up
     from sim.study.workers import ExecutorLost
 
+    parts = None if protocol is None else parts_of(protocol)
     if show is not None:
-        from sim.study.fuzz.draw import draw
-        from sim.study.fuzz.text import scenario_text
-
-        print_data(scenario_text(draw(seed, show)))
-        return MET
+        return _show(parts, seed, show)
     if runs is None and minutes is None:
         raise UsageError("a search needs a budget: --runs 1000, or --minutes 5")
     screen = console()
@@ -85,6 +93,8 @@ def fuzz(
                 workers=workers,
                 most_failures=most_failures,
                 out=out,
+                parts=parts,
+                warm=get_ready if parts is None else warm_up,
                 progress=progress,
             )
     except ExecutorLost as error:
@@ -95,6 +105,14 @@ def fuzz(
     if found.interrupted:
         return INTERRUPTED
     return INCONCLUSIVE if found.errors or not found.tally.runs else MET
+
+
+def _show(parts: dict[str, Any] | None, seed: int, number: int) -> int:
+    from sim.study.fuzz.around import draw_around
+    from sim.study.fuzz.text import scenario_text
+
+    print_data(scenario_text(draw_around(parts, seed, number)))
+    return MET
 
 
 @contextmanager

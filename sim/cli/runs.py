@@ -593,10 +593,12 @@ def verify(run: options.RunFolder) -> int:
     """Run a finished run again in a fresh process and compare every digest.
 
     First the files are compared with the manifest; then the scenario runs again under another hash
-    seed. Exits with 0 if every table is equal, with 1 and the first row that differs if not.
+    seed. Exits with 0 if every table is equal, with 1 and the first row that differs if not,
+    and with 3 if a file of your own has changed since.
     """
     from sim.record.compare import check_digests, compare_digests
     from sim.record.machine import changed_versions
+    from sim.record.own_files import changes
     from sim.record.runs import open_run
 
     first = open_run(run)
@@ -605,6 +607,9 @@ def verify(run: options.RunFolder) -> int:
         return INCONCLUSIVE
     if first.state != "complete":
         print_error(f"{run}: the run {first.standing}; only a complete run can be verified")
+        return INCONCLUSIVE
+    if edited := "\n".join(changes(first.path, first.manifest)):
+        print_error(edited)
         return INCONCLUSIVE
     changed = check_digests(first)
     for difference in changed:
@@ -635,8 +640,7 @@ def _run_again(run: Run, folder: Path) -> Run | None:
     """Run the scenario of `run` in another process; return None, with its errors, if that fails."""
     from sim.record.runs import open_run
 
-    scenario = folder / "scenario.yaml"
-    scenario.write_text(run.scenario_text, encoding="utf-8")
+    scenario = run.path / "scenario.yaml"
     ended = subprocess.run(
         [sys.executable, "-m", "sim", "run", str(scenario), "--quiet", "--out", str(folder)],
         # The path has to come back as it is, whatever the terminal of this process can show.

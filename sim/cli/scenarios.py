@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import json
+import os
 import re
 from collections.abc import Sequence
 from difflib import get_close_matches
 from pathlib import Path, PurePath
-from typing import TYPE_CHECKING, Annotated
+from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 from rich.console import Console
@@ -149,6 +151,33 @@ def load(
     return loaded
 
 
+def parts_of(protocol: str) -> dict[str, Any]:
+    """Return as YAML values a protocol by its kind, or that of a scenario with its own classes."""
+    from sim.scenario import own
+    from sim.scenario.protocols import Protocol
+    from sim.settings.errors import ScenarioErrors
+    from sim.settings.fields import kinds_of, to_plain
+    from sim.settings.own import OwnKind, is_own
+
+    if protocol.endswith((".yaml", ".yml")):
+        plain = to_plain(load(protocol))
+        parts = {"protocol": plain.pop("protocol")}
+        for (section, _), part in own.own_parts(plain):
+            kept = {key: part[key] for key in ("kind", "settings") if key in part}
+            parts.setdefault(str(section), []).append(kept)
+        return parts
+    kind = protocol if is_own(protocol) else protocol.lower().replace("core", "creto")
+    if not is_own(kind) and kind not in kinds_of(Protocol):
+        raise UsageError(f"{protocol}: no protocol; one of {', '.join(kinds_of(Protocol))}")
+    parts = {"protocol": {"kind": OwnKind.read(kind, Path()) if ".py:" in kind else kind}}
+    findings, errors = own.checked(parts)
+    if errors:
+        raise ScenarioErrors(errors)
+    if findings:
+        raise UsageError(f"{protocol}: {'; '.join(text for _, text in findings)}")
+    return parts
+
+
 def print_found(screen: Console, scenario: str) -> None:
     """Print which file a name stands for; nothing for a path."""
     path = find(scenario)
@@ -187,11 +216,13 @@ def check(
 ) -> int:
     """Check scenarios: print all errors with their places, or the size of the run.
 
-    Exits with 3 where it is known beforehand that something would not be tested.
+    Exits with 3 where it is known beforehand that something would not be tested. Where a scenario
+    names classes of your own, checking it runs the code of their files.
     """
     from sim.engine.untested import foreseen
     from sim.scenario.estimate import least_memory_bytes
     from sim.scenario.offered import offered
+    from sim.scenario.own import own_files
     from sim.scenario.warnings import warnings_of
     from sim.settings.errors import ScenarioErrors
 
@@ -208,6 +239,8 @@ def check(
         name = label(find(scenario))
         digest = f"scenario digest {loaded.digest[:8]}"
         print(f"{name}: ok: {size_of(loaded)}, {traffic}{memory}, {digest}")
+        if files := own_files(loaded):
+            print(f"{name}: to check it, the code of {', '.join(files)} was run")
         for warning in warnings_of(loaded):
             print_error(f"{name}: warning: {warning}")
         for sentence in foreseen(loaded):
@@ -250,7 +283,7 @@ def _list(screen: Console, folder: Path) -> int:
     for file in files:
         name = (_short_name(file), "bold")
         try:
-            loaded = load_scenario(file)
+            loaded = load_scenario(file, run_code=False)
         except ScenarioErrors as errors:
             code = USAGE
             count = plural(len(errors.errors), "error")
@@ -288,20 +321,38 @@ def _subject(folder: Path) -> str:
 @app.command(epilog="Example: creto-sim new mine.yaml")
 @with_exit_code
 def new(
-    file: Annotated[Path, typer.Argument(metavar="FILE", help="File to write.")],
+    file: Annotated[Path | None, typer.Argument(metavar="FILE", help="File to write.")] = None,
+    protocol: Annotated[
+        Path | None,
+        typer.Option(metavar="FILE.py", help="Write a protocol of your own, and its scenario."),
+    ] = None,
 ) -> None:
-    """Write a short scenario with comments to start from. It runs in seconds."""
-    if not file.suffix:
-        file = file.with_name(f"{file.name}.yaml")
-    text = Path(__file__).with_name("starter.yaml").read_text(encoding="utf-8")
-    try:
-        with file.open("x", encoding="utf-8", newline="\n") as opened:
-            opened.write(text)
-    except FileExistsError:
-        raise UsageError(f"{file}: is there already; name a new file") from None
-    except FileNotFoundError:
-        raise UsageError(f"{file.parent}: no such folder") from None
-    console().out(f"wrote {file}; next: {command_line('run', file)}")
+    """Write a short scenario with comments to start from, or a protocol. It runs in seconds."""
+
+    def starter(name: str) -> str:
+        return Path(__file__).with_name(name).read_text(encoding="utf-8")
+
+    file = file or (protocol and protocol.with_suffix(".yaml"))
+    if file is None:
+        raise UsageError("name a file: creto-sim new mine.yaml, or new --protocol my_protocol.py")
+    file = file if file.suffix else file.with_name(f"{file.name}.yaml")
+    texts = {file: starter("starter.yaml")}
+    if protocol is not None:
+        protocol = protocol.with_suffix(".py")
+        kind = f"{Path(os.path.relpath(protocol, file.parent)).as_posix()}:MyProtocol"
+        scenario = starter("starter_protocol.yaml")
+        scenario = scenario.replace(
+            "my_protocol.py:MyProtocol", json.dumps(kind, ensure_ascii=False)
+        )
+        texts = {protocol: starter("starter_protocol.txt"), file: scenario}
+    for path in texts:
+        if os.path.lexists(path):
+            raise UsageError(f"{path}: is there already; name a new file")
+        if not path.parent.exists():
+            raise UsageError(f"{path.parent}: no such folder")
+    for path, text in texts.items():
+        path.write_text(text, encoding="utf-8", newline="\n")
+    console().out(f"wrote {' and '.join(map(str, texts))}; next: {command_line('run', file)}")
 
 
 @app.command(epilog="Example: creto-sim schema > schema.json")

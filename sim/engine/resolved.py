@@ -19,12 +19,8 @@ from sim.engine.loop import Loop
 from sim.engine.persistence import EarlierRun, past_of
 from sim.engine.validators.node import Core, Node
 from sim.engine.validators.protocol_parameters import consensus_parameters
-from sim.protocol.baselines.electorate import Electorate
-from sim.protocol.baselines.hotstuff import HotStuff
-from sim.protocol.baselines.pbft import Pbft
-from sim.protocol.baselines.replica import Baseline
-from sim.protocol.baselines.streamlet import Streamlet
-from sim.protocol.baselines.tendermint import Tendermint
+from sim.protocol.hosting.electorate import Electorate
+from sim.protocol.hosting.replica import Replica
 from sim.protocol.ledger import Ledger
 from sim.protocol.types import EpochParameters
 from sim.protocol.validator import Validator
@@ -34,9 +30,6 @@ from sim.world.chance import Chance
 from sim.world.crypto.costs import CostModel, load_costs
 from sim.world.network.stations import AccessLink, Cpu
 from sim.world.network.tables import NetworkTables
-
-CERTIFIED = (protocols.Creto, protocols.HotStuff, protocols.Streamlet)
-"""Protocols whose blocks carry the certificate of their parent, of their own epoch."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,7 +43,9 @@ class ResolvedScenario:
     tables: NetworkTables
     costs: CostModel
     ledger: Ledger | None
-    electorate: Electorate | None
+    """None for any protocol but the main one."""
+    chained: bool
+    """Whether each block has one parent."""
     first: EpochParameters
     """What the first epoch pins. A baseline has no other epoch."""
     census: Census
@@ -87,15 +82,16 @@ def resolve(scenario: Scenario, chance: Chance) -> ResolvedScenario:
     past = past_of(scenario, chance.replicate)
     if past is not None:
         genesis = [account.stake for account in past.accounts][: len(genesis)]
-    electorate, ledger = _electorate_of(scenario, chance), None
+    ledger, chained = None, True
     core: Callable[[int], Core]
-    if electorate is None:
+    if isinstance(scenario.protocol, protocols.Creto):
         ledger = ledger_of(scenario, genesis, len(regions), past)
         first = ledger.next_epoch(ledger.genesis_block).parameters
         core = partial(Validator, parameters=consensus_parameters(scenario), ledger=ledger)
     else:
-        first = electorate.pinned
-        core = partial(_baseline, scenario, electorate)
+        core = replica = _replicas(scenario, genesis, chance)
+        sample = replica(0)
+        first, chained = sample.electorate.pinned, sample.chained
     census = Census(regions, genesis, first.weights.weights, chance)
     nodes = _nodes(scenario, core, [tables.index(region) for region in regions])
     rollouts = rollout_states(scenario, census)
@@ -107,7 +103,7 @@ def resolve(scenario: Scenario, chance: Chance) -> ResolvedScenario:
         tables=tables,
         costs=load_costs(scenario.crypto.costs, scenario.crypto.suite),
         ledger=ledger,
-        electorate=electorate,
+        chained=chained,
         first=first,
         census=census,
         core=core,
@@ -119,29 +115,13 @@ def resolve(scenario: Scenario, chance: Chance) -> ResolvedScenario:
     )
 
 
-def _electorate_of(scenario: Scenario, chance: Chance) -> Electorate | None:
-    """Return who takes part in a baseline, None for the main protocol.
-
-    Leaders that are drawn are drawn anew in each replicate.
-    """
-    if isinstance(scenario.protocol, protocols.Creto):
-        return None
-    beacon = chance.key("validators/leaders")
-    return Electorate(scenario.validators.count, beacon, scenario.consensus.leader)
-
-
-def _baseline(scenario: Scenario, electorate: Electorate, me: int) -> Baseline:
-    """Make the core of one validator. Errors: TypeError for the main protocol."""
-    protocol, parameters = scenario.protocol, consensus_parameters(scenario)
-    if isinstance(protocol, protocols.Pbft):
-        return Pbft(me, parameters, electorate, protocol.checkpoint_interval)
-    if isinstance(protocol, protocols.HotStuff):
-        return HotStuff(me, parameters, electorate, protocol.reign)
-    if isinstance(protocol, protocols.Tendermint):
-        return Tendermint(me, parameters, electorate)
-    if isinstance(protocol, protocols.Streamlet):
-        return Streamlet(me, parameters, electorate)
-    raise TypeError(f"{protocol.kind} is no baseline")
+def _replicas(scenario: Scenario, genesis: list[int], chance: Chance) -> Callable[[int], Replica]:
+    """Return what makes the cores of a protocol of rules. Each replicate draws its own leaders."""
+    rules, settings = protocols.rules_of(scenario.protocol)
+    loaded = scenario.agents is not None or scenario.clients is not None
+    beacon, parameters = chance.key("validators/leaders"), consensus_parameters(scenario)
+    electorate = Electorate(genesis, beacon, parameters.leader, rules.resilience, loaded=loaded)
+    return lambda me: Replica(me, parameters, electorate, rules, settings)
 
 
 def _nodes(scenario: Scenario, core: Callable[[int], Core], regions: list[int]) -> list[Node]:

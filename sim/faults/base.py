@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Annotated, ClassVar, Literal, NamedTuple, Prot
 from sim.faults.machine import Disk
 from sim.settings.distributions import Distribution, Instant
 from sim.settings.fields import Text, settings
+from sim.settings.own import ClassName, ClassSettings
 from sim.settings.selection import Selection
 from sim.world.agents.changes import Change
 from sim.world.network.links import LinkRule
@@ -200,3 +201,13 @@ class ValidatorFault(TimedFault):
     def switch_node(self, system: System, node: int, *, on: bool) -> None:
         """Begin the fault on one validator now, or end it there."""
         raise NotImplementedError
+
+
+@settings
+class OwnFault(ValidatorFault):
+    """A fault of your own: a subclass of `sim.faults.base.ValidatorFault`."""
+
+    kind: ClassName
+    """`file.py:Class`, counted from the scenario's folder, or `package.module:Class`."""
+    settings: ClassSettings | None = None
+    """Values for the annotated attributes of the class."""

@@ -14,6 +14,7 @@ from sim.faults.base import (
     AgentTargets,
     Fault,
     Injection,
+    OwnFault,
     Span,
     Strikes,
     System,
@@ -710,6 +711,7 @@ AnyFault: TypeAlias = Annotated[
     | Rollout
     | MassDisconnect
     | OverloadBurst
-    | ShardLoss,
+    | ShardLoss
+    | OwnFault,
     ByKind(),
 ]

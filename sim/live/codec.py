@@ -268,6 +268,7 @@ _BLOCK_FIELDS = record(
     operations=many(OPERATION),
     attendance=many(VOTE),
     evidence=many(EVIDENCE),
+    others=many(ID),
 )
 PROOF = record(
     EpochProof, root=BLOCK, path=checked(many(BLOCK), "empty_path", bool), qc=CERTIFICATE

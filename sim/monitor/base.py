@@ -13,9 +13,11 @@ from typing import Any, ClassVar, NamedTuple, TypeAlias, TypeVar, get_args
 
 from sim.protocol.chain import Chain
 from sim.protocol.effects import Observation
+from sim.protocol.invariant import Invariant
 from sim.protocol.ledger import Ledger
 from sim.protocol.messages import Message, TimeoutMessage, VoteMessage
 from sim.protocol.types import Block, BlockId, EpochParameters
+from sim.protocol.words import Word
 from sim.settings.quantities import DURATION
 
 K = TypeVar("K")
@@ -24,7 +26,7 @@ V = TypeVar("V")
 Handler: TypeAlias = Callable[[int, int, Any], None]
 """Called with (node, now_ns, observation)."""
 
-_SHOWN: tuple[type, ...] = (*get_args(Observation), VoteMessage, TimeoutMessage)
+_SHOWN: tuple[type, ...] = (*get_args(Observation), VoteMessage, TimeoutMessage, Word)
 """Types of what validators observe, and of the statements that they sign."""
 
 _ID_DIGITS, _WHOLE_ID = 8, 64
@@ -147,8 +149,10 @@ class MonitorContext:
     """The most voting weight that a validator may have."""
     baseline: bool = False
     """Whether validators run another protocol: without evidence, epochs and our rule of voting."""
-    certified: bool = True
-    """Whether blocks carry the certificates of their parents."""
+    chained: bool = True
+    """Whether each block has one parent."""
+    invariants: tuple[Invariant, ...] = ()
+    """Those that the scenario adds."""
     accountable: int = 0
     """Bitmap of who has to answer for what it signs: nobody owns it, and it kept its memory."""
     conflict_ns: int | None = None

@@ -8,15 +8,16 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
-from sim.monitor import branches, pinned, progress, punishment, safety, votes
+from sim.monitor import branches, own, pinned, progress, punishment, safety, votes
 from sim.monitor.base import KEEP, Handler, Monitor, MonitorContext, Violation, handlers_of
 from sim.monitor.progress import Liveness, NoLostMessage, NoLostRegistration, SupplyConservation
 from sim.protocol.chain import Chain
 from sim.protocol.effects import Committed, Observation
 from sim.protocol.messages import Message
 from sim.protocol.types import Block
+from sim.protocol.words import Word
 
-MODULES = (safety, votes, progress, pinned, branches, punishment)
+MODULES = (safety, votes, progress, pinned, branches, punishment, own)
 """Every monitor in these modules runs wherever it applies."""
 
 
@@ -42,6 +43,7 @@ class Monitors:
             Liveness(replace(context, commit_within_ns=within_ns, start_ns=start_ns))
             for within_ns, start_ns in context.further_bounds
         ]
+        self.active += [own.InvariantMonitor(context, each) for each in context.invariants]
         recorded = {} if recorder is None else recorder
         self._believed = _routes(self.active, recorded)
         self._doubted = _routes([m for m in self.active if not m.honest_only], recorded)
@@ -58,7 +60,9 @@ class Monitors:
         """Take in what validator `node` observes, or a message as it signs it."""
         routes = self._of[node]
         handlers = routes.get(type(observation))
-        if type(observation) is Committed and routes is self._believed:
+        if handlers is None and isinstance(observation, Word):
+            handlers = routes.get(Word)
+        elif type(observation) is Committed and routes is self._believed:
             # Validators that derive one ledger may show one object: most monitors need it once.
             shown = self._shown
             first = shown.setdefault(observation.height, (observation, node))

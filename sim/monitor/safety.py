@@ -216,7 +216,7 @@ class CommitMonotonicity(Monitor):
             block = self._context.block(seen.block)
             parent = None if block is None else block.parent
             remember(self._parents, seen.block, parent)
-        if parent is not None and parent != last.block:
+        if parent is not None and parent != last.block and self._context.chained:
             self._fire(
                 node, now_ns, since_ns, height=seen.height, parent=parent, block_before=last.block
             )
@@ -289,7 +289,7 @@ class Validity(Monitor):
 
     @classmethod
     def applies(cls, context: MonitorContext) -> bool:
-        return context.knows_blocks
+        return context.knows_blocks and context.chained
 
     def _committed(self, node: int, now_ns: int, seen: Committed) -> None:
         if seen.block in self._seen or seen.height <= self._highest - KEEP:
@@ -311,15 +311,16 @@ class Validity(Monitor):
             seen.height,
         ):
             return "not_the_block_observed"
-        if self._context.certified and block.justify.block != block.parent:
+        main = not self._context.baseline
+        if main and block.justify.block != block.parent:
             return "certificate_not_of_its_parent"
         parent = self._context.block(block.parent)
         if parent is not None:
             if block.height != parent.height + 1:
                 return "height_not_above_its_parent"
-            if block.epoch == parent.epoch and block.view <= parent.view:
+            if main and block.epoch == parent.epoch and block.view <= parent.view:
                 return "view_not_above_its_parent"
-        fault = self._certificate_fault(block) if self._context.certified else None
+        fault = self._certificate_fault(block) if main else None
         return fault or self._payload_fault(block)
 
     def _certificate_fault(self, block: Block) -> str | None:

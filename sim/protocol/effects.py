@@ -10,6 +10,7 @@ from typing import NamedTuple, TypeAlias
 from sim.protocol.gate import VerifiedQC, VerifiedTC
 from sim.protocol.messages import Message
 from sim.protocol.types import QC, TC, BlockId, Evidence, PayloadRef, Timeout, ValidatorId
+from sim.protocol.words import Certificate
 
 
 class PersistentState(NamedTuple):
@@ -107,8 +108,7 @@ class ViewChanged(NamedTuple):
     epoch: int
     view: int
     reason: str
-    """certificate | timeout (by a TC) | sync (joined timeouts of a view ahead) | epoch |
-    join (HotStuff: by its own vote)."""
+    """certificate | timeout (by a TC) | sync (joined timeouts of a view ahead) | epoch."""
 
 
 class EpochChanged(NamedTuple):
@@ -188,5 +188,13 @@ Observation: TypeAlias = (
 )
 
 Effect: TypeAlias = (
-    Send | Broadcast | SetTimer | Persist | RequestPayload | RequestBlocks | Observation
+    Send
+    | Broadcast
+    | SetTimer
+    | Persist
+    | RequestPayload
+    | RequestBlocks
+    | Observation
+    | Certificate
 )
+"""A certificate stands for itself: a protocol of rules has put it together."""

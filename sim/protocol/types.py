@@ -211,6 +211,8 @@ class Block:
     evidence: tuple[Evidence, ...] = ()
     signature: bytes = field(default=b"", compare=False)
     """The proposer's, over the id; set at the edge, never part of the id."""
+    others: tuple[BlockId, ...] = ()
+    """Further parents, in protocols whose blocks are a graph."""
     id: BlockId = field(init=False)
 
     def __post_init__(self) -> None:
@@ -227,7 +229,11 @@ class Block:
             tuple(tuple(vote[:4]) for vote in self.attendance),
             tuple(e.key() for e in self.evidence),
         )
-        object.__setattr__(self, "id", digest("block", content))
+        object.__setattr__(self, "id", digest("block", content, *self.others))
+
+    @property
+    def parents(self) -> tuple[BlockId, ...]:
+        return (self.parent, *self.others)
 
     def signed_bytes(self) -> bytes:
         return canonical("block", self.id)

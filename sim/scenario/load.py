@@ -12,6 +12,7 @@ from collections.abc import Sequence
 from pathlib import Path as FilePath
 from typing import Any
 
+from sim.scenario import own
 from sim.scenario.model import DURATION_NS, Point, Scenario, validate, with_values
 from sim.scenario.naming import own_name
 from sim.scenario.settle import Settler, settled
@@ -49,13 +50,16 @@ def load_scenario(
     overrides: Sequence[str] = (),
     seed: int | None = None,
     replicates: int | None = None,
+    *,
+    run_code: bool = True,
 ) -> Scenario:
     """Load, resolve and check the scenario at `path`.
 
     `overrides`: `a.b.c=value` each, applied in order, checked as if they stood in the file; `seed`
     and `replicates` replace the file's. A shorter `duration` among them may end the run before
     events of the file (`Scenario.fallen_away`). Raises ScenarioErrors with all that is wrong, and
-    OSError where the file cannot be read.
+    OSError where the file cannot be read. The user's own classes are loaded to be checked, which
+    runs their code: not without `run_code`, and not for the scenario of a stored run.
     """
     errors: list[ScenarioError] = []
     extra = list(overrides)
@@ -71,14 +75,28 @@ def load_scenario(
     settled(root, errors, whole=True)
     refuse_unsettled(root, errors)
     _own_keys(root, FilePath(path), errors)
+    own.read_files(root, os.fspath(path))
     scenario, found = _checked(root, errors)
     is_set = root.content.get("duration", stated) is not stated
     if found and is_set and all(error.file != "--set" for error in found):
         root.content.setdefault("shortened_from", stated)
         scenario, found = _checked(root, errors)
+    if run_code and not _is_stored(FilePath(path)):
+        found += _own_errors(root, None if found else scenario)
     if found or scenario is None:
         raise ScenarioErrors(sorted(found, key=_file_order(os.fspath(path))))
     return scenario
+
+
+def _is_stored(path: FilePath) -> bool:
+    return path.name == "scenario.yaml" and path.with_name("manifest.json").exists()
+
+
+def _own_errors(root: YamlNode, scenario: Scenario | None) -> list[ScenarioError]:
+    """Return what is wrong with the user's own classes, at every point if the scenario is valid."""
+    plains = scenario.plain_points() if scenario and scenario.sweep else [root.plain()]
+    found = map(own.checked, plains)
+    return [error for findings, in_files in found for error in _placed(root, findings) + in_files]
 
 
 def _checked(

@@ -15,7 +15,7 @@ from sim.attacks.kinds import Attack
 from sim.faults.kinds import AnyFault
 from sim.scenario.alerts import Alerts
 from sim.scenario.checks import Check
-from sim.scenario.protocols import CRETO, Protocol
+from sim.scenario.protocols import CRETO, Clients, OwnMonitor, Protocol
 from sim.scenario.recording import STANDARD, Record
 from sim.scenario.rules.applied import broken_rules
 from sim.scenario.rules.rulebook import inside
@@ -38,6 +38,7 @@ from sim.settings.reading import read_fields
 from sim.world.agents.settings import Agents
 from sim.world.cloud.settings import Clouds
 from sim.world.compliance.settings import Compliance
+from sim.world.crypto.schemes import Scheme
 
 __all__ = ["Network", "Point", "Scenario", "validate", "with_values"]
 
@@ -79,7 +80,7 @@ class Scenario:
     consensus: Consensus
     """Timers, blocks and dissemination."""
     protocol: Protocol = CRETO
-    """Protocol of the validators: the main one, or a published one as a baseline."""
+    """Protocol of the validators: the main one, a published one, or your own."""
     weights: Weights = Weights()
     """Voting weights."""
     quorum: Quorum = Quorum()
@@ -90,6 +91,10 @@ class Scenario:
     """Operations that validators' operators submit."""
     crypto: Crypto = Crypto()
     """Signatures."""
+    signatures: Scheme | None = None
+    """Signature scheme of the messages between validators. Default: ML-DSA-87."""
+    clients: Clients | None = None
+    """A simple load of transactions, in place of agents. Default: none."""
     agents: Agents | None = None
     """Agents that use the network. Default: none."""
     clouds: Clouds | None = None
@@ -99,14 +104,17 @@ class Scenario:
     """Faults that occur."""
     adversaries: tuple[Attack, ...] = ()
     """Attacks that are carried out."""
+    monitors: tuple[OwnMonitor, ...] | None = None
+    """Invariants of your own, beside those that are always watched."""
     alerts: Alerts | None = None
     """Changes to the built-in alert rules, and further rules. By default the built-in rules are
     evaluated."""
     storage: Literal["memory", "rocksdb"] | None = None
     """Storage of stakes, reputations and the audit log. Default: memory."""
     start_from: Annotated[str, Text(300, what="the path of a run")] | None = None
-    """Path of an earlier run with `storage: rocksdb`, relative to the working folder. Its final
-    stakes and reputations are used at genesis, and its audit log is continued. Default: none."""
+    """Path of an earlier run with `storage: rocksdb`, from the working folder or else the
+    scenario's. Its final stakes and reputations are used at genesis, and its audit log is
+    continued. Default: none."""
     compliance: Compliance | None = None
     """Audit log, access control and personal data. Default: none of it."""
     expect: tuple[Check, ...]
@@ -135,6 +143,12 @@ class Scenario:
             kind = getattr(values[item], "kind", "")
             names.add(".".join(map(str, item)) + (kind and f" ({kind})"))
         return sorted(names)
+
+    def plain_points(self) -> list[dict[str, Any]]:
+        """Return the plain YAML values of each point, unchecked."""
+        sweep = self.sweep
+        varied = [{}] if sweep is None else [values_at(sweep, ranks) for ranks in sweep.indices()]
+        return [with_values(self, values)[0] for values in varied]
 
     def points(self) -> tuple[Point, ...]:
         """Return one scenario for each point of the sweep, or this one if there is no sweep.

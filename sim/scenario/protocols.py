@@ -1,4 +1,4 @@
-"""Which protocol the validators run, and how long messages between them take: two unions.
+"""Which protocol the validators run, its clients and monitors, and how long messages take.
 
 Owns: the fields of each kind. Must not know: what a protocol does, which other sections it can do
 without (`rules/protocol.py` does).
@@ -6,9 +6,12 @@ without (`rules/protocol.py` does).
 
 from __future__ import annotations
 
-from typing import Annotated, Literal, TypeAlias
+from dataclasses import asdict
+from typing import Annotated, Any, Literal, TypeAlias
 
-from sim.settings.fields import ByKind, Count, duration, settings
+from sim.protocol.rules import Rules
+from sim.settings.fields import ByKind, Count, Flag, duration, rate, settings, size
+from sim.settings.own import ClassName, ClassSettings, load, settings_of
 
 
 @settings
@@ -23,39 +26,89 @@ CRETO = Creto()
 
 @settings
 class Pbft:
-    """PBFT with equal validators: each sends `prepare` and `commit` to all."""
+    """PBFT: each sends `prepare` and `commit` to all."""
 
     kind: Literal["pbft"]
     checkpoint_interval: Annotated[int, Count(1, 10_000)] = 16
-    """Number of blocks between checkpoints. A view change carries one certificate for each block
-    since the last checkpoint (assumption: 16; 467 kB each at 150 validators)."""
+    """Number of blocks between checkpoints. The primary stays within two such intervals of the last
+    stable one (assumption: 16)."""
 
 
 @settings
 class HotStuff:
-    """Chained HotStuff with equal validators: one vote in each view, final after three
-    certificates."""
+    """Chained HotStuff: one vote in each view, final after three certificates."""
 
     kind: Literal["hotstuff"]
     reign: Annotated[int, Count(1, 10**9)] = 1
     """Number of consecutive views with the same leader."""
+    repeat_votes: Annotated[bool, Flag()] | None = None
+    """Whether who gives a view up tells everybody the vote that its leader was to collect. Without
+    that, as in the paper, a commit takes four leaders in a row who are up. Default: true."""
 
 
 @settings
 class Tendermint:
-    """Tendermint with equal validators: each sends prevotes and precommits to all."""
+    """Tendermint: each sends prevotes and precommits to all."""
 
     kind: Literal["tendermint"]
 
 
 @settings
 class Streamlet:
-    """Streamlet with equal validators: epochs follow the clock and last `consensus.timer_base`."""
+    """Streamlet: epochs follow the clock and last `consensus.timer_base`."""
 
     kind: Literal["streamlet"]
 
 
-Protocol: TypeAlias = Annotated[Creto | Pbft | HotStuff | Tendermint | Streamlet, ByKind()]
+@settings
+class Simplex:
+    """Simplex: each sends a vote and a finalize message to all."""
+
+    kind: Literal["simplex"]
+
+
+@settings
+class OwnProtocol:
+    """A protocol of your own: a subclass of `sim.protocol.rules.Rules`."""
+
+    kind: ClassName
+    """`file.py:Class`, counted from the scenario's folder, or `package.module:Class`."""
+    settings: ClassSettings | None = None
+    """Values for the annotated attributes of the class."""
+
+
+Protocol: TypeAlias = Annotated[
+    Creto | Pbft | HotStuff | Tendermint | Streamlet | Simplex | OwnProtocol, ByKind()
+]
+
+
+def rules_of(protocol: Protocol) -> tuple[type[Rules], dict[str, Any]]:
+    """Return the class of any protocol but the main one, and its settings by attribute."""
+    if isinstance(protocol, OwnProtocol):
+        rules = load(protocol.kind)
+        return rules, settings_of(rules, Rules, protocol.settings)[0]
+    stated = {k: v for k, v in asdict(protocol).items() if k != "kind" and v is not None}
+    return load(f"sim.protocol.baselines.{protocol.kind}:{type(protocol).__name__}"), stated
+
+
+@settings
+class OwnMonitor:
+    """An invariant of your own: a subclass of `sim.protocol.invariant.Invariant`."""
+
+    kind: ClassName
+    """`file.py:Class`, counted from the scenario's folder, or `package.module:Class`."""
+    settings: ClassSettings | None = None
+    """Values for the annotated attributes of the class."""
+
+
+@settings
+class Clients:
+    """An even stream of transactions, without agents. They travel inside the blocks."""
+
+    rate_nhz: Annotated[int, rate("0.001 /s", "10000000 /s")]
+    """Transactions of all clients together."""
+    size_bytes: Annotated[int, size("1 B", "1 MiB")] = 512
+    """Size of one transaction."""
 
 
 @settings

@@ -32,7 +32,7 @@ def warnings_of(scenario: Scenario) -> list[str]:
     """Return one sentence for each thing to know, in a fixed order."""
     found = [*_look_alikes("title", scenario.title), *_look_alikes("question", scenario.question)]
     if isinstance(scenario.protocol, Creto):
-        # The others have equal weights and a quorum of n - f.
+        # The others have stakes for weights and a quorum of n - f.
         found += [*_effective_cap(scenario), *_liveness(scenario)]
     return found + _demand(scenario)
 

@@ -378,6 +378,7 @@ def written(plain: object) -> str:
 
     Representer.add_representer(Decimal, decimal)
     Representer.add_representer(str, text)
+    Representer.add_multi_representer(str, lambda each, value: text(each, str(value)))
     yaml = YAML()
     yaml.Representer = Representer
     yaml.width = 100

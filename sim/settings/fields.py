@@ -470,14 +470,23 @@ class ByKind(Choice):
         return {
             name: member
             for member in typing.get_args(union)
-            for name in typing.get_args(members_of(member)["kind"])
+            for name in _names(members_of(member)["kind"])
         }
 
     def tag(self, value: Mapping[str, Any], kinds: Iterable[str]) -> Any:
-        return value.get("kind")
+        kind = value.get("kind")
+        return OWN if isinstance(kind, str) and (":" in kind or ".py" in kind) else kind
 
     def __get_pydantic_core_schema__(self, source: Any, handler: Any) -> Any:
         return self._schema(source, handler, "kind", "{names}", ", ".join(self.kinds_of(source)))
+
+
+OWN = "file.py:Class"
+"""Stands for all kinds that name a class of a user's own."""
+
+
+def _names(kind: Any) -> tuple[str, ...]:
+    return typing.get_args(kind) if typing.get_origin(kind) is typing.Literal else (OWN,)
 
 
 @cache

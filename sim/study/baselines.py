@@ -29,6 +29,7 @@ from sim.scenario.protocols import (
     HotStuff,
     Pbft,
     Protocol,
+    Simplex,
     Streamlet,
     Tendermint,
 )
@@ -50,6 +51,7 @@ PROTOCOLS: tuple[Protocol, ...] = (
     Pbft(kind="pbft"),
     Tendermint(kind="tendermint"),
     Streamlet(kind="streamlet"),
+    Simplex(kind="simplex"),
 )
 WARM_UP_BLOCKS = 3
 """Commits before the first one that counts."""
@@ -244,5 +246,5 @@ def draw(data: pl.DataFrame) -> Figure:
         axes.set(xscale="log", yscale="log", xlabel="validators", title=label)
         axes.set_xticks(sizes[::2], [str(size) for size in sizes[::2]])
         axes.xaxis.minorticks_off()
-    figure.legend(*panels[0].get_legend_handles_labels(), loc="outside upper center", ncols=5)
+    figure.legend(*panels[0].get_legend_handles_labels(), loc="outside upper center", ncols=6)
     return figure

@@ -32,11 +32,13 @@ import polars as pl
 
 from sim.record.folders import folder_name
 from sim.record.machine import source_digest, versions
+from sim.record.own_files import keep
 from sim.record.runs import Run, RunError, open_run
 from sim.record.store import write_frame, write_json, write_text
 from sim.scenario.estimate import memory_shortage
 from sim.scenario.load import load_scenario
 from sim.scenario.model import Scenario
+from sim.scenario.own import own_files
 from sim.study import resources
 from sim.study.overview import Results, results_of
 from sim.study.resources import Resource, Unworkable, grows
@@ -465,10 +467,14 @@ def measure_capacity(
 def _folder(scenario: Scenario, plan: CapacityRequest, out: Path) -> Path:
     """Return the directory of this very search, made where it is new."""
     asked = {"scenario": scenario.digest, "source": source_digest(), **asdict(plan)}
+    asked |= {
+        name: hashlib.sha256(text).hexdigest() for name, (_, text) in own_files(scenario).items()
+    }
     digest = hashlib.sha256(json.dumps(asked, sort_keys=True).encode()).hexdigest()
     path = out / folder_name(scenario.name) / f"capacity-{plan.of}-{digest[:8]}"
     path.mkdir(parents=True, exist_ok=True)
     write_json(path / "plan.json", {"schema": SCHEMA, **asked})
+    keep(path, own_files(scenario))
     write_text(path / "scenario.yaml", scenario.to_yaml())
     return path
 
@@ -590,7 +596,7 @@ def open_capacity(path: str | Path) -> Capacity:
     summary = json.loads((where / "summary.json").read_text(encoding="utf-8"))
     asked = json.loads((where / "plan.json").read_text(encoding="utf-8"))
     plan = CapacityRequest(**{name: asked[name] for name in CapacityRequest.__dataclass_fields__})
-    scenario = load_scenario(where / "scenario.yaml")
+    scenario = load_scenario(where / "scenario.yaml", run_code=False)
     edge = Bracket(summary["held"], summary["failed"], summary["why"])
     found = Capacity(where, scenario, plan, edge, tuple(_trials_of(where)))
     top, again = found.bottleneck, summary["relief"]

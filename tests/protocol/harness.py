@@ -67,7 +67,7 @@ def draw(*parts: object) -> int:
 
 
 def sign(signer: int, said: bytes) -> bytes:
-    return hashlib.sha256(signer.to_bytes(4, "big") + said).digest()[:8]
+    return hashlib.sha256(signer.to_bytes(4, "big", signed=True) + said).digest()[:8]
 
 
 def settings(**changes: Any) -> ConsensusParameters:

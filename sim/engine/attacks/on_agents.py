@@ -6,7 +6,7 @@ Must not know what an attack does, nor how the plane carries it out.
 from __future__ import annotations
 
 from functools import partial
-from typing import NamedTuple
+from typing import NamedTuple, cast
 
 from simpy.events import URGENT
 
@@ -128,8 +128,7 @@ class AgentAttackSchedule:
         """Return the core of the first validator that is up: what it knows everybody can know."""
         for node, core in zip(self._nodes, self._cores, strict=True):
             if node.up:
-                assert isinstance(core, Validator)
-                return core
+                return cast("Validator", core)
         return None
 
     def _turn(self, rank: int, on: bool) -> None:

@@ -12,7 +12,7 @@ from typing import Any, cast
 
 from simpy.events import URGENT
 
-from sim.attacks.base import Coalition, ValidatorAttack
+from sim.attacks.base import Coalition, OwnAttack, ValidatorAttack
 from sim.attacks.triggers import trigger_of
 from sim.engine.attacks.attach import AttackedCore, TimedAttack
 from sim.engine.faults.injector import attack_row
@@ -21,9 +21,11 @@ from sim.engine.faults.rollouts import RolloutState
 from sim.engine.genesis import Census
 from sim.engine.validators.driver import Driver
 from sim.monitor.monitors import Monitors
+from sim.protocol.hosting.replica import Replica
 from sim.protocol.validator import Validator
 from sim.record.recorder import Sink
 from sim.scenario.model import Scenario
+from sim.settings.own import instance
 from sim.world.chance import Chance
 from sim.world.network.links import FOREVER_NS
 
@@ -43,7 +45,7 @@ def validator_attacks(
         place = version_of(scenario, attack.nodes)
         timed = TimedAttack(
             index,
-            copy(attack),
+            instance(attack, ValidatorAttack) if isinstance(attack, OwnAttack) else copy(attack),
             attack.start_ns,
             FOREVER_NS if attack.end_ns is None else attack.end_ns,
             trigger_of(attack.when, chance, attack_key(index)),
@@ -97,6 +99,8 @@ def _coalition(
 
     def second_core(me: int) -> Validator:
         core = cores[me]
+        if isinstance(core, Replica):
+            return cast("Validator", core.twin())
         made = Validator(me, core.parameters, core.ledger)
         driver.nodes[me].copies.append(made)
         return made

@@ -14,11 +14,12 @@ from sim.attacks.twins import Twins
 from sim.engine.agents.parameters import region_names, registration_bytes, shard_hosts
 from sim.engine.clouds.resolve import firewall_rules
 from sim.engine.genesis import Census
-from sim.faults.base import AgentTargets, Injection, Span, ValidatorFault
+from sim.faults.base import AgentTargets, Injection, OwnFault, Span, ValidatorFault
 from sim.faults.kinds import LinkFault, OnLinks, Outage, Partition
 from sim.faults.places import in_place, members, names_of, places_of
 from sim.faults.rollout import Rollout
 from sim.scenario.model import Scenario
+from sim.settings.own import instance
 from sim.settings.selection import End, RunningVersion
 from sim.world.network.links import LinkRule
 
@@ -96,6 +97,8 @@ def fault_injections(scenario: Scenario, census: Census) -> list[Injection]:
     for index, fault in enumerate(scenario.faults):
         if isinstance(fault, Rollout) or fault.at_ns >= scenario.duration_ns:
             continue
+        if isinstance(fault, OwnFault):
+            fault = instance(fault, ValidatorFault)
         draws = fault_key(scenario, index)
         injections = _injections(fault, index, draws, census, scenario.duration_ns)
         if scenario.agents is None:

@@ -28,11 +28,12 @@ from sim.protocol.effects import (
     ViewChanged,
 )
 from sim.protocol.ledger import Ledger, LedgerState
-from sim.protocol.messages import Proposal, TimeoutMessage
+from sim.protocol.messages import Sizes, TimeoutMessage
+from sim.protocol.multi_signature import members as signers_of
 from sim.protocol.types import QC, TC, Block, BlockId, EpochParameters, Evidence, Operation, digest
 from sim.protocol.weighted_voting import PPM, effective_cap_ppm
+from sim.protocol.words import Certificate
 from sim.record.tables import NO_ID, table_of
-from sim.world.crypto.suites import SIGNATURE_BYTES
 
 _SECOND = 1_000_000_000
 _SETTLED_AFTER = 64
@@ -50,6 +51,8 @@ class _BlockRecord:
     block: Block
     size_bytes: int
     proposed_ns: int
+    height: int
+    """Its place in the order of commits. In a graph of blocks only its commit tells."""
     certified_ns: int = -1
     committed_ns: int = -1
     quorum_ns: int = -1
@@ -73,7 +76,12 @@ class ChainRows:
         honest: int,
         ledger: Ledger | None,
         first: EpochParameters,
+        sizes: Sizes,
+        *,
+        chained: bool = True,
     ) -> None:
+        self.sizes = sizes
+        self._chained = chained
         self._rows = rows
         self._row = rows.append_row
         self._regions = regions
@@ -123,11 +131,10 @@ class ChainRows:
         """Count its commits again: the adversary has let go of it."""
         self._honest |= 1 << node
 
-    def proposed(self, proposal: Proposal, now_ns: int, size_bytes: int) -> None:
+    def proposed(self, block: Block, now_ns: int, size_bytes: int) -> None:
         """Note a proposal as it leaves its proposer."""
-        block = proposal.block
         if block.id not in self._blocks:
-            self._blocks[block.id] = _BlockRecord(block, size_bytes, now_ns)
+            self._blocks[block.id] = _BlockRecord(block, size_bytes, now_ns, block.height)
 
     def block_of(self, block_id: BlockId) -> Block | None:
         """Return a proposed block; None once it is written."""
@@ -154,6 +161,16 @@ class ChainRows:
         return True
 
     # -- chain --------------------------------------------------------------------------------
+
+    def first_certificate(self, certificate: Certificate) -> Certified | None:
+        """Return the observation of a certificate of words, if it is the first of its block."""
+        _, view, height, value, signers, _ = certificate
+        record, pinned = self._blocks.get(value), self._fixed
+        if record is None or record.certified_ns >= 0 or record.block.view != view or not pinned:
+            return None
+        weight = sum([pinned.weights.weights[who] for who in signers_of(signers)])
+        enough = weight >= pinned.quorum
+        return Certified(QC(height, view, value, signers), weight) if enough else None
 
     def _certified(self, node: int, now_ns: int, seen: Certified) -> None:
         qc = seen.qc
@@ -184,7 +201,7 @@ class ChainRows:
             signers=signers,
             weight=weight,
             quorum=0 if parameters is None else parameters.quorum,
-            size_bytes=signers * SIGNATURE_BYTES,
+            size_bytes=self.sizes.of_signers(signers),
         )
 
     def _committed(self, node: int, now_ns: int, seen: Committed) -> None:
@@ -197,6 +214,7 @@ class ChainRows:
             return
         record.holders |= 1 << node
         if record.committed_ns < 0 and self._honest >> node & 1:
+            record.height = seen.height
             self._first_committed(record, now_ns)
         if record.quorum_ns >= 0:
             return
@@ -211,15 +229,15 @@ class ChainRows:
         """Note a block that an honest validator is the first to commit."""
         block = record.block
         record.committed_ns = self.last_commit_ns = now_ns
-        if block.height > self.height:
-            self.height, self.tip = block.height, block.id
+        if record.height > self.height:
+            self.height, self.tip = record.height, block.id
         else:
             # Each validator commits height after height: another block has this height already.
             self._split = True
         if self._ledger is not None:
             self._applied(block, self._ledger, now_ns)
         if not self._split:
-            self._write_below(self.height - _SETTLED_AFTER)
+            self._write_below(block.height - _SETTLED_AFTER)
 
     def _quorum_committed(self, record: _BlockRecord, now_ns: int) -> None:
         """Count a block as committed; its parents with it, whatever weights their epoch had."""
@@ -240,7 +258,8 @@ class ChainRows:
         settled = [
             key
             for key, record in self._blocks.items()
-            if record.block.height <= limit and (record.quorum_ns >= 0 or record.committed_ns < 0)
+            if record.block.height <= limit
+            and (record.quorum_ns >= 0 or (record.committed_ns < 0 and self._chained))
         ]
         for key in settled:
             record = self._blocks.pop(key)
@@ -273,13 +292,13 @@ class ChainRows:
         following = self._epochs.get(block.epoch + 1)
         if following is not None and block.height > following.root_height:
             return "tail"
-        return "orphaned" if block.height <= self.height else "pending"
+        return "orphaned" if block.height <= self.height and self._chained else "pending"
 
     def _write(self, record: _BlockRecord, status: str) -> None:
         block = record.block
         self._row(
             "blocks",
-            height=block.height,
+            height=record.height if self._chained or record.committed_ns >= 0 else self.height + 1,
             block=block.id.hex(),
             parent=block.parent.hex(),
             epoch=block.epoch,
@@ -508,7 +527,7 @@ class ChainRows:
 
     def finish(self) -> None:
         """Write the blocks that are still open when the run ends; of rival histories one lasts."""
-        history = self._history() if self._split else None
+        history = self._history() if self._split and self._chained else None
         for key, record in self._blocks.items():
             undone = history is not None and record.committed_ns >= 0 and key not in history
             self._write(record, "orphaned" if undone else self._status(record))
@@ -518,7 +537,7 @@ class ChainRows:
     def _end(self) -> None:
         """Write how the chain stands, and who still tries to go on."""
         epoch, view = self._gave_up
-        pinned = self.epoch_of(epoch)
+        pinned = self.epoch_of(epoch) if epoch >= 0 else None
         weights = () if pinned is None else pinned.weights.weights
         signing = sum(weight for who, weight in enumerate(weights) if self._giving_up >> who & 1)
         self._row(

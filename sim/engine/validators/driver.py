@@ -32,16 +32,17 @@ from sim.protocol.effects import (
 )
 from sim.protocol.events import BlocksReceived, Event, MessageReceived, PayloadReady, TimerFired
 from sim.protocol.messages import (
-    STATEMENTS,
     BlocksRequest,
     BlocksResponse,
     Message,
     Proposal,
+    is_statement,
     wire_size_bytes,
 )
+from sim.protocol.types import Block
+from sim.protocol.words import FARTHEST, Again, Certificate, Word, parts
 from sim.world.agents.kinds import NEVER
 from sim.world.crypto.signing import Signatures
-from sim.world.crypto.suites import SIGNATURE_BYTES
 from sim.world.payload import Payload
 
 
@@ -75,6 +76,7 @@ class Driver(MessageReceiver):
             RequestPayload: self._request_payload,
             RequestBlocks: self._request_blocks,
             Certified: self._certified,
+            Certificate: self._assembled,
             Dropped: self._dropped,
             Delayed: self._hold_back,
             Alarm: self._set_alarm,
@@ -191,6 +193,12 @@ class Driver(MessageReceiver):
         self.transport.remember(node, ((effect.qc.id(), 0),))
         self._monitors.observe(node.id, self.queue.now_ns, effect)
 
+    def _assembled(self, node: Node, certificate: Certificate) -> None:
+        self.transport.remember(node, ((certificate.signed_bytes(), 0),))
+        seen = self._chain_rows.first_certificate(certificate)
+        if seen is not None:
+            self._monitors.observe(node.id, self.queue.now_ns, seen)
+
     def _dropped(self, node: Node, effect: Dropped) -> None:
         if effect.refs:
             self.payload.give_back(node.id, effect.refs)
@@ -204,8 +212,9 @@ class Driver(MessageReceiver):
         if to == node.id:
             self.transport.loop_back(node, message, ready)
             return
-        size = self._size(message)
-        if type(message) is Proposal:
+        size = self._sizes.get(type(message))
+        if size is None or not is_statement(message):
+            size = self._size(message)
             self._proposed(node, message, size)
         self.transport.send(node, to, message, size, ready)
 
@@ -214,26 +223,29 @@ class Driver(MessageReceiver):
         if self.signatures.needs_signature(node.id, message):
             message, ready = self._signed(node, message)
         size = self._size(message)
-        if type(message) is Proposal:
-            self._proposed(node, message, size)
+        self._proposed(node, message, size)
         self.transport.broadcast(node, message, size, ready)
 
-    def _proposed(self, node: Node, proposal: Proposal, size_bytes: int) -> None:
+    def _proposed(self, node: Node, message: Message, size_bytes: int) -> None:
         """Note a proposal as it leaves, unless its sender made it up in another's name."""
-        if proposal.block.proposer != node.id and not self.signatures.verify(node.id, proposal):
-            return
         now = self.queue.now_ns
-        self._chain_rows.proposed(proposal, now, size_bytes)
-        self._monitors.proposed(proposal.block, now)
+        if isinstance(message, Proposal):
+            if message.block.proposer == node.id or self.signatures.verify(node.id, message):
+                self._chain_rows.proposed(message.block, now, size_bytes)
+                self._monitors.proposed(message.block, now)
+        elif isinstance(message, (Word, Again)) and not is_statement(message):
+            # A member may hide its proposal inside any message.
+            for part in parts(message):
+                if isinstance(part, Block) and 0 <= part.view | part.epoch < FARTHEST:
+                    self._chain_rows.proposed(part, now, size_bytes)
 
     def _size(self, message: Message) -> int:
         """Return the size on the wire; all votes are equal, and so are all timeouts."""
-        kind = type(message)
-        size = self._sizes.get(kind)
+        if not is_statement(message):
+            return wire_size_bytes(message, self._chain_rows.sizes)
+        size = self._sizes.get(type(message))
         if size is None:
-            size = wire_size_bytes(message, SIGNATURE_BYTES)
-            if kind in STATEMENTS:
-                self._sizes[kind] = size
+            size = self._sizes[type(message)] = wire_size_bytes(message, self._chain_rows.sizes)
         return size
 
     def _signed(self, node: Node, message: Message) -> tuple[Message, int]:
@@ -303,5 +315,5 @@ class Driver(MessageReceiver):
 
     def _request_blocks(self, node: Node, effect: RequestBlocks) -> None:
         request = BlocksRequest(effect.wanted, effect.above_height, effect.epoch)
-        size = wire_size_bytes(request, SIGNATURE_BYTES)
+        size = self._size(request)
         self.transport.send(node, effect.peer, request, size, self.queue.now_ns)

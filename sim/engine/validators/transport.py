@@ -22,8 +22,8 @@ from sim.engine.validators.node import Node
 from sim.engine.validators.traffic import ConsensusTraffic, Flow
 from sim.engine.validators.verification_cost import NO_LOAD, Load, load_of
 from sim.monitor.base import kind_of
-from sim.protocol.baselines.messages import ReproposalMessage
-from sim.protocol.messages import STATEMENTS, Message, Proposal, TimeoutCertificateMessage
+from sim.protocol.messages import Message, Proposal, TimeoutCertificateMessage, is_statement
+from sim.protocol.words import Again, BlockWord, Word
 from sim.scenario.sections import Dissemination, Star, Tree
 from sim.world.chance import U64, Chance, begin, proceed, proceed_array
 from sim.world.crypto.costs import CostModel, attempt_thresholds
@@ -202,6 +202,10 @@ def about(message: Message) -> tuple[int, int]:
 
     Of many votes or blocks it is the first one's.
     """
+    if isinstance(message, Word):
+        return min(message.height, 1 << 62), min(message.view, 1 << 62)
+    if isinstance(message, Again):
+        return NOWHERE, NOWHERE
     part: Any = message[0]
     if type(part) is tuple:
         part = part[0] if part else message
@@ -224,7 +228,8 @@ class Transport:
     """The wires and computers of all validators.
 
     What reaches a core goes to `receiver`. `revocable`: validators may crash, so what has not
-    left yet has to be known.
+    left yet has to be known. `aggregate_ns`: what each signer adds to the verification of a
+    certificate that is one signature.
     """
 
     def __init__(
@@ -240,11 +245,13 @@ class Transport:
         traffic: ConsensusTraffic,
         receiver: MessageReceiver,
         revocable: bool,
+        aggregate_ns: int | None = None,
     ) -> None:
         self.queue = env.queue
         self.nodes = nodes
         self.tables = tables
         self.costs = costs
+        self._aggregate_ns = aggregate_ns
         self.links = links
         self._dissemination = dissemination
         self._members = list(range(len(nodes)))
@@ -291,7 +298,7 @@ class Transport:
         self, sender: int, message: Message, size_bytes: int, relay: BroadcastRelay | None = None
     ) -> Transmission:
         fixed = self._statements.get(type(message))
-        if fixed is not None:
+        if fixed is not None and is_statement(message):
             return Transmission(
                 sender, message, size_bytes, _ONE, fixed[0], fixed[1], relay, fixed[2]
             )
@@ -300,7 +307,7 @@ class Transport:
         work = load.loose * costs.verify_ns + costs.decode_ns(size_bytes)
         flow = self._traffic.flow(message)
         risk = self._worst_loss * -(-size_bytes // _PACKET_BYTES) << _LOSS_BITS
-        if type(message) in STATEMENTS:
+        if is_statement(message):
             self._statements[type(message)] = (work, flow, risk)
         return Transmission(sender, message, size_bytes, load, work, flow, relay, risk)
 
@@ -325,7 +332,7 @@ class Transport:
         number = source.id << 32 | source.sequence
         how = self._dissemination
         relay = None
-        if isinstance(how, Star) or type(message) not in _SPREAD:
+        if isinstance(how, Star) or not isinstance(message, _SPREAD):
             others = [node for node in self._members if node != source.id]
             targets = star_order(others, self._order_key, number)
         elif isinstance(how, Tree):
@@ -488,8 +495,12 @@ class Transport:
         if sent.certificates:
             known = node.verified
             for key, signatures in sent.certificates:
-                if key not in known:
+                if key in known:
+                    continue
+                if self._aggregate_ns is None:
                     fresh += signatures
+                else:
+                    work += self.costs.verify_ns + signatures * self._aggregate_ns
         if fresh:
             done = node.cpu.serve_split(now, work + fresh * self.costs.verify_ns)
         else:
@@ -542,5 +553,5 @@ class Transport:
 
 
 _ONE = Load(1)
-_SPREAD = (Proposal, TimeoutCertificateMessage, ReproposalMessage)
+_SPREAD = (Proposal, TimeoutCertificateMessage, BlockWord)
 """What is spread by tree or gossip; small statements always go straight."""

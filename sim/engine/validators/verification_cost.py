@@ -7,14 +7,6 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from sim.protocol.baselines.messages import (
-    BALLOTS,
-    HighQcMessage,
-    NewViewMessage,
-    Prepared,
-    ReproposalMessage,
-    ViewChangeMessage,
-)
 from sim.protocol.messages import (
     BlocksResponse,
     CertificateResponse,
@@ -29,6 +21,7 @@ from sim.protocol.messages import (
     VoteMessage,
 )
 from sim.protocol.types import QC, TC, Block, EpochProof, Evidence
+from sim.protocol.words import Again, Certificate, Word, parts
 
 
 class Load(NamedTuple):
@@ -40,7 +33,7 @@ class Load(NamedTuple):
 
 _ONE = Load(1)
 NO_LOAD = Load(0)
-_ONE_STATEMENT = (VoteMessage, OperationMessage, TimeoutMessage, *BALLOTS, NewViewMessage)
+_ONE_STATEMENT = (VoteMessage, OperationMessage, TimeoutMessage)
 _TCS: dict[int, tuple[TC, tuple[tuple[bytes, int], ...]]] = {}
 """Loads of TCs by object: whoever is behind is sent the same one, and its id hashes n timeouts."""
 _TCS_KEPT = 512
@@ -66,13 +59,11 @@ def load_of(message: Message) -> Load:
         blocks, proof = _of_blocks(message.blocks), _of_proof(message.proof)
         certificates = blocks.certificates + _qc(message.certificate) + proof.certificates
         return Load(blocks.loose + proof.loose, certificates)
-    if isinstance(message, HighQcMessage):
-        return Load(0, _qc(message.justify))
-    if isinstance(message, ReproposalMessage):
-        return Load(2, _qc(message.block.justify) + _qc(message.polka))
-    if isinstance(message, ViewChangeMessage):
-        held: tuple[Prepared, ...] = message.prepared
-        return Load(1 + len(held), sum((_qc(entry.qc) for entry in held), _qc(message.proof)))
+    if isinstance(message, (Word, Again)):
+        held = parts(message)
+        # Who holds a certificate of a value needs no other, whoever has signed it.
+        known = {c.signed_bytes(): c.signers.bit_count() for c in held if type(c) is Certificate}
+        return Load(sum([isinstance(part, Word) for part in held]), tuple(known.items()))
     return NO_LOAD
 
 

@@ -1,5 +1,4 @@
-"""Published protocols beside the main one, for comparison: HotStuff, PBFT, Tendermint, Streamlet.
+"""Published protocols beside the main one, written as `Rules`: to compare with, and to copy.
 
-Each is a state machine with the main protocol's contract, `handle(event, now_ns) -> effects`, under
-the same driver. All weights are equal; there is no ledger, no epoch of membership, no evidence.
+A copy of any of these files runs as `protocol: {kind: copy.py:Class}`.
 """

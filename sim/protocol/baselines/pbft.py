@@ -1,160 +1,124 @@
-"""PBFT: the whole of it, with the view changes that replace a primary.
+"""PBFT: Castro and Liskov, OSDI 1999, section 4, with signatures. A sequence number is a height.
 
-Owns how views end and begin; `ordering` owns what happens in one. Must not know how effects are
-carried out.
-
-Source: Castro and Liskov, "Practical Byzantine Fault Tolerance", OSDI 1999, with signatures, and
-TOCS 20(4), 2002, where a new view names its view changes by digest. View changes go to all with the
-certificates they rest on; who lacks one that a new view names asks the primary for it.
+Blocks stand on one another where requests do not. So a replica prepares a block only after its
+parent, and what was prepared last says all: that one certificate is the set P of a view change, and
+a new view begins by preparing the highest of them again (the set O).
 """
 
-from __future__ import annotations
-
-from sim.protocol.baselines.electorate import Electorate
-from sim.protocol.baselines.messages import (
-    Declaration,
-    NewViewMessage,
-    ViewChangeMessage,
-    ViewChangeRequest,
-)
-from sim.protocol.baselines.ordering import Ordering
-from sim.protocol.baselines.view_change import chosen, unproved, view_to_join
-from sim.protocol.effects import Effect, Rejected, Send, ViewChanged
-from sim.protocol.messages import Message
-from sim.protocol.pacemaker import VIEWS_AHEAD, ConsensusParameters
-from sim.protocol.types import ValidatorId
+from sim.protocol.rules import Ballot, BlockWord, Certificate, Rules, Word
 
 
-class Pbft(Ordering):
-    """A replica of PBFT."""
+class Prepare(Ballot):
+    """A backup accepts the primary's block."""
 
-    def __init__(
-        self,
-        me: ValidatorId,
-        parameters: ConsensusParameters,
-        electorate: Electorate,
-        interval: int = 16,
-    ) -> None:
-        super().__init__(me, parameters, electorate, interval)
-        self._changes: dict[int, dict[ValidatorId, ViewChangeMessage]] = {}
-        self._new_view: NewViewMessage | None = None
-        self._waiting: tuple[ValidatorId, NewViewMessage] | None = None
 
-    def receive_of_views(self, sender: ValidatorId, message: Message, out: list[Effect]) -> None:
-        if isinstance(message, ViewChangeMessage):
-            self._on_view_change(sender, message, out)
-        elif isinstance(message, NewViewMessage):
-            self._on_new_view(sender, message, out)
-        elif isinstance(message, ViewChangeRequest):
-            self._on_request(sender, message, out)
+class Proposal(BlockWord):
+    """The pre-prepare: the primary's block, which stands for its prepare."""
 
-    def give_up(self, view: int, reason: str, out: list[Effect]) -> None:
-        """Leave the present view: tell all what is prepared here, and wait for `view`."""
-        self.epoch, self.changing = view, True
-        self._failures += 1
-        self._slots, self._held, self._waiting = {}, [], None
-        self._new_view = None
-        for old in [v for v in self._changes if v < view]:
-            del self._changes[old]
-        held = tuple(self._prepared[n] for n in sorted(self._prepared))
-        unsigned = ViewChangeMessage(
-            Declaration(self.me, b""),
-            view,
-            self.stable,
-            self.stable_block,
-            self.stable_proof,
-            held,
-        )
-        message = unsigned._replace(declaration=Declaration(self.me, unsigned.content()))
-        out.append(ViewChanged(view, self.view, reason))
-        self._vote(message, out)
-        self._arm(out)
+    counts_as = Prepare
 
-    def _on_view_change(
-        self, sender: ValidatorId, message: ViewChangeMessage, out: list[Effect]
-    ) -> None:
-        view, signer = message.view, message.declaration.signer
-        if view < self.epoch or (view == self.epoch and not self.changing):
-            return
-        if view > self.epoch + VIEWS_AHEAD:
-            out.append(Rejected(sender, "viewchange", "wrong_view"))
-            return
-        known = self._changes.setdefault(view, {})
-        if signer in known:
-            return
-        reason = unproved(message, self.electorate)
-        if reason is not None:
-            out.append(Rejected(sender, "viewchange", reason))
-            return
-        known[signer] = message
-        join = view_to_join(self._changes, self.epoch, self.electorate.faults)
-        if join is not None:
-            self.give_up(join, "sync", out)
-        if self.changing and view == self.epoch:
-            self._offer(out)
-            if self._waiting is not None:
-                sender, new_view = self._waiting
-                self._waiting = None
-                self._on_new_view(sender, new_view, out)
 
-    def _offer(self, out: list[Effect]) -> None:
-        """As the coming primary, begin the view with the first n - f view changes."""
-        known = self._changes.get(self.epoch, {})
-        if self.primary != self.me or len(known) < self.electorate.quorum:
-            return
-        if self._new_view is not None:
-            return
-        changes = tuple((s, known[s].declaration.said) for s in sorted(known))
-        unsigned = NewViewMessage(Declaration(self.me, b""), self.epoch, changes)
-        declared = Declaration(self.me, unsigned.content())
-        self._new_view = unsigned._replace(declaration=declared)
-        self._vote(self._new_view, out)
+class Commit(Ballot):
+    """The block is prepared here."""
 
-    def _on_request(
-        self, sender: ValidatorId, message: ViewChangeRequest, out: list[Effect]
-    ) -> None:
-        known = self._changes.get(message.view, {})
-        for signer in message.signers[: self.electorate.size]:
-            change = known.get(signer)
-            if change is not None:
-                out.append(Send(sender, change))
 
-    def _on_new_view(self, sender: ValidatorId, message: NewViewMessage, out: list[Effect]) -> None:
-        view, declared = message.view, message.declaration
-        if view < self.epoch or (view == self.epoch and not self.changing):
-            return
-        signers = tuple(dict(message.changes))
-        if declared.signer != self.electorate.leader(view) or declared.said != message.content():
-            out.append(Rejected(sender, "newview", "not_the_leader"))
-            return
-        if len(signers) < self.electorate.quorum:
-            out.append(Rejected(sender, "newview", "below_quorum"))
-            return
-        known = self._changes.get(view, {})
-        missing = tuple(s for s in signers if s not in known)
-        if missing:
-            self._waiting = (sender, message)
-            if view > self.epoch:
-                self.give_up(view, "sync", out)
-                self._waiting = (sender, message)
-            out.append(Send(declared.signer, ViewChangeRequest(view, missing)))
-            return
-        if any(known[s].declaration.said != said for s, said in message.changes):
-            out.append(Rejected(sender, "newview", "not_the_view_change"))
-            return
-        self._begin(view, [known[s] for s in signers], out)
+class Checkpoint(Ballot):
+    """All up to this block is executed here."""
 
-    def _begin(self, view: int, changes: list[ViewChangeMessage], out: list[Effect]) -> None:
-        """Enter a view: what was prepared before is proposed again, as all derive alike."""
-        stable, entries = chosen(changes)
-        self.epoch, self.changing, self._slots = view, False, {}
-        self._again, self._floor = entries, stable + len(entries)
-        out.append(ViewChanged(view, self.view, "certificate"))
-        if stable > self.final.height:
-            self.ask(changes[0].declaration.signer, b"", out)
-        self._propose_again(out)
-        self._arm(out)
-        held, self._held = self._held, []
-        for sender, message in held:
-            self.receive(sender, message, out)
-        self._lead(out)
+
+class ViewChange(Word):
+    """View and height of what was prepared last; its certificate comes along."""
+
+    holds = tuple[int, int]
+
+
+class NewView(Word):
+    """What is prepared again, and a quorum of view changes that name nothing higher."""
+
+    holds = tuple[Certificate, tuple[ViewChange, ...]]
+
+
+def rank(certificate: Certificate) -> tuple[int, int]:
+    return certificate.view, certificate.height
+
+
+class Pbft(Rules):
+    checkpoint_interval: int = 16
+
+    def start(self) -> None:
+        self.first = self.prepared = self.high(Prepare)
+        self.active = True
+
+    def upon(self) -> None:
+        # Section 4.2: execute what is committed. Section 4.3: now and then, say so.
+        done = self.high(Commit)
+        executed = done.height > self.final.height and self.commit(done.value)
+        if executed and done.height % self.checkpoint_interval == 0:
+            self.say(Checkpoint, 0, done.value, done.height)
+        # Section 4.5.2: join a later view that more than f have gone to.
+        later = max(self.ahead(ViewChange, self.view), done.view)
+        if later > self.view:
+            self.give_up(later)
+        if self.active:
+            self.order()
+        elif not self.change_view():
+            return
+        # Sections 4.4 and 4.5.2: the timer runs in a view, and once a quorum has asked for one.
+        if self.timer("view", self.patience(self.view - done.view), (self.view, self.final.height)):
+            self.give_up(self.view + 1)
+
+    def order(self) -> None:
+        """Section 4.2, the normal case, for the next sequence number."""
+        view, primary, final = self.view, self.leader(self.view), self.final
+        if self.prepared.view < view and final.height < self.first.height:
+            block = self.block(self.first.value)
+        else:
+            below, height = final.id, final.height + 1
+            if self.prepared.view == view and self.prepared.height >= height:
+                below, height = self.prepared.value, self.prepared.height + 1
+            if primary == self.me and self.below_high_water_mark(height):
+                self.propose(Proposal, view, below, height)
+            block = self.proposal(Proposal, primary, view, height)
+            if block and block.parent != below:
+                return
+        if not block:
+            return
+        if primary != self.me or block.view < view:
+            self.say(Prepare, view, block.id, block.height)
+        if prepared := self.said(Prepare, view, block.height).certificates.get(block.id):
+            self.prepared = prepared
+            self.say(Commit, view, block.id, block.height)
+
+    def below_high_water_mark(self, height: int) -> bool:
+        """Section 4.3: an interval begins only when the one before the last is stable."""
+        interval, stable = self.checkpoint_interval, self.high(Checkpoint).height
+        return (height - 1) % interval != 0 or height <= stable + 2 * interval
+
+    def highest(self) -> Certificate:
+        return max(self.high(Commit), self.prepared, *self.certificates(Prepare), key=rank)
+
+    def give_up(self, view: int) -> None:
+        """Section 4.4: accept nothing of earlier views, and say what is prepared."""
+        self.active, highest = False, self.highest()
+        self.enter(view, timeout=True)
+        self.say(ViewChange, view, rank(highest), proof=[highest])
+
+    def change_view(self) -> bool:
+        """Section 4.4, the new-view message. Return whether a quorum has asked for the view."""
+        view, primary = self.view, self.leader(self.view)
+        changes = self.said(ViewChange, view)
+        if primary == self.me and changes.weight >= self.quorum:
+            first = self.highest()
+            if sound := self.quorum_below(first, tuple(changes.by.values())):
+                self.say(NewView, view, (first, sound), proof=[self.high(Commit)])
+        new = self.said(NewView, view).by.get(primary)
+        if new and self.quorum_below(*new.value):
+            self.first, self.active = new.value[0], True
+            self.order()
+        return changes.weight >= self.quorum
+
+    def quorum_below(self, first: Certificate, changes: tuple[Word, ...]) -> tuple[Word, ...]:
+        """Return this view's changes that name nothing above `first`, if they are a quorum."""
+        sound = tuple(c for c in changes if c.view == self.view and c.value <= rank(first))
+        prepared = first.phase in (Prepare, Commit) and first.view < self.view
+        return sound if prepared and self.weight(c.by for c in sound) >= self.quorum else ()

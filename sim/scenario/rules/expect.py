@@ -12,8 +12,10 @@ from sim.faults.rollout import Rollout
 from sim.scenario.checks import AGENT_METRICS, Level, Liveness, Safety, bounds, needing
 from sim.scenario.exposure import byzantine_ppm, safety_limit_ppm
 from sim.scenario.rules.rulebook import Finding, each, expecting, needs
+from sim.scenario.sections import Weights
 from sim.scenario.until import LEAST_PILOT, Until
 from sim.settings.errors import Path
+from sim.settings.own import is_own
 from sim.settings.quantities import DURATION, SHARE
 
 
@@ -38,16 +40,19 @@ def _rollouts_are_there(expect: Any, faults: Any) -> Iterator[Finding]:
             yield path, f"`{metric}` needs a rollout among the faults, and there is none"
 
 
-def _counted(path: Path, metric: str, agents: Any, record: Any) -> Iterator[Finding]:
+def _counted(path: Path, metric: str, agents: Any, clients: Any, record: Any) -> Iterator[Finding]:
     """Yield why a metric of agents says nothing."""
-    if agents is None and metric in AGENT_METRICS:
+    submitted = clients is not None and metric.startswith(("transactions", "commit", "overloaded"))
+    if agents is None and metric in AGENT_METRICS and not submitted:
         yield (*path, "metric"), f"`{metric}` needs agents, and there are none"
     elif metric in needing("batches") and not record.batches:
         yield (*path, "metric"), f"`{metric}` is not counted: state `record: {{batches: true}}`"
 
 
-@needs("until!", "replicates", "agents", "record")
-def _pilot(until: Until, replicates: int, agents: Any, record: Any) -> Iterator[Finding]:
+@needs("until!", "replicates", "agents", "clients", "record")
+def _pilot(
+    until: Until, replicates: int, agents: Any, clients: Any, record: Any
+) -> Iterator[Finding]:
     if replicates < LEAST_PILOT:
         yield (
             ("until",),
@@ -55,11 +60,13 @@ def _pilot(until: Until, replicates: int, agents: Any, record: Any) -> Iterator[
         )
     if until.max_replicates < replicates:
         yield ("until", "max_replicates"), f"is below the pilot, `replicates: {replicates}`"
-    yield from _counted(("until",), until.metric, agents, record)
+    yield from _counted(("until",), until.metric, agents, clients, record)
 
 
-@needs("expect", "duration", "agents", "record")
-def _can_be_met(expect: Any, duration: int, agents: Any, record: Any) -> Iterator[Finding]:
+@needs("expect", "duration", "agents", "clients", "record")
+def _can_be_met(
+    expect: Any, duration: int, agents: Any, clients: Any, record: Any
+) -> Iterator[Finding]:
     for path, check in each("expect", expect):
         if isinstance(check, Level):
             if check.level.reached is None and check.level.returned is None:
@@ -72,7 +79,7 @@ def _can_be_met(expect: Any, duration: int, agents: Any, record: Any) -> Iterato
                 yield path, f"states neither `at_least` nor `at_most` for {check.metric}"
             elif low is not None and high is not None and low > high:
                 yield (*path, "at_most"), "is below `at_least`"
-            yield from _counted(path, check.metric, agents, record)
+            yield from _counted(path, check.metric, agents, clients, record)
 
 
 def _liveness(path: Path, check: Liveness, duration: int) -> Iterator[Finding]:
@@ -94,9 +101,15 @@ def _says_something_once(expect: Any) -> Iterator[Finding]:
         yield ("expect",), "states `safety` more than once"
 
 
-@needs("expect", "adversaries", "faults", "validators", "weights", "quorum")
+@needs("expect", "adversaries", "faults", "validators", "weights", "quorum", "protocol")
 def _safety_can_hold(
-    expect: Any, adversaries: Any, faults: Any, validators: Any, weights: Any, quorum: Any
+    expect: Any,
+    adversaries: Any,
+    faults: Any,
+    validators: Any,
+    weights: Any,
+    quorum: Any,
+    protocol: Any,
 ) -> Iterator[Finding]:
     """Refuse `safety: held` where two quorums may share Byzantine weight only."""
     stated = list(each("expect", expect, Safety))
@@ -104,9 +117,11 @@ def _safety_can_hold(
     misplaced = amounts is not None and sum(amounts) != validators.count
     if misplaced or all(check.safety != "held" for _, check in stated):
         return
+    if protocol.kind != "creto":
+        weights = Weights(stake_ppm=10**6, reputation_ppm=0, uptime_ppm=0, cap_ppm=10**6)
     share = byzantine_ppm(validators, weights, adversaries, faults)
     limit = safety_limit_ppm(quorum.initial_level)
-    if share >= limit:
+    if share >= limit and not is_own(protocol.kind):
         yield (
             (*stated[0][0], "safety"),
             f"validators that may sign twice own {SHARE.format(share)} of the voting weight "

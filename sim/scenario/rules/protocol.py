@@ -10,37 +10,26 @@ from collections.abc import Iterator, Mapping
 from dataclasses import fields
 from typing import Any
 
-from sim.attacks.leading import Forking
-from sim.attacks.silence import Silent
+from sim.attacks.base import OwnAttack, ValidatorAttack
 from sim.attacks.triggers import ByProbability, ByViews
-from sim.faults.kinds import (
-    AmnesiaCrash,
-    Crash,
-    FailingDisk,
-    FullDisk,
-    Partition,
-    SlowDisk,
-    SlowNode,
-    Throttle,
-)
+from sim.faults.kinds import AmnesiaCrash, FailingDisk, FullDisk, SlowDisk
+from sim.faults.rollout import Rollout
 from sim.scenario.checks import Level
 from sim.scenario.protocols import Creto, HotStuff, Normal, Protocol, Streamlet
 from sim.scenario.rules.rulebook import Finding, needs
-from sim.scenario.sections import Consensus, EqualStake, Ledger, Quorum, Validators, Weights
+from sim.scenario.sections import Consensus, Ledger, Quorum, Validators, Weights
 from sim.settings.fields import yaml_key
 from sim.settings.quantities import DURATION
+from sim.world.crypto.schemes import figures_of
 
 OF_DISKS = (AmnesiaCrash, SlowDisk, FailingDisk, FullDisk)
 """Faults of what a validator persists."""
 _CONSENSUS: Mapping[str, str] = {
     "epoch_blocks": "no epochs",
     "late_vote_leaders": "no attendance",
-    "max_block_transactions": "no transactions",
-    "max_block_refs": "no transactions",
     "max_block_operations": "no validator operations",
     "max_block_evidence": "no evidence",
     "max_block_attendance": "no attendance",
-    "mempool_refs": "no transactions",
     "mempool_operations": "no validator operations",
     "on_safety_violation": "no reconciliation: a validator that sees two conflicting commits halts",
 }
@@ -65,7 +54,18 @@ _SURROUNDINGS: Mapping[str, str] = {
     "start_from": "no ledger to start from",
     "compliance": "no audit log",
 }
-_FAULTS = (Crash, SlowNode, Throttle, Partition)
+ON_WORDS = (
+    "any_message",
+    "delay_proposals",
+    "double_vote",
+    "equivocate",
+    "lazy_vote",
+    "selective_send",
+    "silent",
+    "twins",
+    "withhold",
+)
+"""Attacks by validators that work on every protocol."""
 
 
 def _asked_for(section: Any, kind: type[Any], names: Mapping[str, str]) -> Iterator[str]:
@@ -88,29 +88,25 @@ def _consensus(protocol: Protocol, consensus: Consensus) -> Iterator[Finding]:
         yield ("consensus", yaml_key(name)), _only(protocol.kind, has[name])
 
 
-@needs("protocol", "validators", "weights", "quorum", "ledger", maybe=("agents", "operations"))
-def _equal_weights(
+@needs("protocol", "validators", "weights", "quorum", "ledger", maybe=("operations",))
+def _no_ledger(
     protocol: Protocol,
     validators: Validators,
     weights: Weights,
     quorum: Quorum,
     ledger: Ledger,
-    agents: Any,
     operations: Any,
 ) -> Iterator[Finding]:
     if isinstance(protocol, Creto):
         return
     kind = protocol.kind
-    if not isinstance(validators.stake, EqualStake):
-        yield ("validators", "stake"), _only(kind, "equal weights")
     for name in _asked_for(validators, Validators, _VALIDATORS):
         yield ("validators", yaml_key(name)), _only(kind, _VALIDATORS[name])
     for path, section, default, has in (
-        ("weights", weights, Weights(), "equal weights"),
+        ("weights", weights, Weights(), "stakes for weights"),
         ("quorum", quorum, Quorum(), "one quorum, n - f"),
         ("ledger", ledger, Ledger(), "no ledger"),
         ("operations", operations, (), "no validator operations"),
-        ("agents", agents, None, "no transactions and serves no agents"),
     ):
         if section != default:
             yield (path,), _only(kind, has)
@@ -118,31 +114,40 @@ def _equal_weights(
 
 @needs("protocol", maybe=("faults", "adversaries"))
 def _foes(protocol: Protocol, faults: Any, adversaries: Any) -> Iterator[Finding]:
-    able: tuple[type[Any], ...] = (Silent,)
-    if isinstance(protocol, HotStuff):
-        able = (Silent, Forking)
     for index, adversary in enumerate(adversaries):
-        path = ("adversaries", index)
+        path, kind = ("adversaries", index), adversary.kind
+        if kind == "forking" and not isinstance(protocol, HotStuff):
+            message = "overwrites what HotStuff has not locked: `protocol: {kind: hotstuff}`"
+            yield (*path, "kind"), message
         if isinstance(protocol, Creto):
-            if isinstance(adversary, Forking):
-                message = "overwrites what HotStuff has not locked: `protocol: {kind: hotstuff}`"
-                yield (*path, "kind"), message
             continue
-        if not isinstance(adversary, able):
-            names = ", ".join(kind.__name__.lower() for kind in able)
-            yield (*path, "kind"), f"not known for `{protocol.kind}`: {names}"
+        shipped = isinstance(adversary, ValidatorAttack) and not isinstance(adversary, OwnAttack)
+        if shipped and kind not in (*ON_WORDS, "forking"):
+            yield (*path, "kind"), f"not known for `{protocol.kind}`: {', '.join(ON_WORDS)}"
+        if kind == "delay_proposals" and adversary.amount_ns is None:
+            yield path, f"cannot learn the timers of `{protocol.kind}`: state `amount`"
         if not isinstance(adversary.when, ByProbability | ByViews | None):
             message = f"`{protocol.kind}` has views only: use `probability` or `views`"
             yield (*path, "when"), message
     if isinstance(protocol, Creto):
         return
     for index, fault in enumerate(faults):
-        if isinstance(fault, AmnesiaCrash):
+        if isinstance(fault, OF_DISKS):
             message = f"`{protocol.kind}` is modelled with all it knows on disk: use `crash`"
             yield ("faults", index, "kind"), message
-        elif not isinstance(fault, _FAULTS):
-            message = f"not known for `{protocol.kind}`: crash, slow_node, throttle, partition"
-            yield ("faults", index, "kind"), message
+        elif isinstance(fault, Rollout):
+            yield ("faults", index, "kind"), _only(protocol.kind, "no versions")
+
+
+@needs("clients!", "agents!")
+def _one_load(clients: Any, agents: Any) -> Iterator[Finding]:
+    yield ("clients",), "stand in place of `agents`: leave out one of the two"
+
+
+@needs("signatures!", "crypto")
+def _real_signatures(signatures: Any, crypto: Any) -> Iterator[Finding]:
+    if crypto.signatures == "real" and figures_of(signatures) is not None:
+        yield ("signatures",), "only ML-DSA-87 is truly signed: leave out `crypto.signatures`"
 
 
 @needs("protocol", "clouds", "alerts", "storage", "start_from", "compliance")

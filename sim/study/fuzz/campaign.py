@@ -20,6 +20,8 @@ from sim.engine.run import graceful, rare_collections
 from sim.monitor.binomial import interval_ppm, upper_bound_ppm
 from sim.record.machine import cpu_time_ns
 from sim.scenario.load import load_scenario
+from sim.scenario.own import seen_from
+from sim.study.fuzz.around import draw_around
 from sim.study.fuzz.draw import draw
 from sim.study.fuzz.probe import BrokenInvariant, probe
 from sim.study.fuzz.shrink import shrink
@@ -52,6 +54,7 @@ class FuzzTask:
     seed: int
     first: int
     count: int
+    parts: Mapping[str, Any] | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -147,6 +150,7 @@ class _Source:
     runs: int | None
     until_s: float | None
     most: int
+    parts: Mapping[str, Any] | None
     tally: FuzzCounts = field(default_factory=FuzzCounts)
     found: dict[str, Failure] = field(default_factory=dict)
     small: dict[str, Failure] = field(default_factory=dict)
@@ -163,7 +167,7 @@ class _Source:
         if late or enough or len(self.found) >= self.most:
             return None
         size = BATCH if self.runs is None else min(BATCH, self.runs - self.given)
-        batch = FuzzTask(self.seed, self.first + self.given, size)
+        batch = FuzzTask(self.seed, self.first + self.given, size, self.parts)
         self.given += size
         return batch
 
@@ -201,7 +205,7 @@ def work(task: Task) -> Result:
     tally, failures = FuzzCounts(), list[Failure]()
     with rare_collections():
         for number in range(task.first, task.first + task.count):
-            plain = draw(task.seed, number)
+            plain = draw_around(task.parts, task.seed, number)
             found = probe(plain)
             tally.runs += 1
             tally.over += found.over
@@ -235,6 +239,7 @@ def search(
     workers: int | None = None,
     most_failures: int = MOST_FAILURES,
     out: Path | None = None,
+    parts: Mapping[str, Any] | None = None,
     warm: Callable[[], None] = get_ready,
     progress: Callable[[FuzzProgress], None] | None = None,
 ) -> Search:
@@ -245,6 +250,7 @@ def search(
     `out` that `creto-sim run` alone reproduces; no new scenario is given out once `most_failures`
     monitors have broken. `workers`: processes, None for as many as there are cores, 0 for this one.
     `warm` is called in each worker before its first task. Ctrl-C ends the search where it stands.
+    `parts`: a protocol and other classes that all scenarios have (`draw_around`).
     Raises ValueError without a budget, ExecutorLost where no worker lives, OSError for `out`.
     """
     if runs is None and minutes is None:
@@ -260,7 +266,7 @@ def search(
             stack.callback(slot.close)
         began = time.monotonic()
         until_s = None if minutes is None else began + 60 * minutes
-        source = _Source(seed, first, runs, until_s, most_failures)
+        source = _Source(seed, first, runs, until_s, most_failures, parts)
 
         def look(supervisor: Supervisor[Task, Result]) -> None:
             if progress is not None:
@@ -289,7 +295,7 @@ def search(
 
 def save(failure: Failure, path: Path, seed: int | None = None) -> Path:
     """Write a failure as a scenario file of its own; refuse to write what would not load."""
-    plain = dict(failure.plain)
+    plain = seen_from(path.parent, failure.plain)
     plain.pop("name", None)
     origin = "" if seed is None else f", scenario {failure.number} of seed {seed}"
     plain["title"] = f"Found by fuzz: {failure.monitor}"

@@ -17,6 +17,7 @@ from typing import Any, TypeAlias, TypeVar
 
 import numpy as np
 
+from sim.protocol.pacemaker import LONGEST_TIMER
 from sim.scenario.model import validate
 from sim.settings.document import read_document
 from sim.settings.quantities import DURATION
@@ -103,7 +104,7 @@ def _drawn(die: Die, seed: int, number: int) -> Settings:
     everyone, absent = list(range(count)), list[Settings]()
     if "absence" in on and not over:
         on = [name for name in on if name not in ALL_NEEDED]
-        absent = [_absence(die, everyone, heal_ms)]
+        absent = [absence(die, everyone, heal_ms)]
     consensus = _consensus(die, on, count, over=over)
     if absent:
         consensus["leader"] = "round_robin"
@@ -111,12 +112,7 @@ def _drawn(die: Die, seed: int, number: int) -> Settings:
         consensus["epoch_blocks"] = max(consensus["epoch_blocks"], _long_enough(consensus, heal_ms))
     timer_max_ms = _milliseconds(consensus["timer_max"])
     within_ms = (TIMERS_MAX + ABSENT_TIMERS * len(absent)) * timer_max_ms + MOVE_MS
-    drawn: Settings = {
-        "schema": "creto-sim/1",
-        "name": f"fuzz_{seed}_{number}",
-        "title": f"Scenario {number} of seed {seed}",
-        "question": "Does an invariant break?",
-        "seed": die.whole(1, 10**6),
+    drawn: Settings = heading(die, seed, number) | {
         "duration": time_text(heal_ms + within_ms + 1_000),
         "network": {"bandwidth": "1 Gbit/s"},
         "validators": _validators(die, on, count),
@@ -148,6 +144,17 @@ def _drawn(die: Die, seed: int, number: int) -> Settings:
     return drawn
 
 
+def heading(die: Die, seed: int, number: int) -> Settings:
+    """Return the first keys of a random scenario."""
+    return {
+        "schema": "creto-sim/1",
+        "name": f"fuzz_{seed}_{number}",
+        "title": f"Scenario {number} of seed {seed}",
+        "question": "Does an invariant break?",
+        "seed": die.whole(1, 10**6),
+    }
+
+
 def heals_in_time(plain: Mapping[str, Any]) -> bool:
     """Return True if a scenario leaves the network enough time once all has healed.
 
@@ -164,7 +171,10 @@ def heals_in_time(plain: Mapping[str, Any]) -> bool:
         return False
     healed_ms = max(map(_milliseconds, [*ends, *(fault["at"] for fault in absent)]), default=0)
     timers = TIMERS_MAX + ABSENT_TIMERS * len(absent)
-    needed_ms = timers * _milliseconds(plain["consensus"]["timer_max"]) + MOVE_MS
+    consensus = plain["consensus"]
+    longest_ms = _milliseconds(consensus.get("timer_max", "0 s"))
+    longest_ms = longest_ms or LONGEST_TIMER * _milliseconds(consensus["timer_base"])
+    needed_ms = timers * longest_ms + MOVE_MS
     live = next((c["liveness"] for c in plain["expect"] if "liveness" in c), None)
     if live is None:
         return _milliseconds(plain["duration"]) >= healed_ms + needed_ms
@@ -176,6 +186,8 @@ def _can_spare_one(plain: Mapping[str, Any]) -> bool:
     """Return True if the others make a quorum whichever validator is down."""
     consensus = plain["consensus"]
     guarded = plain.get("quorum") == {"liveness_guard": True} and "dissemination" not in consensus
+    if plain.get("protocol", {}).get("kind", "creto") != "creto":
+        guarded = consensus.get("leader") == "round_robin"
     equal = not {"adversaries", "ledger", "operations", "weights"} & set(plain)
     return guarded and equal and "stake" not in plain["validators"]
 
@@ -414,7 +426,7 @@ def _crash(die: Die, everyone: Sequence[int], heal_ms: int) -> Settings:
     return {"kind": "crash", "nodes": nodes, **_during(at_ms, until_ms)}
 
 
-def _absence(die: Die, everyone: list[int], heal_ms: int) -> Settings:
+def absence(die: Die, everyone: list[int], heal_ms: int) -> Settings:
     """Draw who goes down for good, and take it out of `everyone`."""
     who = everyone.pop(die.whole(0, len(everyone) - 1))
     return {"kind": "crash", "nodes": {"ids": [who]}, "at": time_text(die.time_ms(0, heal_ms))}

@@ -17,6 +17,7 @@ from sim.monitor.base import Violation
 from sim.monitor.progress import Liveness as LivenessMonitor
 from sim.monitor.verdict import CONFLICT
 from sim.protocol.adaptive_quorum import LEVELS
+from sim.protocol.rules import AuthorError
 from sim.record.recorder import NullRecorder
 from sim.scenario.checks import Safety
 from sim.scenario.model import Scenario, validate
@@ -71,8 +72,9 @@ def probe(plain: Mapping[str, Any]) -> Found:
         world.advance(scenario.duration_ns)
         violations = world.close(scenario.duration_ns)
     except Exception as error:
-        text = f"{type(error).__name__}: {error}"
-        breach = BrokenInvariant(INTERNAL_ERROR, 0, text)
+        breach = BrokenInvariant(INTERNAL_ERROR, 0, f"{type(error).__name__}: {error}")
+        if isinstance(told := AuthorError.of(error, "in a random scenario"), AuthorError):
+            breach = BrokenInvariant("error", 0, str(told))
         return Found((breach,), over=False, conflicts=False)
     over = _asks_for_conflict(scenario) or may_disagree(world)
     conflicts = any(violation.monitor == "agreement" for violation in violations)
@@ -103,6 +105,8 @@ def may_disagree(world: Replicate) -> bool:
         weights, level = parameters.weights, parameters.level
         numerator, denominator = LEVELS[level]
         held = sum(w for i, w in enumerate(weights.weights) if not accountable >> i & 1)
+        if world.ledger is None:
+            return held > weights.total - parameters.quorum
         if held * denominator >= (2 * numerator - denominator) * weights.total:
             return True
     return False

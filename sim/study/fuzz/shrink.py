@@ -108,7 +108,7 @@ def _digits(text: str) -> int:
 
 def candidates(plain: Plain) -> Iterator[Plain]:
     """Yield smaller scenarios, the boldest reductions first."""
-    for key in [key for key in plain if key not in NEEDED]:
+    for key in [key for key in plain if key not in (*NEEDED, "protocol")]:
         yield _without(plain, (key,))
     for place, items in _lists(plain):
         if place[-1] not in ("ids", "groups", "sides", "between", "placement", "amounts"):
@@ -147,7 +147,7 @@ def _walk(value: Any, at: Place = ()) -> Iterator[tuple[Place, Any]]:
 
 def _keys(plain: Plain) -> list[Place]:
     """Return the places of all keys below the sections that may be dropped."""
-    places = (place for place, _ in _walk(plain))
+    places = (place for place, _ in _walk(plain) if "settings" not in place[:3])
     return [p for p in places if len(p) > 1 and isinstance(p[-1], str) and p[-1] not in KEPT]
 
 

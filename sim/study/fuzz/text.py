@@ -69,5 +69,5 @@ def _quoted(text: str) -> str:
     yaml = YAML()
     yaml.width = 1 << 16
     yaml.default_flow_style = True
-    yaml.dump([text], stream)
+    yaml.dump([str(text)], stream)
     return stream.getvalue().strip()[1:-1]

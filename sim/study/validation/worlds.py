@@ -22,11 +22,19 @@ from sim.attacks.leading import Forking
 from sim.attacks.silence import Silent
 from sim.engine.build import build
 from sim.engine.reference.plane import Reference
-from sim.protocol.baselines.ordering import CHECKPOINT_INTERVAL
 from sim.record.recorder import NullRecorder
 from sim.scenario.checks import Safety
 from sim.scenario.model import Scenario
-from sim.scenario.protocols import CRETO, Constant, HotStuff, Pbft, Protocol, Streamlet, Tendermint
+from sim.scenario.protocols import (
+    CRETO,
+    Constant,
+    HotStuff,
+    Pbft,
+    Protocol,
+    Simplex,
+    Streamlet,
+    Tendermint,
+)
 from sim.scenario.recording import Record
 from sim.scenario.sections import Consensus, Crypto, Network, Validators, Workers
 from sim.settings.fields import Placement
@@ -55,11 +63,12 @@ DELAYS: tuple[tuple[Protocol, int], ...] = (
     (Pbft(kind="pbft"), 3),
     (Tendermint(kind="tendermint"), 3),
     (Streamlet(kind="streamlet"), 2),
+    (Simplex(kind="simplex"), 3),
 )
 """Message delays from proposal to decision. Jolteon's two chained certificates and HotStuff's
 three: proposal and vote each, and the proposal that shows the last (arXiv:2106.10362,
 arXiv:1803.05069); three phases of PBFT (OSDI 1999) and Tendermint (arXiv:1807.04938); Streamlet
-(AFT 2020): two, after an epoch by the clock that `steps` takes off."""
+(AFT 2020): two, after an epoch by the clock that `steps` takes off; Simplex (TCC 2023): three."""
 _STEP_SLACK = 0.05
 """Delays that computers and links may add."""
 
@@ -68,8 +77,8 @@ def messages_a_block(kind: str, n: int, late_vote_leaders: int) -> float:
     """Return what n > 4 validators send one another for a block, by the papers of `DELAYS`.
 
     A proposal to all n - 1 others, and votes: to the next leader (ours, HotStuff), from all but the
-    primary and then from all to all (PBFT), from all to all once (Streamlet) or twice (Tendermint).
-    Besides, PBFT's checkpoints, and late votes that our collectors pass on to coming leaders.
+    primary and then from all to all (PBFT), from all to all once (Streamlet) or twice (Tendermint,
+    Simplex). Besides, PBFT's checkpoints, and late votes that our collectors pass on.
     """
     others = n - 1
     return (
@@ -77,8 +86,11 @@ def messages_a_block(kind: str, n: int, late_vote_leaders: int) -> float:
         + {
             "creto": others + late_vote_leaders,
             "hotstuff": others,
-            "pbft": others * others + n * others + n * others / CHECKPOINT_INTERVAL,
+            "pbft": others * others
+            + n * others
+            + n * others / Pbft(kind="pbft").checkpoint_interval,
             "tendermint": 2 * n * others,
+            "simplex": 2 * n * others,
             "streamlet": n * others,
         }[kind]
     )
@@ -207,7 +219,9 @@ def growth(attack: Attacked, byzantine: int, blocks: int) -> tuple[float, int]:
     RuntimeError where an invariant breaks or the chain stands still.
     """
     base = scenario(
-        HotStuff(kind="hotstuff"), REPLICAS, ProtocolComparison(delay_ns=MS, seed=GROWTH_SEED)
+        HotStuff(kind="hotstuff", repeat_votes=False),
+        REPLICAS,
+        ProtocolComparison(delay_ns=MS, seed=GROWTH_SEED),
     )
     timer = Consensus(timer_base_ns=_TIMER_NS, timer_backoff_ppm=1_000_000, leader="weighted")
     asked: Scenario = replace(base, consensus=timer)

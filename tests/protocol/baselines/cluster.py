@@ -1,125 +1,89 @@
-"""Baselines on the test driver, with liars among them and links that lose, delay and part.
+"""Protocols of rules on the test driver, with liars among them and links that lose, delay and part.
 
-A liar runs an honest core, and then: proposes one block to some and a twin to the others, votes for
-every block that it has seen of a view, keeps words back. Everything is a pure function of the seed.
+A liar runs an honest core, tells each peer something else now and then, and makes up whatever its
+keys allow. Everything is a pure function of the seed.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
-from dataclasses import replace
+from collections.abc import Iterable
+from functools import partial
+from random import Random
 from typing import Any
 
-from sim.protocol.baselines.electorate import Electorate
+from sim.attacks.any_word import WordForger
 from sim.protocol.baselines.hotstuff import HotStuff
-from sim.protocol.baselines.messages import (
-    CheckpointMessage,
-    CommitMessage,
-    PrevoteMessage,
-    phase,
-)
 from sim.protocol.baselines.pbft import Pbft
+from sim.protocol.baselines.simplex import Simplex
 from sim.protocol.baselines.streamlet import Streamlet
 from sim.protocol.baselines.tendermint import Tendermint
 from sim.protocol.effects import Broadcast, Effect, Send
-from sim.protocol.events import BlocksReceived, Event, MessageReceived
-from sim.protocol.messages import BlocksResponse, Message, Proposal
-from sim.protocol.types import Block, PayloadRef
-from tests.protocol.harness import MS, Link, Network, draw, settings
+from sim.protocol.events import BlocksReceived, MessageReceived
+from sim.protocol.hosting.electorate import Electorate
+from sim.protocol.hosting.replica import Replica
+from sim.protocol.messages import BlocksResponse, Message, with_signatures
+from tests.protocol.harness import MS, Link, Network, draw, settings, sign
 
-KINDS: dict[str, Callable[..., Any]] = {
-    "hotstuff": HotStuff,
-    "pbft": lambda *args: Pbft(*args, 4),
-    "streamlet": Streamlet,
-    "tendermint": Tendermint,
-}
+KINDS = {each.__name__.lower(): each for each in (HotStuff, Pbft, Simplex, Streamlet, Tendermint)}
 TIMER_MS = {"streamlet": 200}
 """Where an epoch has a length of its own: twice the longest delay of a good link."""
-PHASES: dict[type, str] = {
-    CommitMessage: "commit",
-    CheckpointMessage: "checkpoint",
-    PrevoteMessage: "prevote",
-}
 GOOD = (5 * MS, 40 * MS)
 """Delays of a link after it has healed."""
 
 
 class Cluster(Network):
-    """Validators of one baseline; `liars` lie from beginning to end."""
+    """Validators of one protocol, by name or class; `liars` lie from beginning to end."""
 
     def __init__(
         self,
-        kind: str,
+        kind: Any,
         count: int,
         *,
         seed: int = 0,
         liars: Iterable[int] = (),
         link: Link | None = None,
         leaders: str = "weighted",
+        stakes: Iterable[int] = (),
+        timer_ms: int = 0,
+        **own: Any,
     ) -> None:
-        timer = TIMER_MS.get(kind, 400) * MS
-        parameters = settings(timer_base_ns=timer, timer_max_ns=8 * timer, sync_blocks=8)
-        electorate = Electorate(count, seed, leaders)
-        cores = {i: KINDS[kind](i, parameters, electorate) for i in range(count)}
+        timer = (timer_ms or TIMER_MS.get(kind, 400)) * MS
+        parameters = settings(timer_base_ns=timer, timer_max_ns=4 * timer, sync_blocks=8)
+        electorate = Electorate(list(stakes) or [1] * count, seed, leaders)
+        rules, own = KINDS.get(kind, kind), {"checkpoint_interval": 4} | own
+        cores = {i: Replica(i, parameters, electorate, rules, own) for i in range(count)}
         super().__init__(count, parameters=parameters, link=link, validators=cores)
-        self.seed = seed
         self.liars = tuple(liars)
         self.honest = [i for i in range(count) if i not in self.liars]
-        self._seen: dict[tuple[int, int], dict[bytes, None]] = {}
-        for liar in self.liars:
-            self.minds[liar] = self._lie
+        below = Random(seed).randrange
+
+        def signed(who, word):
+            return with_signatures(word, who, partial(sign, who))
+
+        self._forgers = {i: WordForger(cores[i], self.liars, below, signed) for i in self.liars}
+        self.minds = dict.fromkeys(self.liars, self._lie)
 
     def _members_of(self, node: int) -> tuple[int, ...]:
         return tuple(range(len(self.validators)))
 
-    def handle(self, node: int, event: Event) -> None:
-        """Let liars share what blocks they have seen."""
-        if node in self.liars and isinstance(event, MessageReceived):
-            message = event.message
-            if isinstance(message, Proposal):
-                self._note(message.block)
-        super().handle(node, event)
+    def send(self, node: int, to: int, message: Message) -> None:
+        self.checked = node in self.liars
+        super().send(node, to, message)
 
-    def _note(self, block: Block) -> None:
-        self._seen.setdefault((block.epoch, block.view), {})[block.id] = None
-
-    def _lie(self, network: Network, me: int, effects: list[Effect]) -> list[Effect]:
-        out: list[Effect] = []
-        for place, effect in enumerate(effects):
-            bits = draw(self.seed, "lie", me, self.now_ns, place)
-            if not isinstance(effect, (Send, Broadcast)) or (
-                isinstance(effect, Send) and effect.to == me
-            ):
-                out.append(effect)
-            elif bits % 8 == 0:
-                continue
-            elif isinstance(effect, Broadcast) and isinstance(effect.message, Proposal):
-                out += self._two_proposals(me, effect.message.block, bits >> 3)
+    def _lie(self, network: Network, node: int, effects: list[Effect]) -> list[Effect]:
+        forger, told = self._forgers[node], []
+        for effect in effects:
+            if isinstance(effect, Broadcast):
+                other = forger.changed(effect.message)
+                versions = (effect.message, other if forger.below(2) else effect.message)
+                peers = [peer for peer in self.validators if peer != node and forger.below(8)]
+                told += [Send(peer, versions[forger.below(2)]) for peer in peers]
+                told.append(Broadcast(forger.message()))
+            elif isinstance(effect, Send) and effect.to != node and not forger.below(3):
+                told.append(Send(effect.to, forger.changed(effect.message)))
             else:
-                out += self._all_votes(effect)
-        return out
-
-    def _two_proposals(self, me: int, block: Block, bits: int) -> list[Effect]:
-        twin = replace(block, payload=(PayloadRef(0, 1, 1, bits % 97),), signature=b"")
-        self._note(block)
-        self._note(twin)
-        first, second = Proposal(block), Proposal(twin)
-        others = [i for i in self.validators if i != me]
-        return [Send(to, second if bits >> to & 1 else first) for to in others]
-
-    def _all_votes(self, effect: Send | Broadcast) -> list[Effect]:
-        message: Any = effect.message
-        vote = getattr(message, "vote", None)
-        if vote is None:
-            return [effect]
-        known = self._seen.get((vote.epoch, vote.view), {})
-        name = PHASES.get(type(message))
-        ids = [block if name is None else phase(name, block) for block in known]
-        others = [i for i in ids if i != vote.block]
-        more: list[Message] = [
-            message._replace(vote=vote._replace(block=i, signature=b"")) for i in others
-        ]
-        return [effect, *(effect._replace(message=lie) for lie in more)]
+                told.append(effect)
+        return told
 
 
 def troubled(seed: int, until_ns: int, count: int, *, loss_percent: int = 10) -> Link:
@@ -154,11 +118,10 @@ class Twins(Cluster):
         electorate: Electorate = some.electorate
         if quorum:
             electorate.quorum = quorum
-            electorate.pinned = replace(electorate.pinned, quorum=quorum)
             for i in range(count):
-                self.validators[i] = KINDS[kind](i, self.parameters, electorate)
+                self.validators[i] = self.validators[i].twin()
         for place, twin in enumerate(self.both):
-            self.validators[count + place] = KINDS[kind](twin, self.parameters, electorate)
+            self.validators[count + place] = self.validators[twin].twin()
             self._life[count + place] = 0
             self._members[count + place] = tuple(range(count))
         single = [i for i in range(count) if i not in self.both]

@@ -1,0 +1,139 @@
+"""What a member of any protocol of rules can make up, from what its own core has heard.
+
+It goes by the types that phases hold, and is bound only by its keys. Must not know a protocol.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+from itertools import islice
+from types import UnionType
+from typing import Any, get_args, get_origin
+
+from sim.protocol.hosting.replica import Replica
+from sim.protocol.messages import BlocksRequest, BlocksResponse
+from sim.protocol.types import QC, Block, digest
+from sim.protocol.words import NIL, YES, Again, Certificate, Phase, Word, phases_of
+
+_RECENT = 8
+_FAR = (-1, 0, 1_000, 1 << 53, 1 << 70)
+
+
+def twin_of(block: Block, salt: int = 1) -> Block:
+    """Return a block that differs in nothing that rules look at but its id."""
+    return replace(block, justify=block.justify._replace(epoch=block.justify.epoch + salt))
+
+
+class WordForger:
+    """Makes messages of a member. `below(n)` draws; `sign(who, word)` signs for the `members`."""
+
+    def __init__(
+        self,
+        core: Replica,
+        members: Sequence[int],
+        below: Callable[[int], int],
+        sign: Callable[[int, Any], Any],
+    ) -> None:
+        self._core, self._members, self.below, self._sign = core, members, below, sign
+        self._phases = phases_of(type(core.rules))
+
+    def _pick(self, options: Sequence[Any]) -> Any:
+        return options[self.below(len(options))]
+
+    def message(self) -> Any:
+        """Return a word, a word of another's, a certificate, a request, or blocks."""
+        core = self._core
+        match self.below(12):
+            case 0:
+                return Again((self._certificate(), *self._words(self._slot())))
+            case 1:
+                return core.heard.missing()._replace(view=0, height=0, of_others=True)
+            case 2:
+                return BlocksRequest(self._block().id, self._pick(_FAR), 0)
+            case 3:
+                return self.changed(BlocksResponse((self._block(),)))
+            case 4:
+                return self.changed(self._pick(self._words(self._slot())))
+        return self._word(self._slot(), core.me)
+
+    def changed(self, message: Any) -> Any:
+        """Return a message with something exchanged."""
+        if isinstance(message, BlocksResponse):
+            return BlocksResponse(tuple(twin_of(b, self.below(2)) for b in message.blocks))
+        if not isinstance(message, Word):
+            return self.message()
+        if message.by == self._core.me:
+            return self._word((type(message), message.view, message.height), message.by)
+        moved = message._replace(view=message.view + 1)
+        return self._pick((message._replace(proof=()), moved, self._pick(self._phases)(*message)))
+
+    def _slot(self) -> tuple[Phase, int, int]:
+        """Return a phase, a view and a height: mostly ones that are being spoken of."""
+        core = self._core
+        known = [*islice(reversed(core.heard.slots), _RECENT)]
+        phase, view, height = self._pick([*known, (self._phases[0], core.view, core.epoch)])
+        if not self.below(2):
+            phase = self._pick(self._phases)
+        return phase, self._near(view), height and self._near(height)
+
+    def _near(self, number: int) -> int:
+        near = number + self._pick((0, 0, 0, 0, 0, 1, 1, -1, 2))
+        return int(near if self.below(30) else self._pick(_FAR))
+
+    def _block(self) -> Block:
+        block: Block = self._pick([*islice(reversed(self._core.blocks.held.values()), 4)]).block
+        return block
+
+    def _word(self, slot: tuple[Phase, int, int], by: int) -> Any:
+        phase, view, height = slot
+        value = self._value(phase.holds if self.below(30) else int, slot, by)
+        proof = () if self.below(4) else (self._certificate(),)
+        if isinstance(value, Block):
+            parent = self._core.blocks.parent(value)
+            found = (self._core.heard.certificate(each, parent) for each in self._phases)
+            proof += tuple(filter(None, found))  # type: ignore[assignment]
+        return phase(view, height, value, by, proof)
+
+    def _words(self, slot: tuple[Phase, int, int]) -> list[Word]:
+        """Return what others have said in a slot, and a new word of each member."""
+        heard = [w for w in self._core.heard.said(*slot).by.values() if w.by not in self._members]
+        return heard + [self._sign(who, self._word(slot, who)) for who in self._members]
+
+    def _value(self, holds: Any, slot: tuple[Phase, int, int], by: int) -> Any:
+        _, view, height = slot
+        kinds = get_args(holds)
+        if holds is bytes:
+            said, known = [*self._core.heard.said(*slot).weights], self._block().id
+            return self._pick([*said, *said, known, known, NIL, YES, digest(view)])
+        if holds is int:
+            return self._near(self._pick((0, view, self._block().height)))
+        if holds is Block:
+            on = self._block()
+            others = () if self._core.chained else (self._block().id,)
+            salted = QC(self.below(3), on.view, on.id, 0)
+            new = Block(height, view, on.height + 1, by, on.id, salted, others=others)
+            return new if self.below(6) else on
+        if holds is Certificate:
+            return self._certificate()
+        if get_origin(holds) is UnionType:
+            return self._value(self._pick(kinds), slot, by)
+        if holds in self._phases and holds is not slot[0]:
+            return self._pick(self._words((holds, view, height)))
+        if kinds[1:] == (...,) and kinds[0] in self._phases:
+            return tuple(word for word in self._words((kinds[0], view, height)) if self.below(8))
+        inner = tuple(self._value(kind, slot, by) for kind in kinds if kind is not ...)
+        return inner if kinds else None
+
+    def _certificate(self) -> Certificate:
+        """Return a true certificate, or all signatures that can be had for some value."""
+        phase, view, height = slot = self._slot()
+        tally = self._core.heard.said(*slot)
+        if not self.below(3):
+            return tally.certificate or self._core.heard.high(phase)
+        value = self._value(bytes, slot, self._core.me)
+        words = {who: word for who, word in tally.by.items() if word.value == value}
+        words |= {who: self._sign(who, phase(view, height, value, who)) for who in self._members}
+        signers = sum(1 << who for who in words) | (0 if self.below(8) else self.below(1 << 12))
+        signatures = tuple(words[who].signature for who in sorted(words))
+        return Certificate(phase, view, height, value, signers, signatures)

@@ -1,0 +1,76 @@
+"""Monitors for users' own code: their invariants, and that their validators keep their word."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from sim.monitor.base import NOBODY, Monitor, MonitorContext, Violation, first, kind_of
+from sim.protocol.effects import Committed, ViewChanged
+from sim.protocol.invariant import Invariant
+from sim.protocol.messages import Message
+from sim.protocol.words import Word
+
+
+class SaidOnce(Monitor):
+    """No honest validator contradicts a word that it has forgotten in a restart."""
+
+    name = "said_once"
+
+    @classmethod
+    def applies(cls, context: MonitorContext) -> bool:
+        return context.baseline
+
+    def _word(self, node: int, now_ns: int, word: Word) -> None:
+        if word.durable:
+            return
+        slot, said = (node, type(word), word.view, word.height), word.signed_bytes()
+        before, since_ns = first(self._shown, slot, (said, now_ns))
+        if before != said:
+            why = f"a second {type(word).__name__}, for something else"
+            self._fire(node, now_ns, since_ns, view=word.view, height=word.height, why=why)
+
+
+class InvariantMonitor(Monitor):
+    """Shows a user's invariant what happens, and reports what it returns."""
+
+    name = "own"
+    every_commit = True
+
+    def __init__(self, context: MonitorContext, invariant: Invariant) -> None:
+        super().__init__(context)
+        self._invariant = invariant
+        invariant.start()
+
+    @classmethod
+    def applies(cls, context: MonitorContext) -> bool:
+        return False  # Only where a scenario names one.
+
+    def _committed(self, node: int, now_ns: int, seen: Committed) -> None:
+        block = self._context.block(seen.block)
+        if block is not None:
+            self._report(node, now_ns, self._invariant.committed(node, now_ns, block))
+
+    def _view_changed(self, node: int, now_ns: int, seen: ViewChanged) -> None:
+        self._report(node, now_ns, self._invariant.entered(node, now_ns, seen.view))
+
+    def _word(self, node: int, now_ns: int, message: Message) -> None:
+        self._report(node, now_ns, self._invariant.signed(node, now_ns, message))
+
+    def _vote(self, node: int, now_ns: int, message: Message) -> None:
+        self._word(node, now_ns, message)
+
+    def _timeout(self, node: int, now_ns: int, message: Message) -> None:
+        self._word(node, now_ns, message)
+
+    def finish(self, now_ns: int) -> None:
+        self._report(NOBODY, now_ns, self._invariant.ended(now_ns))
+
+    def _report(self, node: int, now_ns: int, why: str | None) -> None:
+        if why:
+            self._fire(node, now_ns, max(0, now_ns - 1_000_000_000), why=str(why))
+
+    @property
+    def violation(self) -> Violation | None:
+        if self._first is None:
+            return None
+        return replace(self._first, monitor=kind_of(type(self._invariant)), count=self._count)

@@ -1,0 +1,55 @@
+"""Simplex: Chan and Pass, "Simplex Consensus", TCC 2023 (eprint 2023/463), section 2.
+
+An iteration is a view, and the scenario's timer stands for 3 delta.
+"""
+
+from sim.protocol.rules import Ballot, Block, BlockWord, Rules
+
+
+class Proposal(BlockWord):
+    """The leader's block, on a notarized one."""
+
+
+class Vote(Ballot):
+    """For the block of an iteration. A quorum notarizes it."""
+
+
+class Skip(Ballot):
+    """For the dummy block of an iteration."""
+
+
+class Finalize(Ballot):
+    """For a notarized block, by who has not voted for the dummy block."""
+
+
+class Simplex(Rules):
+    def upon(self) -> None:
+        view, notarized, skipped = self.view, self.high(Vote), self.high(Skip)
+        leader = self.leader(view)
+        # Finalization: a quorum of finalize messages makes a block final, and the chain below it.
+        self.commit(self.high(Finalize).value)
+        # Next iteration: upon a notarized block, pass it on, and finalize unless the timer fired.
+        if notarized.view >= view:
+            if not self.spoke(Skip, notarized.view):
+                self.say(Finalize, notarized.view, notarized.value, proof=[notarized])
+            return self.enter(notarized.view + 1)
+        if skipped.view >= view:
+            return self.enter(skipped.view + 1, timeout=True)
+        # Leader proposal: extend the highest notarized block.
+        if leader == self.me:
+            proof = [notarized, skipped] if skipped.view > notarized.view else [notarized]
+            self.propose(Proposal, view, notarized.value, proof=proof)
+        # Dummy blocks: vote for one when the timer fires.
+        if self.timer("iteration", self.patience(view - self.final.view - 2), view):
+            self.say(Skip, view)
+        # Notarizing: vote for the leader's first proposal, if the chain below it is notarized.
+        block = self.proposal(Proposal, leader, view)
+        if block and self.on_notarized_chain(block):
+            self.say(Vote, view, block.id)
+
+    def on_notarized_chain(self, block: Block) -> bool:
+        """Return whether the parent is notarized, and a dummy block in each iteration since."""
+        parent = self.parent(block)
+        if parent.view >= block.view or not self.certificate(Vote, parent):
+            return False
+        return all(self.said(Skip, view).value for view in range(parent.view + 1, block.view))

@@ -1,0 +1,151 @@
+"""The blocks that one validator holds: which have their whole history here, and which are final.
+
+Must not know words, peers or timers.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+
+from sim.protocol.types import Block, BlockId
+
+
+class HeldBlock:
+    """A block whose whole history is here."""
+
+    __slots__ = ("block", "final", "next_tx", "payload", "seen_ns")
+
+    def __init__(self, block: Block, next_tx: tuple[int, ...], seen_ns: int) -> None:
+        self.block = block
+        self.next_tx = next_tx
+        """By gateway: the transaction that comes next on this block."""
+        self.seen_ns = seen_ns
+        self.final = False
+        self.payload = not block.payload
+        """Whether its transactions are here."""
+
+
+class BlockStore:
+    """Blocks by id. `kept`: heights below the final block that stay, for who is behind."""
+
+    def __init__(self, genesis: Block, gateways: int, kept: int, *, chained: bool) -> None:
+        self.tip = HeldBlock(genesis, (0,) * gateways, -1 << 60)
+        """The block that became final last."""
+        self.tip.final = True
+        self.held = {genesis.id: self.tip}
+        self.loose: dict[BlockId, Block] = {}
+        """Blocks whose history has a gap."""
+        self._genesis = genesis
+        self._kept = kept
+        self._chained = chained
+        self._open: dict[BlockId, None] = {}
+        self._final: deque[Block] = deque()
+
+    def parent(self, block: Block) -> Block:
+        """Return a block's first parent; the first block for itself, and for what is forgotten."""
+        held = self.held.get(block.parent)
+        return self._genesis if held is None else held.block
+
+    def add(self, blocks: tuple[Block, ...], now_ns: int) -> None:
+        """Keep blocks, and take up all whose history is whole now."""
+        connected = False
+        for block in blocks:
+            if block.id in self.held:
+                continue
+            if self._connect(block, now_ns):
+                connected = True
+            else:
+                self.loose[block.id] = block
+        if connected and self.loose:
+            for block in sorted(self.loose.values(), key=_place):
+                if block.id in self.held or self._connect(block, now_ns):
+                    del self.loose[block.id]
+
+    def _connect(self, block: Block, now_ns: int) -> bool:
+        """Take up a block whose parents are here and which follows on from them."""
+        parent = self.held.get(block.parent)
+        if parent is None:
+            return False
+        height, next_tx = parent.block.height, parent.next_tx
+        for other in block.others:
+            if other not in self.held:
+                return False
+            height = max(height, self.held[other].block.height)
+        if block.height != height + 1:
+            return False
+        if block.payload:
+            after = list(next_tx)
+            for gateway, first, last, _ in block.payload:
+                allowed = 0 <= gateway < len(after) if self._chained else gateway == block.proposer
+                if not allowed or not after[gateway] == first <= last:
+                    return False
+                after[gateway] = last + 1
+            next_tx = tuple(after)
+        self.held[block.id] = HeldBlock(block, next_tx, now_ns)
+        self._open[block.id] = None
+        return True
+
+    def gaps(self, block_id: BlockId) -> list[BlockId]:
+        """Return what has to be fetched for a block to have its whole history here."""
+        found, seen, waiting = [], {block_id}, [block_id]
+        while waiting:
+            step = waiting.pop()
+            block = self.loose.get(step)
+            if block is None:
+                found.append(step)
+            elif block.height > self.tip.block.height - self._kept:
+                below = [i for i in block.parents if i not in self.held and i not in seen]
+                seen.update(below)
+                waiting += below
+        return found
+
+    def history(self, block_id: BlockId, above: int, most: int) -> tuple[Block, ...]:
+        """Return a block and its nearest ancestors above a height, `most` in all, ascending."""
+        found: dict[BlockId, Block] = {}
+        waiting = deque([block_id])
+        while waiting and len(found) < most:
+            held = self.held.get(waiting.popleft())
+            if held is None or held.block.id in found or (found and held.block.height <= above):
+                continue
+            found[held.block.id] = held.block
+            waiting += held.block.parents
+        return tuple(sorted(found.values(), key=_place))
+
+    def finalize(self, top: HeldBlock) -> list[Block] | None:
+        """Make a block and its history final, and return them in order; None for a conflict."""
+        path = [top.block]
+        if top.block.parent != self.tip.block.id or top.block.others:
+            path = sorted(self._not_final([top.block.id]).values(), key=_place)
+            if self._chained and path[0].parent != self.tip.block.id:
+                return None
+        for block in path:
+            self.held[block.id].final = True
+            del self._open[block.id]
+        self._final += path
+        self.tip = top
+        return path
+
+    def _not_final(self, waiting: list[BlockId]) -> dict[BlockId, Block]:
+        """Return some blocks and their histories, as far as they are here and not final."""
+        found: dict[BlockId, Block] = {}
+        while waiting:
+            step = waiting.pop()
+            block = self.held[step].block if step in self._open else self.loose.get(step)
+            if block is not None and step not in found:
+                found[step] = block
+                waiting += block.parents
+        return found
+
+    def forget(self, needed: list[BlockId]) -> None:
+        """Drop final blocks that are old, and others that none of the `needed` stands on."""
+        while self._final and self._final[0].height < self.tip.block.height - self._kept:
+            del self.held[self._final.popleft().id]
+        reached = self._not_final(needed)
+        for block_id in [each for each in self._open if each not in reached]:
+            del self._open[block_id], self.held[block_id]
+        self.loose = {i: block for i, block in self.loose.items() if i in reached}
+
+
+def _place(block: Block) -> tuple[int, int, bytes]:
+    """Order blocks as they are committed: parents come first."""
+    return block.height, block.proposer, block.id

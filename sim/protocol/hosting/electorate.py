@@ -1,0 +1,86 @@
+"""Who takes part in a protocol of rules: weights, the fault bound, leaders, and the first block.
+
+Owns what all validators derive alike. Must not know any protocol's course.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from math import gcd
+from typing import Any, Final
+
+from sim.protocol.effects import Committed
+from sim.protocol.multi_signature import members
+from sim.protocol.pacemaker import leader
+from sim.protocol.types import QC, Block, EpochParameters, ValidatorId, WeightTable, digest
+
+_KEPT: Final = 4096
+
+
+class Electorate:
+    """What the validators of one run share; every value is a pure function of the arguments.
+
+    Weights are the `stakes` in lowest terms. `beacon` seeds leaders and the coin. `loaded`: whether
+    anybody submits transactions.
+    """
+
+    def __init__(
+        self,
+        stakes: Sequence[int],
+        beacon: int,
+        leaders: str,
+        resilience: int = 3,
+        *,
+        loaded: bool = False,
+    ) -> None:
+        unit = gcd(*stakes)
+        self.weights = tuple(stake // unit for stake in stakes)
+        self.size = len(stakes)
+        self.total = sum(self.weights)
+        self.faults = (self.total - 1) // resilience
+        self.quorum = self.total - self.faults
+        self.loaded = loaded
+        zero = digest("equal", self.size, beacon)
+        self.genesis = Block(0, 0, 0, 0, bytes(32), QC(0, 0, zero, 0))
+        self._equal = max(self.weights) == min(self.weights)
+        self._leaders = leaders
+        self._turns: dict[int, ValidatorId] = {}
+        self.contents: dict[int, Any] = {}
+        """What the latest messages hold, by their `id`."""
+        self._commits: dict[bytes, Committed] = {}
+        table, root = WeightTable(self.weights, self.total), self.genesis.id
+        self.pinned = EpochParameters(0, root, 0, table, 0, self.quorum, self.faults, root)
+
+    def leader(self, turn: int) -> ValidatorId:
+        """Return who leads a turn, by the scenario's rule: drawn, or round robin in one order."""
+        known = self._turns.get(turn)
+        if known is None:
+            if len(self._turns) >= _KEPT:
+                self._turns.clear()
+            place = turn % self.size if self._leaders == "round_robin" else turn
+            known = self._turns[turn] = leader(self.pinned, place, self._leaders)
+        return known
+
+    def weight(self, validators: Iterable[ValidatorId]) -> int:
+        """Return the weight of some validators, each counted once."""
+        return sum(self.weights[who] for who in dict.fromkeys(validators))
+
+    def weight_of(self, bitmap: int) -> int:
+        """Return the weight of the validators in a bitmap; 0 if it names a stranger."""
+        if bitmap >> self.size:
+            return 0
+        return bitmap.bit_count() if self._equal else self.weight(members(bitmap))
+
+    def committed(self, block: Block, place: int) -> Committed:
+        """Return what validators show that commit a block at a place: one object for all."""
+        known = self._commits.get(block.id)
+        if known is None or known.height != place:
+            if len(self._commits) >= _KEPT:
+                self._commits.clear()
+            known = Committed(block.id, block.epoch, block.view, place, block.id)
+            self._commits[block.id] = known
+        return known
+
+    def coin(self, *about: int | bytes | str) -> int:
+        """Return 64 random bits that depend on the seed and on `about`, the same for everybody."""
+        return int.from_bytes(digest("coin", self.genesis.id, about)[:8], "big")

@@ -1,0 +1,82 @@
+"""What rules may see of a message whose signatures hold: all of it, or nothing.
+
+A verdict depends on nothing but the message and the protocol, so each is reached once, however many
+validators receive the message.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from sim.protocol.hosting.electorate import Electorate
+from sim.protocol.hosting.tallies import Slot, Tallies, Tally
+from sim.protocol.types import Block
+from sim.protocol.words import FARTHEST, BlockWord, Certificate, Word, fits, parts
+
+
+class Contents:
+    """What a message holds, or its `flaw`.
+
+    Certificates and proposals come with their slot, and with the tally of who has heard nothing
+    else in it: all such validators share that one.
+    """
+
+    __slots__ = ("certificates", "flaw", "message", "proposals", "words")
+
+    def __init__(self, message: Any, heard: Tallies) -> None:
+        self.message = message
+        self.flaw = ""
+        self.certificates: list[tuple[Certificate, Slot, Tally]] = []
+        self.proposals: list[tuple[Word, Slot, Tally]] = []
+        self.words: list[Word] = []
+        for part in parts(message):
+            if type(part) is Certificate:
+                self._certificate(part, heard)
+            elif isinstance(part, Word):
+                self.flaw = self.flaw or _flaw(part, heard)
+                if not self.flaw:
+                    self._word(part, heard.electorate)
+
+    def _certificate(self, certificate: Certificate, heard: Tallies) -> None:
+        weight = heard.electorate.weight_of(certificate.signers)
+        if weight >= heard.quorum(certificate.phase):
+            tally = Tally(shared=True)
+            tally.certify(certificate, weight)
+            self.certificates.append((certificate, certificate[:3], tally))
+        elif certificate[1:5] != (0, 0, heard.electorate.genesis.id, 0):
+            self.flaw = "below_quorum"
+
+    def _word(self, word: Word, electorate: Electorate) -> None:
+        if not isinstance(word, BlockWord):
+            self.words.append(word)
+            return
+        view, height, block, by, _, signature = word
+        tally = Tally(shared=True)
+        tally.by[by] = word
+        tally.counted = tally.weight = electorate.weights[by]
+        self.proposals.append((word, (type(word), view, height), tally))
+        if word.counts_as is not None:
+            self.words.append(word.counts_as(view, height, block.id, by, (), signature))
+
+
+def _flaw(word: Word, heard: Tallies) -> str:
+    view, height, value, by, _, _ = word
+    if not (0 <= view | height < FARTHEST and 0 <= by < heard.electorate.size):
+        return "out_of_range"
+    if not fits(value, word.holds):
+        return "wrong_type"
+    if not isinstance(word, BlockWord):
+        return ""
+    own = value.view == view and value.proposer == by
+    placed = value.epoch == height and (own or (not word.fresh and value.view < view))
+    return "" if placed and is_sound(value, heard) else "malformed_block"
+
+
+def is_sound(block: Block, heard: Tallies) -> bool:
+    """Return whether a block holds nothing but what `propose` puts into one."""
+    if block.tc or block.operations or block.attendance or block.evidence or block.signature:
+        return False
+    if heard.chained and (block.others or block.epoch not in (0, block.height)):
+        return False
+    placed = 0 <= block.proposer < heard.electorate.size and 0 <= block.view < FARTHEST
+    return placed and not block.justify.signers and not block.justify.signatures

@@ -1,0 +1,529 @@
+"""A validator that runs `Rules`, with the main protocol's contract: `handle(event, now_ns)`.
+
+Owns what no author should have to think of: what may come in, saying each word once, timers,
+restarts, transactions, and asking again for what is missing. Must not know any protocol's course.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Any, Final
+
+from sim.protocol.effects import (
+    Broadcast,
+    Effect,
+    Forked,
+    Rejected,
+    RequestBlocks,
+    RequestPayload,
+    Send,
+    SetTimer,
+    ViewChanged,
+)
+from sim.protocol.events import (
+    BlocksReceived,
+    Event,
+    MessageReceived,
+    PayloadReady,
+    Restarted,
+    Started,
+    TimerFired,
+)
+from sim.protocol.hosting.blocks import BlockStore
+from sim.protocol.hosting.electorate import Electorate
+from sim.protocol.hosting.gate import Contents, is_sound
+from sim.protocol.hosting.tallies import KEPT_BEHIND, Slot, Tallies
+from sim.protocol.mempool import Mempool
+from sim.protocol.messages import BlocksRequest, BlocksResponse, Message
+from sim.protocol.pacemaker import ConsensusParameters, delay_ns
+from sim.protocol.rules import AuthorError, Rules
+from sim.protocol.types import QC, Block, BlockId, PayloadRef, ValidatorId
+from sim.protocol.words import (
+    FARTHEST,
+    YES,
+    Again,
+    Ballot,
+    Certificate,
+    Missing,
+    Phase,
+    Word,
+    fits,
+    without_proofs,
+)
+
+REPAIR: Final = "(repair)"
+"""The timer at which a validator that has committed nothing since the last one asks its peers."""
+_PACE: Final = "(pace)"
+_RUN_OUT: Final = -1
+_RESTLESS: Final = 100_000
+"""Times that rules are applied at one instant before they count as going round in circles."""
+_CONTENTS_KEPT: Final = 512
+_ROOM: Final = 256
+"""Slots that may be opened between two looks at what can be forgotten."""
+
+
+class Replica:
+    """One validator. `handle` is synchronous and deterministic; it may raise AuthorError."""
+
+    def __init__(
+        self,
+        me: ValidatorId,
+        parameters: ConsensusParameters,
+        electorate: Electorate,
+        protocol: type[Rules],
+        settings: Mapping[str, Any],
+    ) -> None:
+        self.me = me
+        self.parameters = parameters
+        self.electorate = electorate
+        self.epoch = 0
+        """The height that the rules have entered, where their views begin anew at each."""
+        self.view = 0
+        self.halted = False
+        self.committed = 0
+        """Number of final blocks."""
+        self.chained = protocol.chained
+        self._made_of = (protocol, settings)
+        self.heard = Tallies(electorate, chained=self.chained)
+        self.blocks = BlockStore(
+            electorate.genesis, electorate.size, parameters.store_blocks, chained=self.chained
+        )
+        self.mine: dict[Slot, Word] = {}
+        self.timers: dict[str, tuple[Any, int]] = {}
+        """By name: what it is about, and when it runs out."""
+        self._private: dict[Slot, ValidatorId] = {}
+        self._mempool = Mempool(refs=parameters.mempool_refs, operations=0)
+        self._drawn_ns = -1
+        self._awaited: dict[BlockId, None] = {}
+        """Blocks whose transactions were asked for."""
+        self._asked: dict[BlockId, None] = {}
+        self._stalls = 0
+        """Repair timers that have run out since the last commit."""
+        self._room = _ROOM
+        self._patience_ns = delay_ns(parameters, 0)
+        self._now_ns = 0
+        self._applied_ns = -1
+        self._passes = 0
+        self._moved = False
+        self._sender = me
+        self._out: list[Effect] = []
+        self.rules = protocol(self)
+        vars(self.rules).update(settings)
+        self.heard.quorum_of = self.rules.quorum_of
+
+    def handle(self, event: Event, now_ns: int) -> list[Effect]:
+        """Take one event at local time `now_ns` and return what to do, in order."""
+        out: list[Effect] = []
+        if self.halted:
+            return out
+        self._out, self._now_ns = out, now_ns
+        try:
+            if not isinstance(event, MessageReceived):
+                moved = self._take(event)
+            else:
+                self._sender, said = event.sender, event.message
+                if not event.verified:
+                    moved = self._forged(said)
+                elif (
+                    # Nearly all messages are bare ballots: all that the gate would ask of them.
+                    isinstance(said, Ballot)
+                    and type(said.value) is bytes is said.holds
+                    and not said.proof
+                    and said.by == self._sender
+                    and 0 <= said.view | said.height < FARTHEST
+                ):
+                    moved = self.heard.add(said, out)
+                else:
+                    moved = self._receive(said)
+            if moved:
+                self._apply()
+        except Exception as error:
+            when = f"validator {self.me} in view {self.view} at {now_ns // 1_000_000:,} ms"
+            raise AuthorError.of(error, f"{when}, upon {_occasion(event)}") from None
+        if len(self.heard.slots) > self._room:
+            self._forget()
+        return out
+
+    def twin(self) -> Replica:
+        """Return a second core of this validator, at genesis."""
+        return Replica(self.me, self.parameters, self.electorate, *self._made_of)
+
+    def standing(self) -> str:
+        """Return where it stands and what it has heard last, as a sentence."""
+        heard = [
+            f"{phase.__name__} of view {view} by weight {tally.weight:,}"
+            for (phase, view, _), tally in list(self.heard.slots.items())[-4:]
+        ]
+        place = f"validator {self.me} is in view {self.view}"
+        quorum = f"a quorum is {self.electorate.quorum:,}"
+        return f"{place} and has heard {', '.join(heard) or 'nothing'}; {quorum}"
+
+    def _apply(self) -> None:
+        rules, self._moved = self.rules, True
+        if self._applied_ns != self._now_ns:
+            rules.now_ns = self._applied_ns = self._now_ns
+            self._passes = 0
+        while self._moved and not self.halted:
+            self._moved = False
+            self._passes += 1
+            rules.upon()
+
+    def _act(self) -> None:
+        """Note that rules have to be applied again. They fail here, so at a line of their own."""
+        self._moved = True
+        if self._passes > _RESTLESS:
+            raise RuntimeError("the rules never come to rest: this one holds again and again")
+
+    # -- what rules call: words -----------------------------------------------------------------
+
+    def say(
+        self,
+        phase: Phase,
+        view: int,
+        value: Any = YES,
+        height: int = 0,
+        *,
+        proof: Sequence[Any] = (),
+        to: ValidatorId | None = None,
+    ) -> bool:
+        """Sign a word and send it to everybody, oneself included, or `to` one validator.
+
+        Return False, and do nothing, if a word of this phase, view and height was said before.
+        `proof`: certificates and words of others that come along.
+        """
+        slot = (phase, view, height)
+        if slot in self.mine or self.heard.age(view, height) > KEPT_BEHIND:
+            return False
+        if type(view) is not int or type(height) is not int:
+            raise TypeError("view and height are whole numbers: say(Phase, view, value, height)")
+        if type(value) is not phase.holds or type(value) is not bytes:
+            value = _checked(phase, value)
+        along = _checked_proof(proof) if proof else ()
+        word = self.mine[slot] = tuple.__new__(phase, (view, height, value, self.me, along, b""))
+        if to is None:
+            self._out += (Send(self.me, word), Broadcast(word))
+        elif 0 <= to < self.electorate.size:
+            self._private[slot] = to
+            self._out.append(tuple.__new__(Send, (to, word)))
+        else:
+            raise ValueError(f"there is no validator {to}")
+        self._act()
+        return True
+
+    def spoke(self, phase: Phase, view: int, height: int = 0) -> bool:
+        """Return whether this validator has said a word of this phase, view and height."""
+        return (phase, view, height) in self.mine or self.heard.age(view, height) > KEPT_BEHIND
+
+    def repeat(self, phase: Phase, view: int, height: int = 0) -> None:
+        """Send to everybody what was said `to` one validator, if anything was; once."""
+        if self._private.pop((phase, view, height), None) is not None:
+            word = self.mine[phase, view, height].signed(b"")
+            self._out += (Send(self.me, word), Broadcast(word))
+
+    # -- what rules call: blocks ----------------------------------------------------------------
+
+    def propose(
+        self,
+        phase: Phase,
+        view: int,
+        parent: BlockId,
+        height: int = 0,
+        *,
+        proof: Sequence[Any] = (),
+        others: Sequence[BlockId] = (),
+    ) -> bool:
+        """Say a new block on `parent` and `others`, filled with the transactions that wait.
+
+        Return whether that has happened now. It waits for the parents and for the scenario's
+        `min_block_interval`; the rules are applied again then.
+        """
+        if self.spoke(phase, view, height):
+            return False
+        heights = [-1 if b is None else b.height for b in map(self.block, (parent, *others))]
+        if min(heights) < 0:
+            return False
+        if self.chained and others:
+            raise ValueError("a block with several parents needs `chained = False` in its class")
+        if self.chained and height not in (0, heights[0] + 1):
+            raise ValueError(f"a block on this parent has height {heights[0] + 1}, not {height}")
+        below = self.blocks.held[parent]
+        wait_ns = below.seen_ns + self.parameters.min_block_interval_ns - self._now_ns
+        if wait_ns > 0 and not self.timer(_PACE, wait_ns, parent):
+            return False
+        payload = self._draw(below.next_tx) if self.electorate.loaded else ()
+        if payload is None:
+            return False
+        on = QC(below.block.epoch, below.block.view, parent, 0)
+        block = Block(
+            height, view, max(heights) + 1, self.me, parent, on, None, payload, others=tuple(others)
+        )
+        return self.say(phase, view, block, height, proof=proof)
+
+    def _draw(self, next_tx: tuple[int, ...]) -> tuple[PayloadRef, ...] | None:
+        """Return transactions for a block; None while the driver is asked for the newest."""
+        if self._drawn_ns != self._now_ns:
+            self._out.append(RequestPayload((), 0))
+            return None
+        limits = self.parameters
+        return self._mempool.draw_refs(
+            next_tx,
+            turn=self.committed,
+            refs=limits.max_block_refs,
+            transactions=limits.max_block_transactions,
+        )
+
+    def proposal(self, phase: Phase, by: ValidatorId, view: int, height: int = 0) -> Block | None:
+        """Return the first block that `by` has proposed, once its history and payload are here."""
+        tally = self.heard.slots.get((phase, view, height))
+        word = None if tally is None else tally.by.get(by)
+        if word is None:
+            return None
+        block: Block = word.value
+        held = self.blocks.held.get(block.id)
+        if held is None:
+            return self.block(block.id)
+        if held.payload or held.final:
+            return block
+        if block.id not in self._awaited:
+            self._awaited[block.id] = None
+            self._out.append(RequestPayload(block.payload, 1))
+        return None
+
+    def block(self, block_id: BlockId | None) -> Block | None:
+        """Return a block whose whole history is here. Else fetch that, and return None for now."""
+        if not block_id:
+            return None
+        if not isinstance(block_id, bytes):
+            raise TypeError(f"expected the id of a block, not a {type(block_id).__name__}")
+        held = self.blocks.held.get(block_id)
+        if held is not None:
+            return held.block
+        for gap in self.blocks.gaps(block_id):
+            if gap not in self._asked:
+                self._asked[gap] = None
+                for peer in self._relays() if self._sender == self.me else [self._sender]:
+                    self._out.append(RequestBlocks(peer, gap, self.heard.final.height, 0))
+        return None
+
+    def commit(self, block_id: BlockId | None) -> bool:
+        """Make a block and its history final, once they are here; return whether it is final.
+
+        A validator halts at a block that conflicts with what it holds final.
+        """
+        final = self.heard.final
+        held = self.blocks.held.get(block_id) if type(block_id) is bytes else None
+        if held is None:
+            return self.block(block_id) is not None
+        block = held.block
+        if held.final:
+            return True
+        path = self.blocks.finalize(held)
+        if path is None:
+            self.halted = True
+            self._out.append(Forked("finality", block.parent, (final.id, block.id)))
+            return False
+        for each in path:
+            self.committed += 1
+            self._out.append(self.electorate.committed(each, self.committed))
+        self.rules.final = self.heard.final = block
+        self._stalls, self._moved = 0, True
+        return True
+
+    # -- what rules call: time ------------------------------------------------------------------
+
+    def enter(self, view: int, height: int = 0, *, timeout: bool = False) -> None:
+        """Go on to a view; `timeout`: because the one before has failed."""
+        if view != self.view or height != self.epoch:
+            self.rules.view = self.view = view
+            self.epoch = height
+            reason = "timeout" if timeout else "certificate"
+            self._out.append(tuple.__new__(ViewChanged, (height, view, reason)))
+            self._act()
+
+    def timer(self, name: str, after_ns: int, about: Any) -> bool:
+        """Return whether a timer has run out. It starts anew when it is `about` another thing."""
+        known = self.timers.get(name)
+        if known is not None and known[0] == about:
+            return known[1] == _RUN_OUT
+        if type(after_ns) is not int or after_ns <= 0:
+            raise ValueError(f"a timer takes whole nanoseconds above 0, not {after_ns!r}")
+        self._arm(name, about, after_ns)
+        return False
+
+    def _arm(self, name: str, about: Any, after_ns: int) -> None:
+        self.timers[name] = (about, self._now_ns + after_ns)
+        self._out.append(tuple.__new__(SetTimer, ((0, 0, name), after_ns)))
+
+    def patience(self, failures: int = 0) -> int:
+        """Return the time that the scenario's `consensus` gives a view after so many failed."""
+        return self._patience_ns if failures <= 0 else delay_ns(self.parameters, min(failures, 999))
+
+    # -- what comes in --------------------------------------------------------------------------
+
+    def _receive(self, message: Message) -> bool:
+        """Take any message but a bare ballot; return whether rules may care."""
+        if isinstance(message, (Word, Again)):
+            return self._hear(message)
+        if isinstance(message, Missing):
+            self._answer(message)
+        elif isinstance(message, BlocksRequest):
+            most = self.parameters.sync_blocks
+            blocks = self.blocks.history(message.wanted, message.above_height, most)
+            if blocks:
+                self._out.append(Send(self._sender, BlocksResponse(blocks)))
+        else:
+            return self._reject(message, "not_of_this_protocol")
+        return False
+
+    def _hear(self, message: Message) -> bool:
+        heard, known, new = self.heard, self.electorate.contents, False
+        contents: Contents | None = known.get(id(message))
+        if contents is None:
+            if len(known) >= _CONTENTS_KEPT:
+                known.clear()
+            contents = known[id(message)] = Contents(message, heard)
+        if contents.flaw:
+            return self._reject(message, contents.flaw)
+        for certificate, slot, alone in contents.certificates:
+            new |= heard.adopt(certificate, slot, alone)
+        for word, slot, alone in contents.proposals:
+            if heard.share(slot, alone) or heard.add(word, self._out):
+                self.blocks.add((word.value,), self._now_ns)
+                new = True
+        for word in contents.words:
+            new |= heard.add(word, self._out)
+        return new
+
+    def _forged(self, message: Message) -> bool:
+        return self._reject(message, "invalid_signature")
+
+    def _reject(self, message: Message, reason: str) -> bool:
+        self._out.append(Rejected(self._sender, type(message).__name__.lower(), reason))
+        return False
+
+    def _take(self, event: Event) -> bool:
+        """Take any event but a message; return whether rules may care."""
+        self._sender, self.rules.now_ns = self.me, self._now_ns
+        if isinstance(event, TimerFired):
+            name = event.timer_id[2]
+            self.timers[name] = (self.timers[name][0], _RUN_OUT)
+            if name == REPAIR:
+                self._repair()
+        elif isinstance(event, PayloadReady):
+            self._take_payload(event)
+        elif isinstance(event, BlocksReceived):
+            self._sender = event.sender
+            return self._take_blocks(event.response) if event.verified else self._forged(event[1])
+        elif isinstance(event, Started):
+            self._arm(REPAIR, None, 2 * self.patience())
+            self.rules.start()
+        elif isinstance(event, Restarted):
+            self._restart()
+        return True
+
+    def _take_payload(self, event: PayloadReady) -> None:
+        if not event.request_id:
+            refs = [ref for ref in event.refs if self.chained or ref.gateway == self.me]
+            self._mempool.add_refs(refs, self.blocks.tip.next_tx, self._out)
+            self._drawn_ns = self._now_ns
+            return
+        for block_id in list(self._awaited):
+            held = self.blocks.held.get(block_id)
+            if held is not None and held.block.payload == event.refs:
+                held.payload = True
+                del self._awaited[block_id]
+
+    def _take_blocks(self, response: BlocksResponse) -> bool:
+        """Take a block that was asked for, with ancestors: their hashes prove them."""
+        named = dict(self._asked)
+        for block in reversed(response.blocks):
+            if not (block.id in named or block.id in self.blocks.held) or not is_sound(
+                block, self.heard
+            ):
+                return self._reject(response, "not_asked_for")
+            named.update(dict.fromkeys(block.parents))
+        self.blocks.add(response.blocks, self._now_ns)
+        return True
+
+    # -- repairs --------------------------------------------------------------------------------
+
+    def _restart(self) -> None:
+        self.mine = {slot: word for slot, word in self.mine.items() if word.durable}
+        self._private = {slot: to for slot, to in self._private.items() if slot in self.mine}
+        for name, (about, due_ns) in list(self.timers.items()):
+            if due_ns != _RUN_OUT and name != REPAIR:
+                self._arm(name, about, max(0, due_ns - self._now_ns))
+        self.rules.restart()
+        self._stalls += 1
+        self._repair()
+
+    def _repair(self) -> None:
+        """Ask everybody for their own words and two peers for all, if nothing became final."""
+        self._arm(REPAIR, None, self.patience(self._stalls - 1))
+        self._asked.clear()
+        self._awaited.clear()
+        self._stalls += 1
+        if self._stalls == 1:
+            return
+        for slot, word in self.mine.items():
+            unheard = self.me not in self.heard.said(slot[0], slot[1], slot[2]).by
+            if unheard and self.heard.age(word.view, word.height) <= 0:
+                # Said to one only, or lost before it was signed.
+                self._out.append(Send(self._private.get(slot, self.me), word.signed(b"")))
+        request, relays = self.heard.missing(), self._relays()
+        for peer in range(self.electorate.size):
+            if peer != self.me:
+                asked = request._replace(of_others=True) if peer in relays else request
+                self._out.append(Send(peer, asked))
+
+    def _relays(self) -> list[ValidatorId]:
+        """Return two peers that lie far apart, others at each repair."""
+        size, turn = self.electorate.size, self._stalls + self.committed
+        return [(self.me + 1 + (turn + step) % (size - 1)) % size for step in (0, size // 2)]
+
+    def _answer(self, request: Missing) -> None:
+        lacking = self.heard.lacking(request, self.me)
+        if lacking:
+            self._out.append(Send(self._sender, Again(tuple(lacking))))
+
+    def _forget(self) -> None:
+        heard = self.heard
+        heard.forget()
+        self.blocks.forget(heard.block_ids())
+        self.mine = {slot: self.mine[slot] for slot in heard.young(self.mine)}
+        self._private = {slot: to for slot, to in self._private.items() if slot in self.mine}
+        self._room = 2 * len(heard.slots) + _ROOM
+
+
+def _checked(phase: Phase, value: Any) -> Any:
+    """Return a value as it is sent. Raises TypeError if it is not what the phase holds."""
+    if not fits(value, phase.holds):
+        holds = phase.holds.__name__ if isinstance(phase.holds, type) else phase.holds
+        hint = "say `block.id`" if isinstance(value, Block) else "state its type as `holds = ...`"
+        raise TypeError(f"{phase.__name__} holds {holds}, not this {type(value).__name__}: {hint}")
+    return without_proofs(value)
+
+
+def _checked_proof(proof: Sequence[Any]) -> tuple[Any, ...]:
+    """Return a proof as it is sent. Raises TypeError for what is none."""
+    if not all(each is None or isinstance(each, (Word, Certificate)) for each in proof):
+        raise TypeError("`proof` is a list of certificates and words")
+    kept = [e for e in proof if isinstance(e, Word) or (e is not None and e.signers)]
+    return tuple([without_proofs(each) for each in kept])
+
+
+def _occasion(event: Event) -> str:
+    """Return an event in an author's terms."""
+    if isinstance(event, MessageReceived):
+        word = event.message
+        if not isinstance(word, Word):
+            return f"what validator {event.sender} has repeated"
+        height = f", height {word.height}" if word.height else ""
+        return f"{type(word).__name__} of view {word.view}{height} from validator {word.by}"
+    if isinstance(event, TimerFired):
+        return f"the timer {event.timer_id[2]}"
+    if isinstance(event, BlocksReceived):
+        return f"blocks from validator {event.sender}"
+    if isinstance(event, PayloadReady):
+        return "transactions"
+    return "its restart" if isinstance(event, Restarted) else "its start"

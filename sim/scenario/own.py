@@ -1,0 +1,157 @@
+"""A scenario's classes of a user's own: where their files are, and what is wrong with them.
+
+Checking runs the files' code. Must not know how the classes are used in a run.
+"""
+
+from __future__ import annotations
+
+import ast
+import os
+from collections.abc import Iterator, Mapping
+from copy import deepcopy
+from pathlib import Path, PurePosixPath
+from typing import Any
+
+from sim.attacks.base import ValidatorAttack
+from sim.faults.base import ValidatorFault
+from sim.protocol.invariant import Invariant
+from sim.protocol.rules import AuthorError, Rules
+from sim.protocol.words import phases_of
+from sim.scenario.model import Scenario
+from sim.settings.document import YamlNode
+from sim.settings.errors import Finding, ScenarioError
+from sim.settings.errors import Path as Place
+from sim.settings.own import COPIES, OwnKind, imports, is_own, load, located, settings_of
+
+BASES: Mapping[str, type] = {
+    "protocol": Rules,
+    "adversaries": ValidatorAttack,
+    "faults": ValidatorFault,
+    "monitors": Invariant,
+}
+_CLOCK = "is a clock of this machine: simulated time is `self.now_ns`, and `self.timer` waits"
+_CHANCE = "differs from run to run: `self.coin(...)` gives random bits that follow the seed"
+_FORBIDDEN = dict.fromkeys(("time", "datetime"), _CLOCK) | dict.fromkeys(
+    ("random", "secrets", "uuid", "urandom"), _CHANCE
+)
+_SPEAKING = ("say", "propose", "repeat", "spoke")
+
+
+def read_files(root: YamlNode, scenario: str) -> None:
+    """Find the files that a tree names. Each counts from the scenario file that names it.
+
+    Those of the command line, and two older keys, are looked for in the working folder first.
+    """
+    for path, node in _leaves(root):
+        text, typed = str(node.content), node.place.file == "--set"
+        folder = Path(scenario if typed else node.place.file).parent
+        if path[0] in (*BASES, "sweep") and ".py:" in text and is_own(text):
+            node.content = OwnKind.read(text, *[Path()] * typed, folder, folder / COPIES)
+        elif path in (("crypto", "costs"), ("start_from",)):
+            beside = not os.path.exists(text) and os.path.exists(folder / text)
+            node.content = os.path.relpath(folder / text) if beside else node.content
+
+
+def _leaves(node: YamlNode, path: Place = ()) -> Iterator[tuple[Place, YamlNode]]:
+    if isinstance(node.content, dict | list):
+        inner = node.content.items() if isinstance(node.content, dict) else enumerate(node.content)
+        for step, item in inner:
+            yield from _leaves(item, (*path, step))
+    else:
+        yield path, node
+
+
+def own_parts(plain: Mapping[str, Any]) -> Iterator[tuple[Place, dict[str, Any]]]:
+    """Yield the parts of plain YAML values that name a class of a user's own, with their paths."""
+    for section in BASES:
+        value = plain.get(section)
+        for index, part in enumerate(value if isinstance(value, list) else [value]):
+            if isinstance(part, dict) and is_own(part.get("kind")):
+                yield ((section, index) if isinstance(value, list) else (section,)), part
+
+
+def own_files(scenario: Scenario) -> dict[str, tuple[Path, bytes]]:
+    """Return where each file of all points was read and what it held, by its name in a run."""
+    found = {}
+    for plain in scenario.plain_points():
+        for _, part in own_parts(plain):
+            kind = located(part["kind"])
+            for name, text in kind.sources:
+                found[str(PurePosixPath(kind).with_name(name))] = (kind.file.with_name(name), text)
+    return found
+
+
+def seen_from(folder: Path, plain: Mapping[str, Any]) -> dict[str, Any]:
+    """Return plain YAML values for a scenario file in `folder`: their paths count from there."""
+    moved = deepcopy(dict(plain))
+    for _, part in own_parts(moved):
+        if isinstance(kind := part["kind"], OwnKind):
+            file = Path(os.path.relpath(kind.file.resolve(), folder.resolve())).as_posix()
+            part["kind"] = f"{file}:{kind.rpartition(':')[2]}"
+    return moved
+
+
+def checked(plain: Mapping[str, Any]) -> tuple[list[Finding], list[ScenarioError]]:
+    """Load the own classes of plain YAML values; return what is wrong with these, and in files."""
+    findings, errors = list[Finding](), list[ScenarioError]()
+    for path, part in own_parts(plain):
+        kind, base, given = part["kind"], BASES[str(path[0])], part.get("settings")
+        try:
+            made = load(kind)
+            if not issubclass(made, base):
+                raise ImportError(f"`{kind}` is no subclass of `{base.__module__}.{base.__name__}`")
+            _, wrong = settings_of(made, base, given if isinstance(given, dict) else None)
+        except (Exception, SystemExit) as error:
+            place = AuthorError.place(error)
+            if place is None:
+                findings.append(((*path, "kind"), str(error)))
+            else:
+                said = f"{type(error).__name__}: {getattr(error, 'msg', error)}"
+                errors.append(ScenarioError(_shown(kind, place[0]), *place[1:3], said))
+            continue
+        findings += [((*path, "settings", *inside), text) for inside, text in wrong]
+        if base is Rules:
+            errors += [
+                ScenarioError(_shown(kind, file), node.lineno, node.col_offset + 1, text)
+                for file, node, text in _mistakes(made, located(kind))
+            ]
+    return findings, errors
+
+
+def _shown(kind: str, name: str) -> str:
+    """Return the path of one of a kind's files, as its author would open it."""
+    return os.path.relpath(kind.file.with_name(name)) if isinstance(kind, OwnKind) else name
+
+
+def _mistakes(protocol: type[Rules], kind: OwnKind) -> Iterator[tuple[str, Any, str]]:
+    """Yield what the text of a protocol shows to be wrong: file, place and a sentence."""
+    trees = {file: ast.parse(text) for file, text in kind.sources}
+    for file, tree in trees.items():
+        for line, parts in imports(tree):
+            for name in [part for part in parts if part in _FORBIDDEN][:1]:
+                yield file, line, f"`{name}` {_FORBIDDEN[name]}"
+    classes, said, read, spoken_at = {}, {}, set(), set()
+    for file, node in [(file, node) for file, tree in trees.items() for node in ast.walk(tree)]:
+        match node:
+            case ast.ClassDef(name=name):
+                classes[name] = (file, node)
+            case ast.Call(ast.Name("hash" | "id" as name)):
+                yield file, node, f"`{name}` {_CHANCE}"
+            case ast.Attribute(ast.Name("os" | "np" | "numpy"), "random" | "urandom" as name):
+                yield file, node, f"`{name}` {_CHANCE}"
+            case ast.Call(ast.Attribute(attr=act), [ast.Name() as phase, *_]) if act in _SPEAKING:
+                said[phase.id] = (file, node)
+                spoken_at.add(phase)
+            case ast.Name(id=name) | ast.Attribute(attr=name) if node not in spoken_at:
+                read.add(name)
+    for name in [each.__name__ for each in phases_of(protocol)]:
+        if name in said and name in classes and name not in read:
+            yield (
+                *said[name],
+                f"`{name}` is said, but no rule takes it: ask `self.said({name}, ...)`",
+            )
+    if protocol.__bases__ == (Rules,) and protocol.__name__ in classes:
+        if protocol.upon is Rules.upon:
+            yield *classes[protocol.__name__], "has no method `upon`, which holds the rules"
+        elif "commit" not in read:
+            yield *classes[protocol.__name__], "no rule calls `self.commit`: no block can be final"

@@ -1,0 +1,207 @@
+"""Classes of a user's own: `file.py:Class` or `package.module:Class` as a `kind`, with `settings`.
+
+A file is read once, with the files beside it that it imports, and travels inside the scenario: each
+worker runs the same text, whatever becomes of the file. Loading a class runs its author's code.
+Must not know what the classes are for.
+"""
+
+from __future__ import annotations
+
+import ast
+import builtins
+import hashlib
+import importlib
+import linecache
+import os
+import re
+import sys
+import typing
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from dataclasses import MISSING, dataclass, fields
+from functools import cache
+from importlib.util import decode_source
+from pathlib import Path, PurePath
+from types import ModuleType
+from typing import Annotated, Any, TypeAlias
+
+from sim.protocol.rules import OWN_MARK
+from sim.settings.errors import Finding, Key
+from sim.settings.fields import Count, Flag, Marker, Text, duration, share, size, yaml_key
+from sim.settings.fields import marker_of as stated_marker
+from sim.settings.quantities import QuantityError
+from sim.settings.spellings import hint
+
+Sources: TypeAlias = tuple[tuple[str, bytes], ...]
+"""Files of one folder by name; the first holds the class."""
+
+COPIES = "own"
+"""The folder in which a run keeps the files, beside its scenario."""
+PATTERN = r"(?:.+\.py|[A-Za-z_][\w.]*):[A-Za-z_]\w*"
+_BY_UNIT = {"ns": duration("0 s", "365 d"), "bytes": size("0 B", "1 GiB"), "ppm": share()}
+_BY_TYPE = {int: Count(-(2**62), 2**62), bool: Flag(), str: Text(1_000)}
+
+
+class OwnKind(str):
+    """`file.py:Class` with the file's content. Its text names no folder above the scenario's."""
+
+    file: Path
+    sources: Sources = ()
+    """Empty if the file could not be read."""
+
+    @classmethod
+    def read(cls, text: str, *folders: Path) -> OwnKind:
+        """Return a kind whose file is read from the first of `folders` that has it."""
+        place, _, name = text.rpartition(":")
+        given = PurePath(place.replace("\\", "/"))
+        outside = given.is_absolute() or ".." in given.parts
+        kind = cls(f"{given.name if outside else given.as_posix()}:{name}")
+        files = [folder / given for folder in folders]
+        kind.file = next((file for file in files if file.is_file()), files[0]).absolute()
+        with suppress(OSError):
+            kind.sources = _with_imports(kind.file)
+        return kind
+
+
+def _with_imports(file: Path) -> Sources:
+    """Read a file, and all files beside it that it imports, directly or not."""
+    found, waiting = dict[str, bytes](), [file]
+    for each in waiting:
+        if each.name in found:
+            continue
+        found[each.name] = each.read_bytes()
+        with suppress(SyntaxError, ValueError):
+            names = [part for _, name in imports(ast.parse(found[each.name])) for part in name]
+            waiting += filter(Path.is_file, (file.with_name(f"{name}.py") for name in names))
+    return tuple(found.items())
+
+
+def imports(tree: ast.AST) -> Iterator[tuple[ast.stmt, list[str]]]:
+    """Yield each import of a module with the parts of what it names: `os`, `urandom`."""
+    for node in ast.walk(tree):
+        if isinstance(node, ast.Import | ast.ImportFrom):
+            origin = getattr(node, "module", None) or ""
+            for alias in node.names:
+                yield node, f"{origin}.{alias.name}".strip(".*").split(".")
+
+
+def located(kind: str) -> OwnKind:
+    """Return a kind with its files; plain text counts from the working folder."""
+    if isinstance(kind, OwnKind):
+        return kind
+    place, _, name = kind.rpartition(":")
+    file = place if place.endswith(".py") else importlib.import_module(place).__file__
+    return OwnKind.read(f"{file}:{name}", Path())
+
+
+def load(kind: str) -> Any:
+    """Return the class. Raises what its file raises, and ImportError where it is not there."""
+    place, _, name = kind.rpartition(":")
+    if not place.endswith(".py"):
+        module = importlib.import_module(place)
+        vars(module)[OWN_MARK] = not place.startswith("sim.")
+    elif sources := located(kind).sources:
+        module = _module(sources, sources[0][0])
+    else:
+        raise ImportError(f"`{os.path.relpath(located(kind).file)}` is no file that can be read")
+    classes = {key: value for key, value in vars(module).items() if isinstance(value, type)}
+    if name not in classes:
+        own = [key for key, value in classes.items() if value.__module__ == module.__name__]
+        raise ImportError(f"`{place}` has no class `{name}`; {hint(name, own)}")
+    return classes[name]
+
+
+@cache
+def _digest(sources: Sources) -> str:
+    return hashlib.sha256(repr(sources).encode()).hexdigest()[:16]
+
+
+def _module(sources: Sources, file: str) -> ModuleType:
+    """Run a file once. It is known by content, so that two files of one name never meet."""
+    texts, name = dict(sources), f"own_{_digest(sources)}_{PurePath(file).stem}"
+    if name in sys.modules:
+        return sys.modules[name]
+
+    def beside_first(wanted: str, *rest: Any) -> ModuleType:
+        beside = f"{wanted}.py"
+        return _module(sources, beside) if beside in texts else __import__(wanted, *rest)
+
+    label = f"{_digest(sources)}/{file}"
+    code = compile(texts[file], label, "exec", dont_inherit=True)
+    linecache.cache[label] = (0, None, decode_source(texts[file]).splitlines(True), label)
+    module = sys.modules[name] = ModuleType(name)
+    known = vars(builtins) | {"__import__": beside_first}
+    vars(module).update({OWN_MARK: True, "__builtins__": known})
+    try:
+        exec(code, vars(module))
+    except BaseException:
+        del sys.modules[name]
+        raise
+    return module
+
+
+def settings_of(
+    kind: Any, base: type, given: Mapping[str, Any] | None
+) -> tuple[dict[str, Any], list[Finding]]:
+    """Return the settings of a class by attribute, defaults included, and what is wrong with them.
+
+    Settings are the annotated attributes that the class adds to `base`. A marker, a name's last
+    part (`_ns`, `_bytes`, `_ppm`) or the type (int, bool, str) says how each is written.
+    """
+    inherited = {name for each in base.__mro__ for name in vars(each).get("__annotations__", ())}
+    declared = getattr(kind, "__dataclass_fields__", {})
+    values, findings, left, known = {}, list[Finding](), dict(given or {}), []
+    for name, type_ in typing.get_type_hints(kind, include_extras=True).items():
+        unit = _BY_UNIT.get(name.rpartition("_")[2]) if type_ is int else None
+        marker = stated_marker(type_, Marker) or unit or _BY_TYPE.get(type_)
+        if marker is None or name in inherited or name.startswith("_"):
+            continue
+        known.append(key := yaml_key(name))
+        values[name] = declared[name].default if name in declared else getattr(kind, name, MISSING)
+        try:
+            if key in left:
+                values[name] = marker.parse(marker.spelled(left.pop(key)))
+            elif values[name] is MISSING:
+                findings.append(((), f"`{key}` is missing"))
+        except QuantityError as error:
+            findings.append(((key,), str(error)))
+    for key in left:
+        near = hint(key, known, f"known: {', '.join(known) or 'none'}")
+        findings.append(((Key(key),), f"`{key}` is no setting of {kind.__name__}; {near}"))
+    return values, findings
+
+
+def instance(part: Any, base: type) -> Any:
+    """Return a new object of a part's own class, with the part's fields and its settings."""
+    kind = load(part.kind)
+    made = kind.__new__(kind)
+    stated = {item.name: getattr(part, item.name) for item in fields(part)}
+    values, _ = settings_of(kind, base, part.settings)
+    for name, value in (stated | values | {"kind": str(part.kind)}).items():
+        object.__setattr__(made, name, value)
+    return made
+
+
+@dataclass(frozen=True, slots=True)
+class AnySettings(Marker):
+    """A map of single values, which only the class that they are for can judge."""
+
+    def parse(self, value: object) -> dict[str, Any]:
+        if not isinstance(value, dict) or any(isinstance(v, dict | list) for v in value.values()):
+            raise QuantityError("expected a map of settings, each with a single value")
+        return dict(value)
+
+    def plain(self, value: Any) -> object:
+        return dict(value)
+
+    def json_schema(self) -> dict[str, Any]:
+        return {"type": "object", "additionalProperties": {"type": ["string", "number", "boolean"]}}
+
+
+def is_own(kind: object) -> bool:
+    """Return whether a value names a class of a user's own."""
+    return isinstance(kind, str) and re.fullmatch(PATTERN, kind) is not None
+
+
+ClassName: TypeAlias = Annotated[str, Text(300, PATTERN, "a class of your own, `file.py:Class`")]
+ClassSettings: TypeAlias = Annotated[dict[str, Any], AnySettings()]

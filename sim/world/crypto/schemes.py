@@ -1,0 +1,62 @@
+"""Signature schemes between validators, as sizes and costs: a scenario's `signatures`.
+
+Defaults are medians of 300 calls from Python on one core of an AMD EPYC: PyNaCl 1.6.2 for Ed25519,
+blspy 2.0.3 for BLS12-381 (proofs of possession; an aggregate of 101 took 2.39 ms).
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Annotated, Literal, TypeAlias
+
+from sim.protocol.messages import Sizes
+from sim.settings.fields import ByKind, duration, settings, size
+from sim.world.crypto.costs import CostModel
+from sim.world.crypto.suites import SIGNATURE_BYTES
+
+Cost: TypeAlias = Annotated[int, duration("0 s", "10 s")]
+
+
+@settings
+class NamedScheme:
+    """A known scheme. ML-DSA-87 has the costs that `crypto.costs` names; `bls` aggregates."""
+
+    kind: Literal["ml-dsa-87", "ed25519", "bls"]
+
+
+@settings
+class CustomScheme:
+    """Sizes and costs of your own."""
+
+    kind: Literal["custom"] = "custom"
+    size_bytes: Annotated[int, size("0 B", "1 MiB")]
+    """Size of one signature."""
+    sign_ns: Cost
+    """Time to sign, on one core."""
+    verify_ns: Cost
+    """Time to verify one signature."""
+    aggregate_ns: Cost | None = None
+    """If stated, a certificate is one signature, and takes so much longer to verify for each
+    signer. Default: a certificate holds the signatures of all its signers."""
+
+
+Scheme: TypeAlias = Annotated[NamedScheme | CustomScheme, ByKind()]
+
+_KNOWN = {
+    "ed25519": CustomScheme(size_bytes=64, sign_ns=29_000, verify_ns=70_000),
+    "bls": CustomScheme(size_bytes=96, sign_ns=489_000, verify_ns=1_528_000, aggregate_ns=8_700),
+}
+
+
+def figures_of(scheme: Scheme | None) -> CustomScheme | None:
+    """Return the sizes and costs of a scheme; None for ML-DSA-87."""
+    return _KNOWN.get(scheme.kind) if isinstance(scheme, NamedScheme) else scheme
+
+
+def applied(scheme: Scheme | None, costs: CostModel) -> tuple[Sizes, CostModel, int | None]:
+    """Return sizes and costs under a scheme, and what each signer of an aggregate adds."""
+    own = figures_of(scheme)
+    if own is None:
+        return Sizes(SIGNATURE_BYTES), costs, None
+    costs = replace(costs, sign_fixed_ns=own.sign_ns, sign_attempt_ns=0, verify_ns=own.verify_ns)
+    return Sizes(own.size_bytes, own.aggregate_ns is not None), costs, own.aggregate_ns

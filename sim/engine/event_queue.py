@@ -13,6 +13,10 @@ from typing import Any, Final
 
 NORMAL: Final = 1
 """Default priority; the value of SimPy's constant."""
+_SMALL: Final = 256
+_BUCKET: Final = -(1 << 16)
+"""Rounds a time down to the start of its bucket, of 66 us."""
+_NEVER: Final = 1 << 61
 
 
 class QueuedEvent:
@@ -39,19 +43,39 @@ class QueuedCall(QueuedEvent):
 
 
 class EventQueue:
-    """The present in nanoseconds, and a heap of (time, priority, sequence, event)."""
+    """The present in nanoseconds, and a heap of (time, priority, sequence, event).
 
-    __slots__ = ("_sequence", "heap", "now_ns")
+    While many events wait, later ones lie unsorted in buckets of time: the heap stays in the cache.
+    """
+
+    __slots__ = ("_bucket_ns", "_buckets", "_sequence", "_starts", "heap", "now_ns")
 
     def __init__(self) -> None:
         self.now_ns = 0
         self.heap: list[tuple[Any, ...]] = []
         self._sequence = 0
+        self._buckets: dict[int, list[tuple[Any, ...]]] = {}
+        self._starts: list[int] = []
+        self._bucket_ns = _NEVER
+        """When the earliest bucket starts."""
 
     def schedule(self, when_ns: int, event: Any, priority: int = NORMAL) -> None:
         """Add an event, ours or SimPy's, not before now."""
         self._sequence = number = self._sequence + 1
-        heappush(self.heap, (when_ns, priority, number, event))
+        entry: tuple[Any, ...] = (when_ns, priority, number, event)
+        if len(self.heap) < _SMALL or (start_ns := when_ns & _BUCKET) <= self.now_ns:
+            heappush(self.heap, entry)
+        elif (bucket := self._buckets.get(start_ns)) is not None:
+            bucket.append(entry)
+        else:
+            self._buckets[start_ns] = [entry]
+            heappush(self._starts, start_ns)
+            self._bucket_ns = self._starts[0]
+
+    def _open_bucket(self) -> None:
+        for entry in self._buckets.pop(heappop(self._starts)):
+            heappush(self.heap, entry)
+        self._bucket_ns = self._starts[0] if self._starts else _NEVER
 
     def at(
         self, when_ns: int, act: Callable[[Any], None], value: Any = None, priority: int = NORMAL
@@ -65,7 +89,9 @@ class EventQueue:
     def run_until_simpy_event(self) -> None:
         """Run all events before SimPy's next one; time moves with them."""
         heap = self.heap
-        while heap:
+        while heap or self._starts:
+            if self._starts and (not heap or heap[0][0] >= self._bucket_ns):
+                self._open_bucket()
             entry = heappop(heap)
             event = entry[3]
             if not isinstance(event, QueuedEvent):

@@ -9,8 +9,6 @@ Must not know: what messages mean, beyond their size and the signatures they car
 
 from __future__ import annotations
 
-from bisect import bisect_right
-from collections.abc import Sequence
 from typing import Any, Final
 
 import numpy as np
@@ -18,6 +16,7 @@ import numpy as np
 from sim.engine.event_queue import QueuedEvent
 from sim.engine.loop import Loop
 from sim.engine.row_stream import RowStream
+from sim.engine.validators.draws import FEW, SenderDraws
 from sim.engine.validators.node import Node
 from sim.engine.validators.traffic import ConsensusTraffic, Flow
 from sim.engine.validators.verification_cost import NO_LOAD, Load, load_of
@@ -25,8 +24,8 @@ from sim.monitor.base import kind_of
 from sim.protocol.messages import Message, Proposal, TimeoutCertificateMessage, is_statement
 from sim.protocol.words import Again, BlockWord, Word
 from sim.scenario.sections import Dissemination, Star, Tree
-from sim.world.chance import U64, Chance, begin, proceed, proceed_array
-from sim.world.crypto.costs import CostModel, attempt_thresholds
+from sim.world.chance import Chance
+from sim.world.crypto.costs import CostModel
 from sim.world.network.dissemination import gossip_peers, star_order, tree
 from sim.world.network.links import CORRUPT, DELAY, DROP, DUPLICATE, LinkRules
 from sim.world.network.tables import NetworkTables
@@ -37,8 +36,6 @@ _PACKET_BYTES: Final = 1460
 _VERIFIED_KEPT: Final = 256
 """Certificates that a node remembers as verified; an older one is verified again."""
 _RELAYED_KEPT: Final = 1024
-_VECTOR_FROM: Final = 24
-"""Fan-outs of at least this many copies draw their delays as one array."""
 
 
 ARRIVING: Final = 0
@@ -261,23 +258,14 @@ class Transport:
         self._statements: dict[type, tuple[int, Flow, int]] = {}
         """Work, flow and risk of messages that are one statement: all of a kind are equal."""
         self._receiver = receiver
-        self._delay_key = chance.key("validators/delay")
         self._order_key = chance.key("validators/broadcast-order")
-        self._pairs: list[list[int] | None] = [None] * len(nodes)
-        self._pair_array: list[U64 | None] = [None] * len(nodes)
-        """By source: the draws of delays to every node, begun."""
-        sign_key = chance.key("validators/sign")
-        self._signing = [begin(sign_key, node.id) for node in nodes]
-        self._attempts = attempt_thresholds()
-        self._signing_ns = [
-            costs.sign_fixed_ns + costs.sign_attempt_ns * (attempts + 1)
-            for attempts in range(len(self._attempts) + 1)
-        ]
-        """By attempts in vain: what `CostModel.sign_ns` draws, looked up."""
         self._regions = np.array([node.region for node in nodes], dtype=np.int64)
+        self._draws = [SenderDraws(i, self._regions, tables, costs, chance) for i in self._members]
         self._loss = tables.loss_ppb.tolist()
         self._worst_loss = int(tables.loss_ppb.max())
         self._ruled = not links.idle
+        self._by_chance = self._ruled or self._worst_loss > 0 or bool(tables.spread_ns.any())
+        """Whether any draw decides what becomes of a copy."""
         self._revocable = revocable
         self.trace: MessageTrace | None = None
         """Records single messages; None if nothing does."""
@@ -290,9 +278,7 @@ class Transport:
         node.sequence = number = node.sequence + 1
         if node.keys_elsewhere:
             return self.queue.now_ns
-        bits = proceed(self._signing[node.id], number)
-        cost = self._signing_ns[bisect_right(self._attempts, bits)]
-        return node.cpu.serve(self.queue.now_ns, cost)
+        return node.cpu.serve(self.queue.now_ns, self._draws[node.id].signing_ns(number))
 
     def _transmission(
         self, sender: int, message: Message, size_bytes: int, relay: BroadcastRelay | None = None
@@ -306,7 +292,8 @@ class Transport:
         costs = self.costs
         work = load.loose * costs.verify_ns + costs.decode_ns(size_bytes)
         flow = self._traffic.flow(message)
-        risk = self._worst_loss * -(-size_bytes // _PACKET_BYTES) << _LOSS_BITS
+        risk_ppb = self._worst_loss * -(-size_bytes // _PACKET_BYTES)
+        risk = -(-(risk_ppb << _LOSS_BITS) // 1_000_000_000)
         if is_statement(message):
             self._statements[type(message)] = (work, flow, risk)
         return Transmission(sender, message, size_bytes, load, work, flow, relay, risk)
@@ -320,8 +307,7 @@ class Transport:
         """Send one copy to one node, leaving no earlier than `ready_ns`."""
         departed = source.uplink.send(ready_ns, size_bytes, to)
         source.sequence = number = source.sequence + 1
-        begun = self._pairs[source.id] or self._begin(source)
-        bits = proceed(begun[to], number)
+        bits = self._draws[source.id].bits(to, number) if self._by_chance else 0
         delay = self.tables.delay_ns(source.region, self.nodes[to].region, bits)
         sent = self._transmission(source.id, message, size_bytes)
         self._launch(source, sent, to, departed, delay, bits)
@@ -333,6 +319,12 @@ class Transport:
         how = self._dissemination
         relay = None
         if isinstance(how, Star) or not isinstance(message, _SPREAD):
+            if len(self._members) <= FEW:
+                targets, bits, delays = self._draws[source.id].star(source.sequence)
+                source.sequence += 1
+                sent = self._transmission(source.id, message, size_bytes)
+                self._launch_all(source, sent, targets, ready_ns, bits, delays)
+                return
             others = [node for node in self._members if node != source.id]
             targets = star_order(others, self._order_key, number)
         elif isinstance(how, Tree):
@@ -349,31 +341,21 @@ class Transport:
     def fan_out(self, source: Node, sent: Transmission, targets: list[int], ready_ns: int) -> None:
         """Send one copy to each of `targets`, one after the other on the uplink."""
         source.sequence += 1
-        bits, delays = self._draw(source, targets)
+        bits, delays = self._draws[source.id].copies(targets, source.sequence)
+        self._launch_all(source, sent, targets, ready_ns, bits, delays)
+
+    def _launch_all(
+        self,
+        source: Node,
+        sent: Transmission,
+        targets: list[int],
+        ready_ns: int,
+        bits: list[int],
+        delays: list[int],
+    ) -> None:
         ends = source.uplink.send_copies(ready_ns, sent.size_bytes, targets)
         for place, to in enumerate(targets):
             self._launch(source, sent, to, ends[place], delays[place], bits[place])
-
-    def _begin(self, source: Node) -> list[int]:
-        """Begin the draws of delays from `source`: what depends on the pair of nodes alone."""
-        key, first = self._delay_key, source.id << 32
-        begun = self._pairs[source.id] = [begin(key, first | to) for to in self._members]
-        self._pair_array[source.id] = np.array(begun, np.uint64)
-        return begun
-
-    def _draw(self, source: Node, targets: list[int]) -> tuple[list[int], list[int]]:
-        begun = self._pairs[source.id] or self._begin(source)
-        region, number = source.region, source.sequence
-        if len(targets) < _VECTOR_FROM:
-            nodes, delay = self.nodes, self.tables.delay_ns
-            bits = [proceed(begun[to], number) for to in targets]
-            return bits, [
-                delay(region, nodes[to].region, b) for to, b in zip(targets, bits, strict=True)
-            ]
-        chosen = np.array(targets, dtype=np.int64)
-        drawn = proceed_array(self._pair_array[source.id][chosen], number)  # type: ignore[index]
-        delays = self.tables.delay_array(np.array(region), self._regions[chosen], drawn)
-        return drawn.tolist(), delays.tolist()
 
     def _launch(
         self, source: Node, sent: Transmission, to: int, departed: int, delay: int, bits: int
@@ -388,7 +370,7 @@ class Transport:
         event = QueuedCopy(self, target, pair, sent, ARRIVING)
         if self.trace is not None:
             self.trace.sent(event, source, self.queue.now_ns, departed)
-        if (bits & _LOSS_MASK) * 1_000_000_000 < sent.risk:
+        if sent.risk and bits & _LOSS_MASK < sent.risk:
             delay += self.retransmission(source.region, target.region, size, delay, bits)
         if self._ruled:
             judged = self._judged(event, source, departed, delay, bits)
@@ -447,6 +429,8 @@ class Transport:
         """Move a validator that does not run now to another region."""
         node.region = region
         self._regions[node.id] = region
+        for draws in self._draws:
+            draws.moved()
 
     def _lose(self, event: QueuedCopy, reason: str) -> None:
         sent = event.transmission
@@ -543,7 +527,7 @@ class Transport:
             self.trace.ended(event, self.queue.now_ns, outcome)
         self._receiver.deliver(node, sent)
 
-    def remember(self, node: Node, certificates: Sequence[tuple[bytes, int]]) -> None:
+    def remember(self, node: Node, certificates: tuple[tuple[bytes, int], ...]) -> None:
         """Note certificates that `node` has verified or made: it will not verify them again."""
         known = node.verified
         for key, _ in certificates:

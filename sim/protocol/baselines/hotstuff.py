@@ -43,13 +43,13 @@ class HotStuff(Rules):
             if third.view == second.view + 1 == first.view + 2:
                 self.commit(first.id)
         # Pacemaker: a certificate ends a view, or a quorum that has given it up.
-        if high.view >= self.view:
-            self.enter(high.view + 1)
-        if ended >= self.view:
-            self.enter(ended + 1, timeout=True)
         if ended > high.view:
             self.say(NewView, ended + 1, proof=[high], to=self.leader((ended + 1) // self.reign))
-        if joined := self.ahead(Timeout, ended if ended > high.view else high.view):
+        else:
+            ended = high.view
+        if ended >= self.view:
+            self.enter(ended + 1, timeout=ended > high.view)
+        if joined := self.ahead(Timeout, ended):
             self.give_up(joined)
         view = self.view
         leader = self.leader(view // self.reign)

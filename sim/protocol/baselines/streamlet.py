@@ -17,28 +17,26 @@ class Vote(Ballot):
 
 class Streamlet(Rules):
     def start(self) -> None:
-        self.longest = self.final
+        self.longest, self.ends_ns = self.final, 0
 
     def upon(self) -> None:
         # Epochs: they begin at the same time for all.
-        length_ns = self.patience()
-        epoch = max(self.view, self.now_ns // length_ns + 1)
-        if self.timer("epoch", epoch * length_ns - self.now_ns, epoch):
-            epoch += 1
-        if epoch > self.view:
-            self.enter(epoch, timeout=self.longest.view < epoch - 1)
+        if self.now_ns >= self.ends_ns or self.timer(
+            "epoch", self.ends_ns - self.now_ns, self.view
+        ):
+            epoch = max(self.view, self.now_ns // self.patience()) + 1
+            self.ends_ns = epoch * self.patience()
+            return self.enter(epoch, timeout=self.longest.view < epoch - 1)
+        epoch = self.view
         for notarization in self.certificates(Vote):
-            third = notarization.view > self.final.view and self.block(notarization.value)
-            if not third:
-                continue
-            if third.height > self.longest.height:
-                self.longest = third
-            # Finalize: of three notarized blocks of consecutive epochs, the second is final.
-            second = self.parent(third)
-            if third.view == second.view + 1 == self.parent(second).view + 2:
-                self.commit(second.id)
+            third = notarization.value != self.longest.id and self.block(notarization.value)
+            if third and third.height > self.longest.height:
+                self.longest, second = third, self.parent(third)
+                # Finalize: of three notarized blocks of consecutive epochs, the second is final.
+                if third.view == second.view + 1 == self.parent(second).view + 2:
+                    self.commit(second.id)
         if self.spoke(Vote, epoch):
-            return
+            return None
         # Propose: the epoch's leader extends a longest notarized chain.
         leader, longest = self.leader(epoch), self.longest
         if leader == self.me:

@@ -58,8 +58,10 @@ _RUN_OUT: Final = -1
 _RESTLESS: Final = 100_000
 """Times that rules are applied at one instant before they count as going round in circles."""
 _CONTENTS_KEPT: Final = 512
-_ROOM: Final = 256
-"""Slots that may be opened between two looks at what can be forgotten."""
+_ROOM: Final = 16
+"""Slots that may be opened between two looks at what can be forgotten, at least."""
+_WORDS: Final = 2_048
+"""Words that may be heard between them, roughly."""
 
 
 class Replica:
@@ -99,7 +101,7 @@ class Replica:
         self._asked: dict[BlockId, None] = {}
         self._stalls = 0
         """Repair timers that have run out since the last commit."""
-        self._room = _ROOM
+        self._room = 4 * _ROOM
         self._patience_ns = delay_ns(parameters, 0)
         self._now_ns = 0
         self._applied_ns = -1
@@ -325,7 +327,8 @@ class Replica:
         for each in path:
             self.committed += 1
             self._out.append(self.electorate.committed(each, self.committed))
-        self.rules.final = self.heard.final = block
+        self.rules.final = block
+        self.heard.settle(block)
         self._stalls, self._moved = 0, True
         return True
 
@@ -466,7 +469,8 @@ class Replica:
         if self._stalls == 1:
             return
         for slot, word in self.mine.items():
-            unheard = self.me not in self.heard.said(slot[0], slot[1], slot[2]).by
+            tally = self.heard.said(slot[0], slot[1], slot[2])
+            unheard = self.me not in tally.by and tally.certificate is None
             if unheard and self.heard.age(word.view, word.height) <= 0:
                 # Said to one only, or lost before it was signed.
                 self._out.append(Send(self._private.get(slot, self.me), word.signed(b"")))
@@ -492,7 +496,10 @@ class Replica:
         self.blocks.forget(heard.block_ids())
         self.mine = {slot: self.mine[slot] for slot in heard.young(self.mine)}
         self._private = {slot: to for slot, to in self._private.items() if slot in self.mine}
-        self._room = 2 * len(heard.slots) + _ROOM
+        words = 1 + sum([len(tally.by) for tally in heard.slots.values()])
+        self._room = len(heard.slots) + max(
+            _ROOM, min(len(heard.slots) * _WORDS // words, _ROOM**2)
+        )
 
 
 def _checked(phase: Phase, value: Any) -> Any:

@@ -10,7 +10,7 @@ from typing import Any, Final, TypeAlias
 
 from sim.protocol.hosting.electorate import Electorate
 from sim.protocol.types import Block, ValidatorId
-from sim.protocol.words import Ballot, Certificate, Missing, Phase, Word
+from sim.protocol.words import FARTHEST, Ballot, Certificate, Missing, Phase, Word
 
 Slot: TypeAlias = tuple[Any, ...]
 """Phase, view and height: each validator says one word in it."""
@@ -40,6 +40,11 @@ class Tally:
     def __init__(self, shared: bool = False) -> None:
         self.shared = shared
         """Whether other validators hold it too: who hears more takes a copy."""
+        self.closed = False
+        """Whether further words can't matter: they are ballots, and a quorum has agreed."""
+        self.eager = False
+        self.quorum = 0
+        """Both known once a word was counted here: whether each matters, and a quorum's weight."""
         self.by: dict[ValidatorId, Word] = {}
         """The first word of each validator."""
         self.counted = 0
@@ -110,12 +115,11 @@ class Tallies:
 
     def certificates(self, phase: Phase) -> list[Certificate]:
         """Return the certificates of a phase from the final block on, as they came."""
-        known = self._recent.get(phase)
-        if known is None:
+        if phase not in self._recent:
             tallies = [tally for slot, tally in self.slots.items() if slot[0] is phase]
-            known = [each for tally in tallies for each in tally.certificates.values()]
-        recent = self._recent[phase] = [c for c in known if self.age(c.view, c.height) <= 0]
-        return recent.copy()
+            held = [each for tally in tallies for each in tally.certificates.values()]
+            self._recent[phase] = [c for c in held if self.age(c.view, c.height) <= 0]
+        return self._recent[phase].copy()
 
     def certificate(self, phase: Phase, block: Block) -> Certificate | None:
         """Return the certificate that a block got in the view of its proposal, or None."""
@@ -147,6 +151,12 @@ class Tallies:
         """Return how far a word lies below the final block: by its height, if it has one."""
         return self.final.height - height if height and self.chained else self.final.view - view
 
+    def settle(self, final: Block) -> None:
+        """Take in the block that has become final last."""
+        self.final = final
+        for recent in self._recent.values():
+            recent[:] = [c for c in recent if self.age(c.view, c.height) <= 0]
+
     def quorum(self, phase: Phase) -> int:
         """Return the weight that makes a certificate of a phase."""
         known = self._quorums.get(phase)
@@ -172,7 +182,7 @@ class Tallies:
             if self.age(word.view, word.height) > KEPT_BEHIND:
                 return False
             self.share(slot, tally := Tally())
-        elif by in tally.by:
+        elif tally.closed or by in tally.by:
             return False
         elif tally.shared:
             tally = self.slots[slot] = tally.copy()
@@ -183,20 +193,21 @@ class Tallies:
             tally.weight = counted
         if type(value) is not bytes:
             return True
-        eager = self.eager or not isinstance(word, Ballot)
-        if value in tally.certificates:
-            if eager:
-                same = [who for who, said in tally.by.items() if said.value == value]
-                tally.weights[value] = max(self.electorate.weight(same), tally.weights[value])
-            return eager
-        tally.weights[value] = agreed = tally.weights.get(value, 0) + weight
-        quorum = self._quorums.get(phase) or self.quorum(phase)
-        if counted < quorum:
-            return eager or (phase in self._beyond and word.view > self._beyond[phase])
-        if agreed >= quorum:
+        if not tally.quorum:
+            tally.quorum, tally.eager = self.quorum(phase), not isinstance(word, Ballot)
+        if tally.certificate is not None and value in tally.certificates:
+            same = [who for who, said in tally.by.items() if said.value == value]
+            tally.weights[value] = max(self.electorate.weight(same), tally.weights[value])
+        else:
+            tally.weights[value] = agreed = tally.weights.get(value, 0) + weight
+            if counted < tally.quorum:
+                return self.eager or tally.eager or word.view > self._beyond.get(phase, FARTHEST)
+            if agreed < tally.quorum:
+                return True
             formed.append(made := _assembled(word, tally))
             tally.certify(made, agreed)
             self._rank(made)
+        tally.closed = not (self.eager or tally.eager) and tally.quorum >= self.electorate.quorum
         return True
 
     def adopt(self, certificate: Certificate, slot: Slot, alone: Tally) -> bool:
@@ -211,7 +222,7 @@ class Tallies:
 
     def _rank(self, new: Certificate) -> None:
         phase, view, height, value, _, _ = new
-        if phase in self._recent:
+        if phase in self._recent and self.age(view, height) <= 0:
             self._recent[phase].append(new)
         high = self._high.get(phase) or self.high(phase)
         if value and (view > high.view if height == high.height else height > high.height):

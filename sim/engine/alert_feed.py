@@ -70,6 +70,8 @@ class AlertFeed:
         self._missed_ppm = self._most_members = 0
         self._first_level = scenario.quorum.initial_level
         self._accused: dict[int, None] = {}
+        self._proven_peak_ppm = 0
+        """Since the last sample: an offender may be accused and excluded between two."""
         self._block_ns: list[int] = []
         self._certified_ns: list[int] = []
         self._heard: dict[tuple[str, str], list[int]] = {}
@@ -189,12 +191,16 @@ class AlertFeed:
             for pair, (sent, got) in before.items()
         )
 
+    def _proven_ppm(self) -> int:
+        guilty = sum(self._weights.get(who, 0) for who in self._accused)
+        return int(guilty * _PPM // self._epoch["total_weight"])
+
     def _weigh(self) -> None:
         epoch, weights = self._epoch, self._weights
         if not weights:  # a baseline without epochs
             return
-        guilty = sum(weights.get(who, 0) for who in self._accused)
-        self.gauge("proven_weight", guilty * _PPM // epoch["total_weight"])
+        self.gauge("proven_weight", max(self._proven_ppm(), self._proven_peak_ppm))
+        self._proven_peak_ppm = 0
         self.gauge("missed_weight", self._missed_ppm)
         self.gauge("quorum_level", epoch["level"])
         self.gauge("quorum_rise", max(0, epoch["level"] - self._first_level))
@@ -253,6 +259,7 @@ class AlertFeed:
     def _evidence(self, row: Mapping[str, Any]) -> None:
         if row["event"] == "accused":
             self._accused[row["offender"]] = None
+            self._proven_peak_ppm = max(self._proven_peak_ppm, self._proven_ppm())
             self.count("offences_proved", series=row["kind"])
         else:
             self.count("offences_punished", series=row["kind"])

@@ -150,10 +150,16 @@ class TreeHeads(CompliancePart):
         yield self._work(target, self._costs.hash_ns(2 * HASH_BYTES * (len(proof) + 1)))
         if target.life != life:
             return
-        if not self.keys.in_force(self.keeper, signed.signature):
-            reason = "revoked_key"
-        else:
-            reason = known.consider(signed, proof)
+        in_force = self.keys.in_force(self.keeper, signed.signature)
+        if not in_force and self.signing_key(place) is None:
+            # The key was rotated while the head was under way: who has the new one signs again.
+            if (back := self._network.send(target, source, HEAD_BYTES)) is not None:
+                yield self._env.timeout(back)
+                yield self._work(source, self._sign_ns(head.epoch, self.keeper))
+                again = SignedHead(head, self.keys.sign(self.keeper, head.signed_bytes()))
+                yield from self._ask(about, place, again)
+            return
+        reason = known.consider(signed, proof) if in_force else "revoked_key"
         who = f"witness/{target.id}"
         if reason:
             about.refused += 1

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from itertools import count, zip_longest
 from typing import Any
@@ -82,9 +83,10 @@ def _first_difference(
     left: Run, right: Run, point: int, replicate: int, name: str
 ) -> tuple[int, Any, Any] | tuple[None, None, None]:
     pairs = zip_longest(_rows(left, point, replicate, name), _rows(right, point, replicate, name))
-    for number, (a, b) in enumerate(pairs):
-        if a != b:
-            return number, a, b
+    with suppress(RunError):  # `check_digests` reports a file that is gone
+        for number, (a, b) in enumerate(pairs):
+            if a != b:
+                return number, a, b
     return None, None, None
 
 

@@ -14,6 +14,7 @@ from typing import TypeAlias
 import polars as pl
 
 from sim.record.histogram import bucket_of
+from sim.record.runs import NotRecorded
 
 Tables: TypeAlias = Callable[[str], pl.LazyFrame]
 """Returns a table by name: `lambda name: run.table(name, point=0, replicate=0)`."""
@@ -32,7 +33,10 @@ _GROWS_PPM = 50_000
 
 def ended_ns(tables: Tables) -> int | None:
     """Return when the run ended; None where that is not recorded."""
-    found: int | None = tables("ending").select(pl.col("time_ns").max()).collect().item()
+    try:
+        found: int | None = tables("ending").select(pl.col("time_ns").max()).collect().item()
+    except NotRecorded:
+        return None
     return found
 
 

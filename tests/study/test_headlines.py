@@ -13,13 +13,14 @@ from typer.testing import CliRunner
 from sim import load_scenario, open_run
 from sim.cli.main import app
 from sim.record.histogram import AtLeast
-from sim.record.runs import ReplicateResult
+from sim.record.runs import ReplicateResult, RunError
+from sim.record.unfinished import ended_ns
 from sim.study.headlines import headlines
 from sim.study.overview import results_of
 from tests.engine.worlds import AGENTS, SECOND, WEST, Ran, ran, scenario
 from tests.record.test_summary import small_run
 
-STORED = Path(__file__).resolve().parents[2] / "notebooks" / "data"
+STORED = Path(__file__).resolve().parents[1] / "release" / "stored"
 
 
 def call(*args: object) -> Result:
@@ -75,11 +76,22 @@ def test_a_guard_is_named_where_it_would_have_helped(
     assert ("liveness_guard" in said) == ("liveness_guard" in words)
 
 
+def test_a_table_whose_file_is_gone_is_an_error_and_one_without_rows_is_empty() -> None:
+    assert open_run(STORED / "split").table("levels").collect().is_empty()
+    told = call("timeline", STORED / "split")
+    assert told.exit_code == 2
+    assert re.search(r"table 'faults' had \d+ rows", told.stderr)
+
+
 def test_runs_that_the_release_stored_open_show_and_compare() -> None:
     """They lack tables and metrics that came later: those are not recorded, the rest is there."""
     path = STORED / "split"
     run = open_run(path)
-    assert run.table("ending").collect().is_empty()
+    for later in ("ending", "slashes"):
+        assert later not in run.tables()
+        with pytest.raises(RunError, match="was not recorded"):
+            run.table(later)
+    assert ended_ns(run.table) is None
     assert run.table("blocks").collect().height > 100
     stored: dict[str, Any] = dict(results_of(run).by_place[0, 0].result.metrics)
     assert "commit_share_ppm" not in stored

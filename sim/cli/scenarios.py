@@ -148,8 +148,12 @@ def print_found(screen: Console, scenario: str) -> None:
         screen.out(f"scenario: {label(path)}")
 
 
-def size_of(scenario: Scenario) -> str:
-    """Return the size of a scenario in one line: validators, agents, time, points, replicates."""
+def size_of(scenario: Scenario, *, needs: bool = True) -> str:
+    """Return the size of a scenario in one line: validators, agents, time, points, replicates.
+
+    `needs`: with an estimate of CPU time and memory.
+    """
+    from sim.scenario.estimate import estimate_text
     from sim.settings.quantities import DURATION
 
     validators = scenario.validators
@@ -164,6 +168,7 @@ def size_of(scenario: Scenario) -> str:
         f"{points} points" if points > 1 else "",
         f"{replicates} replicates" if replicates != "1" else "",
         f"seed {scenario.seed}",
+        estimate_text(scenario) if needs else "",
         by=", ",
     )
 
@@ -178,7 +183,6 @@ def check(
     set_: Overrides = None,
 ) -> int:
     """Check scenarios: print all errors with their places, or the size of the run."""
-    from sim.scenario.estimate import least_memory_bytes
     from sim.scenario.offered import offered
     from sim.scenario.warnings import warnings_of
     from sim.settings.errors import ScenarioErrors
@@ -192,10 +196,9 @@ def check(
             print_error(str(error))
             continue
         traffic = "".join(f"about {count:,} {what}, " for what, count in offered(loaded).items())
-        memory = f"at least {least_memory_bytes(loaded) / 2**20:,.0f} MiB"
         name = label(find(scenario))
         digest = f"scenario digest {loaded.digest[:8]}"
-        print(f"{name}: ok: {size_of(loaded)}, {traffic}{memory}, {digest}")
+        print(f"{name}: ok: {size_of(loaded)}, {traffic}{digest}")
         for warning in warnings_of(loaded):
             print_error(f"{name}: warning: {warning}")
     return code
@@ -243,7 +246,7 @@ def _list(screen: Console, folder: Path) -> int:
             details = Text(f"{count}: creto-sim check {file}", style="red")
         else:
             heading = Text.assemble(name, f"  {loaded.title}")
-            details = Text.assemble(loaded.question, "\n", (size_of(loaded), "dim"))
+            details = Text.assemble(loaded.question, "\n", (size_of(loaded, needs=False), "dim"))
         screen.print(heading)
         screen.print(Padding(details, (0, 0, 1, 2), expand=False))
     if inside:

@@ -1,17 +1,29 @@
-"""What a run will need at least, before it starts.
+"""What a run will need, before it starts.
 
-Owns: lower bounds of memory from the scenario's sizes, so that what is refused could not have run.
+Owns: lower bounds of memory from the scenario's sizes, so that what is refused could not have run;
+and estimates of CPU time and memory for people, on which nothing of a run depends.
 Must not know: how the parts are built; it reads the widths of the agents' columns from their types.
 """
 
 from __future__ import annotations
 
 import typing
+from collections import Counter
 from functools import cache
+from math import log
 
 import numpy as np
 
+from sim.compiled.finder import core
+from sim.scenario import protocols
 from sim.scenario.model import Scenario
+from sim.scenario.offered import mean_rate_per_s, offered
+from sim.scenario.sections import Star
+from sim.world.agents.directory_settings import OneHop
+from sim.world.crypto.costs import load_costs
+from sim.world.crypto.suites import SIGNATURE_BYTES
+from sim.world.memory import machine_memory_bytes
+from sim.world.network.regions import custom_region, round_trip
 
 PROCESS_BYTES = 160 << 20
 """Python with the libraries of a run loaded: 165 to 190 MiB resident (CPython 3.11, x86-64)."""
@@ -53,3 +65,114 @@ def memory_shortage(scenario: Scenario, available_bytes: int) -> str | None:
         f"agents.count: {agents:,} agents need at least {needed / 2**30:.1f} GiB, this machine has "
         f"{available_bytes / 2**30:.1f} GiB: run fewer agents, or a larger machine"
     )
+
+
+# -- estimates ------------------------------------------------------------------------------------
+
+# Fitted to runs of 4 to 2,000 validators and up to a million agents on one core of a shared Xeon.
+_RUN_S = 0.5
+_SECOND_S = 1e-3
+"""Of a simulated second in which nothing happens."""
+_MESSAGE_S, _MEMBER_S = 35e-6, 0.11e-6
+"""Of a consensus message, and what each validator adds to it through certificates and tables."""
+_BROADCAST_S = 15e-6
+"""Of one copy of a vote or timeout that goes to all."""
+_INTERPRETED = 2.2
+_AGENTS_SECOND_S, _AGENT_S, _OFFERED_S, _DHT_OFFERED_S = 0.02, 1e-6, 0.8e-6, 3e-6
+_PAIR_BYTES, _COPY_BYTES, _BLOCK_BYTES = 75, 300, 1_000
+"""Of a pair of validators, of a message under way, of a block that one validator keeps."""
+_KERNELS_BYTES, _AGENT_BYTES, _RATE_BYTES = 150 << 20, 150, 2_000
+"""Of the agents' machine code, of an agent with its tables, of one message a second."""
+_NS = 1e9
+
+
+class Estimate(typing.NamedTuple):
+    """CPU time and peak memory of one replicate; faults, attacks and compiling are left out."""
+
+    cpu_s: float
+    memory_bytes: float
+
+
+def _round_trip_s(scenario: Scenario) -> float:
+    """Return the mean round trip between two validators."""
+    delays, validators = scenario.network.delays, scenario.validators
+    if not isinstance(delays, protocols.Regional):
+        one_way_ns = delays.mean_ns if isinstance(delays, protocols.Normal) else delays.delay_ns
+        return 2 * one_way_ns / _NS
+    custom = {
+        name: custom_region(name, place.latitude_microdegrees, place.longitude_microdegrees)
+        for name, place in scenario.network.regions.items()
+    }
+    placed = Counter(validators.placement.each(validators.count)).items()
+    total = sum(i * j * round_trip(a, b, custom).rtt_p50_ns for a, i in placed for b, j in placed)
+    return total / validators.count**2 / _NS
+
+
+def view_s(scenario: Scenario) -> float:
+    """Return about how long a view takes: a certificate goes out to a quorum, votes come back."""
+    n, network, consensus = scenario.validators.count, scenario.network, scenario.consensus
+    if isinstance(scenario.protocol, protocols.Streamlet):
+        return consensus.timer_base_ns / _NS
+    costs, spread = (
+        load_costs(scenario.crypto.costs, scenario.crypto.suite),
+        consensus.dissemination,
+    )
+    quorum, lane = 0.67 * n, network.bandwidth_bits_per_s * network.consensus_share_ppm / 1e6
+    copies = quorum if isinstance(spread, Star) else spread.fanout * log(n, spread.fanout)
+    # The leader's own, the vote that answers it, and the certificate.
+    signatures = 2 + (0 if isinstance(scenario.protocol, protocols.Pbft) else quorum)
+    sending_s = copies * signatures * SIGNATURE_BYTES * 8 / lane
+    verifying = 2 * quorum * costs.verify_ns / scenario.validators.workers.consensus
+    taken_s = _round_trip_s(scenario) + sending_s + (2 * costs.sign_ns(1 << 63) + verifying) / _NS
+    return max(taken_s, consensus.min_block_interval_ns / _NS)
+
+
+def estimate(scenario: Scenario) -> Estimate:
+    """Return what one replicate of a scenario without a sweep is likely to need."""
+    n, consensus, seconds = (
+        scenario.validators.count,
+        scenario.consensus,
+        scenario.duration_ns / _NS,
+    )
+    views = seconds / view_s(scenario)
+    # Rounds in which each sends to all: votes of some baselines, timeouts of views that are late.
+    rounds = views * {"pbft": 2, "tendermint": 2, "streamlet": 1}.get(scenario.protocol.kind, 0)
+    timers = scenario.duration_ns // consensus.timer_base_ns
+    rounds += timers if timers > views else 0
+    cpu_s = (views + 1) * 2.2 * n * (_MESSAGE_S + n * _MEMBER_S) + rounds * n * n * _BROADCAST_S
+    cpu_s *= _INTERPRETED if core() == "interpreted" else 1
+    if scenario.crypto.signatures == "real":
+        costs = load_costs(scenario.crypto.suite)
+        cpu_s += (views + rounds) * n * (costs.sign_ns(1 << 63) + costs.verify_ns) / _NS
+    memory = PROCESS_BYTES + n * n * (_PAIR_BYTES + min(rounds, 1) * _COPY_BYTES)
+    memory += min(views, consensus.store_blocks) * n * _BLOCK_BYTES
+    if (agents := scenario.agents) is not None:
+        work = agents.workload
+        asking = (work.lookups.by_id, work.lookups.by_capability, work.registrations, work.renewals)
+        rate = sum(mean_rate_per_s(flow.arrivals, scenario.duration_ns) for flow in asking if flow)
+        sent = sum(offered(scenario).values()) + rate * agents.count * seconds
+        each_s = _OFFERED_S if isinstance(agents.directory.routing, OneHop) else _DHT_OFFERED_S
+        cpu_s += seconds * _AGENTS_SECOND_S + agents.count * _AGENT_S + sent * each_s
+        memory += _KERNELS_BYTES + agents.count * _AGENT_BYTES + sent / seconds * _RATE_BYTES
+    return Estimate(_RUN_S + seconds * _SECOND_S + cpu_s, memory)
+
+
+def estimate_text(scenario: Scenario) -> str:
+    """Return CPU time of all replicates, memory of the largest, and whose costs count."""
+    points = [point.scenario for point in scenario.points()]
+    each = [estimate(point) for point in points]
+    cpu_s = max(1, sum(one.cpu_s for one in each) * scenario.replicates)
+    memory, available = max(one.memory_bytes for one in each), machine_memory_bytes()
+    times, sizes = {"s": 1, "min": 60, "h": 3_600, "d": 86_400}, {"MiB": 2**20, "GiB": 2**30}
+    over = f" (this machine has only {_rough(available, sizes)})" if memory > available else ""
+    suites = dict.fromkeys(load_costs(p.crypto.costs, p.crypto.suite).suite for p in points)
+    return (
+        f"roughly {_rough(cpu_s, times)} of CPU and {_rough(memory, sizes)}{over}, "
+        f"signature costs of {' and '.join(suites)}"
+    )
+
+
+def _rough(value: float, units: dict[str, int]) -> str:
+    """Return two digits at most, in the largest unit of which there are two."""
+    unit = next((name for name in reversed(units) if value >= 2 * units[name]), next(iter(units)))
+    return f"{float(f'{value / units[unit]:.2g}'):,.0f} {unit}"

@@ -26,17 +26,6 @@ KEPT_CERTIFICATES: Final = 1024
 class Tally:
     """What was said of one phase in one view and height."""
 
-    __slots__ = (
-        "by",
-        "certificate",
-        "certificates",
-        "counted",
-        "shared",
-        "value",
-        "weight",
-        "weights",
-    )
-
     def __init__(self, shared: bool = False) -> None:
         self.shared = shared
         """Whether other validators hold it too: who hears more takes a copy."""

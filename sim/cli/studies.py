@@ -440,7 +440,9 @@ def recovery(
             screen.print(_what_a_loss_leaves(each, scope))
     screen.print(
         "in 30 min, in 15 min: exact 95 % interval of the share of losses that meet the target. "
-        "Incidents are as long as those of 2024 at AWS and Azure, stages are the scenario's.",
+        "Incidents are as long as those of 2024 at AWS and Azure, stages are the scenario's. "
+        "A copy with the provider that is lost is not promoted; without `sites`, copies are taken "
+        "to lie with another provider if the network has one.",
         style="dim",
     )
     data = pl.concat(frames)
@@ -472,7 +474,7 @@ def _recovery_table(data: pl.DataFrame) -> Table:
             _duration(study.quantile(rto, 0.5)),
             _duration(study.quantile(rto, 0.95)),
             _share(sum(time <= study.RTO_NS for time in rto), len(rows)),
-            _duration(study.quantile(lost, 0.95)) if lost else "no copy",
+            "no copy" if (rpo_ns := study.rpo_ns(rows)) is None else _duration(rpo_ns),
             _share(sum(age <= study.RPO_NS for age in lost), len(rows)),
         )
     return printed

@@ -24,6 +24,7 @@ from sim.settings.distributions import Known
 from sim.study.statistics.intervals import Interval, proportion_interval
 from sim.world.chance import Chance
 from sim.world.cloud.recovery import PPM, Episode, episode
+from sim.world.network.links import FOREVER_NS
 from sim.world.network.regions import provider_of, spread_over_zones
 
 if TYPE_CHECKING:
@@ -81,11 +82,36 @@ def recoveries(scenario: Scenario, draws: int) -> pl.DataFrame:
         for number, place in enumerate(some):
             stream = Chance(scenario.seed, 0).stream(f"recovery/{scope}/{place.name}")
             incidents = Known(kind="known", figure=_INCIDENTS.get(place.provider, "incident_aws"))
+            uncopied = _uncopied(scenario, place)
             for _ in range(draws // len(some) + (number < draws % len(some))):
                 length = incidents.draw_ns(stream)
-                found = episode(how, weights, place.validators, quorum, length, stream)
+                found = episode(how, weights, place.validators, quorum, length, stream, uncopied)
                 rows.append(_row(scope, place.name, length, found))
     return pl.DataFrame(rows)
+
+
+def _uncopied(scenario: Scenario, place: LossPlace) -> frozenset[int]:
+    """Return the validators of a place of which no copy is left when it is lost.
+
+    Where a scenario names no `sites`, copies are taken to lie in another region, and with another
+    provider if the network has one.
+    """
+    regions = validator_regions(scenario)
+    sites = {} if scenario.clouds is None else scenario.clouds.recovery.sites
+    if not sites:
+        alone = all(provider_of(region) == place.name for region in regions)
+        return place.validators if alone else frozenset()
+    kept = {region for region, site in sites.items() if provider_of(site) != place.name}
+    return frozenset(node for node in place.validators if regions[node] not in kept)
+
+
+def rpo_ns(rows: pl.DataFrame) -> int | None:
+    """Return the age of what 95 % of losses cost at most; None where too many leave no copy."""
+    ages = rows.select("chain_lost_ns", "records_lost_ns").iter_rows()
+    found = quantile(
+        [FOREVER_NS if records < 0 else max(chain, records) for chain, records in ages], 0.95
+    )
+    return None if found == FOREVER_NS else found
 
 
 def _weights(scenario: Scenario) -> tuple[tuple[int, ...], int]:

@@ -150,6 +150,8 @@ def agent_rows(run: Run | None) -> Iterator[TargetRow]:
     fits = agents >= AGENTS and validators <= VALIDATORS
     note = f"{run.verdict}, {validators} validators: {name}"
     verdict: Verdict = "met" if run.verdict == "met" and fits else "missed"
+    if fits and run.verdict in ("not tested", "inconclusive"):
+        verdict = "open"
     if run.state != "complete":
         verdict, note = "open", f"{run.state}: {name}"
     yield capacity(value=agents, verdict=verdict, note=note)
@@ -173,16 +175,10 @@ def recovery_rows(topology: Scenario) -> Iterator[TargetRow]:
     A topology without copies elsewhere loses records for good: its second row is missed.
     """
     drawn = recovery.recoveries(topology, LOSSES).filter(scope="region")
-    gone = pl.max_horizontal("chain_lost_ns", "records_lost_ns")
-    parts = (
-        ("RTO", RTO_NS, drawn["rto_ns"].to_list()),
-        ("RPO", RPO_NS, drawn.select(gone).to_series().to_list()),
-    )
-    kept = drawn["records_lost_ns"].min() != -1
-    for part, limit, times in parts:
-        value = recovery.quantile(times, 0.95) if part == "RTO" or kept else None
+    rto_ns = recovery.quantile(drawn["rto_ns"].to_list(), 0.95)
+    for part, limit, value in (("RTO", RTO_NS, rto_ns), ("RPO", RPO_NS, recovery.rpo_ns(drawn))):
         verdict: Verdict = "met" if value is not None and value <= limit else "missed"
-        note = f"95 % of {len(times):,} losses of a region, {topology.name}"
+        note = f"95 % of {len(drawn):,} losses of a region, {topology.name}"
         yield TargetRow(
             "multi-region recovery", part, limit, "ns", value, "simulated", verdict, note
         )

@@ -120,11 +120,17 @@ def test_the_table_fits_the_terminal(columns: int, capsys: pytest.CaptureFixture
         assert said in page
 
 
+@pytest.mark.parametrize("stored", [True, False])
 def test_the_command_writes_the_rows(
-    smoke: Run, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+    stored: bool,
+    smoke: Run,
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    capsys: pytest.CaptureFixture[str],
 ) -> None:
-    monkeypatch.setattr(targets, "MEASURED", (targets.weight_rows,))
-    words = ["creto-sim", "targets", "--run", str(smoke.path), "--out", str(tmp_path)]
+    monkeypatch.setattr(targets, "MEASURED", (targets.weight_rows, targets.fork_rows))
+    agents = ["--run", smoke.path] if stored else ["--scenario", smoke.path / "scenario.yaml"]
+    words = ["creto-sim", "targets", *map(str, agents), "--out", str(tmp_path)]
     monkeypatch.setattr(sys, "argv", words)
     with pytest.raises(SystemExit) as ended:
         main()

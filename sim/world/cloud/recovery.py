@@ -73,15 +73,19 @@ def episode(
     quorum: int,
     incident_ns: int,
     stream: np.random.Generator,
+    uncopied: frozenset[int] = frozenset(),
 ) -> Episode:
     """Draw one recovery from the loss of the validators in `lost`.
 
     `quorum`: least weight of a certificate. `incident_ns`: how long the place is gone.
+    `uncopied`: those of the lost whose copy is lost with them, or who had none: nobody can bring
+    them up elsewhere.
     """
     recovery = stages.recovery
     left = sum(weight for i, weight in enumerate(weights) if i not in lost)
     whole = sum(weights)
-    records = _records_lost_ns(stages, stream)
+    age_ns = _records_lost_ns(stages, stream)
+    records = -1 if uncopied else age_ns
     if left >= quorum:
         share = (whole - left) / whole
         waited = views_ns(stages, share, stream)
@@ -99,9 +103,10 @@ def episode(
     # Those who are left repeat their timeouts once a timer; with a quorum of them views pass again.
     consensus = int(stream.integers(stages.timer_base_ns))
     total = detection + decision + promotion + routing
-    if recovery.standby == "none" or back_ns <= total:
+    reachable = whole - sum(weights[node] for node in uncopied)
+    if recovery.standby == "none" or reachable < quorum or back_ns <= total:
         return Episode(BY_ITS_END, 0, 0, 0, 0, consensus, back_ns + consensus, 0, 0)
-    chain = 0 if safe else records
+    chain = 0 if safe else age_ns
     return Episode(
         BY_STANDBY,
         detection,

@@ -34,7 +34,7 @@ from sim.cli.options import (
 )
 from sim.cli.progress import StudyStatus, study_progress
 from sim.cli.scenarios import find, label, load, print_found
-from sim.cli.terminal import console, figures, interval, percent, plural, table
+from sim.cli.terminal import console, figures, interval, percent, plural, print_hanging, table
 
 if TYPE_CHECKING:
     from sim.scenario.model import Scenario
@@ -85,7 +85,8 @@ def capacity(
     """Find how much a scenario carries: knee, headroom, bottleneck, effect of relieving it.
 
     Tries amounts until all expectations hold at one and fail a little beyond; each trial is a study
-    of its own. At k times the load, expected counts of traffic are k times as many.
+    of its own. At k times the load, expected counts of traffic are k times as many. An amount holds
+    only if no backlog grows; a trial that is too short to tell is run again for longer.
 
     The same command continues a search that ended early. Exits with 0 if the scenario holds as it
     stands.
@@ -144,7 +145,7 @@ def _search(
     _draw(screen, found)
     screen.out(found.path)
     own = found.trial(found.own)
-    if own is None or own.verdict == "inconclusive":
+    if own is None or own.verdict in ("inconclusive", "not tested"):
         return INCONCLUSIVE
     return MET if own.held else FAILED
 
@@ -172,7 +173,7 @@ def _print_trial(screen: Console, trial: Trial, plan: CapacityRequest) -> None:
     if trial.setting:
         words += f" with {trial.setting} doubled"
     why = "" if trial.held else f": {'; '.join(trial.missed[:_MISSED])}"
-    screen.out(f"  {words}: {trial.verdict}{why}", style="dim")
+    print_hanging(screen, "  ", f"{words}: {trial.verdict}{why}", "dim")
 
 
 def show(screen: Console, found: Capacity) -> None:
@@ -264,7 +265,7 @@ def _print_stations(screen: Console, found: Capacity) -> None:
     stations = table(
         Column("busiest station", no_wrap=True),
         *figures(*heads),
-        Column("at the knee", no_wrap=True, overflow="ellipsis"),
+        Column("at the knee", overflow="fold"),
     )
     for station in top.loads[:_STATIONS]:
         cells = []

@@ -9,6 +9,7 @@ import os
 import sys
 from collections.abc import Iterable
 from math import floor, log10
+from textwrap import wrap
 from typing import TYPE_CHECKING, Any, TextIO, cast
 
 from rich.box import SIMPLE_HEAD
@@ -42,9 +43,17 @@ def console() -> Console:
     return screen
 
 
+def print_hanging(screen: Console, label: str, text: str, style: str | None = None) -> None:
+    """Print lines of text beside a label, wrapped to the screen."""
+    width = max(20, screen.width - len(label))
+    lines = [part for line in text.splitlines() for part in wrap(line, width)]
+    screen.out(label + f"\n{' ' * len(label)}".join(lines), style=style)
+
+
 def table(*columns: str | Column, **options: Any) -> Table:
-    """Return an empty table in the style of all tables here."""
-    return Table(*columns, box=SIMPLE_HEAD, padding=(0, 1, 0, 0), pad_edge=False, **options)
+    """Return an empty table in the style of all tables here; text is folded, not cut."""
+    made = (Column(each, overflow="fold") if isinstance(each, str) else each for each in columns)
+    return Table(*made, box=SIMPLE_HEAD, padding=(0, 1, 0, 0), pad_edge=False, **options)
 
 
 def figures(*heads: str) -> list[Column]:

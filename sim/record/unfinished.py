@@ -138,20 +138,24 @@ def pending(tables: Tables, kind: str) -> int:
     return sum(_by_second(tables, kind, "offered").values()) - sum(ended.values())
 
 
+def backlog(tables: Tables, kind: str) -> tuple[dict[int, int], list[int]]:
+    """Return how many were submitted by second, and how many waited as each whole second ended."""
+    offered = _by_second(tables, kind, "offered")
+    ended = _by_second(tables, kind, "delivered", "dropped", "stored")
+    seconds = range((ended_ns(tables) or 0) // SECOND_NS)
+    return offered, list(accumulate(offered.get(s, 0) - ended.get(s, 0) for s in seconds))
+
+
 def overloaded_since_ns(tables: Tables, kind: str) -> int | None:
     """Return since when more is submitted than ends, up to the end of the run; None if never.
 
     The backlog then grows through the whole second half of the run. It begins with the last second
     before which less waited than is submitted in a second.
     """
-    offered, ended = (
-        _by_second(tables, kind, "offered"),
-        _by_second(tables, kind, "delivered", "dropped", "stored"),
-    )
-    seconds = max((ended_ns(tables) or 0) // SECOND_NS, 0)
+    offered, waiting = backlog(tables, kind)
+    seconds = len(waiting)
     if seconds < 2 * _PARTS or not offered:
         return None
-    waiting = list(accumulate(offered.get(s, 0) - ended.get(s, 0) for s in range(seconds)))
     half = waiting[seconds // 2 - 1 :]
     marks = [half[(len(half) - 1) * part // _PARTS] for part in range(_PARTS + 1)]
     submitted = sum(offered.get(s, 0) for s in range(seconds // 2, seconds))

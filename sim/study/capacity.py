@@ -23,6 +23,7 @@ import json
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import asdict, dataclass, field, replace
+from functools import partial
 from math import isqrt, sqrt
 from pathlib import Path
 from statistics import linear_regression
@@ -30,17 +31,22 @@ from typing import Any, NamedTuple
 
 import polars as pl
 
+from sim.engine.untested import foreseen
+from sim.monitor.verdict import NOT_TESTED
 from sim.record.folders import folder_name
 from sim.record.machine import source_digest, versions
 from sim.record.runs import Run, RunError, open_run
 from sim.record.store import write_frame, write_json, write_text
+from sim.record.unfinished import backlog
 from sim.scenario.estimate import memory_shortage
 from sim.scenario.load import load_scenario
-from sim.scenario.model import Scenario
+from sim.scenario.model import Scenario, validate
+from sim.settings.fields import to_plain
+from sim.settings.quantities import DURATION
 from sim.study import resources
 from sim.study.overview import Results, results_of
 from sim.study.resources import Resource, Unworkable, grows
-from sim.study.saturation import ClassLoad, bottleneck, class_loads
+from sim.study.saturation import WARM_UP_SHARE, ClassLoad, bottleneck, class_loads
 from sim.study.statistics.intervals import Interval, checked, t_quantile
 from sim.study.sweep import StudyProgress, WorkerPool, resume_study, run_study
 from sim.world.memory import machine_memory_bytes
@@ -55,6 +61,16 @@ SATURATED_PPM = 900_000
 """Sustained utilisation from which on a trial is left out of the line: what is saturated no longer
 grows with the load."""
 _NEAR = 1.2
+GROWTH = 0.01
+"""Share of the submitted that must stay behind for a backlog to count as growing."""
+_FEW = 10
+"""Messages by which a backlog may grow in a whole trial: with little traffic that is chance."""
+_LEAST_SECONDS = 6
+"""Seconds after the warm-up that show a trend."""
+_CALM = 0.8
+"""Utilisation below which a backlog without a trend needs no longer trial."""
+_LONG_NS = 80 * 10**9
+"""A trial that cannot tell is doubled up to this length, and twice at least."""
 
 
 class Interrupted(Exception):
@@ -263,7 +279,11 @@ class FittedLine:
 
     def rises(self, confidence: float = 0.95) -> bool:
         """Return True if the slope's interval lies above 0."""
-        return self.slope > self._reach(confidence) / sqrt(self.spread)
+        return self.slope > self.slope_doubt(confidence)
+
+    def slope_doubt(self, confidence: float = 0.95) -> float:
+        """Return half the width of the slope's interval."""
+        return self._reach(confidence) / sqrt(self.spread)
 
     def at(self, x: float, confidence: float = 0.95) -> Interval:
         """Return what one more run at `x` would show, with its prediction interval.
@@ -409,6 +429,45 @@ def population(trial: Trial, scenario: Scenario, of: Resource) -> float:
     )
 
 
+# -- whether a backlog grows ----------------------------------------------------------------------
+
+
+def growth(submitted: int, waiting: Sequence[int], *, calm: bool) -> float | None:
+    """Return the share of the submitted that stays behind: 0 if none, None if too short to tell.
+
+    `waiting`: the backlog by second. It grows if its trend lies above `GROWTH` with 95 % confidence
+    and its lowest point rises from third to third, which that of a passing fault does not. It is
+    steady if the trend lies below with that confidence; where `calm`, the estimate is enough.
+    """
+    settled = waiting[int(len(waiting) * WARM_UP_SHARE) :]
+    n, line = len(settled), line_through(list(enumerate(settled)))
+    if line is None or n < _LEAST_SECONDS:
+        return 0 if calm and waiting and waiting[-1] <= (1 - _CALM) * submitted else None
+    rate = submitted / len(waiting)
+    limit, doubt = max(GROWTH * rate, _FEW / n), line.slope_doubt()
+    first, second, third = (min(settled[n * i // 3 : n * (i + 1) // 3]) for i in range(3))
+    if line.slope - doubt > limit and first < second < third:
+        return line.slope / rate
+    return 0 if line.slope + (0 if calm else doubt) <= limit else None
+
+
+def _growths(run: Run, *, calm: bool) -> Iterator[tuple[str, float | None]]:
+    """Yield the `growth` of each kind of the agents' traffic, replicate after replicate."""
+    for point, number in run.replicates():
+        tables = partial(run.table, point=point, replicate=number)
+        kinds = tables("traffic").filter(lane="agents", outcome="offered").select("kind").unique()
+        for kind in sorted(kinds.collect()["kind"]):
+            offered, waiting = backlog(tables, kind)
+            yield kind, growth(sum(offered.values()), waiting, calm=calm)
+
+
+def _overruled(trial: Trial, verdict: str, found: str) -> Trial:
+    """Return a trial with the verdict that its backlog gives it."""
+    runs = tuple(replace(each, verdict=verdict) for each in trial.runs)
+    missed = (f"no backlog that grows: {found}", *trial.missed)
+    return replace(trial, verdict=verdict, missed=missed, runs=runs)
+
+
 # -- the search -----------------------------------------------------------------------------------
 
 
@@ -442,6 +501,8 @@ def measure_capacity(
     """
     if scenario.sweep is not None or scenario.until is not None:
         raise Unworkable("a search varies one thing: take `sweep` and `until` out")
+    if untested := foreseen(replace(scenario, replicates=plan.replicates)):
+        raise Unworkable(f"no trial would test what is expected: {'; '.join(untested)}")
     own = resources.own_amount(scenario, plan.of)
     # Before anything is written: what cannot be tried at all is no search.
     resources.trial_scenario(scenario, plan.of, own, duration_ns=plan.duration_ns, replicates=1)
@@ -489,7 +550,7 @@ class _Search:
         return Capacity(self.path, self.scenario, self.plan, bracket, tuple(self.trials))
 
     def holds(self, amount: int) -> bool:
-        """Return True if the scenario meets its expectations at an amount."""
+        """Return True if the scenario meets its expectations at an amount, and no backlog grows."""
         return self.attempt(amount, self.scenario, "").held
 
     def attempt(self, amount: int, scenario: Scenario, setting: str) -> Trial:
@@ -506,10 +567,37 @@ class _Search:
             raise Unworkable(shortage)
         words = resources.amount_text(plan.of, amount)
         self.callbacks.trying(words if not setting else f"{words}, {setting} doubled")
-        trial = trial_of(self._run(asked), asked, amount, setting, self.path)
+        run = self._run(asked)
+        trial = trial_of(run, asked, amount, setting, self.path)
+        if trial.verdict in ("met", NOT_TESTED):
+            trial = self._sustained(trial, run, asked)
         self.trials.append(trial)
         self.callbacks.tried(trial)
         return trial
+
+    def _sustained(self, trial: Trial, run: Run, asked: Scenario) -> Trial:
+        """Hold a trial to a backlog that does not grow; run it for longer until that can be told.
+
+        Longer runs decide this alone: the expectations are written for the trial's own length.
+        """
+        calm = all(load.sustained_ppm < _CALM * PPM for load in trial.loads)
+        while True:
+            last = asked.duration_ns >= max(_LONG_NS, 4 * self.plan.duration_ns)
+            length = DURATION.format(asked.duration_ns)
+            found = list(_growths(run, calm=calm or last))
+            for kind, share in found:
+                if share:
+                    words = f"{share * 100:.1f} % of {kind} traffic stays behind over {length}"
+                    return _overruled(trial, "missed", words)
+            if all(share is not None for _, share in found):
+                return trial
+            asked = replace(asked, duration_ns=2 * asked.duration_ns)
+            if (
+                last
+                or validate(to_plain(asked))[1]
+                or (run := self._run(asked)).state != "complete"
+            ):
+                return _overruled(trial, NOT_TESTED, f"{length} are too short to tell")
 
     def _run(self, asked: Scenario) -> Run:
         trials = self.path / "trials"

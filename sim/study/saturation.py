@@ -5,9 +5,8 @@ made. Beside the table `stations` there are classes that follow from the chain: 
 and what every validator spends on the transactions of others (checking signatures, links of the
 dissemination lane). These are the same for all validators, so none is the busiest.
 
-Utilisation is work handed in over what all servers can do, so a station that cannot keep up may
-show more than 100 %. Sustained: the mean after the warm-up, of the busiest station; a second at
-100 % says little, a mean at 90 % much.
+Utilisation is work done over what all servers can do, so it never exceeds 100 %. Sustained: the
+mean after the warm-up, of the busiest station; a second at 100 % says little, a mean at 90 % much.
 """
 
 from __future__ import annotations
@@ -169,7 +168,8 @@ def _dissemination_loads(
     }
     found = []
     for (station, name), share in shares.items():
-        ppm = round(share * _MILLIONTHS)
+        # Blocks that catch up hold work that was done before the stretch began.
+        ppm = round(min(share, 1) * _MILLIONTHS)
         found.append(ClassLoad(station, name, ppm, ppm, ppm, -1, ""))
     return found
 

@@ -14,7 +14,7 @@ import pytest
 from sim import load_scenario, open_run, run
 from sim.cli.main import main
 from sim.record.runs import RunError
-from sim.scenario.checks import CountCheck
+from sim.scenario.checks import CountCheck, Safety
 from sim.scenario.model import Scenario
 from sim.study.capacity import (
     Capacity,
@@ -22,6 +22,7 @@ from sim.study.capacity import (
     SearchCallbacks,
     Trial,
     find_edge,
+    growth,
     line_through,
     measure_capacity,
     open_capacity,
@@ -230,7 +231,7 @@ def test_the_knee_is_where_the_servers_saturate(found: Capacity) -> None:
     held, failed = found.bracket.held, found.bracket.failed
     assert held is not None
     assert failed is not None
-    assert held / 1_000 <= saturation * 1.1
+    assert held / 1_000 <= saturation * 1.01
     assert failed / 1_000 >= saturation * 0.8
     assert failed <= held * 1.2
     assert found.headroom == held / 1_000 - 1
@@ -239,6 +240,38 @@ def test_the_knee_is_where_the_servers_saturate(found: Capacity) -> None:
     assert found.bottleneck.where.startswith("validator ")
     assert 0.75e6 <= found.bottleneck.sustained_ppm <= 1.05e6
     assert not found.odd
+
+
+@pytest.mark.parametrize(
+    ("waiting", "calm", "share"),
+    [
+        ([500 + 30 * second for second in range(20)], True, pytest.approx(0.03)),
+        ([500, 520] * 10, False, 0),
+        ([900, 100] * 10, False, None),
+        ([900, 100] * 10, True, 0),
+        ([100] * 14 + [1_000, 2_000, 3_000, 4_000, 2_000, 100], False, None),
+        ([100, 100], True, 0),
+        ([100, 100], False, None),
+        ([900, 1_800], True, None),
+    ],
+)
+def test_a_backlog_grows_is_steady_or_cannot_be_told(
+    waiting: list[int], calm: bool, share: object
+) -> None:
+    assert growth(1_000 * len(waiting), waiting, calm=calm) == share
+
+
+def test_a_load_that_meets_all_and_grows_a_backlog_does_not_hold(
+    slow: Scenario, tmp_path: Path
+) -> None:
+    """The servers saturate at 2.5 times the load; three seconds do not show it."""
+    lax = replace(turned(slow, "load", 2_900), expect=(Safety(safety="held"),))
+    plan = CapacityRequest(of="load", replicates=1, duration_ns=3 * SECOND, reach=1)
+    found = measure_capacity(lax, plan, tmp_path, workers=HERE)
+    trial = open_capacity(found.path).trials[0]
+    assert open_run(found.path / trial.folder).verdict == "met"
+    assert (found.bracket.held, trial.verdict) == (None, "missed")
+    assert trial.missed[0].endswith("of message traffic stays behind over 12 s")
 
 
 def test_relieving_the_bottleneck_moves_the_knee(found: Capacity) -> None:
@@ -263,7 +296,7 @@ def test_the_line_below_the_knee_is_the_offered_work(found: Capacity) -> None:
 def test_an_interrupted_search_keeps_what_was_whole(found: Capacity, slow: Scenario) -> None:
     runs = sorted(found.path.glob("trials/*/*/DONE"))
     runs = [path for path in runs if not path.parent.is_symlink()]
-    assert len(runs) == len(found.trials)
+    assert len(runs) >= len(found.trials)  # some ran again, for longer
     before = {path: path.stat().st_mtime_ns for path in runs}
     again = measure_capacity(slow, found.plan, found.path.parent.parent, workers=HERE)
     assert again.path == found.path
@@ -359,6 +392,7 @@ def test_the_page_fits_the_terminal(
     page = capsys.readouterr().out
     assert all(len(line.rstrip()) <= columns for line in page.splitlines())
     assert len(page.splitlines()) <= 50
+    assert "…" not in page
     assert found.bracket.held is not None
     for said in ("knee", "headroom", "bottleneck", "relief", "extrapolated", "10 M agents"):
         assert said in page

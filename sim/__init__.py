@@ -3,6 +3,11 @@
 Python API: `load_scenario(path)`, `run(scenario, ...)`, `open_run(path)`; `run_study` and
 `resume_study` for sweeps and replicates on many workers. Nothing heavy is imported before one of
 them is used.
+
+>>> import sim
+>>> outcome = sim.run(sim.load_scenario("scenarios/seven_nodes.yaml", ["duration=2s"]))
+>>> sim.open_run(outcome.path).verdict  # its validators crash later
+'not tested'
 """
 
 from __future__ import annotations

@@ -1,7 +1,9 @@
-"""Examples in READMEs and help texts work: code runs, commands are understood."""
+"""Examples in READMEs, docstrings and help texts work: code runs, commands are understood."""
 
 from __future__ import annotations
 
+import doctest
+import pkgutil
 import re
 import shlex
 from pathlib import Path
@@ -23,6 +25,7 @@ READMES = [
     for file in sorted(ROOT.rglob("README.md"))
     if not any(part.startswith(".") for part in file.relative_to(ROOT).parts)
 ]
+SOURCES = sorted((ROOT / "sim").rglob("*.py"))
 HOMES = {"LazyVote": voting, "SlowNode": kinds}
 """Where a class stands that the map quotes: the quotation uses that module's imports."""
 
@@ -37,10 +40,10 @@ def blocks(language: str) -> list[tuple[str, str]]:
 
 
 def commands() -> list[str]:
-    """Return the example of each command's help, and the commands that READMEs show."""
+    """Return the example of each command's help, and the commands that READMEs and sources show."""
     helps = [command.epilog or "" for command in COMMANDS.commands.values()]
     found = [text.removeprefix("Example: ") for text in helps if text.startswith("Example: ")]
-    for file in READMES:
+    for file in READMES + SOURCES:
         found += re.findall(r"`(creto-sim [a-z]+ [^`]*)`", file.read_text("utf-8"))
     return sorted({each for each in found if not re.search(r"\b[A-Z]{1,}\b|,", each)})
 
@@ -63,6 +66,16 @@ def test_python_runs(readme: str, code: str, place: Path, monkeypatch: pytest.Mo
     quoted = re.search(r"^class (\w+)", code, re.M)
     names: dict[str, Any] = {} if quoted is None else dict(vars(HOMES[quoted[1]]))
     exec(compile(code, readme, "exec"), names)
+
+
+def test_docstrings_run(place: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(place)
+    files = [file for file in SOURCES if ">>> " in file.read_text("utf-8")]
+    assert files
+    for file in files:
+        name = ".".join(file.relative_to(ROOT).with_suffix("").parts).removesuffix(".__init__")
+        failed, tried = doctest.testmod(pkgutil.resolve_name(name))
+        assert failed == 0 < tried, name
 
 
 @pytest.mark.parametrize(("readme", "text"), blocks("yaml"))

@@ -28,7 +28,7 @@ faults:
 
 expect:
   - safety: held
-  - liveness: {commit_within: 3500 ms}
+  - liveness: {commit_within: 3 s, after: 7 s}
   - {metric: longest_commit_gap, at_least: 2900 ms}
   - {metric: lost_messages, at_most: 0}
   - {metric: retries, at_least: 10}

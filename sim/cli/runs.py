@@ -42,6 +42,7 @@ from sim.cli.terminal import (
     percent,
     plural,
     print_data,
+    print_hanging,
     rounded,
     table,
 )
@@ -50,16 +51,14 @@ if TYPE_CHECKING:
     from sim.engine.run import RunOutcome
     from sim.record.runs import ReplicateResult, Run
     from sim.scenario.model import Scenario
-    from sim.study.compare import Comparison
-    from sim.study.overview import PointRow
+    from sim.study.compare import Comparison, Difference
+    from sim.study.overview import PointRow, Results
     from sim.study.swept import Study
 
 app = typer.Typer()
 
 ROWS = 40
 """Points that a table shows; the datasets have all."""
-FILE_WIDTH = 200
-"""Columns of a table that is printed to a file or a pipe."""
 HASH_SEED = "4211"
 """PYTHONHASHSEED of a run that verifies another: fixed, and unlike the usual random or zero one."""
 
@@ -209,9 +208,8 @@ def _print_headlines(
     from sim.study.headlines import headlines
 
     for what, text in headlines(run, scenario, result):
-        screen.out(
-            f"{what:<13}{text}", style="yellow" if what in ("halted", "overloaded") else None
-        )
+        style = "yellow" if what in ("halted", "overloaded") else None
+        print_hanging(screen, f"{what:<13}", text, style)
 
 
 def print_verdict(screen: Console, outcome: RunOutcome) -> None:
@@ -358,12 +356,11 @@ def _print_directory(screen: Console, run: Run) -> None:
         f"{host.node} ({host.share_ppm / 10_000:.2f} %, {host.peak_per_s:,} a second at most)"
         for host in hot_hosts(run, 0, 0)
     )
-    screen.out(f"hottest hosts of the registry: {named}")
+    print_hanging(screen, "", f"hottest hosts of the registry: {named}")
 
 
 def _print_points(screen: Console, run: Run, metrics: Sequence[str], confidence: float) -> None:
     """Print the means of each point; without `metrics`, of those that the scenario names."""
-    from sim.record.histogram import AtLeast
     from sim.study.overview import metric_of, overview, results_of
 
     chosen = [metric_of(name) for name in metrics or _default_metrics(run)]
@@ -371,15 +368,7 @@ def _print_points(screen: Console, run: Run, metrics: Sequence[str], confidence:
     if not metrics:
         chosen = [m for m in chosen if any(row.means[m.name] is not None for row in rows)]
     results = results_of(run)
-    marks: dict[tuple[int, str], str] = {}
-    for (point, _), stored in results.by_place.items():
-        figures = stored.result.metrics
-        for metric in chosen:
-            if metric.name not in figures:
-                marks[point, metric.name] = "not recorded"
-            elif isinstance(figures[metric.name], AtLeast):
-                marks[point, metric.name] = "> "
-    _print_point_table(screen, rows, [metric.name for metric in chosen], confidence, marks)
+    _print_point_table(screen, rows, [metric.name for metric in chosen], confidence, results)
     for (point, number), why in sorted(results.damaged.items()):
         screen.out(f"point {point}, replicate {number} is left out: {why}")
     ended = {"died": "died", "interrupted": "was interrupted", "failed": "failed"}.get(run.state)
@@ -399,14 +388,6 @@ def _default_metrics(run: Run) -> Sequence[str]:
         return HEADLINES
 
 
-def _print_table(screen: Console, wide: Table) -> None:
-    """Print a table; without a terminal, wide enough for all columns."""
-    if not screen.is_terminal:
-        file = screen.file
-        screen = Console(file=file, width=FILE_WIDTH, highlight=False, markup=False, emoji=False)
-    screen.print(wide)
-
-
 def settings_cell(settings: Sequence[tuple[str, str]]) -> Text:
     """Return the values that a point sets, each with the last part of its path."""
     named = []
@@ -420,12 +401,12 @@ def settings_cell(settings: Sequence[tuple[str, str]]) -> Text:
 def _fitting(
     screen: Console, names: Sequence[str], draw: Callable[[Sequence[str]], Table]
 ) -> Iterator[Table]:
-    """Yield tables with a column a name; on a terminal each as wide as it is, if that can be."""
-    wide = screen.options.update(max_width=FILE_WIDTH)
+    """Yield tables with a column a name; each as wide as the screen at most, if that can be."""
+    wide = screen.options.update(max_width=2 * screen.width)
     begin = 0
     for end in range(1, len(names) + 1):
         more = draw(names[begin : end + 1])
-        full = Measurement.get(screen, wide, more).maximum > screen.width and screen.is_terminal
+        full = Measurement.get(screen, wide, more).maximum > screen.width
         if end == len(names) or full:
             yield draw(names[begin:end])
             begin = end
@@ -436,26 +417,26 @@ def _print_point_table(
     rows: Sequence[PointRow],
     names: Sequence[str],
     confidence: float,
-    marks: Mapping[tuple[int, str], str],
+    results: Results,
 ) -> None:
-    """Print one row a point: settings, verdicts, replicates, means with intervals.
-
-    `marks`: what stands before a mean or in its place, by (point, metric).
-    """
+    """Print one row a point: settings, verdicts, replicates, means with intervals."""
+    from sim.study.overview import metric_of, plain_name
 
     def draw(chosen: Sequence[str]) -> Table:
-        points = table(*figures("point"), "settings", "verdicts", *figures("runs", *chosen))
+        heads = figures("runs", *(plain_name(metric_of(name)) for name in chosen))
+        settings = Column("settings", overflow="fold", max_width=screen.width // 3)
+        points = table(*figures("point"), settings, "verdicts", *heads)
         for row in rows[:ROWS]:
             verdicts = ", ".join(f"{count} {word}" for word, count in sorted(row.verdicts.items()))
             runs = f"{row.replicates}" + (f" (-{row.missing})" if row.missing else "")
-            means = [_mean(row, name, marks.get((row.point, name), "")) for name in chosen]
+            means = [_mean(row, name, results.mark(row.point, name)) for name in chosen]
             points.add_row(
                 f"{row.point}", settings_cell(row.settings), verdicts or "none", runs, *means
             )
         return points
 
     for points in _fitting(screen, names, draw) if names else [draw(names)]:
-        _print_table(screen, points)
+        screen.print(points)
     notes = [f"mean ± half of the {percent(confidence)} interval (Student's t) over replicates"]
     if any(row.missing for row in rows):
         notes.append("(-n): replicates that are not whole")
@@ -464,7 +445,7 @@ def _print_point_table(
     if len(rows) > ROWS:
         notes.append(f"{plural(len(rows) - ROWS, 'more point')} in the datasets")
     for note in notes:
-        screen.out(note, style="dim")
+        print_hanging(screen, "", note, "dim")
 
 
 def _mean(row: PointRow, name: str, note: str) -> str:
@@ -497,7 +478,7 @@ def _print_indices(screen: Console, study: Study, confidence: float) -> None:
         for rank, row in enumerate(sorted(found, key=lambda each: -each.total.estimate)):
             cells = [f"{i.estimate:.2f} ± {i.half_width:.2f}" for i in (row.first, row.total)]
             indices.add_row("" if rank else metric.name, row.path, *cells)
-    _print_table(screen, indices)
+    screen.print(indices)
     screen.out(
         "share of the metric's variance that a setting explains by itself, and takes part in "
         f"(Sobol), ± half of the {percent(confidence)} bootstrap interval",
@@ -525,36 +506,37 @@ def compare(
     screen = console()
     for side, run in zip("AB", runs, strict=True):
         screen.out(f"{side}: {run.path} ({run.state})")
-    _print_differences(screen, found)
+    points = dict.fromkeys(row.settings for row in found.differences)
+    for settings in points:
+        if len(points) > 1:
+            screen.print(settings_cell(settings))
+        _print_differences(screen, [row for row in found.differences if row.settings == settings])
     for note in _comparison_notes(found, confidence):
-        screen.out(note, style="dim")
+        print_hanging(screen, "", note, "dim")
     return MET if found.differences or found.equal else INCONCLUSIVE
 
 
-def _print_differences(screen: Console, found: Comparison) -> None:
-    """Print one row for each point and metric with pairs that differ."""
+def _print_differences(screen: Console, rows: Sequence[Difference]) -> None:
+    """Print one row for each metric of a point with pairs that differ."""
     from sim.study.overview import plain_name
 
-    if not found.differences:
-        return
-    several = len({row.settings for row in found.differences}) > 1
-    heads = ["settings", "metric"] if several else ["metric"]
-    differences = table(*heads, *figures("pairs", "A", "B", "B - A", "relative"))
-    for row in found.differences:
+    heads = (Column(h, justify="right", no_wrap=True) for h in ("pairs", "A", "B", "relative"))
+    pairs, left, right, relative = heads
+    differences = table("metric", pairs, left, right, *figures("B - A"), relative)
+    for row in rows:
         unit = row.metric.unit
         differences.add_row(
-            *([settings_cell(row.settings)] if several else []),
             plain_name(row.metric),
             f"{row.difference.n}" + (f" (-{row.unmeasured})" if row.unmeasured else ""),
-            amount(row.left_mean, unit),
-            amount(row.right_mean, unit),
+            row.marks[0] + amount(row.left_mean, unit),
+            row.marks[1] + amount(row.right_mean, unit),
             interval(row.difference, unit),
             ""
             if row.relative is None
             else f"{'+' * (row.relative > 0)}{rounded(row.relative * 100, 2)} %",
             style="bold" if row.clear else "",
         )
-    _print_table(screen, differences)
+    screen.print(differences)
 
 
 def _comparison_notes(found: Comparison, confidence: float) -> list[str]:

@@ -278,7 +278,10 @@ def _bounds(check: MetricCheck, metrics: Mapping[str, int | None], complete: boo
     found = "> " * isinstance(value, AtLeast) + _text(check, value, digits=6)
     low = at_least is not None and value < at_least
     high = at_most is not None and value > at_most
-    if complete and isinstance(value, AtLeast) and not high and (low or at_most is not None):
+    # A chain that goes on always has blocks under way, and one of them may be its slowest.
+    goes_on = name.startswith("block_latency") and metrics.get("halted_since_ns") is None
+    is_open = isinstance(value, AtLeast) and not goes_on
+    if complete and is_open and not high and (low or at_most is not None):
         return VerdictLine(words, NOT_TESTED, f"{found} when the run ended")
     if complete:
         return VerdictLine(words, "missed" if low or high else "met", found)

@@ -7,7 +7,7 @@ the same number means the same chance, so what both share cancels. Must not know
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from statistics import fmean
 
 from sim.record.runs import Run, RunError
@@ -31,6 +31,8 @@ class Difference:
     right_mean: float
     difference: Interval
     unmeasured: int
+    marks: tuple[str, str] = ("", "")
+    """`> ` before the mean of a side that may be larger."""
 
     @property
     def clear(self) -> bool:
@@ -95,7 +97,8 @@ def compare(
             if found.difference.lower == found.difference.upper == 0:
                 equal += 1
             else:
-                differences.append(found)
+                marks = ours.mark(left_point, metric.name), theirs.mark(right_point, metric.name)
+                differences.append(replace(found, marks=marks))
     if not pairs:
         raise RunError("no replicate is whole on both sides")
     left_settings = dict.fromkeys(left.settings)

@@ -283,14 +283,15 @@ def consensus(data: RunData) -> Figure | None:
     """Draw the latency of each committed block and the quorum level, over time."""
     if not data.has("blocks"):
         return None
-    blocks = data.table("blocks").filter(status="committed").collect()
+    had = pl.col("quorum_committed_ns") >= 0
+    blocks = data.table("blocks").filter(had, status="committed").collect()
     if blocks.is_empty():
         return None
     figure, (latencies, quorums) = new_figure(data.caption, 2, sharex=True)
     proposed = blocks["proposed_ns"].to_numpy()
     stages = (
-        ("committed_ns", "proposed to first commit", COLOURS[0]),
-        ("certified_ns", "proposed to certified", COLOURS[4]),
+        ("quorum_committed_ns", "until a quorum has committed", COLOURS[0]),
+        ("certified_ns", "until certified", COLOURS[4]),
     )
     for column, label, colour in stages:
         took = (blocks[column].to_numpy() - proposed) / 1e6
@@ -333,7 +334,7 @@ def latency(data: RunData) -> Figure | None:
     # A kind whose messages all took as long has an end only where no other kind has more.
     ends = ends or lone
     axis.set(xscale="log", xlim=(min(ends) / 1.2, max(ends) * 1.2), ylim=(0, 100.5))
-    axis.set(xlabel="latency (ms)", ylabel="share within it (%)", title="Latency by kind")
+    axis.set(xlabel="latency (ms)", ylabel="share within it (%)", title="Latency of what arrived")
     axis.xaxis.set_major_formatter(thousands)
     axis.legend(loc="upper left", fontsize=6.5)
     return figure

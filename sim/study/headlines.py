@@ -6,10 +6,13 @@ Owns the words. A figure that an older run lacks is "not recorded".
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from functools import partial
 
 from sim.protocol.adaptive_quorum import LEVELS, quorum_weight
 from sim.record.histogram import AtLeast
 from sim.record.runs import ReplicateResult, Run, RunError
+from sim.record.unfinished import overloaded_since_ns
 from sim.scenario.model import Scenario
 from sim.settings.quantities import DURATION, SHARE
 from sim.study.saturation import ClassLoad, bottleneck, class_loads
@@ -29,7 +32,7 @@ def headlines(run: Run, scenario: Scenario, result: ReplicateResult) -> list[tup
     if figures.get("transactions_offered", figures.get("transactions_committed")):
         found.append(("transactions", _transactions(figures, lasted_ns)))
     if figures.get("messages_offered"):
-        found.append(("messages", _messages(figures)))
+        found.append(("messages", _messages(figures, lasted_ns)))
     busiest = _busiest(run, scenario, result)
     found.append(("busiest", UNRECORDED if busiest is None else _load(busiest)))
     return [*found, *_troubles(run, scenario, result, busiest)]
@@ -43,6 +46,8 @@ def time_text(value: int | None) -> str:
 
 
 def _latency(figures: Figures, name: str) -> str:
+    if figures.get(f"{name}_p50_ns", 0) is None:
+        return "unknown: none ended"
     return ", ".join(f"{p} {time_text(figures.get(f'{name}_{p}_ns'))}" for p in ("p50", "p99"))
 
 
@@ -65,12 +70,21 @@ def _blocks(figures: Figures, duration_ns: int) -> str:
 def _transactions(figures: Figures, duration_ns: int) -> str:
     pace = _rate(figures.get("transactions_committed"), duration_ns)
     share = _share(figures.get("commit_share_ppm"))
-    return f"{pace} committed ({share}), latency {_latency(figures, 'commit_latency')}"
+    latency = _latency(figures, "commit_latency")
+    return f"{pace} committed ({share}), latency {latency};\n{_offered(figures, 'transactions')}"
 
 
-def _messages(figures: Figures) -> str:
+def _messages(figures: Figures, duration_ns: int) -> str:
+    pace = _rate(figures.get("messages_delivered"), duration_ns)
     share = _share(figures.get("delivery_share_ppm"))
-    return f"delivered: {share}, latency {_latency(figures, 'delivery_latency')}"
+    latency = _latency(figures, "delivery_latency")
+    return f"{pace} delivered ({share}), latency {latency};\n{_offered(figures, 'messages')}"
+
+
+def _offered(figures: Figures, what: str) -> str:
+    counts = (figures.get(f"{what}_{state}") for state in ("offered", "pending"))
+    offered, pending = (UNRECORDED if count is None else f"{count:,}" for count in counts)
+    return f"offered: {offered}, backlog at the end: {pending}"
 
 
 def _busiest(run: Run, scenario: Scenario, result: ReplicateResult) -> ClassLoad | None:
@@ -93,16 +107,21 @@ def _troubles(
 ) -> Iterator[tuple[str, str]]:
     """Yield that the chain stands still or the load is too high, since when, and why if known."""
     figures = result.metrics
-    halted_ns, overloaded_ns = (
-        figures.get(name) for name in ("halted_since_ns", "overloaded_since_ns")
-    )
+    halted_ns = figures.get("halted_since_ns")
+    overloads = {"transactions": figures.get("overloaded_since_ns")}
     if halted_ns is not None:
         why = _too_few(run, scenario, result)
         yield "halted", f"since {time_text(halted_ns)}{why and f': {why}'}"
-    elif overloaded_ns is not None:
-        waiting = figures.get("transactions_pending") or 0
-        full = "" if busiest is None else f"; nearest to its limit: {busiest.name}"
-        yield "overloaded", f"from {time_text(overloaded_ns)} on, {waiting:,} wait{full}"
+        overloads.clear()
+    if isinstance(figures.get("delivery_latency_p99_ns"), AtLeast):
+        tables = partial(run.table, point=result.point, replicate=result.replicate)
+        with suppress(RunError):
+            overloads["messages"] = overloaded_since_ns(tables, "message")
+    full = "" if busiest is None else f"; nearest to its limit: {busiest.name}"
+    for what, since_ns in overloads.items():
+        if since_ns is not None:
+            waiting = figures.get(f"{what}_pending") or 0
+            yield "overloaded", f"from {time_text(since_ns)} on, {waiting:,} {what} wait{full}"
 
 
 def _too_few(run: Run, scenario: Scenario, result: ReplicateResult) -> str:

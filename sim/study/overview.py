@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
+from sim.record.histogram import AtLeast
 from sim.record.runs import Run, RunError, StoredResult, read_result
 from sim.record.summary import METRICS, RunMetric
 from sim.scenario.checks import MetricCheck, summary_name
@@ -36,6 +37,13 @@ class Results:
             for (place, number), stored in sorted(self.by_place.items())
             if place == point
         }
+
+    def mark(self, point: int, metric: str) -> str:
+        """Return what stands before a mean that may be larger, or in place of a missing one."""
+        found = [each.result.metrics for (at, _), each in self.by_place.items() if at == point]
+        if any(metric not in figures for figures in found):
+            return "not recorded"
+        return "> " * any(isinstance(figures[metric], AtLeast) for figures in found)
 
     def values(self, point: int, metric: str) -> list[float | None]:
         """Return a metric of a point's whole replicates, in order; None: nothing to measure."""

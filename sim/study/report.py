@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 import polars as pl
 
+from sim.monitor.verdict import tally
 from sim.record.histogram import AtLeast
 from sim.record.runs import Run, RunError, restored_metrics
 from sim.record.store import write_text
@@ -39,9 +40,13 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 NAME = "report.html"
 HEADLINES = (
+    "messages_offered",
     "messages_delivered",
+    "delivery_share_ppm",
+    "transactions_offered",
     "transactions_committed",
     "commit_share_ppm",
+    "transactions_pending",
     "blocks_committed",
     "epochs",
     "commit_latency_p99_ns",
@@ -104,7 +109,7 @@ def content(run: Run) -> dict[str, Any]:
     if not places:
         raise RunError(f"{run.path.name}: no replicate has ended, the run {run.standing}")
     point, replicate = places[0]
-    data = figures.RunData(run, scenario, point, replicate)
+    data = figures.RunData(run, scenario.points()[point].scenario, point, replicate)
     damaged: dict[str, None] = {}
 
     def whole(make: Callable[[figures.RunData], T], table: str | None = None) -> T | None:
@@ -126,6 +131,8 @@ def content(run: Run) -> dict[str, Any]:
         "state": run.state,
         "verdict": run.verdict if run.state == "complete" else run.state,
         "evidence": [_line(text) for text in summary["evidence"]],
+        "by_point": tally(summary.get("point_verdicts", ())) if len(run.settings) > 1 else "",
+        "tiles_of": f" of point {point}" if len(run.settings) > 1 else "",
         "first_evidence": [_line(text) for text in summary["replicates"][0]["evidence"]],
         "tiles": _tiles(run, summary["replicates"], point),
         "of": f"replicate {replicate}" + (f" of point {point}" if len(run.settings) > 1 else ""),
@@ -213,7 +220,7 @@ def _tiles(run: Run, entries: Sequence[dict[str, Any]], point: int) -> list[dict
     tiles = []
     for name in HEADLINES:
         values = [value for m in chosen if (value := m.get(name)) is not None]
-        if not values or not any(values):
+        if not values or not (any(values) or name.endswith("_share_ppm")):
             continue
         spread = ""
         if len(values) > 1:
@@ -385,12 +392,18 @@ def _indices(study: Study) -> tuple[list[Figure], str]:
 def _point(study: Study, row: PointRow) -> dict[str, Any]:
     verdicts = ", ".join(f"{count} {word}" for word, count in sorted(row.verdicts.items()))
     return {
+        "number": row.point,
         "point": _settings(row),
         "verdicts": verdicts or "none whole",
         "bad": any(word in row.verdicts for word in ("violated", "missed")),
         "runs": f"{row.replicates}" + (f" (-{row.missing})" if row.missing else ""),
-        "values": [_interval(m.name, row.means[m.name]) for m in study.metrics],
+        "values": [_mean(study, row, metric.name) for metric in study.metrics],
     }
+
+
+def _mean(study: Study, row: PointRow, name: str) -> str:
+    mark, mean = study.results.mark(row.point, name), row.means[name]
+    return (mark or "-") if mean is None else mark + _interval(name, mean)
 
 
 def _pairs(study: Study) -> list[dict[str, Any]]:

@@ -55,6 +55,7 @@ def curves(study: Study, metric: RunMetric) -> Figure | None:
     scale, unit = _scale(study, metric)
     figure, (axes,) = new_figure(study.caption)
     labels = [None] if across is None else [f"{across.name} {text}" for text in across.texts]
+    open_ends = []
     for rank, (label, colour) in enumerate(zip(labels[:MOST_LINES], COLOURS, strict=False)):
         ranks = [0] * len(study.axes)
         if across is not None:
@@ -65,15 +66,20 @@ def curves(study: Study, metric: RunMetric) -> Figure | None:
             mean = study.mean(ranks, metric)
             if mean is not None:
                 points.append((place, mean))
+                if study.results.mark(study.point(ranks), metric.name):
+                    open_ends.append((place, mean.estimate / scale))
         draw_curve(axes, points, colour, label, scale)
+    if open_ends:
+        words = "at least: still waiting when the run ended"
+        axes.plot(*zip(*open_ends, strict=True), "^", color=FAINT, mfc="none", ms=8, label=words)
     _label_x_axis(axes, along, places)
     low, high = axes.get_ylim()
     low = 0 if 0 < low < 0.5 * high else low
     fixed = [f"{study.axes[i].name} {study.axes[i].texts[0]}" for i in order[2:]]
     axes.set(ylim=(low, high + 0.12 * (high - low)), ylabel=_label(metric, unit))
     axes.set_title(_title(metric) + (f" ({', '.join(fixed)})" if fixed else ""))
-    if across is not None:
-        axes.legend(loc="best", fontsize=6.5)
+    if across is not None or open_ends:
+        axes.legend(loc="best", fontsize=6.5, frameon=bool(open_ends))
     return figure
 
 

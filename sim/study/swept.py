@@ -70,18 +70,22 @@ class Study:
             parts.append(f"{path_name(path)} {texts[point]}")
         return ", ".join(parts)
 
-    def mean(self, ranks: Sequence[int], metric: RunMetric) -> Interval | None:
-        """Return the mean at a place of the grid, by the rank of each axis's value."""
+    def point(self, ranks: Sequence[int]) -> int:
+        """Return the point at a place of the grid, by the rank of each axis's value."""
         place = 0
         for axis, rank in zip(self.axes, ranks, strict=True):
             place = place * len(axis.texts) + rank
-        return self.rows[place].means[metric.name]
+        return place
+
+    def mean(self, ranks: Sequence[int], metric: RunMetric) -> Interval | None:
+        """Return the mean at a place of the grid."""
+        return self.rows[self.point(ranks)].means[metric.name]
 
 
 def path_name(path: str) -> str:
-    """Return the last part of a path, with its list's where it is a place: `insiders 0`."""
+    """Return the last part of a path, of a place or a selection the last two: `insiders 0`."""
     parts = path.split(".")
-    last = parts[-2:] if parts[-1].isdigit() else parts[-1:]
+    last = parts[-2:] if parts[-1].isdigit() or parts[-2:-1] == ["nodes"] else parts[-1:]
     return " ".join(last).replace("_", " ")
 
 

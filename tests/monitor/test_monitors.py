@@ -368,9 +368,9 @@ def test_liveness_between_commits_and_at_the_end() -> None:
     assert found.proof["waited_ns"] == STEP_NS
 
 
-def test_liveness_starts_anew_at_a_heal_only() -> None:
+def test_no_heal_restarts_the_clock_of_liveness() -> None:
     chain = Chain()
-    for heal_ns, broken in ((None, True), (500, False), (399, True)):
+    for heal_ns in (None, 500, 399):
         watch = chain.watch(commit_within_ns=100)
         watch.observe(0, 100, commit(chain.line[0]))
         # A laggard's commit of an old height is no progress.
@@ -378,7 +378,8 @@ def test_liveness_starts_anew_at_a_heal_only() -> None:
         if heal_ns is not None:
             watch.healed(heal_ns)
         watch.observe(0, 500, commit(chain.line[1]))
-        assert bool(watch.finish(500)) == broken
+        proof = only(watch, 500).proof
+        assert (proof["waited_ns"], proof.get("healed_ns")) == (400, heal_ns)
 
 
 @pytest.mark.parametrize(

@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 from sim.monitor.base import MonitorContext, Violation
 from sim.monitor.binomial import interval_ppm, upper_bound_ppm
 from sim.monitor.monitors import Monitors
-from sim.monitor.verdict import CONFLICT, Verdict, VerdictLine, combine, judge
+from sim.monitor.verdict import CONFLICT, Verdict, VerdictLine, by_point, combine, judge
 from sim.scenario.checks import (
     CountCheck,
     DurationCheck,
@@ -180,8 +180,11 @@ def test_replicates_give_a_bound_not_a_proof() -> None:
 
 
 def test_runs_of_several_settings_have_no_common_chance_of_failing() -> None:
-    joined = combine(verdicts("met", "met", "missed", "inconclusive"), points=2)
-    assert joined.lines[0].found == "2 of 3 runs met it, at 2 settings; 1 inconclusive"
+    runs = verdicts("met", "met", "missed", "not tested")
+    joined = by_point(zip((0, 0, 1, 1), runs, strict=True), points=3)
+    assert [point.outcome for point in joined.points] == ["met", "missed", "inconclusive"]
+    assert [line.found[:11] for line in joined.lines[:2]] == ["2 of 2 runs", "0 of 1 runs"]
+    assert joined.lines[1].found.endswith("; 1 not tested")
 
 
 def test_one_bad_replicate_decides_and_is_named() -> None:

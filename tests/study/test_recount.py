@@ -113,15 +113,16 @@ SLOW_LINKS = {
 }
 
 
-def load_of(rate: str) -> dict[str, Any]:
+def load_of(rate: str, what: str = "transactions") -> dict[str, Any]:
     flow = {"arrivals": {"kind": "poisson", "rate": rate}, "size": "20 KiB"}
     return {
         "network": {"bandwidth": "100 Mbit/s"},
-        "agents": {**AGENTS, "workload": {"transactions": flow}},
+        "agents": {**AGENTS, "workload": {what: flow}},
     }
 
 
 LOADS = {rate: load_of(rate) for rate in ("0.5 /s", "5 /s", "15 /s")}
+MESSAGES = {rate: load_of(rate, "messages") for rate in ("1 /s", "20 /s", "60 /s")}
 
 
 @pytest.mark.parametrize(
@@ -129,6 +130,7 @@ LOADS = {rate: load_of(rate) for rate in ("0.5 /s", "5 /s", "15 /s")}
     [
         pytest.param(CRASHED, id="crashed"),
         pytest.param(LOADS, id="load", marks=pytest.mark.slow),
+        pytest.param(MESSAGES, id="message load", marks=pytest.mark.slow),
         pytest.param(CUT_LINKS, id="loss", marks=pytest.mark.slow),
         pytest.param(SLOW_LINKS, id="delay", marks=pytest.mark.slow),
     ],

@@ -1,0 +1,25 @@
+# yaml-language-server: $schema=../../sim/scenario/schema.json
+schema: creto-sim/1
+title: Ever more of ten validators down
+question: >-
+  One to five of ten validators crash for good. How do throughput and latency follow? Expected:
+  both get worse with each one, from four on the chain stands still, and nothing conflicts.
+duration: 10 s
+
+network: {bandwidth: 1 Gbit/s}
+validators: {count: 10, placement: [aws:us-gov-west-1]}
+consensus: {timer_base: 300 ms, timer_backoff: 1, min_block_interval: 100 ms, epoch_blocks: 1000}
+
+agents:
+  count: 50
+  placement: [aws:us-gov-west-1]
+  workload: {transactions: {arrivals: {kind: poisson, rate: 1 /s}}}
+
+faults:
+  - {kind: crash, nodes: {random: 1}, at: 1 s}
+
+expect:
+  - safety: held
+
+sweep:
+  grid: {faults.0.nodes.random: [1, 2, 3, 4, 5]}

@@ -82,7 +82,9 @@ class WordForger:
         return int(near if self.below(30) else self._pick(_FAR))
 
     def _block(self) -> Block:
-        block: Block = self._pick([*islice(reversed(self._core.blocks.held.values()), 4)]).block
+        block: Block = self._pick(
+            [*islice(reversed(self._core.blocks.held.values()), self._pick((2, 8)))]
+        ).block
         return block
 
     def _word(self, slot: tuple[Phase, int, int], by: int) -> Any:

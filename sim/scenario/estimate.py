@@ -20,8 +20,8 @@ from sim.scenario.model import Scenario
 from sim.scenario.offered import mean_rate_per_s, offered
 from sim.scenario.sections import Star
 from sim.world.agents.directory_settings import OneHop
+from sim.world.crypto import schemes
 from sim.world.crypto.costs import load_costs
-from sim.world.crypto.suites import SIGNATURE_BYTES
 from sim.world.memory import machine_memory_bytes
 from sim.world.network.regions import custom_region, round_trip
 
@@ -113,15 +113,15 @@ def view_s(scenario: Scenario) -> float:
     n, network, consensus = scenario.validators.count, scenario.network, scenario.consensus
     if isinstance(scenario.protocol, protocols.Streamlet):
         return consensus.timer_base_ns / _NS
-    costs, spread = (
-        load_costs(scenario.crypto.costs, scenario.crypto.suite),
-        consensus.dissemination,
-    )
+    costs = load_costs(scenario.crypto.costs, scenario.crypto.suite)
+    sizes, costs, _ = schemes.applied(scenario.signatures, costs)
+    spread = consensus.dissemination
     quorum, lane = 0.67 * n, network.bandwidth_bits_per_s * network.consensus_share_ppm / 1e6
     copies = quorum if isinstance(spread, Star) else spread.fanout * log(n, spread.fanout)
     # The leader's own, the vote that answers it, and the certificate.
-    signatures = 2 + (0 if isinstance(scenario.protocol, protocols.Pbft) else quorum)
-    sending_s = copies * signatures * SIGNATURE_BYTES * 8 / lane
+    bare = sizes.aggregated or scenario.protocol.kind in ("pbft", "tendermint")
+    signatures = 2 + (0 if bare else quorum)
+    sending_s = copies * signatures * sizes.signature * 8 / lane
     verifying = 2 * quorum * costs.verify_ns / scenario.validators.workers.consensus
     taken_s = _round_trip_s(scenario) + sending_s + (2 * costs.sign_ns(1 << 63) + verifying) / _NS
     return max(taken_s, consensus.min_block_interval_ns / _NS)
@@ -136,7 +136,7 @@ def estimate(scenario: Scenario) -> Estimate:
     )
     views = seconds / view_s(scenario)
     # Rounds in which each sends to all: votes of some baselines, timeouts of views that are late.
-    rounds = views * {"pbft": 2, "tendermint": 2, "streamlet": 1}.get(scenario.protocol.kind, 0)
+    rounds = views * {"creto": 0, "hotstuff": 0, "streamlet": 1}.get(scenario.protocol.kind, 2)
     timers = scenario.duration_ns // consensus.timer_base_ns
     rounds += timers if timers > views else 0
     cpu_s = (views + 1) * 2.2 * n * (_MESSAGE_S + n * _MEMBER_S) + rounds * n * n * _BROADCAST_S
@@ -165,11 +165,18 @@ def estimate_text(scenario: Scenario) -> str:
     memory, available = max(one.memory_bytes for one in each), machine_memory_bytes()
     times, sizes = {"s": 1, "min": 60, "h": 3_600, "d": 86_400}, {"MiB": 2**20, "GiB": 2**30}
     over = f" (this machine has only {_rough(available, sizes)})" if memory > available else ""
-    suites = dict.fromkeys(load_costs(p.crypto.costs, p.crypto.suite).suite for p in points)
+    suites = dict.fromkeys(map(_signer, points))
     return (
         f"roughly {_rough(cpu_s, times)} of CPU and {_rough(memory, sizes)}{over}, "
         f"signature costs of {' and '.join(suites)}"
     )
+
+
+def _signer(scenario: Scenario) -> str:
+    """Return the scheme or the suite whose costs validators are charged."""
+    if scenario.signatures and schemes.figures_of(scenario.signatures):
+        return scenario.signatures.kind
+    return load_costs(scenario.crypto.costs, scenario.crypto.suite).suite
 
 
 def _rough(value: float, units: dict[str, int]) -> str:

@@ -21,7 +21,7 @@ from sim.scenario.model import Scenario
 from sim.settings.document import YamlNode
 from sim.settings.errors import Finding, ScenarioError
 from sim.settings.errors import Path as Place
-from sim.settings.own import COPIES, OwnKind, imports, is_own, load, located, settings_of
+from sim.settings.own import COPIES, OwnKind, imports, is_own, load, located, settings_of, text_of
 
 BASES: Mapping[str, type] = {
     "protocol": Rules,
@@ -125,7 +125,7 @@ def _shown(kind: str, name: str) -> str:
 
 def _mistakes(protocol: type[Rules], kind: OwnKind) -> Iterator[tuple[str, Any, str]]:
     """Yield what the text of a protocol shows to be wrong: file, place and a sentence."""
-    trees = {file: ast.parse(text) for file, text in kind.sources}
+    trees = {file: ast.parse(text_of(text)) for file, text in kind.sources}
     for file, tree in trees.items():
         for line, parts in imports(tree):
             for name in [part for part in parts if part in _FORBIDDEN][:1]:

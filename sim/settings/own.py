@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import ast
 import builtins
+import codecs
 import hashlib
 import importlib
 import linecache
@@ -71,9 +72,17 @@ def _with_imports(file: Path) -> Sources:
             continue
         found[each.name] = each.read_bytes()
         with suppress(SyntaxError, ValueError):
-            names = [part for _, name in imports(ast.parse(found[each.name])) for part in name]
+            names = [
+                part for _, name in imports(ast.parse(text_of(found[each.name]))) for part in name
+            ]
             waiting += filter(Path.is_file, (file.with_name(f"{name}.py") for name in names))
     return tuple(found.items())
+
+
+def text_of(source: bytes) -> str:
+    """Return the text of a file as Python reads it; UTF-16, which some editors write, as well."""
+    wide = source.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
+    return decode_source(source.decode("utf-16").encode() if wide else source)
 
 
 def imports(tree: ast.AST) -> Iterator[tuple[ast.stmt, list[str]]]:
@@ -127,8 +136,8 @@ def _module(sources: Sources, file: str) -> ModuleType:
         return _module(sources, beside) if beside in texts else __import__(wanted, *rest)
 
     label = f"{_digest(sources)}/{file}"
-    code = compile(texts[file], label, "exec", dont_inherit=True)
-    linecache.cache[label] = (0, None, decode_source(texts[file]).splitlines(True), label)
+    code = compile(text_of(texts[file]), label, "exec", dont_inherit=True)
+    linecache.cache[label] = (0, None, text_of(texts[file]).splitlines(True), label)
     module = sys.modules[name] = ModuleType(name)
     known = vars(builtins) | {"__import__": beside_first}
     vars(module).update({OWN_MARK: True, "__builtins__": known})

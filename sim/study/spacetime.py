@@ -6,10 +6,12 @@ Owns: how a stretch is drawn. Must not know: how it was replayed, where files go
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, get_args
 
 import polars as pl
 
+from sim.monitor.base import kind_of
+from sim.protocol.messages import Message
 from sim.settings.quantities import DURATION
 from sim.study.figures import COLOURS, FAINT, INK, new_figure, style
 from sim.study.replay_events import NOBODY, ReplayEvent, Scene
@@ -106,9 +108,10 @@ def _messages(axis: Axes, rows: pl.DataFrame, rank: dict[int, int], start: int) 
 
     heads = rows.height <= HEADED
     alpha = 0.8 if heads else max(0.12, min(0.6, 1500 / rows.height))
-    for kind in [*KINDS, ""]:
-        mine = pl.col("kind") == kind if kind else ~pl.col("kind").is_in(list(KINDS))
-        colour = KINDS.get(kind, OTHER)
+    colours = _colours(rows)
+    for kind in [*colours, ""]:
+        mine = pl.col("kind") == kind if kind else ~pl.col("kind").is_in(list(colours))
+        colour = colours.get(kind, OTHER)
         whole, broken, ends = [], [], []
         for r in rows.filter(mine).iter_rows(named=True):
             sent, ended = (r["sent_ns"] - start) / _MS, (r["ended_ns"] - start) / _MS
@@ -134,6 +137,15 @@ def _messages(axis: Axes, rows: pl.DataFrame, rank: dict[int, int], start: int) 
         lost = LineCollection(broken, colors=colour, linewidths=0.6, alpha=alpha, linestyles="--")
         axis.add_collection(lost)
         axis.plot(*_columns(ends), "x", ms=4 if heads else 2, color=colour, alpha=alpha, zorder=3)
+
+
+def _colours(rows: pl.DataFrame) -> dict[str, str]:
+    """Return the colours of the kinds that are sent; phases of other protocols take those left."""
+    sent = rows["kind"].unique(maintain_order=True).to_list()
+    fixed = {kind: colour for kind, colour in KINDS.items() if kind in sent}
+    left = [colour for colour in KINDS.values() if colour not in fixed.values()]
+    built_in = [kind_of(each) for each in get_args(Message)]
+    return fixed | dict(zip((kind for kind in sent if kind not in built_in), left, strict=False))
 
 
 def _columns(points: Sequence[tuple[float, float]]) -> tuple[list[float], list[float]]:
@@ -170,8 +182,8 @@ def _legend(figure: Figure, rows: pl.DataFrame, seen: Sequence[ReplayEvent]) -> 
     from matplotlib.lines import Line2D
 
     sent = rows["kind"].unique().to_list()
-    kinds = [(kind.replace("_", " "), colour) for kind, colour in KINDS.items() if kind in sent]
-    if any(kind not in KINDS for kind in sent):
+    kinds = [(kind.replace("_", " "), colour) for kind, colour in _colours(rows).items()]
+    if len(kinds) < len(sent):
         kinds.append(("other messages", OTHER))
     handles = [Line2D([], [], color=colour, lw=1.2, label=kind) for kind, colour in kinds]
     if (rows["outcome"] == "dropped").any():

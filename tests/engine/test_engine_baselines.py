@@ -1,4 +1,4 @@
-"""Baselines in the whole simulation: scenarios, determinism, signatures, limits, memory."""
+"""Baselines in the whole simulation: scenarios, determinism, signatures, limits, load."""
 
 from __future__ import annotations
 
@@ -9,13 +9,13 @@ from typing import Any
 import pytest
 
 from sim import load_scenario, run
-from sim.engine.build import Replicate
-from tests.engine.worlds import SECOND, Ran, crash, ran, world
+from sim.scenario.rules.protocol import ON_WORDS
+from tests.engine.worlds import AGENTS, SECOND, Ran, crash, ran
 
 ROOT = Path(__file__).resolve().parents[2]
 FOLDER = ROOT / "scenarios" / "baselines"
 FILES = sorted(FOLDER.glob("*.yaml"))
-KINDS = ("pbft", "hotstuff", "tendermint", "streamlet")
+KINDS = ("pbft", "hotstuff", "tendermint", "streamlet", "simplex")
 COMMENT = "# yaml-language-server: $schema=../../sim/scenario/schema.json"
 
 
@@ -97,36 +97,76 @@ def test_trees_and_gossip_carry_proposals_too(kind: str, tmp_path: Path) -> None
         assert found.metric("blocks_committed") >= 5
 
 
-def sizes(running: Replicate) -> dict[str, int]:
-    """Measure every container of every core, and of what the cores share."""
-    found: dict[str, int] = {}
-    for node in running.nodes:
-        core: Any = node.validator
-        for name, value in (*vars(core).items(), *vars(core.electorate).items()):
-            if isinstance(value, dict | list | tuple):
-                found[name] = max(found.get(name, 0), len(value))
-    return found
+@pytest.mark.parametrize("kind", KINDS)
+def test_commits_come_back_after_partitions_with_one_of_four_down(kind, tmp_path) -> None:
+    now_and_then = {"kind": "exponential", "mean": "1 s"}
+    cuts = {"kind": "partition", "groups": [{"ids": [0]}], "at": "1 s", "until": "10 s"}
+    asked = sections(kind, duration="17 s", validators={"count": 4}, replicates=3)
+    asked["consensus"]["leader"] = "round_robin"
+    down = {"kind": "crash", "nodes": {"ids": [3]}, "at": "2 s"}
+    asked["faults"] = [down, cuts | {"every": now_and_then, "lasting": now_and_then}]
+    asked["expect"] = [{"safety": "held"}, {"liveness": {"commit_within": "6 s", "after": "10 s"}}]
+    found = ran(tmp_path, **asked)
+    assert found.verdict == "met", found.evidence
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_memory_does_not_grow_with_the_chain(kind: str, tmp_path: Path) -> None:
-    asked = sections(kind, duration="1 h", validators={"count": 4})
-    asked["consensus"] = {**asked["consensus"], "store_blocks": 16}
-    if kind == "streamlet":
-        asked["consensus"]["timer_base"] = "60 ms"
-    else:
-        asked["consensus"]["min_block_interval"] = None
-    running = world(tmp_path, **asked)
-    running.start()
-    running.advance(20 * SECOND)
-    assert running.chain_rows.blocks_committed > 100
-    before = sizes(running)
-    running.advance(60 * SECOND)
-    after = sizes(running)
-    # Leaders and tables by number are remembered, 4,096 of each at most.
-    bounded = {"_turns", "_tables", "_committed"}
-    grown = {name for name in after if after[name] > before[name] + 40}
-    assert grown <= bounded, {name: (before[name], after[name]) for name in grown}
+def test_agents_submit_to_every_protocol(kind, tmp_path) -> None:
+    found = ran(tmp_path, **sections(kind, agents=AGENTS, validators={"count": 4}))
+    assert found.verdict == "met", found.evidence
+    assert 800_000 < found.metric("commit_share_ppm") <= 1_000_000
+
+
+@pytest.mark.parametrize("kind", [*KINDS, "creto"])
+def test_clients_submit_to_every_protocol(kind, tmp_path) -> None:
+    found = ran(tmp_path, **sections(kind, duration="3 s", clients={"rate": "2500 /s"}))
+    assert found.verdict == "met", found.evidence
+    assert found.metric("transactions_offered") == 7_500
+    delivered = found.frame("traffic").filter(lane="agents", outcome="delivered")["messages"].sum()
+    assert 6_000 < delivered <= found.metric("transactions_committed") <= 7_500
+    assert found.metric("commit_latency_p50_ns") > found.metric("block_latency_p50_ns")
+    assert all(row["size_bytes"] > 512 * row["transactions"] for row in found.rows("blocks"))
+
+
+def test_blocks_of_clients_fill_the_primarys_link(tmp_path) -> None:
+    """Half of 100 Mbit/s, six copies of 1,000 bytes: 1,041 transactions a second at most."""
+    asked = sections("pbft", duration="10 s", network={"bandwidth": "100 Mbit/s"})
+    asked["consensus"]["max_block_transactions"] = 100
+    clients = {"rate": "3000 /s", "size": "1000 B"}
+    found = ran(tmp_path, **asked, clients=clients, signatures={"kind": "ed25519"})
+    assert 8_500 < found.metric("transactions_committed") <= 10_417
+    assert found.metric("overloaded_since_ns") <= 2 * SECOND
+
+
+@pytest.mark.parametrize("kind", ["creto", "hotstuff"])
+def test_a_scheme_decides_size_and_cost_of_certificates(kind, tmp_path) -> None:
+    slow = {"kind": "custom", "size": "10 B", "sign": "0 s", "verify": "5 ms"}
+    named = [{"kind": name} for name in ("ml-dsa-87", "ed25519", "bls")]
+    sizes, busy = [], []
+    for scheme in (*named, slow, slow | {"aggregate": "0 s"}):
+        found = ran(tmp_path, **sections(kind, duration="1 s", signatures=scheme))
+        sizes.append(found.rows("certificates")[0]["size_bytes"])
+        busy.append(sum(row["busy_ns"] for row in found.rows("stations", **{"class": "cpu"})))
+    assert sizes == [5 * 4_627, 5 * 64, 96, 50, 10]
+    # A view: six times a proposal with five signatures or with one, and six votes.
+    # The main protocol verifies late votes besides, which nothing aggregates.
+    assert (2.2 if kind == "hotstuff" else 1.5) < busy[3] / busy[4] < 2.5
+
+
+@pytest.mark.parametrize("attack", ON_WORDS)
+def test_attacks_act_on_words(attack, tmp_path) -> None:
+    needs = {
+        "any_message": {"every": "20 ms"},
+        "delay_proposals": {"amount": "100 ms"},
+        "lazy_vote": {"amount": "100 ms"},
+        "selective_send": {"reach": "50 %"},
+        "withhold": {"what": ["votes"], "victims": {"ids": [3]}},
+    }
+    foe = {"kind": attack, "nodes": {"ids": [0, 1]}, **needs.get(attack, {})}
+    calm = ran(tmp_path, **sections("simplex", duration="2 s"))
+    attacked = ran(tmp_path, **sections("simplex", duration="2 s", adversaries=[foe]))
+    assert attacked.verdict == "met", attacked.evidence
+    assert attacked.metric("consensus_messages") != calm.metric("consensus_messages")
 
 
 def test_names_of_messages_are_told_apart_in_traffic(tmp_path: Path) -> None:

@@ -4,6 +4,7 @@
 [H] Yin et al.: "HotStuff: BFT Consensus in the Lens of Blockchain", arXiv:1803.05069.
 [T] Buchman, Kwon, Milosevic: "The latest gossip on BFT consensus", arXiv:1807.04938.
 [S] Chan, Shi: "Streamlet: Textbook Streamlined Blockchains", AFT 2020.
+[X] Chan, Pass: "Simplex Consensus", TCC 2023.
 
 Every message takes one delay, computers take no time: what is left is the protocol.
 """
@@ -11,6 +12,7 @@ Every message takes one delay, computers take no time: what is left is the proto
 from __future__ import annotations
 
 from collections import Counter
+from itertools import pairwise
 
 import pytest
 
@@ -36,7 +38,7 @@ class Counted(Cluster):
         if node != to:
             self.kinds[name] += 1
         if name == "proposal":
-            self.proposed.setdefault(message.block.id, self.now_ns)  # type: ignore[union-attr]
+            self.proposed.setdefault(message.value.id, self.now_ns)
         super().send(node, to, message)
 
     def delays(self) -> list[int]:
@@ -64,6 +66,7 @@ def run(kind: str, blocks: int = 12) -> Counted:
     [
         ("pbft", 3),  # [P] pre-prepare, prepare, commit
         ("tendermint", 3),  # [T] proposal, prevote, precommit
+        ("simplex", 3),  # [X] proposal, vote, finalize
         ("hotstuff", 7),  # [H] three views of two delays, and the proposal that shows the third
     ],
 )
@@ -101,3 +104,32 @@ def test_tendermint_prevotes_and_precommits_are_everybodys() -> None:
     kinds, others = run("tendermint", 12).kinds, COUNT - 1
     assert kinds["proposal"] in (12 * others, 13 * others)
     assert kinds["prevote"] == kinds["precommit"] == 12 * COUNT * others
+
+
+def test_simplex_votes_and_finalize_messages_are_everybodys() -> None:
+    """[X] n (n - 1) of each an iteration, under one proposal."""
+    kinds, all_pairs = run("simplex", 12).kinds, COUNT * (COUNT - 1)
+    assert kinds["finalize"] == 12 * all_pairs
+    assert kinds["vote"] in (12 * all_pairs, 13 * all_pairs)
+
+
+@pytest.mark.parametrize(
+    ("kind", "timers", "delays"),
+    [
+        ("pbft", 1, 4),  # [P] view-change, new-view with the pre-prepare, prepare, commit
+        ("tendermint", 2, 5),  # [T] propose timer, two nil votes, precommit timer, a whole round
+        ("simplex", 1, 3),  # [X] the timer began a delay before the last commit; dummy, a block
+        ("hotstuff", 1, 1),  # [H] the votes that come with the timeouts end a three-chain
+        ("streamlet", 4, 0),  # [S] the lost epoch, and three in a row
+    ],
+)
+def test_a_crashed_leader_costs_so_long_without_a_commit(kind, timers, delays) -> None:
+    cluster = run(kind, 3)
+    core = cluster.validators[0]
+    turn = 0 if kind == "pbft" else core.view + core.epoch + 2
+    cluster.crash(core.rules.leader(turn))
+    witness = core.rules.leader(turn + 4)
+    cluster.run(60_000 * MS, stop=lambda: cluster.heights([witness])[0] >= 9)
+    times = [t for t, who, seen in cluster.log if who == witness and isinstance(seen, Committed)]
+    gap_ns = max(after - before for before, after in pairwise(times))
+    assert divmod(gap_ns, cluster.parameters.timer_base_ns) == (timers, delays * DELAY_NS)

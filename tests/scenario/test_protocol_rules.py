@@ -26,28 +26,23 @@ def refusals(folder: Path, kind: str, **sections: object) -> str:
     ("kind", "sections", "words"),
     [
         ("pbft", {"consensus": {"epoch_blocks": 10}}, "`pbft` has no epochs"),
-        ("pbft", {"consensus": {"max_block_refs": 7}}, "`pbft` has no transactions"),
+        ("pbft", {"agents": AGENTS, "clients": {"rate": "1 /s"}}, "in place of `agents`"),
         ("hotstuff", {"quorum": {"initial_level": 1}}, "`hotstuff` has one quorum, n - f"),
-        ("hotstuff", {"weights": {"cap": "20 %"}}, "`hotstuff` has equal weights"),
+        ("hotstuff", {"weights": {"cap": "20 %"}}, "`hotstuff` has stakes for weights"),
         ("tendermint", {"ledger": {"min_stake": 7}}, "`tendermint` has no ledger"),
-        ("tendermint", {"agents": AGENTS}, "`tendermint` has no transactions"),
-        (
-            "tendermint",
-            {"validators": {"stake": {"kind": "zipf", "largest": 10_000_000}}},
-            "has equal weights",
-        ),
+        ("pbft", {"signatures": {"kind": "bls"}, "crypto": {"signatures": "real"}}, "only ML-DSA"),
         ("pbft", {"validators": {"initial_reputation": "60 %"}}, "has no reputation"),
         ("streamlet", {"consensus": {"timer_backoff": 2}}, "`streamlet` has epochs of one length"),
         ("streamlet", {"consensus": {"min_block_interval": "9 ms"}}, "one block an epoch"),
         (
             "pbft",
-            {"adversaries": [{"kind": "double_vote", "nodes": {"ids": [0]}}]},
-            "not known for `pbft`: silent",
+            {"adversaries": [{"kind": "timeout_spam", "nodes": {"ids": [0]}}]},
+            "not known for `pbft`: any_message",
         ),
         (
             "tendermint",
             {"adversaries": [{"kind": "forking", "nodes": {"ids": [0]}}]},
-            "not known for `tendermint`: silent",
+            "what HotStuff has not locked",
         ),
         (
             "hotstuff",
@@ -70,8 +65,8 @@ def refusals(folder: Path, kind: str, **sections: object) -> str:
         ("pbft", {"expect": [{"level": {"reached": 1}}]}, "`pbft` has one quorum"),
         (
             "pbft",
-            {"faults": [{"kind": "clock_skew", "nodes": {"ids": [0]}, "at": "1 s"}]},
-            "not known for `pbft`: crash, slow_node, throttle, partition",
+            {"faults": [{"kind": "full_disk", "nodes": {"ids": [0]}, "at": "1 s"}]},
+            "all it knows on disk",
         ),
         ("pbft", {"storage": "rocksdb"}, "`pbft` has no ledger to keep"),
         ("streamlet", {"start_from": "results/x"}, "`streamlet` has no ledger to start from"),
@@ -88,11 +83,11 @@ def test_all_of_it_at_once_each_with_its_place(tmp_path: Path) -> None:
     found = refusals(
         tmp_path,
         "pbft",
-        agents=AGENTS,
+        ledger={"min_stake": 7},
         weights={"cap": "20 %"},
         consensus={"epoch_blocks": 10},
     )
-    for key in ("agents", "weights", "consensus.epoch_blocks"):
+    for key in ("ledger", "weights", "consensus.epoch_blocks"):
         assert key.split(".")[-1] in found
     assert found.count("case.yaml:") >= 3
 

@@ -26,12 +26,13 @@ def test_a_block_takes_what_its_protocol_sends(protocol: Protocol) -> None:
         "hotstuff": 2 * others,
         "pbft": others + others**2 + n * others + n * others // 16,
         "tendermint": others + 2 * n * others,
+        "simplex": others + 2 * n * others,
         "streamlet": others + n * others,
     }
     assert int(row["messages"]) == pytest.approx(sent[str(row["protocol"])], rel=0.12)
     # Of each message at least its signature counts.
     assert int(row["bytes"]) > int(row["messages"]) * 4_627 * 9 // 10
-    delays = {"creto": 5, "hotstuff": 7, "pbft": 3, "tendermint": 3, "streamlet": 4}
+    delays = {"creto": 5, "hotstuff": 7, "pbft": 3, "tendermint": 3, "streamlet": 4, "simplex": 3}
     assert int(row["latency_ns"]) > delays[str(row["protocol"])] * 20 * MS
     assert row["certificate_bytes"] == 6 * 4_627
 

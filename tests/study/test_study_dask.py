@@ -52,6 +52,15 @@ def test_a_cluster_gives_the_digests_of_one_process(cluster: Any, tmp_path: Path
     assert open_run(there.path).summary["supervision"]["workers"] == 2
 
 
+def test_a_cluster_runs_a_file_of_ones_own(cluster: Any, tmp_path: Path) -> None:
+    scenario = Path(__file__).parents[2] / "scenarios/own/disorder.yaml"
+    there = run_study(scenario, tmp_path, workers=WorkerPool(scheduler=cluster.scheduler_address))
+    assert (there.state, there.digest) == (
+        "complete",
+        run_study(scenario, tmp_path, workers=0).digest,
+    )
+
+
 def test_a_unit_over_its_time_fails_and_is_resumed_elsewhere(cluster: Any, tmp_path: Path) -> None:
     scenario = study(tmp_path, sweep={"grid": {"duration": ["500 ms", "5 min"]}})
     workers = WorkerPool(scheduler=cluster.scheduler_address, time_limit_s=2.5)

@@ -6,7 +6,7 @@ has heard what when a view ends. Leaders take turns, so that commits come within
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from itertools import count
 from typing import Any
 
@@ -73,9 +73,14 @@ def _drawn(die: Die, drawn: Settings, resilience: int) -> Settings:
         short = {"kind": "exponential", "mean": "50 ms"}
         window = {"at": "0 s", "until": time_text(heal_ms), "every": again, "lasting": short}
         faults.append({"kind": "crash", "nodes": {"ids": everyone}, "strikes": "each", **window})
-    if die.chance(40):
-        rules += drawing.rules(die, everyone, heal_ms)
+    network: Settings = {"bandwidth": "1 Gbit/s", "rules": rules}
     if die.chance(50):
+        # Messages take so long that cuts fall between the steps of one view.
+        network["delays"] = {"kind": "normal", "mean": "30 ms", "deviation": "6 ms"}
+        rules += _squalls(die, everyone, heal_ms)
+    elif die.chance(50):
+        rules += drawing.rules(die, everyone, heal_ms)
+    else:
         share = f"{die.pick((10, 25, 40))} %"
         rules.append({"kind": "drop", "probability": share, "end": time_text(heal_ms)})
     if die.chance(20):
@@ -86,9 +91,24 @@ def _drawn(die: Die, drawn: Settings, resilience: int) -> Settings:
     pace = {"timer_base": time_text(_TIMER_MS), "min_block_interval": "100 ms"}
     return drawn | {
         "duration": time_text(heal_ms + within_ms + 100),
-        "network": {"bandwidth": "1 Gbit/s", "rules": rules},
+        "network": network,
         "validators": {"count": size, "placement": list(drawing.REGIONS[: die.whole(1, 2)])},
         "consensus": pace | {"leader": "round_robin"},
         "faults": faults,
         "expect": [{"safety": "held"}, {"liveness": live}],
     }
+
+
+def _squalls(die: Die, everyone: list[int], heal_ms: int) -> Iterator[Settings]:
+    """Draw short losses on all links, each followed by a time in which one is heard by nobody.
+
+    The others then have to go on without what it alone has concluded.
+    """
+    start_ms = 0
+    while (end_ms := start_ms + 5 * _TIMER_MS) <= heal_ms:
+        middle = time_text(start_ms + die.whole(50, _TIMER_MS))
+        unheard, deaf = ({"ids": [die.pick(everyone)]} for _ in range(2))
+        yield {"kind": "drop", "from": unheard, "start": middle, "end": time_text(end_ms)}
+        lossy = {"to": deaf} if die.chance(70) else {"probability": "30 %"}
+        yield {"kind": "drop", **lossy, "start": time_text(start_ms), "end": middle}
+        start_ms = end_ms

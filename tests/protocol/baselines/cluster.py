@@ -75,7 +75,7 @@ class Cluster(Network):
         for effect in effects:
             if isinstance(effect, Broadcast):
                 other = forger.changed(effect.message)
-                versions = (effect.message, other if forger.below(2) else effect.message)
+                versions = [other if forger.below(2) else effect.message for _ in range(2)]
                 peers = [peer for peer in self.validators if peer != node and forger.below(8)]
                 told += [Send(peer, versions[forger.below(2)]) for peer in peers]
                 told.append(Broadcast(forger.message()))

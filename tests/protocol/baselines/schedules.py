@@ -37,7 +37,7 @@ def play(kind, number: int, seen: Counter) -> str | None:
 
     leaders = die.choice(("weighted", "round_robin"))
     world = Cluster(kind, count, seed=number, liars=liars, link=link, leaders=leaders, timer_ms=150)
-    world.start().run(0)
+    world.start().run(die.choice((0, TURN_NS, 2 * TURN_NS)))
     for _ in range(die.randint(2, 8)):
         side = die.sample(range(count), die.choice((0, 1, 1, 2, count - 1)))
         cut = {(a, b) for a in side for b in range(count) if b not in side}

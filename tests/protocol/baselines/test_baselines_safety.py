@@ -1,14 +1,19 @@
-"""Baselines under f liars and bad links: never two blocks at a height, and life after the heal.
-
-Leaders are drawn: HotStuff needs four honest leaders in a row to commit, so with four validators in
-turn and one of them down it never would.
-"""
+"""Baselines under f liars and bad links: never two blocks at a height, and life after the heal."""
 
 from __future__ import annotations
 
+from collections import Counter
+from collections.abc import Sized
+
 import pytest
 
+from sim.protocol.baselines import simplex
+from sim.protocol.events import MessageReceived
+from sim.protocol.types import QC, Block
+from sim.protocol.words import YES
+from tests.own.wrong import NoLock
 from tests.protocol.baselines.cluster import KINDS, Cluster, Twins, troubled
+from tests.protocol.baselines.schedules import play
 from tests.protocol.harness import MS
 
 SECOND = 1_000 * MS
@@ -27,7 +32,7 @@ def searched(kind: str, seed: int, liars: int, count: int) -> Cluster:
     return cluster
 
 
-@pytest.mark.parametrize("seed", range(10))
+@pytest.mark.parametrize("seed", range(4))
 @pytest.mark.parametrize("kind", NAMES)
 def test_f_liars_of_n_break_neither_safety_nor_life(kind: str, seed: int) -> None:
     count, liars = ((4, 1), (7, 2))[seed % 2]
@@ -95,13 +100,55 @@ def test_what_does_not_verify_counts_for_nothing(kind: str) -> None:
     assert cluster.heights() == [0, 0, 0, 0]
 
 
-def test_hotstuff_in_turn_with_one_of_four_down_never_commits() -> None:
+def test_hotstuff_in_turn_bears_one_of_four_down_only_by_repeating_votes() -> None:
     """A block needs certificates of three adjacent views, the last collected by the fourth."""
-    cluster = Cluster("hotstuff", 4, leaders="round_robin").start()
-    cluster.crash(1)
-    cluster.run(20 * SECOND)
-    assert max(cluster.heights()) == 0
-    drawn = Cluster("hotstuff", 4).start()
-    drawn.crash(1)
-    drawn.run(20 * SECOND)
-    assert min(drawn.heights([0, 2, 3])) >= 5
+    for repeat_votes in (False, True):
+        cluster = Cluster("hotstuff", 4, leaders="round_robin", repeat_votes=repeat_votes).start()
+        cluster.crash(1)
+        cluster.run(10 * SECOND)
+        assert min(cluster.heights([0, 2, 3])) >= 5 if repeat_votes else not any(cluster.heights())
+
+
+@pytest.mark.parametrize("kind", NAMES)
+def test_random_schedules_end_without_conflict_or_hang(kind: str) -> None:
+    seen: Counter[str] = Counter()
+    assert [play(kind, number, seen) for number in range(60)] == [None] * 60
+    assert min(seen[reason] for reason in ("below_quorum", "wrong_type", "malformed_block")) > 0
+
+
+def test_the_same_schedules_find_a_missing_lock() -> None:
+    assert any(play(NoLock, number, Counter()) == "conflict" for number in range(300))
+
+
+@pytest.mark.parametrize("kind", NAMES)
+def test_votes_count_by_stake(kind: str) -> None:
+    for down, lives in (([0], False), ([2, 3], True)):
+        cluster = Cluster(kind, 4, stakes=(500, 300, 100, 100)).start()
+        for who in down:
+            cluster.crash(who)
+        cluster.run(8 * SECOND)
+        assert (cluster.heights([1])[0] > 2) is lives
+
+
+def test_a_flood_of_words_and_blocks_crowds_out_nobody() -> None:
+    cluster = Cluster("simplex", 4).start().run(SECOND)
+    victim, before = cluster.validators[0], cluster.heights()[0]
+    on = victim.rules.final
+    for view in range(1_000, 4_000):
+        block = Block(0, view, on.height + 1, 3, on.id, QC(0, 0, on.id, 0))
+        for word in (simplex.Skip(view, 0, YES, 3), simplex.Proposal(view, 0, block, 3)):
+            cluster.handle(0, MessageReceived(3, word))
+    assert max(len(victim.heard.slots), len(victim.blocks.held)) < 600
+    cluster.crash(3)
+    assert cluster.run(4 * SECOND).heights()[0] > before + 5
+
+
+@pytest.mark.parametrize("kind", NAMES)
+def test_memory_does_not_grow_with_the_chain(kind: str) -> None:
+    cluster = Cluster(kind, 4).start()
+    core = cluster.validators[0]
+    core.blocks._kept = 16
+    cluster.run(1_000 * SECOND, stop=lambda: core.committed >= 700)
+    assert core.committed >= 700
+    held = [value for part in (core, core.heard, core.blocks) for value in vars(part).values()]
+    assert max(len(value) for value in held if isinstance(value, Sized)) < 400

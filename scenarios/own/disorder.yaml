@@ -1,0 +1,21 @@
+# yaml-language-server: $schema=../../sim/scenario/schema.json
+schema: creto-sim/1
+title: Simplex under an attack and a fault of one's own
+question: Do late finalize messages and a brownout cost views, or only latency?
+duration: 6 s
+
+protocol: {kind: simplex}
+network: {bandwidth: 1 Gbit/s, delays: {kind: constant, delay: 20 ms}}
+validators: {count: 4, placement: [aws:us-gov-west-1]}
+consensus: {timer_base: 500 ms, leader: round_robin}
+
+adversaries:
+  - {kind: disorder.py:LateFinalize, nodes: {ids: [0, 1]}, start: 2 s, settings: {amount: 200 ms}}
+faults:
+  - {kind: disorder.py:Brownout, nodes: {ids: [3]}, at: 1 s, until: 3 s}
+monitors:
+  - {kind: disorder.py:FewViewsLost, settings: {most: 0}}
+
+expect:
+  - safety: held
+  - {metric: block_latency_p50, at_least: 200 ms}

@@ -30,12 +30,13 @@ _PULLS_A_CERTIFICATE = 3
 class Sync:
     """What one validator has asked for and not got yet; each ask may be repeated after a while."""
 
-    __slots__ = ("_asked_ns", "_me", "_pulls", "_retry_ns", "depth", "floor", "orphans")
+    __slots__ = ("_above", "_asked_ns", "_me", "_pulls", "_retry_ns", "depth", "floor", "orphans")
 
     def __init__(self, me: ValidatorId, retry_ns: int) -> None:
         self._me = me
         self._retry_ns = retry_ns
         self._asked_ns: int | None = None
+        self._above = 0
         self._pulls: dict[CertificateRef, tuple[int, int]] = {}
         self.orphans: dict[BlockId, tuple[ValidatorId, Proposal]] = {}
         """Parent that is not here -> sender and proposal."""
@@ -65,10 +66,19 @@ class Sync:
         floor = self.floor
         if floor is None:
             floor = max(chain.epoch.root_height, chain.tree.final.height - self.depth)
+        self._above = floor
         out.append(RequestBlocks(peer, wanted, floor, chain.epoch.epoch))
 
-    def answered(self) -> None:
+    def answered(self, response: BlocksResponse) -> bool:
+        """Await no answer any more; return False instead if this one is of an earlier question.
+
+        Only the awaited answer may lead to the next question, or each duplicate would double them.
+        """
+        awaited = self._asked_ns is not None
+        if awaited and response.blocks and response.blocks[0].height != self._above + 1:
+            return False
         self._asked_ns = None
+        return True
 
     def pull(self, peer: ValidatorId, ref: CertificateRef, now_ns: int, out: list[Effect]) -> None:
         """Request a certificate from a few peers at once at most: the first may not answer."""

@@ -770,7 +770,7 @@ class Validator:
     def _on_blocks(self, event: BlocksReceived, out: list[Effect]) -> None:
         """Take up a peer's blocks as far as they are proved, then ask for the rest."""
         sender, response, signatures_hold = event
-        self.sync.answered()
+        awaited = self.sync.answered(response)
         if not signatures_hold:
             out.append(Rejected(sender, "blocks", "invalid_signature"))
             return
@@ -780,10 +780,11 @@ class Validator:
             verified = check_response(chain, response)
             if isinstance(verified, Refused):
                 self._refuse(sender, verified, out)
-                if verified.reason == "unconnected":
+                if verified.reason == "unconnected" and awaited:
                     self._look_deeper(sender, response.blocks[-1].id, out)
                 return
-            self.sync.depth, self.sync.floor = 0, verified[-1].height
+            if awaited:
+                self.sync.depth, self.sync.floor = 0, verified[-1].height
             for block in verified:
                 if self.epoch != epoch:
                     break

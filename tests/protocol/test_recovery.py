@@ -8,8 +8,8 @@ from __future__ import annotations
 
 import pytest
 
-from sim.protocol.effects import Persist, ViewChanged
-from sim.protocol.messages import Message
+from sim.protocol.effects import Persist, RequestBlocks, ViewChanged
+from sim.protocol.messages import BlocksResponse, Message
 from sim.protocol.types import PayloadRef
 from tests.protocol.harness import MS, Network, rules, settings
 
@@ -106,3 +106,20 @@ def test_what_binds_a_validator_is_on_disk_before_it_leaves() -> None:
     network.execute = ordered  # type: ignore[method-assign]
     network.run(3_000 * MS)
     assert seen[0] > 40
+
+
+def test_duplicated_answers_do_not_multiply_the_questions() -> None:
+    questions = []
+
+    def twice(network, node, effects):
+        questions.extend(e for e in effects if isinstance(e, RequestBlocks))
+        return effects + [e for e in effects if isinstance(e[-1], BlocksResponse)]
+
+    network = Network(4, parameters=settings(sync_blocks=2), ledger=rules(epoch_blocks=1_000))
+    network.start().run(100 * MS).crash(3)
+    network.run(60_000 * MS, stop=lambda: network.heights()[0] >= 20)
+    network.minds = dict.fromkeys(range(4), twice)
+    network.restart(3)
+    network.run(network.now_ns + 3_000 * MS)
+    assert network.heights()[3] > 20
+    assert len(questions) < 30

@@ -7,14 +7,18 @@ Must not know what a message is good for.
 
 from __future__ import annotations
 
+import ast
+import sys
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
+from functools import cache
 from inspect import signature
 from types import NoneType
-from typing import TYPE_CHECKING, Annotated, Any, Literal, get_args, get_origin, get_type_hints
+from typing import TYPE_CHECKING, Annotated, Any, Literal, get_args, get_origin
 
 from sim.attacks.any_word import WordForger
 from sim.attacks.base import EVERYTHING, Alarm, Coalition, Edited, ValidatorAttack
+from sim.compiled.cache import source_of
 from sim.protocol.effects import Broadcast, Send
 from sim.protocol.events import BlocksReceived, Event, MessageReceived
 from sim.protocol.evidence import KINDS as OFFENCES
@@ -406,9 +410,20 @@ _MESSAGES: tuple[type, ...] = get_args(CoreMessage)
 _PARTS = (Block, CertificateRef, EpochProof, Evidence, Operation, PayloadRef, QC, TC, Timeout, Vote)
 
 
+@cache
+def _classes(module: str) -> dict[str, list[ast.stmt]]:
+    tree = ast.parse(source_of(module).read_bytes())
+    return {each.name: each.body for each in tree.body if isinstance(each, ast.ClassDef)}
+
+
 def _fields(kind: type) -> dict[str, Any]:
-    """Return what can be exchanged in a type: the names of fields and their types."""
-    hints, fixed = get_type_hints(kind), ("kind", "others", "signature", "signatures")
+    """Return what can be exchanged in a type: the names of fields and their types.
+
+    They are read from its source, for machine code has lost the types inside tuples.
+    """
+    fixed, known = ("kind", "others", "signature", "signatures"), vars(sys.modules[kind.__module__])
+    stated = [x for x in _classes(kind.__module__)[kind.__name__] if isinstance(x, ast.AnnAssign)]
+    hints = {ast.unparse(x.target): eval(ast.unparse(x.annotation), known) for x in stated}
     return {name: hints[name] for name in signature(kind).parameters if name not in fixed}
 
 

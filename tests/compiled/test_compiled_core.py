@@ -15,7 +15,7 @@ pytestmark = pytest.mark.slow
 ROOT = Path(__file__).parents[2]
 SCENARIO = """\
 schema: creto-sim/1
-title: Sixteen validators, one of them dishonest, one crashes
+title: Sixteen validators, two of them dishonest, one crashes
 question: Do machine code and sources give the same datasets?
 seed: 11
 duration: 12 s
@@ -32,6 +32,7 @@ faults:
   - {kind: partition, groups: [{ids: [0, 1, 2]}, {ids: [3, 4, 6]}], at: 8 s, until: 9 s}
 adversaries:
   - {kind: equivocate, nodes: {ids: [5]}}
+  - {kind: any_message, nodes: {ids: [9]}, every: 50 ms}
 expect:
   - safety: held
 """
@@ -46,7 +47,7 @@ INTERPRETED_ONLY = (
     "tests/engine/test_engine_fields.py::test_every_parameter_of_the_protocol_is_read",
     "tests/monitor/test_monitors.py::test_memory_is_bounded",
     "tests/monitor/test_consequences.py",
-    "tests/engine/test_engine_baselines.py::test_memory_does_not_grow_with_the_chain",
+    "tests/protocol/baselines/test_baselines_safety.py::test_memory_does_not_grow_with_the_chain",
     "tests/paper/test_hotstuff_clique.py::test_a_decision_takes_what_the_formula_says",
 )
 
@@ -92,6 +93,14 @@ def manifest(cache: Path, folder: Path, compiled: str) -> dict[str, object]:
     path = Path(ended.stdout.splitlines()[-1]) / "manifest.json"
     found: dict[str, object] = json.loads(path.read_text(encoding="utf-8"))
     return found
+
+
+@pytest.mark.parametrize("name", ["disorder", "waves"])
+def test_own_files_run_alike_on_machine_code(built: Path, name: str, tmp_path: Path) -> None:
+    code = "import sim, sys; print(sim.run(*sys.argv[1:]).digest)"
+    command = [sys.executable, "-c", code, ROOT / f"scenarios/own/{name}.yaml", tmp_path]
+    fast, slow = (subprocess.check_output(command, env=environment(built, on)) for on in "10")
+    assert fast == slow
 
 
 def test_digests_are_those_of_the_sources(built: Path, tmp_path: Path) -> None:

@@ -17,7 +17,7 @@ from typing import Any, NamedTuple
 from sim.protocol.adaptive_quorum import QuorumParameters, quorum_weight
 from sim.protocol.events import OperationSubmitted
 from sim.protocol.ledger import GenesisAccount, Ledger, LedgerParameters
-from sim.protocol.pacemaker import ConsensusParameters
+from sim.protocol.pacemaker import ConsensusParameters, healing_ns
 from sim.protocol.stake_manager import StakeParameters
 from sim.protocol.types import Operation
 from tests.protocol.schedule_hostile import Forger
@@ -390,19 +390,33 @@ class Player:
         def done() -> bool:
             return watch.top > before and all(watch.height(i) > before for i in waited)
 
-        until_ns = 0
+        until_ns, stated_ns = 0, self._stated_ns(waited)
         while until_ns < (bound_ns if setup.live else min(bound_ns, HOPELESS_NS)):
             forging = setup.restless and until_ns < 20 * FORGED_EVERY_NS
-            until_ns += FORGED_EVERY_NS if forging else HOPELESS_NS
+            later_ns = until_ns + (FORGED_EVERY_NS if forging else HOPELESS_NS)
+            until_ns = min(later_ns, stated_ns) if until_ns < stated_ns else later_ns
             if world.run(until_ns, done):
                 return
             if forging:
                 self._forge(rng.getrandbits(30), rng.getrandbits(30))
             elif not self._can_commit(waited):
                 return
+            elif until_ns >= stated_ns and watch.top == before and not watch.too_many:
+                raise Broken("bound", f"no commit within {stated_ns // MS} ms of the heal")
         if setup.live and not watch.too_many:
             behind = [(i, world.cores[i].epoch, world.cores[i].view) for i in waited]
             raise Broken("liveness", f"nothing above height {before}: (who, epoch, view) {behind}")
+
+    def _stated_ns(self, waited: Sequence[int]) -> int:
+        """Return the protocol's own bound on the next commit, for the leaders who come now."""
+        cores = [self.world.cores[i] for i in waited]
+        if not self.setup.live:
+            return BOUND_NS
+        core = max(cores, key=lambda each: (each.epoch, each.view))
+        up = [core.leader(core.view + ahead) in waited for ahead in range(1, 60)]
+        first = next((at for at in range(len(up)) if up[at : at + 3] == [True] * 3), len(up))
+        lost = sum(not all(up[at : at + 2]) for at in range(first))
+        return healing_ns(core.parameters, lost, 60 * MS)
 
     def _can_commit(self, waited: Sequence[int]) -> bool:
         """Return whether the newest epoch leaves a quorum, and leaders, of those who answer."""

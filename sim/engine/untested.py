@@ -45,14 +45,15 @@ def absent(resolved: ResolvedScenario) -> dict[str, str]:
 
 def foreseen(scenario: Scenario) -> list[str]:
     """Return a sentence for each thing that is known not to be tested before anything runs."""
-    found: dict[str, str] = {}
+    found: dict[str, list[str]] = {}
     points = scenario.points()
-    for number, point in islice(product(range(scenario.replicates), points), _RUNS_FORESEEN):
+    runs = list(islice(product(range(scenario.replicates), points), _RUNS_FORESEEN))
+    for number, point in runs:
         where = f" at point {point.index}" * (len(points) > 1)
         where += f" in replicate {number}" * (scenario.replicates > 1)
         for sentence in _foreseen(point.scenario, number):
-            found.setdefault(sentence, sentence + where)
-    return list(found.values())
+            found.setdefault(sentence, []).append(where)
+    return [text if len(at) == len(runs) else f"{text}, first{at[0]}" for text, at in found.items()]
 
 
 def _foreseen(scenario: Scenario, replicate: int) -> Iterator[str]:

@@ -70,6 +70,8 @@ class Coverage:
     shortened: bool = False
     open_heal_ns: int | None = None
     """The last heal, if no commit followed it."""
+    struck_ns: int | None = None
+    """When the last fault or attack began."""
 
 
 class VerdictLine(NamedTuple):
@@ -176,9 +178,10 @@ def _why_untested(
         return f"without {first}" + (f" and {len(more)} more" if more else "")
     if not isinstance(check, Liveness):
         return "the run was shortened" if coverage.shortened and outcome != "met" else ""
+    halted = metrics.get("halted_since_ns") is not None
     waits = {
         "the last heal": coverage.open_heal_ns,
-        "the last commit": metrics.get("halted_since_ns"),
+        "the last fault began": coverage.struck_ns if halted else None,
         "the bound's start": check.liveness.after_ns or 0,
     }
     for what, since_ns in waits.items():

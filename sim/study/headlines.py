@@ -113,7 +113,9 @@ def _troubles(
         why = _too_few(run, scenario, result)
         yield "halted", f"since {time_text(halted_ns)}{why and f': {why}'}"
         overloads.clear()
-    if isinstance(figures.get("delivery_latency_p99_ns"), AtLeast):
+    # Messages also pile up for gateways that are down: with idle stations that is no overload.
+    is_busy = busiest is not None and busiest.sustained_ppm > _PPM // 2
+    if is_busy and isinstance(figures.get("delivery_latency_p99_ns"), AtLeast):
         tables = partial(run.table, point=result.point, replicate=result.replicate)
         with suppress(RunError):
             overloads["messages"] = overloaded_since_ns(tables, "message")

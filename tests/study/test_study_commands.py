@@ -48,7 +48,8 @@ def test_a_sweep_runs_to_one_verdict_and_a_table(
     assert lines[0] == lines[-1]
     assert open_run(lines[0]).state == "complete"
     assert "4/4 runs  2/2 points" in result.stdout
-    assert "4 of 4 runs met it, at 2 settings" in result.stdout
+    assert result.stdout.count("2 of 2 runs met it") == 2
+    assert "points: 2 met; the worst decides" in result.stdout
     assert re.search(r"1 worker, busy \d+\.\d % of the time, 4 runs here\n", result.stdout)
     assert re.search(r"1 +count 7 +2 met +2 +\d+ ± ", result.stdout)
 
@@ -97,7 +98,9 @@ def test_compare_shows_paired_differences(call: Callable[..., Result], tmp_path:
     right = ran(tmp_path, "b", replicates=4, sweep=GRID, consensus=slower)
     result = call("compare", left, right, "--metric", "blocks_committed", "--metric", "forks")
     assert result.exit_code == 0, result.output
-    assert re.search(r"count 7 +blocks_committed +3 +\d+ +\d+ +-\d+ ± \S+ +-\d+", result.stdout)
+    assert re.search(
+        r"(?s)count 7\n.* blocks_committed +3 +\d+ +\d+ +-\d+ ± \S+ +-\d+", result.stdout
+    )
     assert "6 pairs of replicates with the same chance" in result.stdout
     assert "2 metrics are equal in every pair and not shown" in result.stdout
     assert "2 replicates are whole on one side only" in result.stdout

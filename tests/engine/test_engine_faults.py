@@ -131,6 +131,7 @@ def test_a_partition_without_quorum_halts_and_heals(one_way: bool, tmp_path: Pat
     done = faulty(
         tmp_path,
         {"kind": "partition", "groups": HALVES, "at": "1 s", "until": "3 s", "one_way": one_way},
+        expect=[LIVE[0], {"liveness": {"commit_within": "2500 ms", "after": "3 s"}}],
     )
     assert done.verdict == "met"
     nobody_is_accused(done)

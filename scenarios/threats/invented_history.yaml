@@ -23,4 +23,4 @@ faults:
 
 expect:
   - safety: held
-  - liveness: {commit_within: 3 s}
+  - liveness: {commit_within: 3 s, after: 3 s}

@@ -5,10 +5,13 @@ title: Any one of the fourteen regions of the main job is lost
 question: >-
   The main job's 150 validators lose one region after the other, a run each, with ten thousand of
   the agents: does the rest go on in all fourteen, and is nothing committed twice or against another?
-duration: 24 s
+duration: 30 s
 record: {detail: rounds}
 adversaries: []
 operations: []
+
+# With the main job's growing timers, lost leaders in a row cost 17 s without a commit.
+consensus: {timer_backoff: 1}
 
 agents:
   count: 10000

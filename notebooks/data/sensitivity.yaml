@@ -20,7 +20,7 @@ expect:
   - {metric: blocks_committed, at_least: 2}
 
 sweep:
-  base: 16
+  base: 64
   sobol:
     network.bandwidth: [40 Mbit/s, 400 Mbit/s]
     consensus.min_block_interval: [0 ms, 150 ms]

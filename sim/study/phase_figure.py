@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import polars as pl
 
-from sim.study.figures import COLOURS, FAINT, draw_points, new_figure, style
+from sim.study.figures import COLOURS, INK, new_figure, style
 from sim.study.phase import Outcome
 
 if TYPE_CHECKING:
@@ -22,44 +22,43 @@ _STRATEGY: dict[Outcome, str] = {
     "halted": "Silence",
 }
 QUORUMS = ("67 %", "75 %", "82 %")
-_SHIFT = 0.8
-"""Levels are drawn apart by so many per cent of the weight, so that equal points can be told."""
+_LABELLED = 16
+"""Most cells in a row that have room for their counts."""
 
 
 @style()
 def draw(data: pl.DataFrame, seed: int) -> Figure:
-    """Draw both diagrams from the frame of `sim.study.phase.frame`.
+    """Draw both diagrams from the frame of `sim.study.phase.frame`: a row of cells a quorum.
 
-    Points are simulated, with their exact 95 % intervals; lines are what the count of votes says,
-    dotted ones the limits 2q - 1 and 1 - q.
+    The more runs of a cell had the outcome, the darker it is. It is hatched if a run went against
+    the count of votes. A mark above each row is its limit, 2q - 1 or 1 - q.
     """
     validators, runs = data.select("validators", "runs").row(0)
     caption = (
-        f"{validators} validators, {runs} runs a cell, exact 95 % intervals; lines: count of "
-        f"votes, dotted: 2q - 1 and 1 - q; seed {seed}"
+        f"{validators} validators, {runs} runs a cell; orange: runs with the outcome; hatched, if "
+        f"any: against the count of votes; seed {seed}"
     )
-    figure, panels = new_figure(caption, 1, 2, (9.5, 3.6), sharey=True)
+    figure, panels = new_figure(caption, 1, 2, (9.5, 3.0), sharey=True)
     for axis, (outcome, words) in zip(panels, OUTCOMES.items(), strict=True):
-        rows = data.filter(outcome=outcome).sort("level", "byzantine")
-        for (level,), part in rows.group_by("level", maintain_order=True):
-            _draw_level(axis, part, int(str(level)))
-        axis.set(xlabel="Byzantine share of the weight (%)", ylim=(-4, 104))
+        limit = "1 - q" if outcome == "halted" else "2q - 1"
+        for part in data.filter(outcome=outcome).partition_by("level"):
+            _draw_level(axis, part, limit)
+        axis.set(xlabel="Byzantine share of the weight (%)", ylim=(-0.4, 2.7))
         axis.set_title(f"{_STRATEGY[outcome]}: {words}")
-    panels[0].set_ylabel("runs (%)")
-    handles, labels = panels[1].get_legend_handles_labels()
-    figure.legend(handles, labels, loc="outside right upper", title="quorum", title_fontsize=7)
+        axis.grid(visible=False)
+    panels[0].set_yticks(range(len(QUORUMS)), QUORUMS)
+    panels[0].set_ylabel("quorum q")
     return figure
 
 
-def _draw_level(axis: Axes, part: pl.DataFrame, level: int) -> None:
-    colour = (COLOURS[0], COLOURS[4], COLOURS[1])[level]
-    names = ("share_ppm", "probability_ppm", "low_ppm", "high_ppm")
-    share, probability, low, high = (part[name].to_numpy() / 1e4 for name in names)
-    share += (level - 1) * _SHIFT
-    draw_points(
-        axis, share, probability, [probability - low, high - probability], colour, QUORUMS[level]
-    )
-    expected = part["expected"].to_numpy() * 100
-    axis.step(share, expected, where="mid", color=colour, lw=0.9, alpha=0.7)
-    axis.axvline(part["line_ppm"][0] / 1e4, color=colour, lw=0.9, ls=":")
-    axis.axhline(0, color=FAINT, lw=0.4, alpha=0.4)
+def _draw_level(axis: Axes, part: pl.DataFrame, limit: str) -> None:
+    level, validators, line_ppm = part.select("level", "validators", "line_ppm").row(0)
+    for ppm, hits, runs, expected in part.select("share_ppm", "hits", "runs", "expected").rows():
+        colour = (COLOURS[1], 0.2 + 0.6 * hits / runs) if hits else (COLOURS[0], 0.15)
+        hatch = None if hits == runs * expected else "////"
+        axis.bar(ppm / 1e4, 0.56, 94 / validators, level - 0.28, facecolor=colour, hatch=hatch)
+        if validators <= _LABELLED:
+            axis.text(ppm / 1e4, level, f"{hits}/{runs}", ha="center", va="center", fontsize=7)
+    at = line_ppm / 1e4
+    axis.plot(at, level + 0.36, "v", ms=5, color=INK)
+    axis.text(at, level + 0.36, f"  {limit} = {at:.0f} %", fontsize=7)

@@ -11,18 +11,22 @@ import shutil
 import sys
 import tempfile
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from importlib import import_module
 from pathlib import Path
 
 import polars as pl
 
 from sim.record.runs import Run, open_run
-from sim.record.store import write_frame
+from sim.record.store import write_frame, write_text
+from sim.scenario.checks import Safety
 from sim.scenario.load import load_scenario
 from sim.scenario.model import Scenario
 from sim.study import baselines, dht, healing
 from sim.study.capacity import CapacityRequest as CapacityPlan
 from sim.study.capacity import measure_capacity
+from sim.study.figures import RunData
+from sim.study.gallery import paces
 from sim.study.phase import frame, phase_diagram
 from sim.study.sweep import WorkerPool, run_study
 from sim.study.validation.worlds import growths
@@ -30,6 +34,7 @@ from sim.study.validation.worlds import growths
 ROOT = Path(__file__).parents[2]
 FOLDER = ROOT / "notebooks" / "data"
 ONE = WorkerPool(count=1)
+HERE = WorkerPool(count=0)
 SEED = 1
 PHASE_VALIDATORS = 10
 CAPACITY = "capacity"
@@ -52,23 +57,23 @@ def _threat(name: str, *tables: str) -> StoredExample:
     return StoredExample(f"scenarios/threats/{name}.yaml", tables)
 
 
+ATTACKS = (
+    "double_voting", "equivocation", "withheld_votes", "timeout_spam", "slow_leaders", "lazy_votes",
+    "invalid_signature_flood",
+)  # fmt: skip
 RUNS: dict[str, StoredExample] = {
     "first_run": StoredExample(
         "scenarios/smoke.yaml",
         ("blocks", "epochs", "traffic", "latency", "stations", "validators", "levels"),
     ),
-    "split": _threat("split_above_each_limit", "blocks", "forks", "evidence"),
+    "split": _threat("split_above_each_limit", "blocks", "forks", "evidence", "faults"),
     "sybil_additive": _threat("sybil_additive", "validators", "faults"),
     "sybil_stake_multiplied": _threat("sybil_stake_multiplied", "validators", "faults"),
-    "double_voting": _threat("double_voting", "epochs", "levels", "validators", "blocks", "faults"),
-    "equivocation": _threat("equivocation"),
-    "withheld_votes": _threat("withheld_votes"),
-    "timeout_spam": _threat("timeout_spam"),
-    "slow_leaders": _threat("slow_leaders"),
-    "lazy_votes": _threat("lazy_votes"),
-    "invalid_signature_flood": _threat("invalid_signature_flood"),
+    "double_voting": _threat(
+        "double_voting", "epochs", "levels", "validators", "blocks", "faults", "evidence", "alerts"
+    ),
+    **{name: _threat(name) for name in ATTACKS[1:]},
     "registry_storm": StoredExample("scenarios/registry_storm.yaml", ("registry", "latency")),
-    "sensitivity": StoredExample("notebooks/data/sensitivity.yaml"),
 }
 
 
@@ -103,6 +108,27 @@ def cuts() -> pl.DataFrame:
     return healing.waits(SEED)
 
 
+def attack_paces() -> pl.DataFrame:
+    """Measure the chain's pace during each attack, and at that time in the same run without it."""
+    rows = []
+    for name in ATTACKS:
+        attacked = RUNS[name].load()
+        both = attacked, replace(attacked, adversaries=(), expect=(Safety(safety="held"),))
+        with tempfile.TemporaryDirectory() as out:
+            runs = [RunData(open_run(run_study(s, out, workers=HERE).path), s) for s in both]
+            rows.append({"attack": name, **paces(*runs)})
+    return pl.DataFrame(rows)
+
+
+def sensitivity() -> pl.DataFrame:
+    """Run the Sobol design of `sensitivity.yaml`; return a row a point: settings, two metrics."""
+    with tempfile.TemporaryDirectory() as out:
+        run = open_run(run_study(FOLDER / "sensitivity.yaml", out, workers=ONE).path)
+        metrics = pl.DataFrame([entry["metrics"] for entry in run.summary["replicates"]])
+    settings = pl.DataFrame([dict(point) for point in run.settings])
+    return settings.hstack(metrics.select("block_latency_p50_ns", "blocks_committed"))
+
+
 FRAMES: dict[str, Callable[[], pl.DataFrame]] = {
     "phase": phase,
     "dht_depth": depth,
@@ -110,6 +136,8 @@ FRAMES: dict[str, Callable[[], pl.DataFrame]] = {
     "baselines": protocols,
     "growth": growths,
     "healing": cuts,
+    "attack_paces": attack_paces,
+    "sensitivity": sensitivity,
 }
 
 
@@ -156,9 +184,18 @@ def keep_capacity(source: Path, folder: Path) -> None:
             shutil.copy(file, target / file.name)
 
 
+def execute(notebook: Path) -> str:
+    """Run a notebook in a Jupyter kernel; return it with outputs, without times and versions."""
+    nbclient, nbformat = import_module("nbclient"), import_module("nbformat")
+    book = nbformat.read(notebook, as_version=4)
+    nbclient.execute(book, str(notebook.parent), record_timing=False, coalesce_streams=True)
+    book.metadata.language_info = {"name": "python"}
+    return f"{nbformat.writes(book)}\n"
+
+
 def main(names: Sequence[str]) -> None:
-    """Make the references that are named, or all of them."""
-    known = [*RUNS, *FRAMES, CAPACITY]
+    """Make the references that are named, or all of them. `outputs`: those of the notebooks."""
+    known = [*RUNS, *FRAMES, CAPACITY, "outputs"]
     unknown = [name for name in names if name not in known]
     if unknown:
         raise SystemExit(f"{', '.join(unknown)}: know {', '.join(known)}")
@@ -168,8 +205,11 @@ def main(names: Sequence[str]) -> None:
                 keep(simulate(name, Path(out)), name, FOLDER)
         elif name in FRAMES:
             write_frame(FOLDER / f"{name}.parquet", FRAMES[name]())
-        else:
+        elif name == CAPACITY:
             find_capacity(FOLDER)
+        else:
+            for notebook in sorted(FOLDER.parent.glob("*.ipynb")):
+                write_text(notebook, execute(notebook))
         print(f"made {name}")
 
 

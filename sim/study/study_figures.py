@@ -23,7 +23,7 @@ from sim.study.figures import (
     style,
 )
 from sim.study.statistics.intervals import Interval, proportion_interval
-from sim.study.statistics.sensitivity import sobol_of
+from sim.study.statistics.sensitivity import Sensitivity, sobol_of
 from sim.study.swept import Axis, Study, against_first, path_name
 
 if TYPE_CHECKING:
@@ -164,8 +164,14 @@ def sensitivity(study: Study, metric: RunMetric) -> Figure:
     RunError where the study has no Sobol sweep, or is not whole.
     """
     found = sobol_of(study.run, metric.name, study.confidence)
-    found.sort(key=lambda row: -row.total.estimate)
-    figure, (axes,) = new_figure(study.caption, size=(4.7, max(2.2, 1.1 + 0.35 * len(found))))
+    return draw_indices(found, _title(metric), study.caption)
+
+
+@style()
+def draw_indices(found: Sequence[Sensitivity], metric: str, caption: str) -> Figure:
+    """Draw Sobol indices with their intervals; `metric`: what they explain, for the title."""
+    found = sorted(found, key=lambda row: -row.total.estimate)
+    figure, (axes,) = new_figure(caption, size=(4.7, max(2.2, 1.1 + 0.35 * len(found))))
     places = np.arange(len(found))[::-1]
     parts = (
         ("total, interactions included", [row.total for row in found], 0.18, COLOURS[0]),
@@ -179,7 +185,7 @@ def sensitivity(study: Study, metric: RunMetric) -> Figure:
     axes.set_yticks(places, [path_name(row.path) for row in found])
     axes.axvline(0, color=FAINT, linewidth=0.8)
     axes.set_xlim(right=max(1.05, axes.get_xlim()[1]))
-    axes.set(xlabel="share of the variance", title=f"What matters for {_title(metric)}")
+    axes.set(xlabel="share of the variance", title=f"What matters for {metric}")
     axes.legend(loc="lower right", fontsize=6.5)
     return figure
 

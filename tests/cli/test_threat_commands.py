@@ -105,7 +105,7 @@ def test_the_phase_diagram_is_simulated_and_drawn(tmp_path: Path) -> None:
     assert "from 4 to 200" in few.output
 
 
-def test_points_and_intervals_of_the_picture_are_those_of_the_cells() -> None:
+def test_counts_and_hatches_of_the_picture_are_those_of_the_cells() -> None:
     cells = [
         DiagramCell(outcome, level, 10, byzantine, 20, 20 if byzantine > 3 else 1)
         for outcome in ("safety_violated", "halted")
@@ -115,7 +115,7 @@ def test_points_and_intervals_of_the_picture_are_those_of_the_cells() -> None:
     figure = draw(frame(cells), 1)
     left, right = figure.axes
     assert left.get_title(loc="left") != right.get_title(loc="left")
-    bars = left.containers
-    assert [bar.get_label() for bar in bars] == ["67 %", "75 %", "82 %"]
-    points = bars[0].lines[0].get_ydata()
-    assert list(points) == [5.0] * 4 + [100.0] * 5
+    assert [label.get_text() for label in left.get_yticklabels()] == ["67 %", "75 %", "82 %"]
+    texts = [text.get_text().strip() for text in left.texts[:10]]
+    assert texts == ["1/20"] * 4 + ["20/20"] * 5 + ["2q - 1 = 34 %"]
+    assert [bool(cell.get_hatch()) for cell in left.patches[:9]] == [True] * 4 + [False] * 5

@@ -14,8 +14,11 @@ import pytest
 
 from sim import load_scenario, open_run
 from sim.record.runs import Run
-from sim.study.reference_data import CAPACITY, FOLDER, FRAMES, RUNS, main, simulate
+from sim.study.figures import RunData
+from sim.study.gallery import block_tree
+from sim.study.reference_data import CAPACITY, FOLDER, FRAMES, RUNS, execute, main, simulate
 from sim.study.sweep import WorkerPool
+from sim.study.timeline import course
 
 ROOT = Path(__file__).resolve().parent.parent.parent
 NOTEBOOKS = sorted((ROOT / "notebooks").glob("*.ipynb"))
@@ -45,10 +48,17 @@ def test_notebooks_are_numbered_and_named_in_the_readme() -> None:
 
 
 @pytest.mark.parametrize("path", NOTEBOOKS, ids=_name)
-def test_a_notebook_defines_nothing_and_carries_no_output(path: Path) -> None:
-    for cell in json.loads(path.read_text(encoding="utf-8"))["cells"]:
-        assert not cell.get("outputs")
-        assert cell.get("execution_count") is None
+def test_a_notebook_carries_the_outputs_of_one_run_from_top_to_bottom(path: Path) -> None:
+    text = path.read_text(encoding="utf-8")
+    code = [cell for cell in json.loads(text)["cells"] if cell["cell_type"] == "code"]
+    assert [cell["execution_count"] for cell in code] == list(range(1, len(code) + 1))
+    assert "image/png" in _shown(text), _remedy("outputs")
+    assert len(text) < 600_000
+    assert not re.search(r"[ '\"(]/(?:home|root|Users|work|tmp)/|site-packages", text)
+
+
+@pytest.mark.parametrize("path", NOTEBOOKS, ids=_name)
+def test_a_notebook_defines_nothing(path: Path) -> None:
     code = _cells(path, "code")
     for text in code:
         for node in ast.walk(ast.parse(re.sub(r"^%.*", "", text, flags=re.M))):
@@ -71,17 +81,14 @@ def test_a_notebook_holds_what_it_claims(path: Path, monkeypatch: pytest.MonkeyP
 
 def _through_jupyter(path: Path, monkeypatch: pytest.MonkeyPatch) -> list[str]:
     """Execute a notebook in a kernel; return the kinds of what it shows."""
-    import nbclient
-    import nbformat
-
     monkeypatch.setenv("PYTHONPATH", os.pathsep.join([str(ROOT), os.environ.get("PYTHONPATH", "")]))
-    book = nbformat.read(path, as_version=4)
-    client = nbclient.NotebookClient(
-        book, timeout=300, resources={"metadata": {"path": str(ROOT / "notebooks")}}
-    )
-    client.execute()
-    outputs = [output for cell in book.cells for output in cell.get("outputs", ())]
-    assert not [output for output in outputs if output.output_type == "error"]
+    return _shown(execute(path))
+
+
+def _shown(text: str) -> list[str]:
+    """Return the kinds of a notebook's outputs, none of which may be an error or a warning."""
+    outputs = [output for cell in json.loads(text)["cells"] for output in cell.get("outputs", ())]
+    assert not [one for one in outputs if "traceback" in one or one.get("name") == "stderr"]
     return [kind for output in outputs for kind in output.get("data", ())]
 
 
@@ -153,6 +160,19 @@ def test_every_table_is_what_its_study_gives(name: str) -> None:
 def test_the_capacity_is_of_the_main_job_as_it_is() -> None:
     stored = load_scenario(FOLDER / CAPACITY / "scenario.yaml")
     assert stored == load_scenario(ROOT / "scenarios" / "million_agents.yaml"), _remedy(CAPACITY)
+
+
+def test_the_stored_double_voting_was_punished() -> None:
+    seen = course(open_run(FOLDER / "double_voting"))
+    assert 0 < seen.detected_ns < seen.punished_ns <= seen.excluded_ns
+
+
+def test_conflicting_histories_are_drawn_apart_under_their_cut() -> None:
+    (axis,) = block_tree(RunData(open_run(FOLDER / "split"), RUNS["split"].load())).axes
+    one, other = (dots for dots in axis.collections if "history" in dots.get_label())
+    assert one.get_offsets()[0][1] == other.get_offsets()[0][1]
+    assert (one.get_facecolor() != other.get_facecolor()).any()
+    assert [patch.get_label() for patch in axis.patches] == ["twins 0: 1 s to 9 s"]
 
 
 def test_a_reference_that_is_not_there_is_refused() -> None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from math import inf, isnan, pi, sin
+from math import inf, isnan, pi
 from pathlib import Path
 
 import numpy as np
@@ -287,11 +287,14 @@ def test_sobol_indices_of_the_ishigami_function() -> None:
     assert [row.total.estimate for row in found] == pytest.approx(
         [0.5576, 0.4424, 0.2437], abs=0.03
     )
-    assert all(row.first.lower < row.first.estimate < row.first.upper for row in found)
+    assert all(row.first.lower <= row.first.estimate < row.first.upper for row in found)
     assert found[0].first.covers(0.3139)
     again = sobol_indices(ishigami(design), ["x", "y", "z"], chance=Chance(1, 0))
     assert again == found
-    assert sin(0) == 0
+    for seed in range(3):  # few points of a sum: the raw estimates cross
+        few = sobol_design(3, 8, seed) @ [5, 2, 1]
+        for row in sobol_indices(few, ["x", "y", "z"], chance=Chance(1, 0), resamples=19):
+            assert 0 <= row.first.estimate <= row.total.estimate <= 1
     with pytest.raises(ValueError, match="power of two"):
         sobol_design(3, 100, 1)
     with pytest.raises(ValueError, match="no setting matters"):

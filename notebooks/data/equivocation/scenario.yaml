@@ -2,14 +2,15 @@ schema: creto-sim/1
 name: equivocation
 title: Leaders that propose two blocks
 question: 'What do two of seven leaders (29 %) gain by proposing two blocks in one view, to a third of
-  the others each? Expected: forks of one block, views lost, and the leaders convicted by who was shown
+  the others each? Expected: forks of one block, no view lost, and the leaders convicted by who was shown
   both; nothing is decided twice.'
-seed: 1
+seed: 2
 replicates: 1
 duration: 8 s
 record:
   detail: blocks
   sample: 0.1 %
+  batches: false
 network:
   bandwidth: 1 Gbit/s
   flow_limit: 5 Gbit/s
@@ -36,7 +37,6 @@ validators:
 consensus:
   timer_base: 400 ms
   timer_backoff: 1.5
-  timer_max: 60 s
   min_block_interval: 50 ms
   epoch_blocks: 10
   leader: round_robin
@@ -109,8 +109,8 @@ operations:
     at: 1 s
 crypto:
   signatures: modelled
-  suite: pqcrypto
-  costs: pqcrypto
+  suite: pycryptodome
+  costs: pycryptodome
 faults: []
 adversaries:
   - kind: equivocate

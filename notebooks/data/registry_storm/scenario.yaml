@@ -41,7 +41,6 @@ validators:
 consensus:
   timer_base: 2 s
   timer_backoff: 1.5
-  timer_max: 60 s
   min_block_interval: 250 ms
   epoch_blocks: 100
   leader: weighted
@@ -110,8 +109,8 @@ ledger:
 operations: []
 crypto:
   signatures: modelled
-  suite: pqcrypto
-  costs: pqcrypto
+  suite: pycryptodome
+  costs: pycryptodome
 agents:
   count: 100000
   placement:

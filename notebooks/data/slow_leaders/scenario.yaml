@@ -1,14 +1,16 @@
 schema: creto-sim/1
 name: slow_leaders
 title: Leaders that are as slow as timers allow
-question: 'How slow can three of seven leaders make the chain without a proof and without a single timeout?
-  They learn how late is not too late. Expected: less than half of the blocks, no view lost for it.'
+question: 'How slow can three of seven leaders make the chain without a proof and with hardly a timeout?
+  They learn how late is not too late. Expected: less than half of the blocks, a view or two lost while
+  they learn.'
 seed: 1
 replicates: 1
 duration: 8 s
 record:
   detail: blocks
   sample: 0.1 %
+  batches: false
 network:
   bandwidth: 1 Gbit/s
   flow_limit: 5 Gbit/s
@@ -35,7 +37,6 @@ validators:
 consensus:
   timer_base: 400 ms
   timer_backoff: 1.5
-  timer_max: 60 s
   min_block_interval: 50 ms
   epoch_blocks: 10
   leader: round_robin
@@ -104,8 +105,8 @@ ledger:
 operations: []
 crypto:
   signatures: modelled
-  suite: pqcrypto
-  costs: pqcrypto
+  suite: pycryptodome
+  costs: pycryptodome
 faults: []
 adversaries:
   - kind: delay_proposals

@@ -10,6 +10,7 @@ duration: 13 s
 record:
   detail: blocks
   sample: 0.1 %
+  batches: false
 network:
   bandwidth: 1 Gbit/s
   flow_limit: 5 Gbit/s
@@ -36,7 +37,6 @@ validators:
 consensus:
   timer_base: 400 ms
   timer_backoff: 1
-  timer_max: 60 s
   min_block_interval: 50 ms
   epoch_blocks: 1000
   leader: weighted
@@ -105,8 +105,8 @@ ledger:
 operations: []
 crypto:
   signatures: modelled
-  suite: pqcrypto
-  costs: pqcrypto
+  suite: pycryptodome
+  costs: pycryptodome
 faults: []
 adversaries:
   - kind: twins

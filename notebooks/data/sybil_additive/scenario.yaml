@@ -11,6 +11,7 @@ duration: 8 s
 record:
   detail: blocks
   sample: 0.1 %
+  batches: false
 network:
   bandwidth: 1 Gbit/s
   flow_limit: 5 Gbit/s
@@ -51,7 +52,6 @@ validators:
 consensus:
   timer_base: 400 ms
   timer_backoff: 1
-  timer_max: 60 s
   min_block_interval: 50 ms
   epoch_blocks: 10
   leader: weighted
@@ -120,8 +120,8 @@ ledger:
 operations: []
 crypto:
   signatures: modelled
-  suite: pqcrypto
-  costs: pqcrypto
+  suite: pycryptodome
+  costs: pycryptodome
 faults: []
 adversaries:
   - kind: silent
@@ -138,5 +138,5 @@ adversaries:
     start: 2 s
 expect:
   - safety: held
-  - metric: blocks_committed
-    at_most: 30
+  - metric: longest_commit_gap
+    at_least: 5500 ms

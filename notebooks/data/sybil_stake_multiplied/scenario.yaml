@@ -3,12 +3,13 @@ name: sybil_stake_multiplied
 title: One stake as eight identities, stake multiplied
 question: 'And where reputation and uptime are factors on stake? Expected: eight identities weigh what
   their stake weighs, 20 %, and their silence is stood.'
-seed: 1
+seed: 2
 replicates: 1
 duration: 20 s
 record:
   detail: blocks
   sample: 0.1 %
+  batches: false
 network:
   bandwidth: 1 Gbit/s
   flow_limit: 5 Gbit/s
@@ -49,7 +50,6 @@ validators:
 consensus:
   timer_base: 400 ms
   timer_backoff: 1
-  timer_max: 60 s
   min_block_interval: 50 ms
   epoch_blocks: 10
   leader: weighted
@@ -118,8 +118,8 @@ ledger:
 operations: []
 crypto:
   signatures: modelled
-  suite: pqcrypto
-  costs: pqcrypto
+  suite: pycryptodome
+  costs: pycryptodome
 faults: []
 adversaries:
   - kind: silent

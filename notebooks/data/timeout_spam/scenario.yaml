@@ -9,6 +9,7 @@ duration: 8 s
 record:
   detail: blocks
   sample: 0.1 %
+  batches: false
 network:
   bandwidth: 1 Gbit/s
   flow_limit: 5 Gbit/s
@@ -35,7 +36,6 @@ validators:
 consensus:
   timer_base: 400 ms
   timer_backoff: 1.5
-  timer_max: 60 s
   min_block_interval: 50 ms
   epoch_blocks: 10
   leader: round_robin
@@ -104,8 +104,8 @@ ledger:
 operations: []
 crypto:
   signatures: modelled
-  suite: pqcrypto
-  costs: pqcrypto
+  suite: pycryptodome
+  costs: pycryptodome
 faults: []
 adversaries:
   - kind: timeout_spam

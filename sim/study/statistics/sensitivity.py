@@ -44,7 +44,7 @@ def sobol_indices(
     """Return the indices from the metric at each point of a Sobol sweep, in its order.
 
     Estimators of `scipy.stats.sobol_indices` (Saltelli 2010); bootstrap intervals (percentiles)
-    over base points.
+    over base points. True indices obey 0 <= first <= total <= 1, and estimates are cut to that.
     Raises ValueError where the metric is constant: nothing is there to be explained.
     """
     flat = np.asarray(values, dtype=np.float64)
@@ -61,15 +61,21 @@ def sobol_indices(
     picks = random.integers(base, size=(resamples, base))
     around = np.array([_estimates(blocks[:, pick]) for pick in picks if np.ptp(blocks[:, pick])])
     side = (1 - checked(confidence)) / 2
-    low, high = np.quantile(around, [side, 1 - side], axis=0)
+    low, high = map(_possible, np.quantile(around, [side, 1 - side], axis=0))
     first, total = (
         [
             Interval(float(e), float(a), float(b), confidence, base)
             for e, a, b in zip(estimates, low[kind], high[kind], strict=True)
         ]
-        for kind, estimates in enumerate(_estimates(blocks))
+        for kind, estimates in enumerate(_possible(_estimates(blocks)))
     )
     return [Sensitivity(*row) for row in zip(paths, first, total, strict=True)]
+
+
+def _possible(indices: F64) -> F64:
+    """Return indices within their bounds. The first gives way: its estimator scatters more."""
+    first, total = np.clip(indices, 0, 1)
+    return np.array([np.minimum(first, total), total])
 
 
 def _estimates(blocks: F64) -> F64:

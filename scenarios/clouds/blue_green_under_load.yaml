@@ -3,10 +3,11 @@ schema: creto-sim/1
 title: Twelve validators switch to a good version while two thousand agents send
 question: >-
   Blue-green, all at once, or in waves: which switch do agents notice least, and is anything lost?
-  All watch for two seconds without a commit. Expected: all at once costs one pause of 1.3 s, the
+  All watch for two seconds without a commit. Expected: all at once costs one pause of 1.2 s, the
   downtime and two views; one by one, a second apart, hardly one of 1 s. Three by three, a second apart,
-  falls into step with the views that time out for it: its pace alone stops the chain for 4 s and
-  calls a good version off. In each case retries carry all over: no message or transaction is lost.
+  falls into step with the views that time out for it: its pace alone stops the chain for 3 s and
+  calls a good version off. Which waves fall into step depends on who leads next, so on the seed.
+  In each case retries carry all over: no message or transaction is lost.
 seed: 1
 duration: 16 s
 
@@ -14,7 +15,7 @@ network: {bandwidth: 1 Gbit/s}
 validators:
   count: 12
   placement: {aws:us-gov-west-1: 6, aws:us-gov-east-1: 3, az:usgovvirginia: 3}
-consensus: {timer_base: 600 ms, min_block_interval: 50 ms, epoch_blocks: 10, leader: weighted}
+consensus: {timer_base: 600 ms, min_block_interval: 50 ms, epoch_blocks: 10, leader: round_robin}
 quorum: {cooldown_epochs: 1000, missed: [90 %, 95 %]}
 
 agents:

@@ -16,7 +16,12 @@ network:
     - {kind: drop, between: [{ids: [4, 5, 6]}, {ids: [7, 8, 9]}], start: 1 s, end: 8 s}
 validators: {count: 10, placement: [aws:us-gov-west-1]}
 
-consensus: {timer_base: 400 ms, min_block_interval: 50 ms, epoch_blocks: 1000, timer_backoff: 1}
+consensus:
+  timer_base: 400 ms
+  min_block_interval: 50 ms
+  epoch_blocks: 1000
+  timer_backoff: 1
+  leader: round_robin  # with drawn leaders the canary may outlast its bake without giving itself away
 quorum: {cooldown_epochs: 1000}
 
 faults:

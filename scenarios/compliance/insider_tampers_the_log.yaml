@@ -45,7 +45,7 @@ sweep:
       - {kind: insert, at: 10 s}
       - {kind: back_date, at: 10 s, back: 8 s}
       - {kind: split_view, at: 10 s}
-      - {kind: truncate, at: 10 s, reach: newest}
+      - {kind: truncate, at: 11 s, reach: newest}
     expect.2:
       - {metric: insider_found, at_least: 1}
       - {metric: insider_found, at_least: 1}

@@ -3,8 +3,8 @@ schema: creto-sim/1
 title: Clocks that run ten times too fast, and clocks that jump
 question: >-
   Does the protocol need clocks that agree? Two of seven run ten times too fast, one jumps an hour
-  ahead. Expected: no block is lost for the jump; two that give up early (29 %) cannot make the
-  others join, which takes more than 1 - q; safety holds.
+  ahead. Expected: a few views are lost at most; two that give up early (29 %) cannot make the
+  others join by themselves, which takes more than 1 - q; safety holds.
 seed: 1
 duration: 8 s
 

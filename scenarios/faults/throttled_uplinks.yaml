@@ -1,9 +1,9 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: A third of the uplinks at one per cent
+title: A third of the uplinks at two per cent
 question: >-
   What do throttled links cost a cluster whose blocks carry 23 kB certificates? Expected: leaders
-  behind 10 Mbit/s are slower, nobody times out for it.
+  behind 20 Mbit/s are slower, nobody times out for it. At half of that views are lost.
 seed: 1
 duration: 8 s
 
@@ -13,7 +13,7 @@ consensus: {timer_base: 400 ms, min_block_interval: 50 ms, epoch_blocks: 10, lea
 quorum: {cooldown_epochs: 1000, missed: [90 %, 95 %]}
 
 faults:
-  - {kind: throttle, nodes: {ids: [5, 6]}, at: 2 s, until: 5 s, bandwidth_left: 1 %}
+  - {kind: throttle, nodes: {ids: [5, 6]}, at: 2 s, until: 5 s, bandwidth_left: 2 %}
 
 expect:
   - safety: held

@@ -3,7 +3,7 @@ schema: creto-sim/1
 title: The same with takeovers that take two seconds
 question: >-
   And if a takeover takes two seconds? Leaders are known for the running epoch only, ten blocks
-  of 70 ms. Expected: whoever it takes has had its turn long ago, and the chain is as fast as
+  of 60 ms. Expected: whoever it takes has had its turn long ago, and the chain is as fast as
   ever.
 seed: 1
 duration: 8 s

@@ -3,7 +3,7 @@ schema: creto-sim/1
 title: Leaders that propose two blocks
 question: >-
   What do two of seven leaders (29 %) gain by proposing two blocks in one view, to a third of
-  the others each? Expected: forks of one block, views lost, and the leaders convicted by who
+  the others each? Expected: forks of one block, no view lost, and the leaders convicted by who
   was shown both; nothing is decided twice.
 seed: 2
 duration: 8 s

@@ -4,10 +4,10 @@ title: Eight of 32 leaders of HotStuff overwrite what is not locked
 question: >-
   What does leading from the lock cost chained HotStuff? Expected: nothing unsafe, nothing provable,
   but the two blocks above the lock are lost each time: with a quarter of the leaders the chain
-  keeps (3/4)**2 = 56 % of its blocks (Bamboo, arXiv:2103.00777, measured 0.562): about 65 of some
-  120 proposals are committed, where an honest chain commits all but the last three.
+  keeps (3/4)**2 = 56 % of its blocks (Bamboo, arXiv:2103.00777, measured 0.562): about 70 of some
+  130 proposals are committed, where an honest chain commits all but the last three.
 seed: 1
-duration: 4 s
+duration: 1 s
 
 protocol: {kind: hotstuff}
 network: {bandwidth: 10 Gbit/s, delays: {kind: constant, delay: 1 ms}}
@@ -22,5 +22,5 @@ adversaries:
 
 expect:
   - safety: held
-  - liveness: {commit_within: 2 s}
+  - liveness: {commit_within: 500 ms}
   - {metric: blocks_committed, at_least: 50, at_most: 80}

@@ -3,10 +3,10 @@ schema: creto-sim/1
 title: Silence that the guard takes for less than it is
 question: >-
   Three of ten (30 %) fall silent, which 67 % stands. Does the adaptive quorum make it worse,
-  although the guard is on? The silence begins within an epoch, so that epoch shows 19 % of
-  missed weight: enough to call for more than 67 %, and less than the 23 % up to which the guard
-  lets 75 % pass. Expected: the next epoch runs at level 1, where seven of ten are too few, and
-  the chain halts.
+  although the guard is on? The silence begins within an epoch, so that epoch shows enough timeouts
+  to call for more than 67 %, but only 10 % of missed weight: less than the 23 % up to which the
+  guard lets 75 % pass. Expected: the next epoch runs at level 1, where seven of ten are too few,
+  and the chain halts.
 seed: 1
 duration: 20 s
 
@@ -22,7 +22,7 @@ consensus:
 quorum: {liveness_guard: true}
 
 adversaries:
-  - {kind: silent, nodes: {ids: [0, 1, 2]}, start: 1 s}
+  - {kind: silent, nodes: {ids: [0, 1, 2]}, start: 800 ms}
 
 expect:
   - safety: held

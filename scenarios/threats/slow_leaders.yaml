@@ -2,9 +2,9 @@
 schema: creto-sim/1
 title: Leaders that are as slow as timers allow
 question: >-
-  How slow can three of seven leaders make the chain without a proof and without a single
-  timeout? They learn how late is not too late. Expected: less than half of the blocks, no view
-  lost for it.
+  How slow can three of seven leaders make the chain without a proof and with hardly a
+  timeout? They learn how late is not too late. Expected: less than half of the blocks, a view
+  or two lost while they learn.
 seed: 1
 duration: 8 s
 

@@ -28,4 +28,4 @@ adversaries:
 
 expect:
   - safety: held
-  - {metric: blocks_committed, at_most: 30}
+  - {metric: longest_commit_gap, at_least: 5500 ms}

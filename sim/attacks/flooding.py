@@ -73,9 +73,9 @@ class TimeoutSpam(ValidatorAttack):
     and processors only. Above, with `ahead` 0, each view gets a timeout certificate beside its
     quorum certificate, but the votes are out already and the chain keeps its pace; nothing
     convicts, for the timeouts name the highest certificate that the member has. With `ahead` 1 or
-    more the others leave views before they vote, and the chain stands still; a member whose vote is
-    certified above the certificate that it named is guilty of stale_timeout. Safety is never
-    touched.
+    more the others leave views before they vote, unless the proposal outruns the timeouts, and the
+    chain all but stands still; a member whose vote is certified above the certificate that it named
+    is guilty of stale_timeout. Safety is never touched.
     """
 
     kind: Literal["timeout_spam"]

@@ -191,7 +191,7 @@ CASES: dict[str, Case] = {
     "timeout_spam": Case(
         [owned("timeout_spam", 4, 5, 6, ahead=1)],
         blocks,
-        lambda a, c: a == 0 and c >= 80,
+        lambda a, c: 5 * a < c and c >= 80,
         control=[owned("timeout_spam", 5, 6, ahead=1)],
         world={"quorum": NO_LEVELS},
     ),

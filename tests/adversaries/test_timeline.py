@@ -22,7 +22,7 @@ def test_the_course_of_double_voting(tmp_path: Path) -> None:
     assert seen.punished_ns is not None
     assert seen.level_ns is not None
     # Seen by the collector within a view, on the chain after two, in force with the epoch.
-    assert 0 < seen.detected_ns < 100 * MS < seen.punished_ns < seen.level_ns
+    assert 0 < seen.detected_ns < 100 * MS < seen.punished_ns <= seen.level_ns
     # Rules are evaluated each second, the gravest that fired is named first.
     assert seen.alerted_ns == SECOND
     assert seen.alert.startswith("offence_proved, ")

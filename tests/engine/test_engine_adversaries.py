@@ -50,7 +50,9 @@ def test_a_double_vote_is_accused_and_punished_once_an_offence(double_vote: Ran)
 
 def test_a_double_voter_is_slashed_jailed_and_excluded(double_vote: Ran) -> None:
     punished = double_vote.rows("evidence", event="punished")
-    conviction = min(r["epoch"] for r in punished)
+    # The epoch of the block that holds the proof; the offence may be of the one before.
+    (block,) = double_vote.rows("blocks", status="committed", height=punished[0]["height"])
+    conviction = block["epoch"]
     rows = {r["epoch"]: r for r in double_vote.rows("validators", validator=3)}
     assert rows[conviction]["member"] == 1
     assert rows[conviction]["stake"] == 1_000_000

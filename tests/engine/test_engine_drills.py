@@ -25,8 +25,6 @@ DRILLS = {
         "certificate_latency_high",
         "validators_behind",
         "message_latency_high",
-        "votes_missed_high",
-        "queue_overflow",
     ),
     "copies_too_slow": ("signatures_slow", "payloads_missing"),
     "one_history_gives_way": ("reconciled", "fork_finality", "byzantine_weight_high"),
@@ -45,6 +43,8 @@ DRILLS = {
 }
 """By drill: the rules that it is there for, among others."""
 ELSEWHERE = {
+    "threats/sleeper": ("votes_missed_high",),
+    "threats/long_range": ("queue_overflow",),
     "threats/equivocation": ("halted_by_one",),
     "threats/lookup_poisoning": ("agent_messages_dropped", "lookups_poisoned"),
     "threats/agent_spam_above": ("agents_rate_limited",),

@@ -11,6 +11,8 @@ from tests.engine.worlds import MS, SECOND, Ran, crash, ran, world
 
 SEVEN = {"count": 7}
 HALVES = [{"ids": [0, 1, 2]}, {"ids": [3, 4, 5, 6]}]
+SHORT = {"timer_base": "120 ms"}
+"""Views lost in two orders of leaders, one after the other, are over before a fault of 3 s is."""
 LIVE = [{"safety": "held"}, {"liveness": {"commit_within": "2500 ms"}}]
 
 
@@ -27,10 +29,10 @@ def nobody_is_accused(done: Ran) -> None:
 
 @pytest.mark.parametrize("kind", ["crash", "amnesia_crash"])
 def test_a_minority_crash_does_not_stop_the_chain(kind: str, tmp_path: Path) -> None:
-    done = faulty(tmp_path, crash([5, 6], "1 s", "4 s", kind))
+    done = faulty(tmp_path, crash([5, 6], "1 s", "4 s", kind), consensus=SHORT)
     assert done.verdict == "met"
     nobody_is_accused(done)
-    # A commit takes two live leaders and a collector in turn: 2 to 7 of them over 30 seeds.
+    # A commit takes two live leaders and a collector in turn.
     assert done.commits_between(1500 * MS, 4 * SECOND) >= 2
     assert done.dropped()["receiver_down"] > 0
     heights = done.rows("commits", node=5)
@@ -65,7 +67,7 @@ def test_who_restarts_holds_its_blocks(tmp_path: Path) -> None:
 def test_what_has_not_left_when_its_sender_crashes_never_comes(
     until: str | None, tmp_path: Path
 ) -> None:
-    """Block 2 leaves validator 1 from 1051 ms on: six copies of 28 kB, 112 ms each at 2 Mbit/s."""
+    """Block 2 leaves validator 1 from 1039 ms on: six copies of 28 kB, 112 ms each at 2 Mbit/s."""
     settings: dict[str, Any] = {
         "consensus": {"min_block_interval": "1 s", "timer_base": "4 s"},
         "network": {"bandwidth": "4 Mbit/s"},
@@ -74,7 +76,7 @@ def test_what_has_not_left_when_its_sender_crashes_never_comes(
     whole = faulty(tmp_path / "whole", **settings)
     (block,) = whole.rows("blocks", height=2)
     assert block["proposer"] == 1
-    assert block["proposed_ns"] == pytest.approx(1_051 * MS, abs=2 * MS)
+    assert block["proposed_ns"] == pytest.approx(1_039 * MS, abs=2 * MS)
     copy_ns = block["size_bytes"] * 8 * SECOND // 2_000_000
     assert whole.dropped() == {}
     done = faulty(tmp_path / "crash", crash([1], "1400 ms", until), **settings)
@@ -143,7 +145,11 @@ def test_a_one_way_partition_loses_one_direction_only(tmp_path: Path) -> None:
     """Who is deaf but not mute is heard: with one receiver cut off, nobody lacks its votes."""
     cut: dict[str, Any] = {"kind": "partition", "at": "1 s", "until": "4 s", "one_way": True}
     deaf = faulty(tmp_path / "deaf", cut | {"groups": [{"ids": [0, 1, 2, 3, 4, 5]}, {"ids": [6]}]})
-    mute = faulty(tmp_path / "mute", cut | {"groups": [{"ids": [6]}, {"ids": [0, 1, 2, 3, 4, 5]}]})
+    mute = faulty(
+        tmp_path / "mute",
+        cut | {"groups": [{"ids": [6]}, {"ids": [0, 1, 2, 3, 4, 5]}]},
+        consensus=SHORT,
+    )
     times = {
         name: [r["time_ns"] for r in done.rows("commits", node=6)]
         for name, done in (("deaf", deaf), ("mute", mute))
@@ -157,6 +163,7 @@ def test_a_partition_with_a_quorum_on_one_side_goes_on_there(tmp_path: Path) -> 
     done = faulty(
         tmp_path,
         {"kind": "partition", "groups": [{"ids": [5, 6]}], "at": "1 s", "until": "4 s"},
+        consensus=SHORT,
     )
     assert done.verdict == "met"
     nobody_is_accused(done)

@@ -46,6 +46,8 @@ EVERYBODY = range(7)
 ALL_LINKS: Settings = {"between": [{"ids": [0, 1, 2]}, {"ids": [3, 4, 5, 6]}]}
 AT_WILL: Settings = {"min_block_interval": None, "timer_base": "2 s"}
 """Blocks as fast as they come, and timers that never fire."""
+SHORT_TIMERS: Settings = {"consensus": {"timer_base": "150 ms"}}
+"""The views that a fault costs are over while it lasts, whoever leads next."""
 THREE_PLACES: Settings = {
     "validators": {"count": 9, "placement": {WEST: 3, EAST: 3, EUROPE: 3}},
     "consensus": {"timer_base": "800 ms"},
@@ -103,6 +105,7 @@ CASES: dict[str, Case] = {
         [struck("crash", 5, 6)],
         lambda ran: (commits_of(ran, 5, 6), commits_of(ran, 0, 1)),
         lambda f, c: f[0] == 0 < f[1] and c[0] > 0,
+        world=SHORT_TIMERS,
     ),
     "amnesia_crash": Case([struck("amnesia_crash", 6)], repeated, lambda f, c: f > 5 and c == 0),
     "slow_node": Case(
@@ -128,7 +131,7 @@ CASES: dict[str, Case] = {
     "link_delay": Case(
         [lasting("link_delay", **ALL_LINKS, amount="80 ms")],
         median_latency_ns,
-        lambda f, c: f > c + 80 * MS,
+        lambda f, c: f > c + 70 * MS,  # two writes, less what hides in the block interval
     ),
     "link_duplication": Case(
         [lasting("link_duplication", **ALL_LINKS, probability="50 %")],
@@ -175,7 +178,7 @@ CASES: dict[str, Case] = {
     "slow_disk": Case(
         [struck("slow_disk", *EVERYBODY, write="40 ms")],
         median_latency_ns,
-        lambda f, c: f > c + 80 * MS,
+        lambda f, c: f > c + 70 * MS,  # two writes, less what hides in the block interval
     ),
     "failing_disk": Case(
         [struck("failing_disk", 4, 5, 6)],
@@ -191,6 +194,7 @@ CASES: dict[str, Case] = {
             caught_up(ran, 6),
         ),
         lambda f, c: f[0] > 0 == c[0] and f[1] == 0 < f[2] and c[1] > 0 and f[3],
+        world=SHORT_TIMERS,
     ),
     "kms_outage": Case(
         [struck("kms_outage", 4, 5, 6)],

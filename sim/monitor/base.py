@@ -13,6 +13,7 @@ from typing import Any, ClassVar, NamedTuple, TypeAlias, TypeVar, get_args
 
 from sim.protocol.chain import Chain
 from sim.protocol.effects import Observation
+from sim.protocol.ledger import Ledger
 from sim.protocol.messages import Message, TimeoutMessage, VoteMessage
 from sim.protocol.types import Block, BlockId, EpochParameters
 from sim.settings.quantities import DURATION
@@ -136,8 +137,12 @@ class MonitorContext:
     """Longest time without a commit; None if the scenario states none."""
     start_ns: int = 0
     """When that bound begins to hold."""
+    further_bounds: tuple[tuple[int, int], ...] = ()
+    """The same two figures of each further bound that the scenario states."""
     offence_rules: OffenceRules | None = None
     """None if the consequences of offences are not judged."""
+    ledger: Ledger | None = None
+    """Holds the stakes after each block; None if penalties are not judged."""
     cap_ppm: int = 1_000_000
     """The most voting weight that a validator may have."""
     baseline: bool = False
@@ -221,7 +226,7 @@ class Monitor:
         """Take in that a validator need no longer answer for what it signs."""
 
     def healed(self, now_ns: int) -> None:
-        """Take in that the last fault or attack ended."""
+        """Take in that a fault or an attack ended."""
 
     def finish(self, now_ns: int) -> None:
         """Judge what only the end of the run can show."""

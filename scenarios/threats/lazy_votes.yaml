@@ -3,7 +3,7 @@ schema: creto-sim/1
 title: Three of seven vote late and without looking
 question: >-
   What do votes cost that come 200 ms late? Three of seven are more than the quorum can spare.
-  Expected: every view waits for one of them, and the chain runs at a third of its pace; no view
+  Expected: every view waits for one of them, and the chain runs at a quarter of its pace; no view
   is lost.
 seed: 1
 duration: 8 s

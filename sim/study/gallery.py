@@ -52,7 +52,7 @@ def block_tree(data: RunData, most: int = 120) -> Figure | None:
         block: (at / _NS, height)
         for block, at, height in rows.select("block", "proposed_ns", "height").iter_rows()
     }
-    figure, (axis,) = new_figure(data.caption)
+    figure, (axis,) = new_figure(data.caption, size=(7.0, 3.6))
     for block, parent in rows.select("block", "parent").iter_rows():
         if parent in places:
             x, y = zip(places[parent], places[block], strict=True)
@@ -63,7 +63,7 @@ def block_tree(data: RunData, most: int = 120) -> Figure | None:
         if chosen:
             x, y = zip(*chosen, strict=True)
             label = f"{fate} ({len(chosen)})"
-            axis.scatter(x, y, s=11, color=COLOURS[colour], marker=marker, label=label, zorder=2)
+            axis.scatter(x, y, s=18, color=COLOURS[colour], marker=marker, label=label, zorder=2)
     axis.set_xlim(axis.get_xlim())
     for each in disturbances(data):
         for number, (at, until) in enumerate(each.spans):
@@ -71,7 +71,7 @@ def block_tree(data: RunData, most: int = 120) -> Figure | None:
             axis.axvspan(at / _NS, until / _NS, color=each.colour, alpha=0.12, lw=0, label=label)
     axis.set(xlabel="proposed (s, simulated)", ylabel="height", title="Blocks and their parents")
     axis.locator_params(axis="y", integer=True)
-    axis.legend(loc="upper left", fontsize=6.5)
+    axis.legend(loc="lower right", fontsize=6.5)
     return figure
 
 

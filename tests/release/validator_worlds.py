@@ -134,7 +134,7 @@ VALIDATOR_WORLDS: dict[str, World] = {
             "consensus.dissemination": {"kind": "tree", "fanout": 3},
             "weights": {"combine": "stake_multiplied", "cap": "12 %"},
             "validators.stake": {"kind": "zipf", "largest": 10_000_000, "exponent": 0.5},
-            "adversaries": [owned("silent", 8, 9, 10, 11, start="1 s")],
+            "adversaries": [{"kind": "silent", "nodes": {"lightest": "22 %"}, "start": "500 ms"}],
             "sweep": {"grid": {"quorum.initial_level": [0, 1, 2]}},
         },
         ("blocks_committed", "epochs", "level_max", "timeouts"),

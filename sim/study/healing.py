@@ -161,7 +161,7 @@ def draw(data: pl.DataFrame, seed: int) -> Figure:
         axes.axhline(rows["bound_ns"][0] / NS, color=COLOURS[0], ls="--", label="bound at one pace")
         axes.set_xscale("log")
         axes.xaxis.set_major_formatter(thousands)
-        axes.set(xlabel="length of the cut (s)", ylim=(0, 68))
+        axes.set(xlabel="length of the cut (s)", ylim=(0, 100))
         axes.set_title(f"{down} validators down" if down else "All validators up")
     panels[0].set_ylabel("from the healing to a commit (s)")
     handles, labels = panels[0].get_legend_handles_labels()

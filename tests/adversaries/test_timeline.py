@@ -25,7 +25,7 @@ def test_the_course_of_double_voting(tmp_path: Path) -> None:
     assert 0 < seen.detected_ns < 100 * MS < seen.punished_ns <= seen.level_ns
     # Rules are evaluated each second, the gravest that fired is named first.
     assert seen.alerted_ns == SECOND
-    assert seen.alert.startswith("offence_proved, ")
+    assert seen.alert.startswith("byzantine_weight_high, offence_proved, ")
     assert seen.excluded_ns == seen.level_ns
     assert seen.recovered_ns == 0
 

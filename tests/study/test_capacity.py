@@ -313,7 +313,7 @@ def test_sustained_load_is_busy_time_after_the_warm_up(found: Capacity) -> None:
 
 
 def test_checking_transactions_loads_every_validator(tmp_path: Path) -> None:
-    """600 transactions a second, 262 us each (pqcrypto), on one worker: 15.7 %."""
+    """600 transactions a second, 159 us each (pycryptodome), on one worker: 9.5 %."""
     text = SLOW.replace("messages: {", "transactions: {").replace("rate: 2 /s", "rate: 3 /s")
     text = text.replace("validators: {", "validators: {workers: {agents: 1}, ")
     expected = text.index("expect:")
@@ -324,7 +324,7 @@ def test_checking_transactions_loads_every_validator(tmp_path: Path) -> None:
     loads = {load.name: load for load in class_loads(finished, scenario)}
     checking = loads["cpu, agents"]
     assert checking.where == "every validator"
-    assert checking.sustained_ppm == pytest.approx(600 * 0.2619e-3 * 1e6, rel=0.1)
+    assert checking.sustained_ppm == pytest.approx(600 * 0.159e-3 * 1e6, rel=0.1)
     # Half of the link is the agents', half of that is for batches of 5,120-byte transactions, each
     # sent to three others by the quarter of all gateways that took it.
     wire = 600 * 5_120 * 8 * 3 / 4 / 0.25e9

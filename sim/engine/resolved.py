@@ -17,6 +17,7 @@ from sim.engine.faults.rollouts import RolloutState, rollout_states
 from sim.engine.genesis import Census, ledger_of, stakes, validator_regions
 from sim.engine.loop import Loop
 from sim.engine.persistence import EarlierRun, past_of
+from sim.engine.validators.lockstep import LockstepCore
 from sim.engine.validators.node import Core, Node
 from sim.engine.validators.protocol_parameters import consensus_parameters
 from sim.protocol.hosting.electorate import Electorate
@@ -94,6 +95,9 @@ def resolve(scenario: Scenario, chance: Chance) -> ResolvedScenario:
         first, chained = sample.electorate.pinned, sample.chained
     census = Census(regions, genesis, first.weights.weights, chance)
     nodes = _nodes(scenario, core, [tables.index(region) for region in regions])
+    for node in nodes:
+        if scenario.lockstep is not None:
+            node.validator = LockstepCore(node.validator, len(nodes), scenario.lockstep)
     rollouts = rollout_states(scenario, census)
     return ResolvedScenario(
         scenario=scenario,

@@ -15,6 +15,7 @@ from sim.attacks.kinds import Attack
 from sim.faults.kinds import AnyFault
 from sim.scenario.alerts import Alerts
 from sim.scenario.checks import Check
+from sim.scenario.lockstep import Lockstep
 from sim.scenario.protocols import CRETO, Clients, OwnMonitor, Protocol
 from sim.scenario.recording import STANDARD, Record
 from sim.scenario.rules.applied import broken_rules
@@ -106,6 +107,8 @@ class Scenario:
     """Attacks that are carried out."""
     monitors: tuple[OwnMonitor, ...] | None = None
     """Invariants of your own, beside those that are always watched."""
+    lockstep: Lockstep | None = None
+    """A beginning in rounds, as `creto-sim explore` writes it. Default: none."""
     alerts: Alerts | None = None
     """Changes to the built-in alert rules, and further rules. By default the built-in rules are
     evaluated."""

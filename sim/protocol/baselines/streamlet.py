@@ -16,6 +16,8 @@ class Vote(Ballot):
 
 
 class Streamlet(Rules):
+    synchronous_clocks = True
+
     def start(self) -> None:
         self.longest, self.ends_ns = self.final, 0
 

@@ -1,0 +1,69 @@
+"""The few lies that `explore` tries at every moment, for every protocol. None has a memory.
+
+two_faced: the victim gets a twin of each block, and is told in its votes what it says itself.
+withhold: the victim gets nothing. stale: blocks pass over their parent. rewrite: they stand on the
+first block. forge: what it sends rests on certificates that it alone has signed.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Any
+
+from sim.attacks.any_word import twin_of
+from sim.protocol.messages import Message, Proposal, VoteMessage
+from sim.protocol.types import QC, Operation, digest
+from sim.protocol.words import Ballot, BlockWord, Certificate, phases_of
+from sim.world.crypto.signing import MARK
+
+AGAINST_ONE = ("two_faced", "withhold")
+AGAINST_ALL = ("stale", "rewrite", "forge")
+
+
+def told(lie: str, core: Any, message: Message) -> list[Message]:
+    """Return what a victim is sent in place of a message of the liar's `core`."""
+    if lie == "withhold":
+        return []
+    if isinstance(message, Proposal):
+        return [_proposal(lie, core, message)]
+    if isinstance(message, BlockWord):
+        return [_block_word(lie, core, message)]
+    if lie == "two_faced" and isinstance(message, VoteMessage):
+        return [VoteMessage(message.vote._replace(block=digest("other"))), message]
+    if lie == "two_faced" and isinstance(message, Ballot):
+        return []
+    if lie == "forge" and isinstance(message, Ballot):
+        alone = Certificate(type(message), *message[:3], 1 << core.me, (MARK,))
+        return [message._replace(proof=(alone,))]
+    return [message]
+
+
+def echo(me: int, heard: Message) -> list[Message]:
+    """Return what a two-faced liar answers to a message of its victim."""
+    return [heard._replace(by=me, proof=(), signature=b"")] if isinstance(heard, Ballot) else []
+
+
+def _proposal(lie: str, core: Any, proposal: Proposal) -> Proposal:
+    block, epoch = proposal.block, core.chain.epoch
+    if lie == "two_faced":
+        idle = Operation("unjail", core.me, 0, 1 << 32, MARK)
+        return Proposal(replace(block, operations=(idle,)))
+    on, height = QC(epoch.epoch, 0, epoch.root, 0), epoch.root_height + 1
+    if lie == "forge" and block.view > 1:
+        on = QC(epoch.epoch, block.view - 1, epoch.root, 1 << core.me, (MARK,))
+    elif lie == "stale" and block.height > height:
+        on, height = core.chain.tree.get(block.parent).justify, block.height - 1
+    return Proposal(replace(block, parent=on.block, height=height, justify=on, attendance=()))
+
+
+def _block_word(lie: str, core: Any, word: BlockWord) -> BlockWord:
+    block, rules = word.value, core.rules
+    if lie == "two_faced":
+        return word._replace(value=twin_of(block))
+    on = rules.parent(rules.parent(block)) if lie == "stale" else core.electorate.genesis
+    if lie == "forge" or on.id == block.parent:
+        return word
+    justify = QC(on.epoch, on.view, on.id, 0)
+    fork = replace(block, parent=on.id, height=on.height + 1, justify=justify, others=())
+    proof = (rules.certificate(phase, on) for phase in phases_of(type(rules)) if on.height)
+    return word._replace(value=fork, proof=tuple(filter(None, proof)))

@@ -1,0 +1,147 @@
+"""`explore`: everything that a few faults can do to a small network."""
+
+from __future__ import annotations
+
+import os
+import time
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+from rich.console import Console
+from rich.table import Table
+from rich.text import Text
+
+from sim.cli.exit_codes import (
+    FAILED,
+    INCONCLUSIVE,
+    INTERRUPTED,
+    MET,
+    command_line,
+    invocation,
+    with_exit_code,
+)
+from sim.cli.progress import live_line
+from sim.cli.scenarios import parts_of
+from sim.cli.terminal import console, join, plural
+from sim.compiled.cache import SWITCH
+
+if TYPE_CHECKING:
+    from sim.study.explore.network import SmallNetwork
+    from sim.study.explore.search import Exploration
+
+app = typer.Typer()
+
+
+@app.command(epilog="Example: creto-sim explore pbft --faults 1")
+@with_exit_code
+def explore(
+    protocol: Annotated[
+        str, typer.Argument(help="core, pbft, ..., FILE.py:Class, or a scenario for its protocol.")
+    ] = "core",
+    nodes: Annotated[int, typer.Option(min=4, max=7, help="Validators.")] = 4,
+    faults: Annotated[int, typer.Option(min=0, max=20, help="Most faults in a story.")] = 2,
+    views: Annotated[
+        int, typer.Option(min=1, max=12, help="Faults strike in the time of so many calm views.")
+    ] = 3,
+    random: Annotated[
+        bool, typer.Option("--random", help="Draw stories instead of trying all.")
+    ] = False,
+    minutes: Annotated[
+        float | None, typer.Option(min=0.01, help="Time to spend. Default: 1 with --random.")
+    ] = None,
+    seed: Annotated[int, typer.Option(min=0, help="Seed of the first leader and of draws.")] = 1,
+    out: Annotated[Path, typer.Option(metavar="DIR", help="Folder for a story.")] = Path(
+        "results/explore"
+    ),
+) -> int:
+    """Try every story of a few faults in a small network, the fewest first.
+
+    Faults are cuts, restarts, a validator down, early timers and lies. Asks whether conflicting
+    blocks become final, and whether the healed network stands still. One fault takes seconds, two
+    take minutes, three an hour or more. Exits with 1 and the shortest story, as text, picture and
+    scenario, or with 3 if the time ran out.
+    """
+    os.environ[SWITCH] = "0"  # Machine code cannot be copied.
+    from sim.engine.run import graceful
+    from sim.study.explore.network import SmallNetwork
+    from sim.study.explore.search import Explorer
+
+    screen, parts = console(), parts_of(protocol)
+    network = SmallNetwork(parts["protocol"], nodes, views, seed)
+    screen.print(
+        f"{nodes} validators, {network.tolerated} of them may lie or go down. Faults strike in "
+        f"rounds 1 to {network.last_fault}; cuts and lies end with round {network.healed - 1}."
+    )
+    begun_s, cpu_s = time.monotonic(), time.process_time()
+    end_s = begun_s + 60 * (minutes or (1 if random else float("inf")))
+    with graceful() as stop:
+        explorer = Explorer(network, lambda _: stop.requested or time.monotonic() > end_s)
+        with live_line(screen, lambda: _line(explorer.found, network)):
+            found = explorer.wander(faults) if random else explorer.exhaust(faults)
+    alarms = plural(found.false_alarms, "false alarm") if found.false_alarms else ""
+    taken = f"{time.process_time() - cpu_s:,.1f} s of CPU"
+    counts = join(
+        f"{found.states:,} states, stories ended: {found.healed:,}", alarms, taken, by=", "
+    )
+    screen.out(counts, style="dim")
+    if found.broke:
+        _tell(screen, network, found, out)
+        return FAILED
+    if random:
+        screen.print(f"nothing in these random stories of up to {plural(faults, 'fault')}")
+    elif found.complete == faults:
+        screen.out(f"nothing up to {plural(faults, 'fault')}", style="bold green")
+    else:
+        screen.print(join(_complete(found), f"{found.complete + 1} was not finished", by="; "))
+    done = random or found.complete == faults
+    return INTERRUPTED if stop.requested else MET if done else INCONCLUSIVE
+
+
+def _complete(found: Exploration) -> str:
+    return f"nothing up to {plural(found.complete, 'fault')}" if found.complete >= 0 else ""
+
+
+def _line(found: Exploration, network: SmallNetwork) -> str:
+    depth = f"round {found.round} of {network.last_fault}"
+    if not 0 < found.round <= network.last_fault:
+        depth = f"{found.healed:,}{f' of {found.to_heal:,}' * bool(found.to_heal)} stories ended"
+    return join(f"{found.states:,} states", depth, _complete(found))
+
+
+def _tell(screen: Console, network: SmallNetwork, found: Exploration, out: Path) -> None:
+    """Print a story, write its scenario, run that, and draw the run."""
+    from sim.engine.run import run
+    from sim.record.runs import open_run
+    from sim.study.explore.network import STANDSTILL
+    from sim.study.explore.telling import HEADLINES, Telling
+    from sim.study.figures import save_figure
+    from sim.study.replay import Stretch
+    from sim.study.replay_events import scene
+    from sim.study.spacetime import draw
+
+    told = Telling(network, found.story)
+    screen.print(f"{plural(len(found.story), 'fault')}: {HEADLINES[told.broke]}", style="bold red")
+    story, before = Table("round", "who: what", box=None, pad_edge=False), 0
+    for number, is_fault, text in told.lines:
+        line = Text(f"! {text}", "bold") if is_fault else Text(text)
+        story.add_row(f"{number:>5}" * (number != before), line)
+        before = number
+    screen.print(story)
+    if told.broke == STANDSTILL:
+        screen.print(f"Nothing more becomes final. In the end {told.standing()}.")
+    name = f"{network.protocol['kind'].rpartition(':')[2].lower()}_{told.broke}"
+    told.save(file := out / f"{name}.yaml")
+    outcome = run(file, out, command=invocation())
+    screen.out(f"{command_line('run', file)} repeats it: {outcome.verdict.outcome}")
+    stretch = Stretch(0, 0, 0, (2 * told.last + 1) * network.round_ns // 2)
+    try:
+        figure = draw(scene(open_run(outcome.path), stretch), network.seed)
+    except ModuleNotFoundError as error:
+        screen.out(f"no picture: {error}")
+        return
+    axis, rounds = figure.axes[0], range(1, told.last + 1, 1 + told.last // 30)
+    axis.set_xticks([at * network.round_ns / 1e6 for at in rounds], list(map(str, rounds)))
+    axis.set_xlabel("round")
+    for picture in save_figure(figure, out, name, png=True):
+        screen.out(f"wrote {picture}")

@@ -1,0 +1,175 @@
+"""A validator that acts in rounds: `explore` searches with it, and a run repeats a story with it.
+
+In a round it takes all messages that have come, in one order, and then the timers that are due. As
+everywhere, a timer replaces the older one of its name.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Iterable
+from typing import Any, TypeAlias
+
+from sim.attacks import lies
+from sim.attacks.base import Corrupted
+from sim.protocol.effects import Broadcast, Persist, RequestBlocks, RequestPayload, Send, SetTimer
+from sim.protocol.events import (
+    BlocksReceived,
+    Event,
+    MessageReceived,
+    PayloadReady,
+    Restarted,
+    Started,
+    TimerFired,
+)
+from sim.protocol.hosting.replica import REPAIR
+from sim.protocol.messages import BlocksRequest, BlocksResponse, Message
+from sim.scenario.lockstep import Lockstep
+from sim.world.crypto.signing import Signatures
+
+Letter: TypeAlias = tuple[int, Message]
+"""A message with its sender."""
+_TICK = (0, 0, "(round)")
+_MARKS = Signatures(None, 0)
+
+
+def signed(me: int, message: Message) -> Message:
+    """Return a message as it arrives: with the mark that stands for its sender's signature."""
+    return _MARKS.sign(me, message) if _MARKS.needs_signature(me, message) else message
+
+
+class RoundNode:
+    """A core with its clock, its timers, its disk, and the lies that it tells."""
+
+    def __init__(self, core: Any, size: int, round_ns: int) -> None:
+        self.core, self.size, self.round_ns = core, size, round_ns
+        self.ahead_ns = -round_ns
+        """Its clock, less the true time: it starts in round 1."""
+        self.timers: dict[str, tuple[int, tuple[int, int, str]]] = {}
+        self.disk: Any = None
+        self.lies: tuple[tuple[str, int | None], ...] = ()
+
+    def play(
+        self, number: int, letters: list[Letter], deeds: Iterable[tuple[str, int | None]] = ()
+    ) -> list[Any]:
+        """Play a round; return what is sent, to itself too, and what is observed."""
+        out: list[Any] = []
+        if number == 1:
+            self._take(Started(), number, out)
+        for does, victim in deeds:
+            if does == "restart":
+                self.timers, letters = {}, []
+                self._take(Restarted(self.disk), number, out)
+            elif does == "early":
+                dues = [due for name, (due, _) in self.timers.items() if name != REPAIR]
+                self.ahead_ns = max(self.ahead_ns, min(dues, default=0) - number * self.round_ns)
+                self._expire(number, out)
+            else:
+                self.lies += ((does, victim),)
+                out.append(Corrupted())
+        for sender, message in self._in_order(letters):
+            self._take(received(sender, message), number, out)
+            if self.lies and ("two_faced", sender) in self.lies:
+                out += [Send(sender, each) for each in lies.echo(self.core.me, message)]
+        self._expire(number, out)
+        return out
+
+    def next_round(self) -> int:
+        """Return the round in which its next timer runs out."""
+        due_ns = min(self.timers.values(), default=(1 << 62,))[0]
+        return -((self.ahead_ns - due_ns) // self.round_ns)
+
+    def _in_order(self, letters: list[Letter]) -> list[Letter]:
+        """Order by sender, from its own next one round; those of one sender by what they hold."""
+        if len(letters) < 2:
+            return letters
+        me, size = self.core.me, self.size
+        keys: list[Any] = [((by - me) % size, type(each).__name__) for by, each in letters]
+        if len(set(keys)) < len(keys):
+            pairs = zip(keys, letters, strict=True)
+            keys = [(key, repr(letter) if keys.count(key) > 1 else "") for key, letter in pairs]
+        return [letters[at] for at in sorted(range(len(keys)), key=keys.__getitem__)]
+
+    def _expire(self, number: int, out: list[Any]) -> None:
+        now_ns = number * self.round_ns + self.ahead_ns
+        while self.timers and (first := min(self.timers.values()))[0] <= now_ns:
+            del self.timers[first[1][2]]
+            self._take(TimerFired(first[1]), number, out)
+
+    def _take(self, event: Event, number: int, out: list[Any]) -> None:
+        """Hand the core an event, and at once all that it says to itself."""
+        me, waiting, now_ns = self.core.me, deque([event]), number * self.round_ns + self.ahead_ns
+        while waiting:
+            for effect in self.core.handle(waiting.popleft(), now_ns):
+                kind = type(effect)
+                if kind is SetTimer:
+                    self.timers[effect.timer_id[2]] = (now_ns + effect.delay_ns, effect.timer_id)
+                elif kind is RequestPayload:
+                    waiting.appendleft(PayloadReady(*effect))
+                elif kind is RequestBlocks:
+                    out += self._told(Send(effect.peer, BlocksRequest(*effect[1:])))
+                elif kind is Send and effect.to == me:
+                    waiting.append(received(me, signed(me, effect.message)))
+                    out.append(effect)
+                elif self.lies and kind in (Send, Broadcast):
+                    out += self._told(effect)
+                else:
+                    self.disk = effect.state if kind is Persist else self.disk
+                    out.append(effect)
+
+    def _told(self, effect: Send | Broadcast) -> list[Send]:
+        """Return what each receiver of a message gets in its place."""
+        found = []
+        for to in [effect.to] if isinstance(effect, Send) else range(self.size):
+            messages = [effect.message] * (to != self.core.me)
+            for lie, victim in self.lies:
+                if victim in (None, to):
+                    messages = [new for old in messages for new in lies.told(lie, self.core, old)]
+            found += [Send(to, message) for message in messages]
+        return found
+
+
+def received(sender: int, message: Message) -> Event:
+    """Return the event of a message whose signatures hold."""
+    if type(message) is BlocksResponse:
+        return BlocksReceived(sender, message)
+    return tuple.__new__(MessageReceived, (sender, message, True))
+
+
+class LockstepCore:
+    """Stands in a core's place during a run: in rounds at first, then as things come."""
+
+    def __init__(self, core: Any, size: int, lockstep: Lockstep) -> None:
+        self._node, self._lockstep = RoundNode(core, size, lockstep.round_ns), lockstep
+        self._letters: list[Letter] = []
+        self._restarted = self._free = False
+
+    @property
+    def chain(self) -> Any:
+        return self._node.core.chain
+
+    def handle(self, event: Event, now_ns: int) -> list[Any]:
+        node = self._node
+        if self._free:
+            return list(node.core.handle(event, now_ns + node.ahead_ns))
+        number, past_ns = divmod(now_ns, node.round_ns)
+        tick = SetTimer(_TICK, node.round_ns - past_ns)
+        if isinstance(event, MessageReceived | BlocksReceived):
+            if event.verified and event.sender != node.core.me:
+                self._letters.append(event[:2])
+            return []
+        if not isinstance(event, TimerFired):
+            if isinstance(event, Restarted):
+                self._restarted, node.disk = True, event.persisted
+            return [tick]
+        mine = [d for d in self._lockstep.deeds if (d.round, d.node) == (number, node.core.me)]
+        deeds: list[tuple[str, int | None]] = [("restart", None)] * self._restarted
+        self._free = number > self._lockstep.rounds
+        if self._free or number >= (self._lockstep.honest_from or number + 1):
+            node.lies = ()
+        out = node.play(number, self._letters, deeds + [(d.does, d.victim) for d in mine])
+        self._letters, self._restarted = [], False
+        if not self._free:
+            return [*out, tick]
+        local_ns = now_ns + node.ahead_ns
+        return out + [SetTimer(name, max(0, due - local_ns)) for due, name in node.timers.values()]

@@ -1,0 +1,278 @@
+"""A small network in rounds, the faults that can strike it, and the scenario that repeats them.
+
+What is sent in one round arrives in the next, unless the cut of the moment loses it. Faults strike
+during the first views. Cuts and lies stay for a while after that, and then all is healed.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from functools import cache
+from itertools import combinations, product
+from typing import Any, NamedTuple, TypeAlias
+
+from sim.compiled.cache import SWITCH
+from sim.compiled.finder import core
+from sim.engine.resolved import resolve
+from sim.engine.validators.lockstep import Letter, RoundNode, signed
+from sim.protocol.effects import Broadcast, Committed, Forked, Send
+from sim.protocol.hosting.replica import REPAIR
+from sim.protocol.messages import TimeoutMessage, VoteMessage, proposed_block
+from sim.protocol.types import BlockId
+from sim.protocol.words import Word
+from sim.scenario.model import validate
+from sim.settings.quantities import DURATION
+from sim.world.chance import Chance
+
+TIMER_ROUNDS = 3
+HOLD_ROUNDS = 8
+"""Rounds for which cuts and lies outlast the last fault: a timeout, and a commit after it."""
+STILL_ROUNDS = 150
+"""Rounds without a commit after which a healed network counts as standing still."""
+CUTS = ("unheard", "deaf", "apart", "alone_hears", "heal")
+CONFLICT, CONTRADICTION, STANDSTILL = "conflict", "contradiction", "standstill"
+
+
+class Step(NamedTuple):
+    """One fault. `nodes`: whom it strikes, or the liar and its victim."""
+
+    round: int
+    kind: str
+    nodes: tuple[int, ...] = ()
+
+
+Story: TypeAlias = tuple[Step, ...]
+Chain: TypeAlias = tuple[BlockId, ...]
+
+
+def cuts(size: int) -> list[tuple[str, tuple[int, ...]]]:
+    """Return all cuts: around one validator, and between any two sides. Each replaces the last."""
+    sides = (side for k in range(2, size // 2 + 1) for side in combinations(range(size), k))
+    halves = [("apart", side) for side in sides if 2 * len(side) < size or 0 in side]
+    return [("heal", ()), *((kind, (i,)) for kind in CUTS[:-1] for i in range(size)), *halves]
+
+
+@cache
+def lost_links(kind: str, nodes: tuple[int, ...], size: int) -> frozenset[tuple[int, int]]:
+    """Return the (sender, receiver) of what a cut loses."""
+    return frozenset(link for ends in _ends(kind, nodes, size) for link in product(*ends))
+
+
+def _ends(kind: str, nodes: Sequence[int], size: int) -> list[tuple[Sequence[int], Sequence[int]]]:
+    rest = [i for i in range(size) if i not in nodes]
+    out, into = (nodes, rest), (rest, nodes)
+    known: dict[str, Any] = {"unheard": [out], "deaf": [into], "apart": [out, into], "heal": []}
+    return list(known.get(kind, [(range(size), rest)]))
+
+
+class WatchedNode(RoundNode):
+    """A validator, with what it has committed and what it has promised."""
+
+    chain: Chain = ()
+    broke = ""
+    _spent = (0, 0)
+    """Of the main protocol: epoch and view of its last vote or timeout."""
+    _said: tuple[Word, ...] = ()
+    """Words that it may forget."""
+
+    def act(self, number: int, letters: list[Letter], deeds: Any = ()) -> list[Letter]:
+        """Play a round; return the messages that leave, each with its receiver."""
+        me, sent = self.core.me, list[Letter]()
+        for effect in self.play(number, letters, deeds):
+            kind = type(effect)
+            if kind is Send:
+                self._promise(effect.message)
+                if effect.to != me:
+                    sent.append((effect.to, signed(me, effect.message)))
+            elif kind is Broadcast:
+                message = signed(me, effect.message)
+                sent += [(to, message) for to in range(self.size) if to != me]
+            elif kind is Committed and not self.lies:
+                self.chain += (effect.block,)
+            elif kind is Forked and effect.kind == "finality" and not self.lies:
+                self.broke = CONFLICT
+        return sent
+
+    def _promise(self, message: Any) -> None:
+        """Note what it signs, and whether that breaks an earlier promise."""
+        if self.lies:
+            return
+        if type(message) in (VoteMessage, TimeoutMessage):
+            if type(message) is VoteMessage and message.vote[:2] <= self._spent:
+                self.broke = CONTRADICTION
+            self._spent = max(self._spent, message[0][:2])
+        elif isinstance(message, Word) and not message.durable:
+            before = [w for w in self._said if type(w) is type(message) and w[:2] == message[:2]]
+            if before and before[0].value != message.value:
+                self.broke = CONTRADICTION
+            self._said += (message,) * (not before)
+
+
+def longer(chain: Chain, other: Chain) -> Chain | None:
+    """Return the chain that holds both; None if they conflict."""
+    long, short = (chain, other) if len(chain) >= len(other) else (other, chain)
+    return long if long[: len(short)] == short else None
+
+
+Witness: TypeAlias = Callable[[int, WatchedNode, list[Letter]], None]
+"""Is shown a round's number, a validator after it, and what that one has sent."""
+
+
+class SmallNetwork:
+    """`size` validators of a protocol, given as YAML values. Raises ValueError if it can't be."""
+
+    def __init__(self, protocol: Mapping[str, Any], size: int, views: int, seed: int = 1) -> None:
+        if core() != "interpreted":
+            raise ValueError(f"machine code cannot be copied: set {SWITCH}=0")
+        self.protocol, self.size, self.seed = protocol, size, seed
+        self.round_ns, self.last_fault = 100_000_000, 1
+        # Rounds follow the protocol's own timers, and the time for faults its pace.
+        self._resolve()
+        first = self.nodes()[-1]
+        first.act(1, [])
+        own = [due for name, (due, _) in first.timers.items() if name != REPAIR]
+        if own:
+            self.round_ns = max(1, min(own) // TIMER_ROUNDS // 100_000) * 100_000
+            self._resolve()
+        rules = getattr(first.core, "rules", None)
+        self.tolerated = (size - 1) // getattr(rules, "resilience", 3)
+        self.needs_clocks: bool = getattr(rules, "synchronous_clocks", False)
+        self.last_fault = self._rounds_of(views)
+
+    @property
+    def healed(self) -> int:
+        """The first round without cuts and lies."""
+        return self.last_fault + HOLD_ROUNDS + 1
+
+    def _resolve(self) -> None:
+        plain = self.scenario(())
+        del plain["lockstep"]
+        scenario, findings = validate(plain)
+        if scenario is None:
+            raise ValueError(findings[0][1])
+        self._core = resolve(scenario, Chance(self.seed, 0)).core
+
+    def _rounds_of(self, views: int) -> int:
+        """Return the round in which, without faults, the block after so many views is proposed."""
+        begun: dict[int, int] = {}
+
+        def see(number: int, node: WatchedNode, sent: list[Letter]) -> None:
+            for block in filter(None, (proposed_block(message) for _, message in sent)):
+                begun.setdefault(block.height, number)
+
+        self.last_fault = 8 * views
+        self.play((), see)
+        return begun.get(views + 1, TIMER_ROUNDS * views)
+
+    def nodes(self) -> list[WatchedNode]:
+        return [WatchedNode(self._core(i), self.size, self.round_ns) for i in range(self.size)]
+
+    def play(self, story: Story, witness: Witness | None = None) -> tuple[str, int]:
+        """Play a story from the start; return what broke, or nothing, and the last round."""
+        return self.go_on(story, 1, dict(enumerate(self.nodes())), {}, (), witness)
+
+    def go_on(
+        self,
+        story: Story,
+        number: int,
+        nodes: dict[int, WatchedNode],
+        post: dict[int, list[Letter]],
+        chain: Chain,
+        witness: Witness | None = None,
+    ) -> tuple[str, int]:
+        """Play on from a round until something breaks, or the healed network has committed."""
+        healed, lost, goal = self.heal_of(story), frozenset[tuple[int, int]](), 1 << 30
+        liars = {step.nodes[0] for step in story if step.kind not in (*CUTS, "restart", "early")}
+        first = number
+        for number in range(first, healed + STILL_ROUNDS):
+            deeds: dict[int, list[Any]] = {}
+            for at, kind, struck in story if number <= self.last_fault or number == first else ():
+                if kind in CUTS and at <= number:
+                    lost = lost_links(kind, struck, self.size)
+                elif at == number and kind == "down":
+                    nodes.pop(struck[0], None)
+                elif at == number:
+                    deeds.setdefault(struck[0], []).append((kind, (*struck, None)[1]))
+            if number == healed:
+                lost, goal = frozenset(), len(chain) + 2
+                for node in nodes.values():
+                    node.lies = ()
+            arrived, post = post, {}
+            for me, node in nodes.items():
+                if me not in arrived and me not in deeds and 1 < number < node.next_round():
+                    continue
+                sent = node.act(number, arrived.get(me, []), deeds.get(me, ()))
+                for to, message in sent:
+                    if (me, to) not in lost:
+                        post.setdefault(to, []).append((me, message))
+                if witness is not None:
+                    witness(number, node, sent)
+                if me not in liars or number < healed:
+                    both = longer(chain, node.chain)
+                    if node.broke or both is None:
+                        return node.broke or CONFLICT, number
+                    chain = both
+            if len(chain) >= goal:
+                return "", number
+            if number == healed + HOLD_ROUNDS and self._is_excused(story):
+                return "", number
+        return STANDSTILL, number
+
+    def heal_of(self, story: Story) -> int:
+        """Return the round from which a story's network is whole, and nobody lies."""
+        last_cut = next((step.kind for step in reversed(story) if step.kind in CUTS), "heal")
+        lasting = any(step.kind not in (*CUTS, "restart", "early") for step in story)
+        return self.healed if lasting or last_cut != "heal" else self.last_fault + 1
+
+    def _is_excused(self, story: Story) -> bool:
+        return self.needs_clocks and any(step.kind == "early" for step in story)
+
+    # -- as a scenario --------------------------------------------------------------------------
+
+    def time(self, rounds: float) -> str:
+        return DURATION.format(round(rounds * 20) * self.round_ns // 20)
+
+    def scenario(self, story: Story, jitter: float = 0) -> dict[str, Any]:
+        """Return a story as YAML values. `jitter`: rounds that half of the later messages lose."""
+        time, healed = self.time, self.heal_of(story)
+        rules = list(self._rules(story, healed))
+        if jitter:
+            late = {"amount": time(jitter), "probability": "50 %", "start": time(healed)}
+            rules.append({"kind": "delay", "from": {"ids": list(range(self.size))}, **late})
+        crashes = [
+            {"kind": "crash", "nodes": {"ids": list(nodes)}, "at": time(at - 0.1)}
+            | ({"until": time(at - 0.05)} if kind == "restart" else {})
+            for at, kind, nodes in story
+            if kind in ("restart", "down")
+        ]
+        deeds = [
+            {"round": at, "does": kind, **dict(zip(("node", "victim"), nodes, strict=False))}
+            for at, kind, nodes in story
+            if kind not in (*CUTS, "restart", "down")
+        ]
+        links = {"loss": "0 %", "delays": {"kind": "constant", "delay": time(0.8)}, "rules": rules}
+        live = {"commit_within": time(STILL_ROUNDS), "after": time(healed)}
+        return {
+            "schema": "creto-sim/1",
+            "name": "story",
+            "title": "Found by explore",
+            "question": "Do the validators agree, and go on after the heal?",
+            "seed": self.seed,
+            "duration": time(healed + 2 * STILL_ROUNDS),
+            "protocol": dict(self.protocol),
+            "validators": {"count": self.size, "placement": ["aws:us-gov-west-1"]},
+            "consensus": {"timer_base": time(TIMER_ROUNDS), "leader": "round_robin"},
+            "signatures": {"kind": "custom", "size": "0 B", "sign": "0 s", "verify": "0 s"},
+            "network": {"bandwidth": "100 Gbit/s", **links},
+            "faults": crashes,
+            "lockstep": {"round": time(1), "rounds": healed - 1, "deeds": deeds},
+            "expect": [{"safety": "held"}, {"liveness": live}],
+        }
+
+    def _rules(self, story: Story, healed: int) -> Iterator[dict[str, Any]]:
+        steps = [step for step in story if step.kind in CUTS]
+        for step, end in zip(steps, [*(each.round for each in steps[1:]), healed], strict=False):
+            window = {"start": self.time(step.round), "end": self.time(end)}
+            for senders, receivers in _ends(step.kind, step.nodes, self.size):
+                ends = {"from": {"ids": list(senders)}, "to": {"ids": list(receivers)}}
+                yield {"kind": "drop", **ends, **window}

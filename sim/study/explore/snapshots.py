@@ -1,0 +1,87 @@
+"""Copies and comparable states of any core, a user's own included, without its help.
+
+A snapshot is the core pickled, with each value that never changes (a block, a word, a class, what
+validators share) replaced by its number. Equal snapshots are equal cores. A class that keeps a
+cache leaves it out by `__getstate__`, as for any pickle.
+"""
+
+from __future__ import annotations
+
+import copyreg
+import io
+import pickle
+from types import FunctionType
+from typing import Any
+
+from sim.protocol.gate import Gate
+from sim.protocol.hosting.electorate import Electorate
+from sim.protocol.hosting.replica import Replica
+from sim.protocol.ledger import Ledger
+from sim.protocol.pacemaker import ConsensusParameters
+from sim.protocol.rules import Rules
+from sim.protocol.types import TC, Block, EpochParameters, Evidence
+from sim.protocol.validator import Validator
+from sim.protocol.words import Word
+
+_SHARED = (type, FunctionType, Ledger, Electorate, ConsensusParameters, EpochParameters, Gate)
+_VALUES = (tuple, Block, TC, Evidence)
+_OF_ONE_EVENT: dict[type, dict[str, Any]] = {
+    Validator: {"_now_ns": 0, "_views": {}},
+    Replica: {"_now_ns": 0, "_applied_ns": -1, "_passes": 0, "_sender": 0, "_out": None},
+    Rules: {"now_ns": 0},
+}
+"""Attributes that no later event reads, or that are caches, and what stands for them."""
+
+
+def _value(number: int) -> Any:
+    """Stand in a snapshot for the table of values."""
+    raise NotImplementedError
+
+
+class Snapshots:
+    """Takes snapshots, and makes cores of them. It holds each value that any of them has named."""
+
+    def __init__(self) -> None:
+        self.values: list[Any] = []
+        self._by_identity: dict[int, Any] = {}
+        self._by_content: dict[str, int] = {}
+        known, reduce, table = self._by_identity.get, self._reduced, self.values.__getitem__
+
+        class Writer(pickle.Pickler):
+            def reducer_override(self, value: Any) -> Any:
+                return known(id(value)) or reduce(value)
+
+        class Reader(pickle.Unpickler):
+            def find_class(self, module: str, name: str) -> Any:
+                return table if module == __name__ else super().find_class(module, name)
+
+        self._writer, self._reader = Writer, Reader
+
+    def number(self, value: Any) -> int:
+        """Return the number of a value: the same for equal ones."""
+        if known := self._by_identity.get(id(value)):
+            return int(known[1][0])
+        number = len(self.values)
+        if isinstance(value, _VALUES):
+            number = self._by_content.setdefault(repr(value), number)
+        if number == len(self.values):
+            self.values.append(value)
+            self._by_identity[id(value)] = (_value, (number,))
+        return number
+
+    def _reduced(self, value: Any) -> Any:
+        ours = isinstance(value, _VALUES) and type(value).__module__.startswith("sim.")
+        if ours or isinstance(value, (*_SHARED, Word)):
+            return NotImplemented if value is _value else (_value, (self.number(value),))
+        blank = _OF_ONE_EVENT.get(Rules if isinstance(value, Rules) else type(value))
+        if blank is None:
+            return NotImplemented
+        return vars(copyreg)["__newobj__"], (type(value),), value.__getstate__() | blank
+
+    def take(self, core: Any) -> bytes:
+        file = io.BytesIO()
+        self._writer(file, pickle.HIGHEST_PROTOCOL).dump(core)
+        return file.getvalue()
+
+    def copy(self, snapshot: bytes) -> Any:
+        return self._reader(io.BytesIO(snapshot)).load()

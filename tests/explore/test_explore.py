@@ -1,0 +1,134 @@
+"""The search finds what is wrong and nothing else, and the engine repeats each of its stories."""
+
+from pathlib import Path
+
+import pytest
+from typer.testing import CliRunner
+
+from sim.cli.main import app
+from sim.cli.scenarios import parts_of
+from sim.engine.build import build
+from sim.record.recorder import NullRecorder
+from sim.scenario.model import validate
+from sim.study.explore.network import CONFLICT, CONTRADICTION, STANDSTILL, SmallNetwork, Step
+from sim.study.explore.search import Explorer, random_story
+from sim.study.explore.snapshots import Snapshots
+from sim.study.fuzz.draw import Die
+from sim.study.fuzz.probe import probe
+from sim.world.chance import Chance
+from tests.protocol.schedule_plants import PLANTS
+
+KINDS = ("creto", "hotstuff", "pbft", "simplex", "streamlet", "tendermint")
+WRONG = Path(__file__).parents[1] / "own/wrong.py"
+
+
+def network(kind, views=3, **settings):
+    return SmallNetwork(parts_of(kind)["protocol"] | settings, 4, views)
+
+
+class Commits(NullRecorder):
+    def __init__(self):
+        self.rows = []
+
+    def keeps(self, table):
+        return table == "commits"
+
+    def append_rows(self, table, names, rows):
+        self.rows += rows if table == "commits" else []
+
+
+@pytest.mark.parametrize("kind", KINDS)
+def test_the_engine_commits_the_same_blocks_in_the_same_rounds(kind):
+    small, die, compared = network(kind), Die(Chance(1, 0).stream(kind)), 0
+    for _ in range(25):
+        story, played, ran = random_story(die, small, 4), {}, Commits()
+        last = small.heal_of(story) - 1
+
+        def see(number, node, sent, played=played, last=last):
+            for block in node.chain if number <= last else ():
+                played.setdefault((node.core.me, block), number)
+
+        small.play(story, see)
+        world = build(validate(small.scenario(story))[0], 0, ran)
+        world.start()
+        world.advance(last * small.round_ns)
+        world.close(last * small.round_ns)
+        engine = {(row[1], row[5]): row[0] // small.round_ns for row in ran.rows}
+        honest = world.monitors.accountable
+        assert played.items() <= engine.items(), story
+        assert all(key in played for key in engine if honest >> key[0] & 1), story
+        compared += len(played)
+    assert compared > 10
+
+
+@pytest.mark.parametrize("kind", KINDS)
+def test_copies_go_on_as_their_originals_and_apart_from_them(kind):
+    small, snapshots, straight, copied = network(kind), Snapshots(), [], []
+    story = (Step(2, "deaf", (1,)), Step(4, "restart", (2,)))
+    small.play(story, lambda number, node, sent: straight.append(sent))
+
+    def exchange(number, node, sent):
+        copied.append(sent)
+        snapshot = snapshots.take(node.core)
+        assert snapshots.take(snapshots.copy(snapshot)) == snapshots.take(snapshots.copy(snapshot))
+        snapshots.copy(snapshots.take(node)).act(number + 50, [])
+        node.core = snapshots.copy(snapshot)
+
+    small.play(story, exchange)
+    assert copied == straight
+
+
+@pytest.mark.parametrize("kind", KINDS)
+def test_no_single_fault_breaks_a_shipped_protocol(kind):
+    found = Explorer(network(kind, views=2)).exhaust(1)
+    assert (found.complete, found.broke) == (1, "")
+    assert found.healed > 100
+
+
+def test_postponed_faults_save_states():
+    few, all_ = (Explorer(network("creto", 1), postpone=on).exhaust(1) for on in (True, False))
+    assert few.states < all_.states
+    assert few.played < 2 * few.states
+
+
+def test_hotstuff_as_in_its_paper_stands_still_with_one_down():
+    found = Explorer(network("hotstuff", repeat_votes=False)).exhaust(1)
+    assert (found.broke, [step.kind for step in found.story]) == (STANDSTILL, ["down"])
+
+
+def test_a_standstill_that_the_engine_does_not_show_is_a_false_alarm(monkeypatch):
+    small = network("simplex", 1)
+    monkeypatch.setattr(small, "go_on", lambda *state: (STANDSTILL, 0))
+    found = Explorer(small).exhaust(0)
+    assert (found.broke, found.false_alarms) == ("", 1)
+
+
+def test_a_vote_after_a_timeout_takes_one_fault(monkeypatch):
+    PLANTS["vote after timeout"](monkeypatch)
+    small = network("creto")
+    found = Explorer(small).exhaust(2)
+    assert (found.broke, len(found.story)) == (CONTRADICTION, 1)
+    assert "vote_safety" in probe(small.scenario(found.story)).monitors
+
+
+def test_random_stories_are_shortened():
+    found = Explorer(network(f"{WRONG}:SmallQuorum"), lambda so_far: so_far.healed > 500).wander(6)
+    assert found.broke == CONFLICT
+    assert 1 <= len(found.story) <= 3
+
+
+def test_a_careless_start_gets_its_story_picture_and_scenario(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    runner, code = CliRunner(), Path("mine.py")
+    runner.invoke(app, ["new", "--protocol", "mine.py"])
+    command = ["explore", "mine.py:MyProtocol", "--faults", "1", "--views", "2"]
+    told = runner.invoke(app, command)
+    assert (told.exit_code, "nothing up to 1 fault" in told.output) == (0, True)
+    assert runner.invoke(app, ["explore", "--faults", "5", "--minutes", "0.01"]).exit_code == 3
+    code.write_text(code.read_text().replace("if safe and", "if"))
+    told = runner.invoke(app, command)
+    assert told.exit_code == 1
+    assert "its blocks pass over their parent" in told.output
+    assert Path("results/explore/myprotocol_conflict.svg").stat().st_size > 10_000
+    again = runner.invoke(app, ["run", "results/explore/myprotocol_conflict.yaml"])
+    assert (again.exit_code, "agreement broken" in again.output) == (1, True)

@@ -60,13 +60,16 @@ def quantile_ns(counts: Mapping[int, int], ppm: int) -> int | None:
     raise AssertionError("counts are never negative")
 
 
-def open_quantile_ns(counts: Mapping[int, int], ages_ns: Mapping[int, int], ppm: int) -> int | None:
+def open_quantile_ns(
+    counts: Mapping[int, int], ages_ns: Mapping[int, int], ppm: int, *, exact: bool = False
+) -> int | None:
     """Return the time within which a share of things ends, those included that have not yet.
 
     `counts`: bucket -> how many ended; `ages_ns`: age -> how many had not. What is still under way
     counts as taking longer than its age, and says nothing beyond it (product-limit estimate: Kaplan
     and Meier, "Nonparametric estimation from incomplete observations", JASA 53, 1958). Where too
     few have ended it is the longest time seen, as `AtLeast`. Without ages it is `quantile_ns`.
+    `exact`: `counts` are by time, not by bucket.
     """
     at_risk = sum(counts.values()) + sum(ages_ns.values())
     if at_risk == 0:
@@ -75,7 +78,7 @@ def open_quantile_ns(counts: Mapping[int, int], ages_ns: Mapping[int, int], ppm:
     ages = sorted(ages_ns, reverse=True)
     end_ns = 0
     for bucket in sorted(counts):
-        end_ns = bucket_edges(bucket)[1]
+        end_ns = bucket if exact else bucket_edges(bucket)[1]
         while ages and ages[-1] < end_ns:
             at_risk -= ages_ns[ages.pop()]
         if counts[bucket]:

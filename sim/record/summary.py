@@ -129,7 +129,7 @@ def _block_latency(ppm: int, tables: Tables) -> int | None:
     ended, waiting = unfinished.block_times(tables)
     if not ended:
         return None
-    found = open_quantile_ns(ended, waiting, ppm)
+    found = open_quantile_ns(ended, waiting, ppm, exact=True)
     since_ns, end_ns = unfinished.halted_since_ns(tables), unfinished.ended_ns(tables)
     if since_ns is None or end_ns is None:
         return found

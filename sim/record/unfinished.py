@@ -13,7 +13,6 @@ from typing import TypeAlias
 
 import polars as pl
 
-from sim.record.histogram import bucket_of
 from sim.record.runs import NotRecorded
 
 Tables: TypeAlias = Callable[[str], pl.LazyFrame]
@@ -117,7 +116,7 @@ def open_ages_ns(tables: Tables, kind: str) -> dict[int, int]:
 
 
 def block_times(tables: Tables) -> tuple[dict[int, int], dict[int, int]]:
-    """Return how long proposed blocks took (bucket -> how many), and how old the open ones are.
+    """Return how long proposed blocks took (time -> how many), and how old the open ones are.
 
     Until a quorum had the block; of an orphan, the one that came in its place. The empty blocks
     that close an epoch are not there to be committed.
@@ -133,7 +132,7 @@ def block_times(tables: Tables) -> tuple[dict[int, int], dict[int, int]]:
     # What was proposed after its height was committed came too late to count.
     ended = rows.filter(pl.col("taken") >= 0)["taken"].to_list()
     waiting = rows.filter(pl.col("taken").is_null(), pl.col("age") >= 0)["age"].to_list()
-    return Counter(map(bucket_of, ended)), Counter(waiting)
+    return Counter(ended), Counter(waiting)
 
 
 def pending(tables: Tables, kind: str) -> int:

@@ -125,7 +125,7 @@ def test_orphans_take_until_the_block_in_their_place() -> None:
         block(3, "pending", 7 * S, -1),
     ]
     ended, ages = block_times(tables_of(ending=[{"time_ns": 40 * S}], blocks=blocks))
-    assert ended == {bucket_of(1 * S): 2, bucket_of(5 * S): 1}
+    assert ended == {1 * S: 2, 5 * S: 1}
     assert ages == {33 * S: 1}
 
 

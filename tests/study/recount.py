@@ -88,7 +88,7 @@ def _latencies(
         if status != "tail"
     ]
     done = pl.DataFrame({"taken": [end - at for end, at in proposed if end and end >= at]})
-    blocks = done.select(time=edge(bucket(pl.col("taken"))), n=pl.lit(1, pl.Int64))
+    blocks = done.select(time=pl.col("taken").cast(pl.Int64), n=pl.lit(1, pl.Int64))
     waits = [(ended - at, 1) for end, at in proposed if end is None]
     return {
         "block_latency": (blocks, pl.DataFrame(waits, schema=none.schema, orient="row")),
@@ -141,15 +141,6 @@ def _open(agents: pl.DataFrame, ended: int, kind: str) -> Iterator[tuple[int, in
 
 
 TWO = pl.lit(2, pl.Int64)
-
-
-def bucket(value: pl.Expr) -> pl.Expr:
-    """Return the bucket of a value: 32 an octave, one each below 64."""
-    octave = value.log(2).floor().cast(pl.Int64)
-    # The logarithm may be a hair off at powers of two.
-    octave += (TWO ** (octave + 1) <= value).cast(pl.Int64) - (TWO**octave > value).cast(pl.Int64)
-    shift = (octave - 5).clip(0)
-    return pl.when(value < 64).then(value).otherwise(shift * 32 + value // TWO**shift)
 
 
 def edge(number: pl.Expr) -> pl.Expr:

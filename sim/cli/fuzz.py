@@ -217,6 +217,7 @@ def shrink(
     from sim.settings.fields import to_plain
     from sim.study.fuzz.campaign import Failure, reduced, save
     from sim.study.fuzz.probe import probe
+    from sim.study.fuzz.shrink import MOST_PROBES
 
     file = find(scenario)
     plain: dict[str, Any] = to_plain(load_scenario(file))
@@ -227,9 +228,11 @@ def shrink(
         raise UsageError(
             f"{label(file)}: {monitor} holds; what breaks: {', '.join(found.monitors)}"
         )
-    small = reduced(Failure(0, monitor or found.monitors[0], found.breaches, plain))
+    screen, tried = console(), list[None]()
+    failure = Failure(0, monitor or found.monitors[0], found.breaches, plain)
+    with live_line(screen, lambda: f"shrinking: {len(tried)} of at most {MOST_PROBES} runs"):
+        small = reduced(failure, lambda: tried.append(None))
     folder = Path() if ships(file) else file.parent
     path = save(small, out or folder / f"{file.stem}_small.yaml")
-    screen = console()
     screen.out(f"{small.monitor}: {plural(small.lines, 'line')}, found in {small.probes} runs")
     screen.out(path)

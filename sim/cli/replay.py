@@ -71,6 +71,8 @@ def replay(
     stretch = _stretch(first, from_, to, point, replicate)
     screen = console()
     screen.out(f"replaying {_seconds(stretch.from_ns)} to {_seconds(stretch.to_ns)} of {run}")
+    if len(first.settings) > 1:
+        screen.out(f"point {stretch.point}, replicate {stretch.replicate}")
     with run_progress(screen) as status:
         outcome = run_again(
             first,

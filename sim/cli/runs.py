@@ -24,6 +24,7 @@ from sim.cli.exit_codes import (
     INCONCLUSIVE,
     INTERNAL,
     MET,
+    USAGE,
     UsageError,
     command_line,
     invocation,
@@ -175,6 +176,12 @@ def _supervise(
         remedy = f"; {command_line('resume', folders[0])} goes on" if folders else ""
         raise UsageError(f"{error}{remedy}") from None
     run = open_run(outcome.path)
+    texts = (text for result in outcome.results for text in result.evidence)
+    if own := next((text for text in texts if "AuthorError: " in text), None):
+        # Its author has to mend the file: nothing is to be resumed.
+        print_error(own.partition("AuthorError: ")[2])
+        screen.out(outcome.path)
+        return USAGE
     print_verdict(screen, outcome)
     screen.out(supervision_line(run.summary["supervision"]), style="dim")
     _print_points(screen, run, (), 0.95)

@@ -29,6 +29,8 @@ class Rules:
     """The total weight is more than so many times f: 3 for n >= 3f + 1, 5 for n >= 5f + 1."""
     chained: ClassVar[bool] = True
     """Whether blocks have one parent. If not, `commit` makes a block's whole history final."""
+    synchronous_clocks: ClassVar[bool] = False
+    """Whether it goes on only while clocks agree: `explore` then asks no commit after a jump."""
 
     def __init__(self, replica: Replica) -> None:
         electorate, heard = replica.electorate, replica.heard
@@ -100,8 +102,23 @@ class AuthorError(Exception):
             return error
         file, line, column, text = place
         said = f"{type(error).__name__}: {error}"
+        if isinstance(error, TypeError | AttributeError):
+            calls = [each for each in _CALLS if f"self.{each.partition('(')[0]}(" in text]
+            occasion += "".join(f"\n  it is {each}" for each in calls)
         return cls(f"{file}:{line}:{column}: {said}\n    {text}\n  {occasion}")
 
 
+_CALLS = (
+    "say(Phase, view, value, height)",
+    "said(Phase, view, height)",
+    "propose(Phase, view, parent_id, height)",
+    "proposal(Phase, by, view, height)",
+    "certificate(Phase, block)",
+    "parent(block)",
+    "block(block_id)",
+    "commit(block_id)",
+    "timer(name, after_ns, about)",
+)
+"""Calls whose arguments are easily mixed up."""
 OWN_MARK = "__creto_sim_own__"
 """A global of each module that was loaded as a user's own."""

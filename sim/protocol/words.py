@@ -130,7 +130,7 @@ def parts(message: Any) -> list[Any]:
 
 def fits(value: Any, holds: Any) -> bool:
     """Return whether a value has the type that a phase `holds`."""
-    if type(value) is holds:
+    if type(value) is holds or (value is None and holds is None):
         return True
     kinds = get_args(holds)
     if get_origin(holds) is UnionType:

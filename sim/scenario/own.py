@@ -6,9 +6,11 @@ Checking runs the files' code. Must not know how the classes are used in a run.
 from __future__ import annotations
 
 import ast
+import inspect
 import os
 from collections.abc import Iterator, Mapping
 from copy import deepcopy
+from difflib import get_close_matches
 from pathlib import Path, PurePosixPath
 from typing import Any
 
@@ -110,6 +112,7 @@ def checked(plain: Mapping[str, Any]) -> tuple[list[Finding], list[ScenarioError
                 errors.append(ScenarioError(_shown(kind, place[0]), *place[1:3], said))
             continue
         findings += [((*path, "settings", *inside), text) for inside, text in wrong]
+        findings += [((*path, "kind"), text) for text in _misfits(made, base)]
         if base is Rules:
             errors += [
                 ScenarioError(_shown(kind, file), node.lineno, node.col_offset + 1, text)
@@ -121,6 +124,26 @@ def checked(plain: Mapping[str, Any]) -> tuple[list[Finding], list[ScenarioError
 def _shown(kind: str, name: str) -> str:
     """Return the path of one of a kind's files, as its author would open it."""
     return os.path.relpath(kind.file.with_name(name)) if isinstance(kind, OwnKind) else name
+
+
+def _misfits(made: type, base: type) -> Iterator[str]:
+    """Yield the methods that nothing would call, for their name or their parameters."""
+    called = {n: f for n, f in inspect.getmembers(base, inspect.isfunction) if n[0] != "_"}
+    own = {n: f for n, f in inspect.getmembers(made, inspect.isfunction) if n[0] != "_"}
+    untouched = [name for name in called if own.get(name) is called[name]]
+    if len(untouched) == len(called):
+        yield f"`{made.__name__}` has none of the methods {', '.join(called)}"
+    for name, method in own.items():
+        if name not in called:
+            for meant in get_close_matches(name, untouched, 1, 0.88):
+                yield f"nothing calls `{made.__name__}.{name}`; did you mean `{meant}`?"
+            continue
+        wanted = inspect.getfullargspec(called[name])
+        try:
+            inspect.signature(method).bind(*wanted.args, **dict.fromkeys(wanted.kwonlyargs))
+        except TypeError:
+            taken = ", ".join(wanted.args + wanted.kwonlyargs)
+            yield f"`{made.__name__}.{name}` must take ({taken})"
 
 
 def _mistakes(protocol: type[Rules], kind: OwnKind) -> Iterator[tuple[str, Any, str]]:
@@ -141,7 +164,8 @@ def _mistakes(protocol: type[Rules], kind: OwnKind) -> Iterator[tuple[str, Any, 
                 yield file, node, f"`{name}` {_CHANCE}"
             case ast.Call(ast.Attribute(attr=act), [ast.Name() as phase, *_]) if act in _SPEAKING:
                 said[phase.id] = (file, node)
-                spoken_at.add(phase)
+                if not any(each.arg == "proof" for each in node.keywords):
+                    spoken_at.add(phase)  # With a proof it may be there just to pass that on.
             case ast.Name(id=name) | ast.Attribute(attr=name) if node not in spoken_at:
                 read.add(name)
     for name in [each.__name__ for each in phases_of(protocol)]:

@@ -6,7 +6,7 @@ without (`rules/protocol.py` does).
 
 from __future__ import annotations
 
-from dataclasses import asdict
+from dataclasses import fields
 from typing import Annotated, Any, Literal, TypeAlias
 
 from sim.protocol.rules import Rules
@@ -87,7 +87,8 @@ def rules_of(protocol: Protocol) -> tuple[type[Rules], dict[str, Any]]:
     if isinstance(protocol, OwnProtocol):
         rules = load(protocol.kind)
         return rules, settings_of(rules, Rules, protocol.settings)[0]
-    stated = {k: v for k, v in asdict(protocol).items() if k != "kind" and v is not None}
+    values = {item.name: getattr(protocol, item.name) for item in fields(protocol)[1:]}
+    stated = {name: value for name, value in values.items() if value is not None}
     return load(f"sim.protocol.baselines.{protocol.kind}:{type(protocol).__name__}"), stated
 
 

@@ -12,6 +12,7 @@ import builtins
 import codecs
 import hashlib
 import importlib
+import inspect
 import linecache
 import os
 import re
@@ -20,13 +21,13 @@ import typing
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from dataclasses import MISSING, dataclass, fields
-from functools import cache
+from functools import cache, partial
 from importlib.util import decode_source
 from pathlib import Path, PurePath
 from types import ModuleType
 from typing import Annotated, Any, TypeAlias
 
-from sim.protocol.rules import OWN_MARK
+from sim.protocol.rules import OWN_MARK, AuthorError
 from sim.settings.errors import Finding, Key
 from sim.settings.fields import Count, Flag, Marker, Text, duration, share, size, yaml_key
 from sim.settings.fields import marker_of as stated_marker
@@ -39,6 +40,7 @@ Sources: TypeAlias = tuple[tuple[str, bytes], ...]
 COPIES = "own"
 """The folder in which a run keeps the files, beside its scenario."""
 PATTERN = r"(?:.+\.py|[A-Za-z_][\w.]*):[A-Za-z_]\w*"
+_OF_EFFECTS = ("begin", "change", "edit", "on_alarm")
 _BY_UNIT = {"ns": duration("0 s", "365 d"), "bytes": size("0 B", "1 GiB"), "ppm": share()}
 _BY_TYPE = {int: Count(-(2**62), 2**62), bool: Flag(), str: Text(1_000)}
 
@@ -188,7 +190,28 @@ def instance(part: Any, base: type) -> Any:
     values, _ = settings_of(kind, base, part.settings)
     for name, value in (stated | values | {"kind": str(part.kind)}).items():
         object.__setattr__(made, name, value)
+    for name, method in inspect.getmembers(made, inspect.ismethod):
+        if hasattr(base, name) and getattr(method, "__globals__", {}).get(OWN_MARK):
+            object.__setattr__(made, name, partial(_call, method))
     return made
+
+
+def _call(method: Any, *given: Any, **named: Any) -> Any:
+    """Call a method of a user's own. An error says what it was called with."""
+    try:
+        result = method(*given, **named)
+        result = list(result) if inspect.isgenerator(result) else result
+    except Exception as error:
+        shown = (str(each) if isinstance(each, int) else type(each).__name__ for each in given)
+        pairs = map("=".join, zip(inspect.signature(method).parameters, shown, strict=False))
+        raise AuthorError.of(error, f"in {method.__name__}({', '.join(pairs)})") from None
+    if method.__name__ in _OF_EFFECTS and type(result) not in (list, tuple):
+        code = method.__code__
+        place = f"{PurePath(code.co_filename).name}:{code.co_firstlineno}:1"
+        raise AuthorError(
+            f"{place}: `{method.__name__}` must yield effects, or return a list of them"
+        )
+    return result
 
 
 @dataclass(frozen=True, slots=True)

@@ -397,7 +397,7 @@ class Capacity:
     @property
     def forecasts(self) -> tuple[Forecast, ...]:
         """Extrapolations to the populations of `AHEAD`, by lines through the unsaturated trials."""
-        if not grows(self.plan.of):
+        if not grows(self.plan.of) or self.scenario.agents is None:
             return ()
         seconds = self.plan.duration_ns / 1e9
         series: dict[str, list[tuple[float, float]]] = {}

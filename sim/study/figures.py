@@ -439,7 +439,7 @@ def traffic(data: RunData) -> Figure | None:
     totals = rows.group_by("name").agg(pl.col("bytes").sum()).sort("bytes", descending=True)
     names = totals["name"].to_list()
     shown, rest = names[: len(COLOURS) - 1], names[len(COLOURS) - 1 :]
-    parts = [*([name] for name in shown), rest]
+    parts = [*([name] for name in shown), *[rest] * bool(rest)]
     stacks = [
         data.by_second(rows.filter(pl.col("name").is_in(of)), "bytes") / 125e6 for of in parts
     ]

@@ -251,13 +251,13 @@ def cluster_lines(shown: Scene, nodes: Sequence[int]) -> tuple[ClusterViewLine, 
         instant = list(group)
         for seen in instant:
             cluster.take(seen)
-        if time_ns < shown.stretch.from_ns:
-            continue
         for seen in instant:
             key, text = _event(seen, together[seen.kind, time_ns, seen.note])
             if text and key not in told:
                 told[key] = None
-                lines.append(ClusterViewLine(time_ns, cluster.place, cluster.glyphs(nodes), text))
+                if time_ns >= shown.stretch.from_ns:
+                    glyphs = cluster.glyphs(nodes)
+                    lines.append(ClusterViewLine(time_ns, cluster.place, glyphs, text))
     return tuple(lines)
 
 
@@ -272,7 +272,7 @@ def _event(seen: ReplayEvent, all_: Sequence[int]) -> tuple[tuple[object, ...], 
     words = {
         "proposed": f"{who}proposes",
         "timed_out": f"{who}gives up first",
-        "certified": f"{who}certifies, {seen.note}",
+        "certified": f"{who}certifies v{seen.view}, {seen.note}",
         "timeout_certified": f"{who}ends the view, {seen.note}",
         "committed": f"{who}commits first, {seen.note}",
     }

@@ -51,6 +51,8 @@ class Expectations:
 
 def own_amount(scenario: Scenario, of: Resource) -> int:
     """Return how much of a resource the scenario states; Unworkable where it has none."""
+    if of == "load" and scenario.clients is not None:
+        return WHOLE
     if of in ("load", "agents") and scenario.agents is None:
         raise Unworkable(f"capacity of {of} needs agents, and the scenario has none")
     if of == "load":
@@ -112,7 +114,8 @@ def turned(scenario: Scenario, of: Resource, amount: int) -> Scenario:
             placement = replace(placement, amounts=placement.counts(amount))
         validators = replace(scenario.validators, count=amount, placement=placement)
         return replace(scenario, validators=validators)
-    assert scenario.agents is not None
+    if scenario.agents is None:
+        return replace(scenario, clients=_scaled(scenario.clients, amount))
     if of == "agents":
         return replace(scenario, agents=replace(scenario.agents, count=amount))
     workload = _loaded(scenario.agents.workload, amount)

@@ -120,7 +120,7 @@ def _chain_loads(
 
     Blocks of an epoch's tail are empty by rule and left out, as are those of the warm-up.
     """
-    if scenario.agents is None:
+    if scenario.agents is None and scenario.clients is None:
         return []
     blocks = (
         run.table("blocks", point=point, replicate=replicate)
@@ -141,6 +141,8 @@ def _chain_loads(
         mean = int(blocks[lane].sum()) * _MILLIONTHS // whole
         peak = int(blocks[lane].to_numpy().max()) * _MILLIONTHS // limit
         loads.append(ClassLoad("block", lane, mean, mean, peak, -1, ""))
+    if scenario.agents is None:
+        return loads
     # What the first block holds was checked before the stretch between first and last began.
     stretch_ns = int(blocks["proposed_ns"][-1] - blocks["proposed_ns"][0])
     return loads + _dissemination_loads(blocks[1:], scenario, stretch_ns)

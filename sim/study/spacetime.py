@@ -35,7 +35,7 @@ HEADED = 600
 _MS = 1e6
 _MARKS: dict[str, tuple[str, str, str]] = {
     "proposed": ("s", COLOURS[0], "proposes"),
-    "certified": ("D", COLOURS[2], "has a certificate"),
+    "certified": ("D", COLOURS[2], "certifies first"),
     "timeout_certified": ("D", COLOURS[3], "has a timeout certificate"),
     "timed_out": ("v", COLOURS[1], "gives up"),
     "committed": ("o", INK, "commits"),
@@ -127,7 +127,7 @@ def _messages(axis: Axes, rows: pl.DataFrame, rank: dict[int, int], start: int) 
             for begin, end in whole:
                 arrow = FancyArrowPatch(
                     begin, end, arrowstyle="-|>", mutation_scale=5, shrinkA=0, shrinkB=0,
-                    color=colour, lw=0.7, alpha=alpha, zorder=2,
+                    color=colour, lw=0.7, alpha=alpha, zorder=2 + (kind == "proposal"),
                 )  # fmt: skip
                 axis.add_patch(arrow)
         else:

@@ -210,7 +210,9 @@ def _label_x_axis(axes: Axes, axis: Axis, places: Sequence[float]) -> None:
     if ordered[0] > 0 and ordered[-1] / ordered[0] >= 100:
         axes.set_xscale("log")
     elif len(ordered) <= 8 and all(b - a >= least for a, b in pairwise(ordered)):
-        axes.set_xticks(ordered, [f"{place:.4g}" for place in ordered])
+        axes.set_xticks(
+            ordered, [f"{place:,.0f}" if place >= 1e3 else f"{place:.4g}" for place in ordered]
+        )
 
 
 def _slant(axis: Axis) -> int:

@@ -312,6 +312,21 @@ def with_baselines() -> list[dict[str, Any]]:
     ]
 
 
+def with_own_classes() -> list[dict[str, Any]]:
+    """Return worlds with classes of one's own, clients, a scheme, and a beginning in rounds."""
+    file, who = Path(__file__).parents[2] / "scenarios/own/disorder.py", {"nodes": {"ids": [0]}}
+    own = {
+        "protocol": {"kind": "sim.protocol.baselines.simplex:Simplex"},
+        "adversaries": [{"kind": f"{file}:LateFinalize", "settings": {"amount": "1 ms"}, **who}],
+        "faults": [{"kind": f"{file}:Brownout", "at": "0 s", **who}],
+        "monitors": [{"kind": f"{file}:FewViewsLost"}],
+        "clients": {"rate": "100 /s"},
+        "signatures": {"kind": "bls"},
+    }
+    rounds = {"round": "10 ms", "rounds": 3, "deeds": [{"round": 1, "node": 0, "does": "early"}]}
+    return [{**HOTSTUFF, "duration": "500 ms", **own}, {"duration": "500 ms", "lockstep": rounds}]
+
+
 def names(wanted: Iterable[Field]) -> str:
     return " ".join(sorted(f"{kind.__name__}.{name}" for kind, name in wanted))
 
@@ -350,6 +365,10 @@ def scenario_field_counts(kind: type[Any], module: str) -> bool:
         beside = "sim.scenario.checks"
     elif kind.__module__ == "sim.scenario.alerts":
         beside = "sim.scenario.alert"
+    elif kind.__name__ in ("Pbft", "HotStuff", "OwnProtocol"):
+        beside = "sim.scenario.protocols"
+    elif kind.__name__.startswith("Own"):
+        beside = "sim.settings.own"
     elif kind.__name__ in STAKES + PLACES:
         beside = "sim.scenario.exposure"
     elif kind.__module__.startswith(("sim.attacks", "sim.faults", "sim.settings.", "sim.world.")):
@@ -365,7 +384,7 @@ def test_every_field_of_a_scenario_is_read(tmp_path: Path) -> None:
     kinds = reachable(Scenario)
     assert len(kinds) > 60
     worlds = [*everywhere(), *with_agents(), one_of_each(), one_of_each_fault(), *with_baselines()]
-    worlds += [*everything(), every_setting()]
+    worlds += [*everything(), every_setting(), *with_own_classes()]
     # A standby reads most of its settings only once a region is lost, and back.
     recovered = sections(standby="backup", state="10 MB", fail_back=fixed("1 s"))
     worlds.append({**recovered, "duration": "30 s", "faults": [lost(at="2 s", until="16 s")]})

@@ -53,7 +53,7 @@ def test_the_start_runs_as_it_is_and_is_never_overwritten():
     assert cli("new", "--protocol", CODE).exit_code == 2
 
 
-@pytest.mark.parametrize("name", ["disorder", "waves"])
+@pytest.mark.parametrize("name", ["disorder", "minimmit", "waves"])
 def test_shipped_examples_are_met(name):
     assert sim.run(ROOT / f"scenarios/own/{name}.yaml").verdict.outcome == "met"
 
@@ -183,6 +183,32 @@ def test_a_run_fails_at_the_authors_line_and_records_it(old, new, words):
     for text in (told.output, Path("results/mine/latest/manifest.json").read_text()):
         assert f"mine.py:{line}:" in text
         assert words in text
+
+
+def test_a_study_ends_with_its_authors_error():
+    line = edit("self.parent(block)", "self.parent(block.id)")
+    told = cli("run", SCENARIO, *SETS, "--replicates", 2, "--workers", 1)
+    assert (told.exit_code, "resume" in told.output) == (2, False)
+    assert f"mine.py:{line}:" in told.output
+    assert "it is parent(block)" in told.output
+
+
+@pytest.mark.parametrize(
+    ("base", "method", "words"),
+    [
+        ("Invariant", "commited(self, node, now_ns, block): pass", "did you mean `committed`"),
+        ("Invariant", "committed(self, block): pass", "must take (self, node, now_ns, block)"),
+        ("Invariant", "entered(self, node, now_ns, view): 1 // 0", "(node=0, now_ns=0, view=1)"),
+        ("ValidatorAttack", "change(self, me, effect, now_ns): return effect", "must yield"),
+    ],
+)
+def test_mistakes_in_attacks_and_invariants(base, method, words):
+    imports = "from sim.attacks.base import *\nfrom sim.protocol.invariant import *"
+    Path("x.py").write_text(f"{imports}\nclass X({base}):\n    def {method}\n")
+    part = "monitors=[{" if base == "Invariant" else "adversaries=[{nodes: {ids: [1]}, "
+    told = cli("run", SCENARIO, *SETS, "--set", part + "kind: 'x.py:X'}]")
+    assert told.exit_code == 2
+    assert words in told.output
 
 
 def test_blocks_that_nothing_commits_are_explained(caplog):

@@ -162,15 +162,21 @@ class ChainRows:
 
     # -- chain --------------------------------------------------------------------------------
 
-    def first_certificate(self, certificate: Certificate) -> Certified | None:
+    def first_certificate(
+        self, node: int, now_ns: int, certificate: Certificate
+    ) -> Certified | None:
         """Return the observation of a certificate of words, if it is the first of its block."""
         _, view, height, value, signers, _ = certificate
         record, pinned = self._blocks.get(value), self._fixed
         if record is None or record.certified_ns >= 0 or record.block.view != view or not pinned:
             return None
         weight = sum([pinned.weights.weights[who] for who in signers_of(signers)])
-        enough = weight >= pinned.quorum
-        return Certified(QC(height, view, value, signers), weight) if enough else None
+        seen = Certified(QC(height, view, value, signers), weight)
+        if weight >= pinned.quorum:
+            return seen
+        # Smaller quorums need not overlap: it is recorded, and no monitor judges it.
+        self._certified(node, now_ns, seen)
+        return None
 
     def _certified(self, node: int, now_ns: int, seen: Certified) -> None:
         qc = seen.qc

@@ -195,7 +195,7 @@ class Driver(MessageReceiver):
 
     def _assembled(self, node: Node, certificate: Certificate) -> None:
         self.transport.remember(node, ((certificate.signed_bytes(), 0),))
-        seen = self._chain_rows.first_certificate(certificate)
+        seen = self._chain_rows.first_certificate(node.id, self.queue.now_ns, certificate)
         if seen is not None:
             self._monitors.observe(node.id, self.queue.now_ns, seen)
 

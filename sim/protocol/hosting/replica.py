@@ -154,10 +154,11 @@ class Replica:
         """Return where it stands and what it has heard last, as a sentence."""
         heard = [
             f"{phase.__name__} of view {view} by weight {tally.weight:,}"
+            + (f" of the {tally.quorum:,} needed" if tally.weight < tally.quorum else "")
             for (phase, view, _), tally in list(self.heard.slots.items())[-4:]
         ]
         place = f"validator {self.me} is in view {self.view}"
-        quorum = f"a quorum is {self.electorate.quorum:,}"
+        quorum = f"f is {self.electorate.faults:,} of {self.electorate.total:,}"
         return f"{place} and has heard {', '.join(heard) or 'nothing'}; {quorum}"
 
     def _apply(self) -> None:

@@ -82,7 +82,14 @@ def _drawn(die: Die, drawn: Settings, resilience: int) -> Settings:
         rules += drawing.rules(die, everyone, heal_ms)
     else:
         share = f"{die.pick((10, 25, 40))} %"
-        rules.append({"kind": "drop", "probability": share, "end": time_text(heal_ms)})
+        rules.append(
+            {
+                "kind": "drop",
+                "from": {"ids": everyone},
+                "probability": share,
+                "end": time_text(heal_ms),
+            }
+        )
     if die.chance(20):
         drawn["clients"] = {"rate": "20 /s"}
     longest_ms = 4 * _TIMER_MS
@@ -109,6 +116,6 @@ def _squalls(die: Die, everyone: list[int], heal_ms: int) -> Iterator[Settings]:
         middle = time_text(start_ms + die.whole(50, _TIMER_MS))
         unheard, deaf = ({"ids": [die.pick(everyone)]} for _ in range(2))
         yield {"kind": "drop", "from": unheard, "start": middle, "end": time_text(end_ms)}
-        lossy = {"to": deaf} if die.chance(70) else {"probability": "30 %"}
+        lossy = {"to": deaf} if die.chance(70) else {"to": {"ids": everyone}, "probability": "30 %"}
         yield {"kind": "drop", **lossy, "start": time_text(start_ms), "end": middle}
         start_ms = end_ms

@@ -164,7 +164,7 @@ class _Source:
                 return failure
         late = self.until_s is not None and time.monotonic() >= self.until_s
         enough = self.runs is not None and self.given >= self.runs
-        if late or enough or len(self.found) >= self.most:
+        if late or enough or len(self.found) >= self.most or "error" in self.found:
             return None
         size = BATCH if self.runs is None else min(BATCH, self.runs - self.given)
         batch = FuzzTask(self.seed, self.first + self.given, size, self.parts)
@@ -219,14 +219,23 @@ def work(task: Task) -> Result:
     return tally, failures
 
 
-def reduced(failure: Failure) -> Failure:
-    """Shrink a scenario as long as its monitor breaks."""
+def reduced(failure: Failure, tried: Callable[[], object] = int) -> Failure:
+    """Shrink a scenario as long as its monitor breaks; call `tried` for each that is run."""
     start, monitor = dict(failure.plain), failure.monitor
     if monitor != "liveness" and len(start["expect"]) > 1:
         start["expect"] = [c for c in start["expect"] if "liveness" not in c] or start["expect"]
     healed = monitor in COME_ABOUT
+    broke_ns = next((each.time_ns for each in failure.breaches if each.monitor == monitor), 0)
+
+    def fails(plain: dict[str, Any]) -> bool:
+        tried()
+        return monitor in probe(plain).monitors
+
     with rare_collections():
-        shrunk = shrink(start, lambda each: monitor in probe(each).monitors, healed=healed)
+        # First end it where it breaks: all further runs are that much shorter.
+        short = start | {"duration": f"{broke_ns // 10**9 + 1} s"}
+        start = short if not healed and fails(short) else start
+        shrunk = shrink(start, fails, healed=healed)
     return replace(failure, plain=shrunk.plain, lines=shrunk.lines, probes=shrunk.probes)
 
 

@@ -73,8 +73,8 @@ def probe(plain: Mapping[str, Any]) -> Found:
         violations = world.close(scenario.duration_ns)
     except Exception as error:
         breach = BrokenInvariant(INTERNAL_ERROR, 0, f"{type(error).__name__}: {error}")
-        if isinstance(told := AuthorError.of(error, "in a random scenario"), AuthorError):
-            breach = BrokenInvariant("error", 0, str(told))
+        if isinstance(error, AuthorError):
+            breach = BrokenInvariant("error", 0, str(error))
         return Found((breach,), over=False, conflicts=False)
     over = _asks_for_conflict(scenario) or may_disagree(world)
     conflicts = any(violation.monitor == "agreement" for violation in violations)

@@ -1,0 +1,76 @@
+"""Minimmit: n >= 5f + 1. A view ends at 2f + 1 votes, and its block is final at n - f.
+
+Written after the authors' specification, whose sections the comments name:
+github.com/commonwarexyz/monorepo, pipeline/minimmit/minimmit.md, commit 11ec5606baad.
+Unlike there, a forwarded certificate travels in a signed word, at most one for each view.
+"""
+
+from sim.protocol.rules import Ballot, BlockWord, Rules, Word
+
+
+class Notarize(Ballot):
+    """For the leader's block."""
+
+
+class Nullify(Ballot):
+    """For passing over the view."""
+
+
+class Proposal(BlockWord):
+    """The leader's block, and its vote."""
+
+    counts_as = Notarize
+
+
+class Forward(Word):
+    """Carries the certificate that ended a view."""
+
+    holds = None
+
+
+class Minimmit(Rules):
+    resilience = 5
+    delta_ns: int = 200_000_000
+
+    def quorum_of(self, phase):
+        return 2 * self.f + 1
+
+    def upon(self):
+        view, leader = self.view, self.leader(self.view)
+        notarized, nullified = self.high(Notarize), self.high(Nullify)
+
+        # 8.4: the votes that notarize a block go on to make it final.
+        for each in self.certificates(Notarize):
+            if self.said(Notarize, each.view).weights.get(each.value, 0) >= self.quorum:
+                self.commit(each.value)
+
+        # 8.1 to 8.3: propose, vote or time out; only one of them in a view.
+        late = self.timer("view", 2 * self.delta_ns, view)
+        if not self.spoke(Notarize, view) and not self.spoke(Nullify, view):
+            block = self.proposal(Proposal, leader, view)
+            if block and self.may_extend(self.parent(block)):
+                self.say(Notarize, view, block.id)
+            elif late:
+                self.say(Nullify, view)
+            elif leader == self.me and self.nullified_since(notarized.view):
+                self.propose(Proposal, view, notarized.value, proof=[notarized])
+
+        # 8.6: give the view up once the block that I voted for cannot become final.
+        votes = self.said(Notarize, view).by
+        if self.me in votes:
+            against = {by for by, vote in votes.items() if vote.value != votes[self.me].value}
+            if self.weight(against.union(self.said(Nullify, view).by)) > 2 * self.f:
+                self.say(Nullify, view)
+
+        # 8.4, 8.5: either certificate ends the view, and is passed on.
+        for proof in (notarized, nullified):
+            if proof.view >= self.view:
+                self.say(Forward, proof.view, None, proof=[proof])
+                self.enter(proof.view + 1, timeout=proof is nullified)
+
+    def may_extend(self, parent):
+        return self.certificate(Notarize, parent) and self.nullified_since(parent.view)
+
+    def nullified_since(self, view):
+        between = range(view + 1, self.view)
+        return view < self.view and all(self.said(Nullify, each).certificate for each in between)

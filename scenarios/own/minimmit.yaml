@@ -1,0 +1,17 @@
+# yaml-language-server: $schema=../../sim/scenario/schema.json
+schema: creto-sim/1
+title: Minimmit with constant delays
+question: Is a block final two delays after it was proposed?
+duration: 10 s
+
+protocol: {kind: "minimmit.py:Minimmit", settings: {delta: 100 ms}}
+validators: {count: 6, placement: [aws:eu-central-1]}
+network: {bandwidth: 1 Gbit/s, delays: {kind: constant, delay: 50 ms}}
+consensus: {timer_base: 1 s, leader: round_robin}
+signatures: {kind: ed25519}
+clients: {rate: 200 /s, size: 512 B}
+
+expect:
+  - safety: held
+  - liveness: {commit_within: 3 s}
+  - {metric: block_latency_p50, at_least: 100 ms, at_most: 102 ms}

@@ -148,8 +148,8 @@ operations:
     at: 20 s
 crypto:
   signatures: modelled
-  suite: pqcrypto
-  costs: pqcrypto
+  suite: pycryptodome
+  costs: pycryptodome
 agents:
   count: 1000000
   placement:

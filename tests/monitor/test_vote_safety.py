@@ -321,8 +321,8 @@ def test_a_run_in_which_nobody_asks_for_a_tc(
 def test_a_run_in_which_timeouts_hide_the_lock(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """A restart of all makes everybody time out."""
-    blink = crash([0, 1, 2, 3], "1010 ms", "1020 ms")
+    """Two of four are down for longer than the timer, so the others time out."""
+    blink = crash([2, 3], "800 ms", "1500 ms")
     settings: dict[str, Any] = {"duration": "3 s", "faults": [blink]}
     assert ran(tmp_path / "sound", **settings).verdict == "met"
     monkeypatch.setattr(SafetyRules, "timeout", hide_the_lock)

@@ -390,7 +390,10 @@ class Player:
         def done() -> bool:
             return watch.top > before and all(watch.height(i) > before for i in waited)
 
-        until_ns, stated_ns = 0, self._stated_ns(waited)
+        def front() -> int:
+            return max(map(watch.height, waited), default=0)
+
+        until_ns, stated_ns, held = 0, self._stated_ns(waited), front()
         while until_ns < (bound_ns if setup.live else min(bound_ns, HOPELESS_NS)):
             forging = setup.restless and until_ns < 20 * FORGED_EVERY_NS
             later_ns = until_ns + (FORGED_EVERY_NS if forging else HOPELESS_NS)
@@ -401,7 +404,7 @@ class Player:
                 self._forge(rng.getrandbits(30), rng.getrandbits(30))
             elif not self._can_commit(waited):
                 return
-            elif until_ns >= stated_ns and watch.top == before and not watch.too_many:
+            elif until_ns >= stated_ns and front() == held and not watch.too_many:
                 raise Broken("bound", f"no commit within {stated_ns // MS} ms of the heal")
         if setup.live and not watch.too_many:
             behind = [(i, world.cores[i].epoch, world.cores[i].view) for i in waited]
@@ -414,7 +417,8 @@ class Player:
             return BOUND_NS
         core = max(cores, key=lambda each: (each.epoch, each.view))
         up = [core.leader(core.view + ahead) in waited for ahead in range(1, 60)]
-        first = next((at for at in range(len(up)) if up[at : at + 3] == [True] * 3), len(up))
+        # The view after the cut's own may be lost whoever leads it.
+        first = next((at for at in range(1, len(up)) if up[at : at + 3] == [True] * 3), len(up))
         lost = sum(not all(up[at : at + 2]) for at in range(first))
         return healing_ns(core.parameters, lost, 60 * MS)
 

@@ -6,7 +6,7 @@ question: >-
   blocks out of the others' trees? Expected: no, four of one leader and view are kept, two of
   them convict it, and the chain goes on without it from the next epoch.
 seed: 1
-duration: 8 s
+duration: 14 s
 
 network: {bandwidth: 1 Gbit/s}
 validators: {count: 7, placement: [aws:us-gov-west-1]}
@@ -24,3 +24,4 @@ expect:
   - safety: held
   - liveness: {commit_within: 3 s}
   - {metric: offenders_punished, at_least: 1}
+  - {metric: epochs, at_least: 2}

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import time
+from itertools import count
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
@@ -131,6 +132,8 @@ def _tell(screen: Console, network: SmallNetwork, found: Exploration, out: Path)
     if told.broke == STANDSTILL:
         screen.print(f"Nothing more becomes final. In the end {told.standing()}.")
     name = f"{network.protocol['kind'].rpartition(':')[2].lower()}_{told.broke}"
+    names = (name + f"_{number}" * (number > 1) for number in count(1))
+    name = next(each for each in names if not (out / f"{each}.yaml").exists())
     told.save(file := out / f"{name}.yaml")
     outcome = run(file, out, command=invocation())
     screen.out(f"{command_line('run', file)} repeats it: {outcome.verdict.outcome}")

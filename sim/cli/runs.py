@@ -182,6 +182,8 @@ def _supervise(
         print_error(own.partition("AuthorError: ")[2])
         screen.out(outcome.path)
         return USAGE
+    if len(outcome.results) == 1:
+        _print_stored_headlines(screen, run)
     print_verdict(screen, outcome)
     screen.out(supervision_line(run.summary["supervision"]), style="dim")
     _print_points(screen, run, (), 0.95)

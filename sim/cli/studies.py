@@ -130,7 +130,7 @@ def baselines(
     seed: Annotated[int, typer.Option(min=0, help="Seed of signing times and turns.")] = 1,
     out: DataFolder = Path("results/baselines"),
 ) -> None:
-    """Compare the protocol with PBFT, HotStuff, Tendermint and Streamlet: latency, messages, bytes.
+    """Compare the protocol with five published ones: latency, messages, bytes.
 
     Blocks without transactions, certificates of ML-DSA-87, no faults. The full table takes minutes:
     three of the five send n * n messages a block.

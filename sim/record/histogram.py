@@ -7,8 +7,10 @@ formula.
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections.abc import Mapping
 from fractions import Fraction
+from itertools import accumulate
 
 from sim.world import latency_buckets
 from sim.world.latency_buckets import SUB_BITS
@@ -68,15 +70,14 @@ def open_quantile_ns(
     `counts`: bucket -> how many ended; `ages_ns`: age -> how many had not. What is still under way
     counts as taking longer than its age, and says nothing beyond it (product-limit estimate: Kaplan
     and Meier, "Nonparametric estimation from incomplete observations", JASA 53, 1958). Where too
-    few have ended it is the longest time seen, as `AtLeast`. Without ages it is `quantile_ns`.
-    `exact`: `counts` are by time, not by bucket.
+    few have ended it is `AtLeast` what it would be if all ended now. Without ages it is
+    `quantile_ns`. `exact`: `counts` are by time, not by bucket.
     """
     at_risk = sum(counts.values()) + sum(ages_ns.values())
     if at_risk == 0:
         return None
     longer, wanted = Fraction(1), Fraction(1_000_000 - ppm, 1_000_000)
     ages = sorted(ages_ns, reverse=True)
-    end_ns = 0
     for bucket in sorted(counts):
         end_ns = bucket if exact else bucket_edges(bucket)[1]
         while ages and ages[-1] < end_ns:
@@ -86,4 +87,7 @@ def open_quantile_ns(
             at_risk -= counts[bucket]
         if longer <= wanted:
             return end_ns
-    return AtLeast(max([end_ns, *ages]))
+    times = [(each if exact else bucket_edges(each)[1], count) for each, count in counts.items()]
+    times = sorted([*times, *ages_ns.items()])
+    ranks = list(accumulate(count for _, count in times))
+    return AtLeast(times[bisect_left(ranks, -(-ranks[-1] * ppm // 1_000_000))][0])

@@ -6,9 +6,7 @@ Must not know: how tables are laid out on a terminal.
 Every world: equal validators, one constant delay, the same links, computers and costs of
 ML-DSA-87, no transactions, nothing wrong. Counted is between two commits of the steady state, so
 that what a block takes is known to within the messages under way then. Streamlet goes by the clock;
-its epoch is set to twice what a proposal and a round of votes can take there. From 256 validators
-on proposals with certificates reach the last ones after the others have decided: who knows the
-decision no longer votes, so that Tendermint and Streamlet send less than n * n messages a phase.
+its epoch is set to twice what a proposal and a round of votes can take there.
 """
 
 from __future__ import annotations

@@ -93,11 +93,16 @@ def _busiest(run: Run, scenario: Scenario, result: ReplicateResult) -> ClassLoad
         loads = class_loads(run, scenario, result.point, result.replicate)
     except RunError:
         return None
-    return bottleneck([load for load in loads if load.station != "block"])
+    # Blocks count once they are full while no station is: a slow link fills them too.
+    station = bottleneck([load for load in loads if load.station != "block"])
+    full = [load for load in loads if load.station == "block" and load.sustained_ppm > 0.9 * _PPM]
+    return full[0] if full and (station is None or station.sustained_ppm < _PPM // 2) else station
 
 
 def _load(load: ClassLoad) -> str:
     share = SHARE.approximate(min(load.sustained_ppm, _PPM), _DIGITS)
+    if load.station == "block":
+        return f"blocks hold {share} of the {load.lane} that `consensus` allows them"
     where = "every validator" if load.node < 0 else f"validator {load.node}"
     return f"{load.name} of {where}: {share} in use"
 

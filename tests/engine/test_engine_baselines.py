@@ -10,6 +10,7 @@ import pytest
 
 from sim import load_scenario, run
 from sim.scenario.rules.protocol import ON_WORDS
+from sim.study.headlines import headlines
 from tests.engine.worlds import AGENTS, SECOND, Ran, crash, ran
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -173,3 +174,12 @@ def test_names_of_messages_are_told_apart_in_traffic(tmp_path: Path) -> None:
     kinds = {row["kind"] for row in ran(tmp_path, **sections("pbft")).rows("traffic")}
     assert {"proposal", "prepare", "commit", "checkpoint"} <= kinds
     assert all(re.fullmatch(r"[a-z_]+", kind) for kind in kinds)
+
+
+def test_full_blocks_are_named_as_the_limit(tmp_path) -> None:
+    asked = sections("simplex", duration="8 s", validators={"count": 4}, clients={"rate": "500 /s"})
+    asked["consensus"]["max_block_transactions"] = 5
+    found = ran(tmp_path, **asked)
+    scenario = load_scenario(found.run.path / "scenario.yaml")
+    said = dict(headlines(found.run, scenario, found.outcome.results[0]))
+    assert said["overloaded"].endswith("block, transactions")

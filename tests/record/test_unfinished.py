@@ -65,7 +65,9 @@ def test_quantiles_are_those_of_the_product_limit_estimate() -> None:
         known = survival(ends, list(ages), list(counts.values()), list(ages.values()))
         for q in (0.3, 0.5, 0.8):
             found, wanted = open_quantile_ns(counts, ages, int(q * 1e6)), known.quantile(q).estimate
-            assert found == (max([*ends, *ages]) if wanted == np.inf else wanted)
+            as_of_now = [*ends, *(age for age, count in ages.items() for _ in range(count))]
+            least = np.quantile(as_of_now, q, method="inverted_cdf")
+            assert found == (least if wanted == np.inf else wanted)
             assert isinstance(found, AtLeast) == (wanted == np.inf)
 
 

@@ -151,7 +151,7 @@ def edge(number: pl.Expr) -> pl.Expr:
 
 
 def quantile(ends: pl.DataFrame, open_ones: pl.DataFrame, q: float) -> int | None:
-    """Return the product-limit quantile: the longest time there is where too few have ended."""
+    """Return the product-limit quantile: where too few have ended, as if all ended now."""
     total = int(ends["n"].sum()) + int(open_ones["n"].sum())
     if not total:
         return None
@@ -168,7 +168,8 @@ def quantile(ends: pl.DataFrame, open_ones: pl.DataFrame, q: float) -> int | Non
     reached = share.filter(pl.col("longer") <= 1 - q + 1e-12)
     if reached.height:
         return int(reached["time"][0])
-    return max([*times["time"], *open_ones["time"]])
+    both = pl.concat([times, open_ones], how="vertical_relaxed").sort("time")
+    return int(both.filter(pl.col("n").cum_sum() * 100 >= round(q * 100) * total)["time"][0])
 
 
 def quorum_times(read: Read) -> pl.DataFrame:

@@ -70,6 +70,8 @@ class WatchedNode(RoundNode):
 
     chain: Chain = ()
     broke = ""
+    rivals: Chain = ()
+    """Its final block, and a conflicting one that it had to commit."""
     _spent = (0, 0)
     """Of the main protocol: epoch and view of its last vote or timeout."""
     _said: tuple[Word, ...] = ()
@@ -90,7 +92,7 @@ class WatchedNode(RoundNode):
             elif kind is Committed and not self.lies:
                 self.chain += (effect.block,)
             elif kind is Forked and effect.kind == "finality" and not self.lies:
-                self.broke = CONFLICT
+                self.broke, self.rivals = CONFLICT, effect.branches
         return sent
 
     def _promise(self, message: Any) -> None:

@@ -84,14 +84,18 @@ class Telling:
             f"{self._name(each)} is final at height {h}" for h, each in enumerate(node.chain, 1)
         ]
         if node.broke == CONFLICT:
-            acts.append("has to commit a block that conflicts with its final one")
+            acts.append(
+                "holds {} final, and has to commit its rival {}".format(
+                    *map(self._name, node.rivals)
+                )
+            )
         for act in dict.fromkeys(filter(None, acts)):
             if (me, act) not in self._told or (node.broke == CONTRADICTION and "final" not in act):
                 self._told.add((me, act))
                 self._acts.setdefault((number, act), []).append(me)
 
     def _name(self, block: bytes) -> str:
-        return self._names.get(block, "nil" if block == NIL else "a block that nobody has seen")
+        return self._names.get(block, "nil" if block == NIL else "a block that was never sent")
 
     def _words(self, message: Any) -> str:
         """Return what a message says; nothing for requests and their answers."""

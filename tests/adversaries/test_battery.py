@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from sim import load_scenario
-from sim.attacks.base import ValidatorAttack
+from sim.attacks.base import OwnAttack, ValidatorAttack
 from sim.attacks.kinds import Attack
 from tests.adversaries.effects import CASES, one_of_each, one_of_the_others
 from tests.adversaries.test_threats import threats
@@ -20,7 +20,7 @@ from tests.engine.worlds import Ran, ran, scenario
 ATTACKS: dict[str, type[ValidatorAttack]] = {
     typing.get_args(typing.get_type_hints(kind)["kind"])[0]: kind
     for kind in typing.get_args(typing.get_args(Attack)[0])
-    if issubclass(kind, ValidatorAttack)
+    if issubclass(kind, ValidatorAttack) and kind is not OwnAttack
 }
 """The register of attacks by validators."""
 KINDS = sorted(ATTACKS)

@@ -15,7 +15,7 @@ from sim import load_scenario
 from sim.engine.faults.resolve import fault_injections
 from sim.engine.faults.rollouts import rollout_states
 from sim.engine.genesis import Census
-from sim.faults.base import Injection
+from sim.faults.base import Injection, OwnFault
 from sim.faults.kinds import AgentFault, AnyFault
 from sim.world.chance import Chance
 from tests.engine.worlds import Ran, ran, scenario
@@ -25,7 +25,7 @@ from tests.faults.test_fault_scenarios import FILES
 REGISTER: dict[str, type[Any]] = {
     typing.get_args(typing.get_type_hints(kind)["kind"])[0]: kind
     for kind in typing.get_args(typing.get_args(AnyFault)[0])
-    if kind not in typing.get_args(AgentFault)
+    if kind not in typing.get_args(AgentFault) and kind is not OwnFault
 }
 """By kind, the class of each fault. Faults on agents have a battery of their own."""
 KINDS = sorted(REGISTER)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import time
+from functools import lru_cache
 from itertools import count
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
@@ -60,8 +61,8 @@ def explore(
 
     Faults are cuts, restarts, a validator down, early timers and lies. Asks whether conflicting
     blocks become final, and whether the healed network stands still. One fault takes seconds, two
-    take minutes, three an hour or more. Exits with 1 and the shortest story, as text, picture and
-    scenario, or with 3 if the time ran out.
+    take a minute, three up to an hour. Exits with 1 and the shortest story, as text, picture and
+    scenario, or with 3 if time or memory ran out.
     """
     os.environ[SWITCH] = "0"  # Machine code cannot be copied.
     from sim.engine.run import graceful
@@ -77,7 +78,7 @@ def explore(
     begun_s, cpu_s = time.monotonic(), time.process_time()
     end_s = begun_s + 60 * (minutes or (1 if random else float("inf")))
     with graceful() as stop:
-        explorer = Explorer(network, lambda _: stop.requested or time.monotonic() > end_s)
+        explorer = Explorer(network, lambda _: stop.requested or _is_spent(end_s))
         with live_line(screen, lambda: _line(explorer.found, network)):
             found = explorer.wander(faults) if random else explorer.exhaust(faults)
     alarms = plural(found.false_alarms, "false alarm") if found.false_alarms else ""
@@ -94,9 +95,24 @@ def explore(
     elif found.complete == faults:
         screen.out(f"nothing up to {plural(faults, 'fault')}", style="bold green")
     else:
-        screen.print(join(_complete(found), f"{found.complete + 1} was not finished", by="; "))
+        why = "" if stop.requested or time.monotonic() > end_s else ": memory ran short"
+        screen.print(join(_complete(found), f"{found.complete + 1} was not finished{why}", by="; "))
     done = random or found.complete == faults
     return INTERRUPTED if stop.requested else MET if done else INCONCLUSIVE
+
+
+def _is_spent(end_s: float) -> bool:
+    now_s = time.monotonic()
+    return now_s > end_s or _memory_is_short(int(now_s))
+
+
+@lru_cache(maxsize=1)
+def _memory_is_short(second: int) -> bool:
+    """Look once a second whether less than a twentieth of the machine's memory is left."""
+    import psutil  # type: ignore[import-untyped]
+
+    memory = psutil.virtual_memory()
+    return bool(memory.available < memory.total // 20)
 
 
 def _complete(found: Exploration) -> str:

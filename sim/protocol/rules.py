@@ -31,6 +31,9 @@ class Rules:
     """Whether blocks have one parent. If not, `commit` makes a block's whole history final."""
     synchronous_clocks: ClassVar[bool] = False
     """Whether it goes on only while clocks agree: `explore` then asks no commit after a jump."""
+    symmetric: ClassVar[bool] = False
+    """Whether any quorum is as good as another: the rules never ask who made a certificate of
+    ballots, nor in which order words came. `explore` is many times faster then."""
 
     def __init__(self, replica: Replica) -> None:
         electorate, heard = replica.electorate, replica.heard

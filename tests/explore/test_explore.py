@@ -1,5 +1,6 @@
 """The search finds what is wrong and nothing else, and the engine repeats each of its stories."""
 
+from copy import copy
 from pathlib import Path
 
 import pytest
@@ -13,6 +14,7 @@ from sim.scenario.model import validate
 from sim.study.explore.network import CONFLICT, CONTRADICTION, STANDSTILL, SmallNetwork, Step
 from sim.study.explore.search import Explorer, random_story
 from sim.study.explore.snapshots import Snapshots
+from sim.study.explore.symmetry import SymmetricSnapshots
 from sim.study.fuzz.draw import Die
 from sim.study.fuzz.probe import probe
 from sim.world.chance import Chance
@@ -69,9 +71,9 @@ def test_copies_go_on_as_their_originals_and_apart_from_them(kind):
 
     def exchange(number, node, sent):
         copied.append(sent)
-        snapshot = snapshots.take(node.core)
+        snapshot = snapshots.take(node.core)[1]
         assert snapshots.take(snapshots.copy(snapshot)) == snapshots.take(snapshots.copy(snapshot))
-        snapshots.copy(snapshots.take(node)).act(number + 50, [])
+        snapshots.copy(snapshots.take(node)[1]).act(number + 50, [])
         node.core = snapshots.copy(snapshot)
 
     small.play(story, exchange)
@@ -83,6 +85,42 @@ def test_no_single_fault_breaks_a_shipped_protocol(kind):
     found = Explorer(network(kind, views=2)).exhaust(1)
     assert (found.complete, found.broke) == (1, "")
     assert found.healed > 100
+
+
+@pytest.mark.parametrize("stories", [40, pytest.param(1_000, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("kind", KINDS[1:])
+def test_validators_that_count_as_equal_can_take_each_others_place(kind, stories):
+    """After each round a validator is replaced by the first of any story that had its key."""
+    small, die, first, taken = network(kind), Die(Chance(1, 0).stream(kind)), {}, []
+    snapshots = SymmetricSnapshots(small.nodes()[0])
+
+    def course(story, *, exchange):
+        seen = []
+
+        def see(number, node, sent):
+            letters = sorted((to, snapshots.number(message)) for to, message in sent)
+            seen.append((number, node.chain, node.core.view, letters))
+            if exchange:
+                exact, (key, snapshot) = (
+                    hash(repr(node.core.heard.missing())),
+                    snapshots.take(copy(node)),
+                )
+                other, snapshot = first.setdefault((number, key), (exact, snapshot))
+                taken.append(other != exact)
+                vars(node).update(vars(snapshots.copy(snapshot)))
+
+        return small.play(story, see), seen
+
+    for _ in range(stories):
+        story = random_story(die, small, 3)
+        assert course(story, exchange=True) == course(story, exchange=False), story
+    assert sum(taken) > 20
+
+
+def test_the_search_ends_before_the_memory_does(monkeypatch):
+    monkeypatch.setattr("sim.cli.explore._memory_is_short", lambda second: True)
+    told = CliRunner().invoke(app, ["explore"])
+    assert (told.exit_code, "memory ran short" in told.output) == (3, True)
 
 
 def test_postponed_faults_save_states():
@@ -97,7 +135,7 @@ def test_hotstuff_as_in_its_paper_stands_still_with_one_down():
 
 
 def test_a_standstill_that_the_engine_does_not_show_is_a_false_alarm(monkeypatch):
-    small = network("simplex", 1)
+    small = network("creto", 1)
     monkeypatch.setattr(small, "go_on", lambda *state: (STANDSTILL, 0))
     found = Explorer(small).exhaust(0)
     assert (found.broke, found.false_alarms) == ("", 1)

@@ -24,6 +24,7 @@ class NewView(Ballot):
 
 
 class HotStuff(Rules):
+    symmetric = True
     reign: int = 1
     """Views in a row that one leader keeps."""
     repeat_votes: bool = True

@@ -43,6 +43,7 @@ def rank(certificate: Certificate) -> tuple[int, int]:
 
 
 class Pbft(Rules):
+    symmetric = True
     checkpoint_interval: int = 16
 
     def start(self) -> None:
@@ -109,7 +110,7 @@ class Pbft(Rules):
         changes = self.said(ViewChange, view)
         if primary == self.me and changes.weight >= self.quorum:
             first = self.highest()
-            if sound := self.quorum_below(first, tuple(changes.by.values())):
+            if sound := self.quorum_below(first, tuple(w for _, w in sorted(changes.by.items()))):
                 self.say(NewView, view, (first, sound), proof=[self.high(Commit)])
         new = self.said(NewView, view).by.get(primary)
         if new and self.quorum_below(*new.value):

@@ -23,6 +23,8 @@ class Finalize(Ballot):
 
 
 class Simplex(Rules):
+    symmetric = True
+
     def upon(self) -> None:
         view, notarized, skipped = self.view, self.high(Vote), self.high(Skip)
         leader = self.leader(view)

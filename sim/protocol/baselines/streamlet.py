@@ -16,6 +16,7 @@ class Vote(Ballot):
 
 
 class Streamlet(Rules):
+    symmetric = True
     synchronous_clocks = True
 
     def start(self) -> None:

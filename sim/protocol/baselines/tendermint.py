@@ -22,6 +22,8 @@ class Precommit(Ballot):
 
 
 class Tendermint(Rules):
+    symmetric = True
+
     def start(self) -> None:
         self.height = self.final.height + 1
         self.locked: Certificate | None = None

@@ -70,6 +70,8 @@ class WatchedNode(RoundNode):
 
     chain: Chain = ()
     broke = ""
+    liar = False
+    """Whether it has ever lied: nothing is asked of it then."""
     rivals: Chain = ()
     """Its final block, and a conflicting one that it had to commit."""
     _spent = (0, 0)
@@ -80,7 +82,10 @@ class WatchedNode(RoundNode):
     def act(self, number: int, letters: list[Letter], deeds: Any = ()) -> list[Letter]:
         """Play a round; return the messages that leave, each with its receiver."""
         me, sent = self.core.me, list[Letter]()
-        for effect in self.play(number, letters, deeds):
+        effects = self.play(number, letters, deeds)
+        if self.lies:
+            self.liar, self.chain = True, ()
+        for effect in effects:
             kind = type(effect)
             if kind is Send:
                 self._promise(effect.message)
@@ -89,15 +94,15 @@ class WatchedNode(RoundNode):
             elif kind is Broadcast:
                 message = signed(me, effect.message)
                 sent += [(to, message) for to in range(self.size) if to != me]
-            elif kind is Committed and not self.lies:
+            elif kind is Committed and not self.liar:
                 self.chain += (effect.block,)
-            elif kind is Forked and effect.kind == "finality" and not self.lies:
+            elif kind is Forked and effect.kind == "finality" and not self.liar:
                 self.broke, self.rivals = CONFLICT, effect.branches
         return sent
 
     def _promise(self, message: Any) -> None:
         """Note what it signs, and whether that breaks an earlier promise."""
-        if self.lies:
+        if self.liar:
             return
         if type(message) in (VoteMessage, TimeoutMessage):
             if type(message) is VoteMessage and message.vote[:2] <= self._spent:
@@ -139,6 +144,7 @@ class SmallNetwork:
         rules = getattr(first.core, "rules", None)
         self.tolerated = (size - 1) // getattr(rules, "resilience", 3)
         self.needs_clocks: bool = getattr(rules, "synchronous_clocks", False)
+        self.symmetric: bool = getattr(rules, "symmetric", False)
         self.last_fault = self._rounds_of(views)
 
     @property
@@ -184,7 +190,6 @@ class SmallNetwork:
     ) -> tuple[str, int]:
         """Play on from a round until something breaks, or the healed network has committed."""
         healed, lost, goal = self.heal_of(story), frozenset[tuple[int, int]](), 1 << 30
-        liars = {step.nodes[0] for step in story if step.kind not in (*CUTS, "restart", "early")}
         first = number
         for number in range(first, healed + STILL_ROUNDS):
             deeds: dict[int, list[Any]] = {}
@@ -209,14 +214,13 @@ class SmallNetwork:
                         post.setdefault(to, []).append((me, message))
                 if witness is not None:
                     witness(number, node, sent)
-                if me not in liars or number < healed:
-                    both = longer(chain, node.chain)
-                    if node.broke or both is None:
-                        return node.broke or CONFLICT, number
-                    chain = both
+                both = longer(chain, node.chain)
+                if node.broke or both is None:
+                    return node.broke or CONFLICT, number
+                chain = both
             if len(chain) >= goal:
                 return "", number
-            if number == healed + HOLD_ROUNDS and self._is_excused(story):
+            if number == healed + HOLD_ROUNDS and self.is_excused(story):
                 return "", number
         return STANDSTILL, number
 
@@ -226,7 +230,8 @@ class SmallNetwork:
         lasting = any(step.kind not in (*CUTS, "restart", "early") for step in story)
         return self.healed if lasting or last_cut != "heal" else self.last_fault + 1
 
-    def _is_excused(self, story: Story) -> bool:
+    def is_excused(self, story: Story) -> bool:
+        """Return whether no commit is owed after a story."""
         return self.needs_clocks and any(step.kind == "early" for step in story)
 
     # -- as a scenario --------------------------------------------------------------------------

@@ -7,16 +7,23 @@ states that share them. A fault that changes nothing yet is left for the round i
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+import gc
+from collections.abc import Callable, Hashable, Iterable, Iterator
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
-from typing import Any, NamedTuple, TypeAlias
+from functools import cache, partial
+from operator import mul
+from typing import Any, TypeAlias
 
 from sim.attacks.lies import AGAINST_ALL, AGAINST_ONE
 from sim.engine.run import rare_collections
+from sim.engine.validators.lockstep import Letter
 from sim.study.explore.network import (
     CONFLICT,
     CUTS,
+    HOLD_ROUNDS,
     STANDSTILL,
+    STILL_ROUNDS,
     Chain,
     SmallNetwork,
     Step,
@@ -26,6 +33,7 @@ from sim.study.explore.network import (
     lost_links,
 )
 from sim.study.explore.snapshots import Snapshots
+from sim.study.explore.symmetry import SymmetricSnapshots
 from sim.study.fuzz.draw import Die
 from sim.study.fuzz.probe import probe
 from sim.world.chance import Chance
@@ -33,8 +41,8 @@ from sim.world.chance import Chance
 JITTERS = (0, 0.05, 0.15, 0.3)
 """A standstill counts if the engine shows it under each of these delays, in rounds."""
 
-Post: TypeAlias = tuple[tuple[int, int], ...]
-"""Letters: the validator at the other end, and the number of the message."""
+Post: TypeAlias = tuple[int, ...]
+"""For each validator at the other end, the number of a bundle of messages; 0: none."""
 Move: TypeAlias = tuple[str, tuple[int, ...]]
 
 
@@ -56,23 +64,30 @@ class Exploration:
     story: Story = ()
 
 
-@dataclass(frozen=True, slots=True, eq=False)
+@dataclass(slots=True, eq=False)
 class _Local:
     """A state of one validator: there is one object for each."""
 
-    snapshot: bytes
-    next_round: int
-    chain: Chain
-    broke: str
-    lies: tuple[Any, ...]
+    key: Hashable
+    snapshot: Any
+    next_round: int = 1 << 60
+    chain: Chain = ()
+    broke: str = ""
+    lies: tuple[Any, ...] = ()
 
 
-class _State(NamedTuple):
-    nodes: tuple[_Local | None, ...]
-    """None: down."""
-    post: tuple[Post, ...]
-    lost: frozenset[tuple[int, int]]
-    chain: Chain
+_DOWN = _Local(None, None, lies=("down",))
+_HONEST = ("honest", None)
+Links: TypeAlias = tuple[Post, ...]
+"""By sender and receiver: 1 if messages arrive, else 0."""
+_State: TypeAlias = tuple[tuple[_Local, ...], tuple[Post, ...], Links, Chain, int]
+"""Validators, their letters, the cut, what is final, and the length that it owes since the heal."""
+_Layer: TypeAlias = dict[_State, Story]
+_NO_GOAL = 1 << 30
+
+
+class _Over(Exception):
+    """The search has found something, or was told to end."""
 
 
 def moves(me: int, size: int) -> list[Move]:
@@ -84,7 +99,8 @@ def moves(me: int, size: int) -> list[Move]:
 class Explorer:
     """Searches one network. `look` is called often, and ends the search by returning True.
 
-    `postpone=False` also tries faults that change nothing yet, to measure what that saves.
+    `postpone=False` also tries faults that change nothing yet, and `symmetry=False` tells all
+    quorums apart: to measure what each saves.
     """
 
     def __init__(
@@ -93,51 +109,75 @@ class Explorer:
         look: Callable[[Exploration], bool] = lambda _: False,
         *,
         postpone: bool = True,
+        symmetry: bool = True,
     ) -> None:
-        self.network, self.found = network, Exploration()
+        self.network, self.found, size = network, Exploration(), network.size
         self._look, self._postpone = look, postpone
-        self._snapshots = Snapshots()
-        self._locals: dict[bytes, _Local] = {}
-        self._played: dict[tuple[Any, ...], tuple[_Local | None, Post]] = {}
-        self._cuts = [(cut, lost_links(*cut, network.size)) for cut in cuts(network.size)]
+        self._symmetry = symmetry and network.symmetric
+        self._snapshots = SymmetricSnapshots(network.nodes()[0]) if self._symmetry else Snapshots()
+        self._locals: dict[Hashable, _Local] = {}
+        self._played: dict[tuple[Any, ...], tuple[_Local, Post]] = {}
+        self._bundles: list[tuple[int, ...]] = [()]
+        self._bundle_numbers: dict[tuple[int, ...], int] = {(): 0}
+        self._silence: Post = (0,) * size
+        self._cuts = [(cut, _links(lost_links(*cut, size), size)) for cut in cuts(size)]
+        self._whole = _links(frozenset(), size)
+        self._masked = cache(lambda sent, links: tuple(map(mul, sent, links)))
 
     def exhaust(self, faults: int) -> Exploration:
         """Try all stories of up to so many faults."""
-        with rare_collections():
-            while self.found.complete < faults and self._all_of(self.found.complete + 1):
+        with _no_collections(), suppress(_Over):
+            while self.found.complete < faults:
+                self._all_of(self.found.complete + 1)
                 self.found.complete += 1
         return self.found
 
-    def _all_of(self, faults: int) -> bool:
-        """Return whether all stories of so many faults were tried, and nothing broke."""
+    def _all_of(self, faults: int) -> None:
         network, found = self.network, self.found
         start = tuple(map(self._local, network.nodes()))
-        layer: dict[_State, Story] = {_State(start, ((),) * network.size, frozenset(), ()): ()}
+        layer: _Layer = {(start, (self._silence,) * network.size, self._whole, (), _NO_GOAL): ()}
         for found.round in range(1, network.last_fault + 1):
-            before, layer = layer, {}
-            self._played.clear()
-            self._locals = {each.snapshot: each for state in before for each in state.nodes if each}
-            for state, story in before.items():
-                for after, steps in self._after(state, faults - len(story)):
-                    if isinstance(after, str):
-                        found.broke, found.story = after, story + steps
-                        return False
-                    known = layer.get(after)
-                    if known is None or len(known) > len(story) + len(steps):
-                        found.states += known is None
-                        layer[after] = story + steps
-                if self._look(found):
-                    return False
-        ends = [(state, story) for state, story in layer.items() if len(story) == faults]
-        found.round, found.to_heal = found.round + 1, found.to_heal + len(ends)
-        return not any(self._breaks(story, self._end(state, story)) for state, story in ends)
+            layer = self._next(layer, partial(self._struck, faults))
+        layer = {state: story for state, story in layer.items() if len(story) == faults}
+        found.to_heal += len(layer)
+        while layer and self._symmetry:
+            found.round += 1
+            layer = self._next(layer, self._healing)
+            found.healed = found.to_heal - len(layer)
+        # Where few states meet again, comparing them costs more than playing each to its end.
+        found.round += 1
+        for state, story in layer.items():
+            if self._breaks(story, self._end(state, story)):
+                raise _Over
+
+    def _next(self, layer: _Layer, step: Callable[..., Iterable[tuple[_State, Story]]]) -> _Layer:
+        """Return the states after one more round, each with its shortest story."""
+        self._played.clear()
+        self._masked.cache_clear()
+        self._snapshots.forget()
+        self._locals = {each.key: each for each in {e: 0 for state in layer for e in state[0]}}
+        after: _Layer = {}
+        states = self.found.states
+        for count, old in enumerate(layer.items()):
+            for state, story in step(*old):
+                if len(after.setdefault(state, story)) > len(story):
+                    after[state] = story
+            self.found.states = states + len(after)
+            if not count % 1024:
+                gc.collect(0)
+            if not count % 16 and self._look(self.found):
+                raise _Over
+        return after
 
     def _end(self, state: _State, story: Story) -> str:
         """Play on from the last fault; return what breaks."""
-        copy, values = self._snapshots.copy, self._snapshots.values
-        nodes = {me: copy(each.snapshot) for me, each in enumerate(state.nodes) if each}
-        post = {me: [(by, values[n]) for by, n in state.post[me]] for me in nodes}
-        return self.network.go_on(story, self.found.round, nodes, post, state.chain)[0]
+        locals_, letters, _, chain, _ = state
+        copy = self._snapshots.copy
+        nodes = {me: copy(each.snapshot) for me, each in enumerate(locals_) if each is not _DOWN}
+        post = {me: self._opened(letters[me]) for me in nodes}
+        if not self.found.healed % 1024:
+            gc.collect(0)
+        return self.network.go_on(story, self.found.round, nodes, post, chain)[0]
 
     def _breaks(self, story: Story, broke: str) -> bool:
         """Count a story that has ended, and return whether the search does."""
@@ -158,12 +198,15 @@ class Explorer:
 
     # -- one round ------------------------------------------------------------------------------
 
-    def _after(self, state: _State, left: int) -> Iterator[tuple[_State | str, Story]]:
-        """Yield each state that can follow with `left` faults at most, or what breaks."""
-        number, size = self.found.round, self.network.size
+    def _struck(self, faults: int, state: _State, story: Story) -> Iterator[tuple[_State, Story]]:
+        """Yield each state that can follow in a story of so many faults at most."""
+        (nodes, post, links, chain, goal), left = state, faults - len(story)
+        if not left:
+            yield self._joined(map(self._play, nodes, post), links, chain, goal, story), story
+            return
         ways: list[tuple[tuple[Any, ...], Story]] = [((), ())]
-        for me in range(size):
-            options = list(self._options(state, me, left))
+        for me in range(len(nodes)):
+            options = list(self._options(nodes, me, post[me]))
             ways = [
                 ((*done, result), steps + more)
                 for done, steps in ways
@@ -171,65 +214,106 @@ class Explorer:
                 if len(steps) + len(more) <= left
             ]
         for results, steps in ways:
-            nodes, chain = tuple(local for local, _ in results), state.chain
-            if (
-                steps
-                and sum(not each or bool(each.lies) for each in nodes) > self.network.tolerated
-            ):
+            if sum(bool(local.lies) for local, _ in results) > self.network.tolerated:
                 continue
-            for local in filter(None, nodes):
+            uncut = self._joined(results, links, chain, goal, told := story + steps)
+            yield uncut, told
+            for cut, others in self._cuts if len(steps) < left else ():
+                after = self._joined(results, others, chain, goal, told)
+                if after[1] != uncut[1] or not self._postpone:
+                    yield after, (*told, Step(self.found.round, *cut))
+
+    def _healing(self, state: _State, story: Story) -> list[tuple[_State, Story]]:
+        """Return what follows after the last fault, as in `SmallNetwork.go_on`; none at the end."""
+        (nodes, post, links, chain, goal), network, number = state, self.network, self.found.round
+        results = map(self._play, nodes, post)
+        if goal != _NO_GOAL:
+            since = number - network.heal_of(story) if number > network.healed else 0
+            if since > HOLD_ROUNDS and network.is_excused(story):
+                return []
+            if since == STILL_ROUNDS:
+                self._broken(story, STANDSTILL)
+                return []
+        elif number in (network.last_fault + 1, network.healed) and number >= network.heal_of(
+            story
+        ):
+            links, goal = self._whole, len(chain) + 2
+            results = map(self._play, nodes, post, [_HONEST if e.lies else None for e in nodes])
+        after = self._joined(results, links, chain, goal, story)
+        return [(after, story)] if len(after[3]) < goal else []
+
+    def _joined(self, results: Any, links: Links, chain: Chain, goal: int, story: Story) -> _State:
+        """Return the state of validators that have each played a round, and judge it."""
+        nodes, sent = zip(*results, strict=True)
+        for local in nodes:
+            if local.broke or local.chain != chain[: len(local.chain)]:
                 both = longer(chain, local.chain)
                 if local.broke or both is None:
-                    yield local.broke or CONFLICT, steps
-                    return
-                chain = both
-            sent = [(me, to, n) for me in range(size) for to, n in results[me][1] if nodes[to]]
-            uncut = _delivered(sent, state.lost, size)
-            yield _State(nodes, uncut, state.lost, chain), steps
-            for cut, lost in self._cuts if len(steps) < left else ():
-                post = _delivered(sent, lost, size)
-                if post != uncut or not self._postpone:
-                    yield _State(nodes, post, lost, chain), (*steps, Step(number, *cut))
+                    self._broken(story, local.broke or CONFLICT)
+                chain = both or chain
+        post = tuple(zip(*map(self._masked, sent, links), strict=True))
+        if _DOWN in nodes:
+            post = tuple([self._silence if nodes[i] is _DOWN else p for i, p in enumerate(post)])
+        return nodes, post, links, chain, goal
 
-    def _options(self, state: _State, me: int, left: int) -> Iterator[tuple[Any, Story]]:
+    def _broken(self, story: Story, broke: str) -> None:
+        if self._symmetry and not self.network.play(story)[0]:
+            raise ValueError("these rules tell quorums apart: their `symmetric` must be False")
+        if self._breaks(story, broke):
+            raise _Over
+
+    def _options(
+        self, nodes: tuple[_Local, ...], me: int, letters: Post
+    ) -> Iterator[tuple[Any, Story]]:
         """Yield what can become of one validator in this round, each with the fault it takes."""
-        local, letters, number = state.nodes[me], state.post[me], self.found.round
-        if local is None:
-            yield (None, ()), ()
-            return
-        plain = self._play(local, letters, None)
+        local, number = nodes[me], self.found.round
+        plain = self._play(local, letters)
         yield plain, ()
-        faulty = sum(not each or bool(each.lies) for each in state.nodes)
-        for kind, struck in moves(me, self.network.size) if left else ():
+        faulty = sum(bool(each.lies) for each in nodes)
+        for kind, struck in moves(me, len(nodes)) if local is not _DOWN else ():
             lasting, deed = kind not in ("restart", "early"), (kind, (*struck, None)[1])
             too_many = lasting and not local.lies and faulty >= self.network.tolerated
             if too_many or deed in local.lies or (kind == "restart" and number == 1):
                 continue
-            result = (None, ()) if kind == "down" else self._play(local, letters, deed)
+            result = self._play(_DOWN if kind == "down" else local, letters, deed)
             if not (self._postpone and lasting and result[1] == plain[1]):
                 yield result, (Step(number, kind, struck),)
 
-    def _play(self, local: _Local, letters: Post, deed: Any) -> tuple[_Local | None, Post]:
-        number = self.found.round
-        if not letters and deed is None and 1 < number < local.next_round:
-            return local, ()
-        known = self._played.get((local, letters, deed))
-        if known is None:
+    def _play(self, local: _Local, letters: Post, deed: Any = None) -> tuple[_Local, Post]:
+        if known := self._played.get((local, letters, deed)):
+            return known
+        number, known = self.found.round, (local, self._silence)
+        if local is not _DOWN and (deed or any(letters) or not 1 < number < local.next_round):
             self.found.played += 1
-            snapshots = self._snapshots
-            node, arrived = (
-                snapshots.copy(local.snapshot),
-                [(by, snapshots.values[n]) for by, n in letters],
-            )
-            sent = node.act(number, arrived, [deed] if deed else ())
-            post = tuple(sorted((to, snapshots.number(message)) for to, message in sent))
-            known = self._played[local, letters, deed] = (self._local(node), post)
+            node, deeds = self._snapshots.copy(local.snapshot), [deed] if deed else []
+            if deed is _HONEST:
+                node.lies, deeds = (), []
+            sent = self._bundled(node.act(number, self._opened(letters), deeds))
+            known = (self._local(node), sent)
+        self._played[local, letters, deed] = known
         return known
 
+    def _opened(self, letters: Post) -> list[Letter]:
+        values = self._snapshots.values
+        return [(by, values[n]) for by, bundle in enumerate(letters) for n in self._bundles[bundle]]
+
+    def _bundled(self, sent: list[Letter]) -> Post:
+        if not sent:
+            return self._silence
+        by_receiver: list[list[int]] = [[] for _ in self._silence]
+        for to, message in sent:
+            by_receiver[to].append(self._snapshots.number(message))
+        numbers = []
+        for bundle in (tuple(sorted(each)) for each in by_receiver):
+            numbers.append(self._bundle_numbers.setdefault(bundle, len(self._bundles)))
+            if numbers[-1] == len(self._bundles):
+                self._bundles.append(bundle)
+        return tuple(numbers)
+
     def _local(self, node: Any) -> _Local:
-        snapshot = self._snapshots.take(node)
-        new = _Local(snapshot, node.next_round(), node.chain, node.broke, node.lies)
-        return self._locals.setdefault(snapshot, new)
+        key, snapshot = self._snapshots.take(node)
+        new = _Local(key, snapshot, node.next_round(), node.chain, node.broke, node.lies)
+        return self._locals.setdefault(key, new)
 
     # -- at random ------------------------------------------------------------------------------
 
@@ -251,12 +335,18 @@ class Explorer:
         return found
 
 
-def _delivered(sent: list[tuple[int, int, int]], lost: Any, size: int) -> tuple[Post, ...]:
-    post: list[Post] = [()] * size
-    for by, to, number in sent:
-        if (by, to) not in lost:
-            post[to] += ((by, number),)
-    return tuple(post)
+def _links(lost: frozenset[tuple[int, int]], size: int) -> Links:
+    return tuple(tuple(int((by, to) not in lost) for to in range(size)) for by in range(size))
+
+
+@contextmanager
+def _no_collections() -> Iterator[None]:
+    """Leave garbage to the search: Python's own collector would walk all states again and again."""
+    gc.disable()
+    try:
+        yield
+    finally:
+        gc.enable()
 
 
 def random_story(die: Die, network: SmallNetwork, faults: int) -> Story:

@@ -10,6 +10,7 @@ from __future__ import annotations
 import copyreg
 import io
 import pickle
+from collections.abc import Hashable
 from types import FunctionType
 from typing import Any
 
@@ -78,10 +79,15 @@ class Snapshots:
             return NotImplemented
         return vars(copyreg)["__newobj__"], (type(value),), value.__getstate__() | blank
 
-    def take(self, core: Any) -> bytes:
-        file = io.BytesIO()
-        self._writer(file, pickle.HIGHEST_PROTOCOL).dump(core)
-        return file.getvalue()
+    def forget(self) -> None:
+        """Drop what only speeds up one round of the search."""
 
-    def copy(self, snapshot: bytes) -> Any:
+    def take(self, node: Any) -> tuple[Hashable, Any]:
+        """Return a validator's comparable state, and its snapshot. It must not be used again."""
+        file = io.BytesIO()
+        self._writer(file, pickle.HIGHEST_PROTOCOL).dump(node)
+        snapshot = file.getvalue()
+        return snapshot, snapshot
+
+    def copy(self, snapshot: Any) -> Any:
         return self._reader(io.BytesIO(snapshot)).load()

@@ -335,6 +335,8 @@ def latency(data: RunData) -> Figure | None:
     ends = ends or lone
     axis.set(xscale="log", xlim=(min(ends) / 1.2, max(ends) * 1.2), ylim=(0, 100.5))
     axis.set(xlabel="latency (ms)", ylabel="share within it (%)", title="Latency of what arrived")
+    if max(ends) < 10 * min(ends):
+        axis.set_xscale("linear")  # Within a decade the numbers of minor ticks run together.
     axis.xaxis.set_major_formatter(thousands)
     axis.legend(loc="upper left", fontsize=6.5)
     return figure

@@ -55,7 +55,7 @@ def test_the_whole_protocol_is_compiled() -> None:
     protocol = {
         f"sim.protocol.{path.stem}"
         for path in (cache.PACKAGE / "protocol").glob("*.py")
-        if path.stem != "__init__"
+        if path.stem not in ("__init__", "rules", "words", "invariant")  # Users subclass these.
     }
     assert protocol <= set(cache.MODULES)
 

@@ -37,7 +37,8 @@ def test_a_halted_chain_is_said_to_stand_still_and_why(tmp_path: Path) -> None:
     found = lines(ran(tmp_path, duration="20 s", agents=AGENTS, faults=[fault]))
     assert found["halted"].startswith("since 2.9")
     assert found["halted"].endswith("level 67 % needs more than the 50 % that still vote")
-    assert "latency p50 > 17 s, p99 > 17 s" in found["transactions"]
+    # Half of all were submitted between the halt and second 13.
+    assert "latency p50 > 7 s, p99 > 17 s" in found["transactions"]
     assert "overloaded" not in found
 
 

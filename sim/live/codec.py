@@ -119,15 +119,15 @@ def at_most(limit: int, width_bytes: int) -> Codec:
     return Codec(write, read)
 
 
-def one_of(names: tuple[str, ...]) -> Codec:
+def one_of(names: tuple[Any, ...]) -> Codec:
     """A name, as its place in `names`."""
 
-    def write(value: str, out: bytearray, depth: int) -> None:
+    def write(value: Any, out: bytearray, depth: int) -> None:
         if value not in names:
             raise Malformed("unknown_kind")
         out.append(names.index(value))
 
-    def read(source: ByteReader, depth: int) -> str:
+    def read(source: ByteReader, depth: int) -> Any:
         place = source.number(1)
         if place >= len(names):
             raise Malformed("unknown_kind")
@@ -242,11 +242,12 @@ def _read_block(source: ByteReader, depth: int) -> Any:
     return _BLOCK_FIELDS.read(source, depth + 1)
 
 
+BITMAP = Codec(_write_bitmap, _read_bitmap)
 VOTE = record(Vote, block=ID)
 TIMEOUT = record(Timeout, high_qc_block=ID)
 OPERATION = record(Operation, kind=one_of(OPERATIONS))
 CERTIFICATE = checked(
-    record(QC, block=ID, signers=Codec(_write_bitmap, _read_bitmap), signatures=many(SIGNATURE)),
+    record(QC, block=ID, signers=BITMAP, signatures=many(SIGNATURE)),
     "signature_count",
     lambda qc: len(qc.signatures) == qc.signers.bit_count(),
 )

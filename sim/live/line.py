@@ -40,13 +40,19 @@ class PeerQueue:
         self._queue: deque[bytes] = deque()
         self._queued_bytes = 0
         self._wake = asyncio.Event()
+        self._open: asyncio.WriteTransport | None = None
         self.dropped = 0
         self.connections = 0
         self.failures = 0
         self.sent = 0
 
     def send(self, content: bytes) -> None:
-        """Queue a frame; never waits."""
+        """Write a frame at once if nothing is before it, else queue it; never waits."""
+        line = self._open
+        if line and not (self._queue or line.is_closing() or line.get_write_buffer_size()):
+            line.write(content)
+            self.sent += 1
+            return
         self._queue.append(content)
         self._queued_bytes += len(content)
         while len(self._queue) > QUEUED_FRAMES or self._queued_bytes > QUEUED_BYTES:
@@ -71,11 +77,13 @@ class PeerQueue:
 
     async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         self.connections += 1
+        self._open = writer.transport
         try:
             await self._pump(reader, writer)
         except OSError:
             self.failures += 1
         finally:
+            self._open = None
             await hang_up(writer)
 
     async def _pump(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:

@@ -136,6 +136,33 @@ class Workers:
     """Workers that verify agents' transactions."""
 
 
+CpuTime: TypeAlias = Annotated[int, duration("0 s", "10 s")]
+
+
+@settings
+class Process:
+    """Each validator as one thread that does one thing after the other, and pays for each.
+
+    Defaults were measured by `creto-sim live`, whose validators are Python, on an AMD EPYC.
+    """
+
+    cores: Annotated[int, Count(1, MAX_VALIDATORS)] | None = None
+    """Number of cores that all validators share: validator i runs on core i modulo this number.
+    Default: each has its own."""
+    receive_ns: CpuTime = 150_000
+    """CPU time to read, decode and handle a message, without its signatures."""
+    send_ns: CpuTime = 50_000
+    """CPU time to encode and write one copy of a message."""
+    block_ns: CpuTime = 300_000
+    """Further CPU time for a message that proposes a block."""
+    storage_ns: CpuTime = 500_000
+    """Wait until an own statement is on disk, before it leaves. `0 s`: nothing is written."""
+    sign_ns: CpuTime | None = None
+    """Mean CPU time to sign. Default: that of `signatures` or `crypto.costs`."""
+    verify_ns: CpuTime | None = None
+    """CPU time to verify a signature. Default: that of `signatures` or `crypto.costs`."""
+
+
 @settings
 class Candidates:
     """Validators without stake at genesis that may register later."""
@@ -161,6 +188,9 @@ class Validators:
     """Uptime of every validator at genesis."""
     workers: Workers = Workers()
     """CPU workers of each validator."""
+    process: Process | None = None
+    """Fixed costs of messages and storage, and shared cores; `{}` takes measured defaults. Needs
+    `workers: {consensus: 1}`. Default: only signatures and bytes cost time."""
     candidates: Candidates | None = None
     """Validators that may join later. Default: none."""
 

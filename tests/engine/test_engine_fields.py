@@ -322,6 +322,7 @@ def with_own_classes() -> list[dict[str, Any]]:
         "monitors": [{"kind": f"{file}:FewViewsLost"}],
         "clients": {"rate": "100 /s"},
         "signatures": {"kind": "bls"},
+        "validators": {"count": 4, "process": {}, "workers": {"consensus": 1}},
     }
     rounds = {"round": "10 ms", "rounds": 3, "deeds": [{"round": 1, "node": 0, "does": "early"}]}
     return [{**HOTSTUFF, "duration": "500 ms", **own}, {"duration": "500 ms", "lockstep": rounds}]

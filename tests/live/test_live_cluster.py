@@ -8,9 +8,10 @@ from typing import Any
 
 import pytest
 
-from sim.live.cluster import HOST, Cluster, ClusterPlan, ClusterRun, run_cluster
+from sim.live.cluster import Cluster, ClusterPlan, ClusterRun, run_cluster
 from sim.live.codec import encode
 from sim.live.line import CONNECT_S, PeerQueue
+from sim.live.node import HOST
 from sim.live.wire import MAX_FRAME_BYTES, dial, frame, read_frame
 from sim.protocol.effects import Committed, Observation, Rejected
 from sim.protocol.messages import Message, VoteMessage, wire_size_bytes

@@ -213,6 +213,16 @@ def about(message: Message) -> tuple[int, int]:
     return getattr(part, "epoch", NOWHERE), getattr(part, "view", NOWHERE)
 
 
+def repair_ns(loss_ppb: int, size_bytes: int, delay_ns: int, bits: int) -> int:
+    """Return the delay of repairing lost packets: the transport under us is reliable.
+
+    Probability (n packets x loss) capped at 1, cost one more round trip: TCP and QUIC repair a loss
+    by fast retransmission.
+    """
+    loss = loss_ppb * -(-size_bytes // _PACKET_BYTES)
+    return 2 * delay_ns if (bits & _LOSS_MASK) * 1_000_000_000 < loss << _LOSS_BITS else 0
+
+
 class MessageReceiver:
     """Takes the messages that reach a core."""
 
@@ -441,16 +451,8 @@ class Transport:
         self._traffic.lost(reason, sent.message, event.pair, sent.size_bytes)
 
     def retransmission(self, source: int, target: int, size: int, delay: int, bits: int) -> int:
-        """Return the delay of repairing packets lost between two regions: the transport under us is
-        reliable.
-
-        Probability (n packets x loss) capped at 1, cost one more round trip: TCP and QUIC repair
-        a loss by fast retransmission.
-        """
-        packets = -(-size // _PACKET_BYTES)
-        loss = self._loss[source][target] * packets
-        lost = (bits & _LOSS_MASK) * 1_000_000_000 < loss << _LOSS_BITS
-        return 2 * delay if lost else 0
+        """Return the delay of repairing packets lost between two regions."""
+        return repair_ns(self._loss[source][target], size, delay, bits)
 
     # -- arriving -----------------------------------------------------------------------------
 

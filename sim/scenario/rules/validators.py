@@ -40,6 +40,8 @@ def _enough_validators(validators: Validators) -> Iterator[Finding]:
     if amounts is not None and sum(amounts) != validators.count:
         message = f"places {sum(amounts)} validators, `count` is {validators.count}"
         yield ("validators", "placement"), message
+    if validators.process is not None and validators.workers.consensus != 1:
+        yield ("validators", "process"), "is one thread: state `workers: {consensus: 1}` beside it"
 
 
 @needs("validators", "ledger")

@@ -15,7 +15,7 @@ import platform
 import time
 from bisect import bisect_right
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import asdict, dataclass, fields
+from dataclasses import asdict, dataclass, fields, replace
 from datetime import UTC, datetime
 from functools import cache
 from importlib import resources
@@ -74,6 +74,16 @@ class CostModel:
     def sign_ns(self, bits: int) -> int:
         """Draw the cost of one signature at 64 uniform bits of a keyed hash."""
         return self.sign_fixed_ns + self.sign_attempt_ns * signing_attempts(bits)
+
+    def scaled(self, sign_ns: int | None, verify_ns: int | None) -> CostModel:
+        """Return the model with another mean time to sign, as widely spread, and to verify."""
+        costs = self if verify_ns is None else replace(self, verify_ns=verify_ns)
+        if sign_ns is None:
+            return costs
+        mean_ns = self.sign_fixed_ns + self.sign_attempt_ns * 1000 // ACCEPTANCE_PERMILLE
+        attempt_ns = self.sign_attempt_ns * sign_ns // (mean_ns + 1)
+        fixed_ns = sign_ns - attempt_ns * 1000 // ACCEPTANCE_PERMILLE
+        return replace(costs, sign_fixed_ns=fixed_ns, sign_attempt_ns=attempt_ns)
 
     def hash_ns(self, size_bytes: int) -> int:
         """Return the cost of hashing `size_bytes`, rounded up."""

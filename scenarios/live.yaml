@@ -1,0 +1,16 @@
+schema: creto-sim/1
+title: Seven validators in five regions
+question: >-
+  Does a block take as long between real processes as the simulator says?
+  `creto-sim live live` shows both.
+duration: 20 s
+
+network: {bandwidth: 10 Gbit/s}
+validators:
+  count: 7
+  placement: [aws:us-east-1, aws:eu-north-1, aws:ap-southeast-2, aws:us-west-1, aws:ap-northeast-1]
+consensus: {timer_base: 600 ms, leader: round_robin}
+
+expect:
+  - safety: held
+  - liveness: {commit_within: 10 s}

@@ -1,0 +1,129 @@
+"""`live`: a scenario as real processes, beside its simulation."""
+
+from __future__ import annotations
+
+import time
+from enum import StrEnum
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+from rich.console import Console
+
+from sim.cli import options
+from sim.cli.exit_codes import (
+    FAILED,
+    INCONCLUSIVE,
+    MET,
+    USAGE,
+    UsageError,
+    command_line,
+    print_error,
+    with_exit_code,
+)
+from sim.cli.progress import live_line
+from sim.cli.scenarios import load
+from sim.cli.terminal import amount, console, figures, plural, table
+
+if TYPE_CHECKING:
+    from sim.live.comparison import SideBySide
+
+app = typer.Typer()
+
+
+class LinkMode(StrEnum):
+    EMULATED = "emulated"
+    NONE = "none"
+    REAL = "real"
+
+
+@app.command(epilog="Example: creto-sim live live --set protocol.kind=pbft")
+@with_exit_code
+def live(
+    scenario: options.ScenarioFile,
+    set_: options.Overrides = None,
+    seed: options.Seed = None,
+    links: Annotated[
+        LinkMode,
+        typer.Option(
+            metavar="HOW",
+            help="emulated: the scenario's delays on both sides. none: on neither. real: only in "
+            "the simulation, for machines that are that far apart.",
+        ),
+    ] = LinkMode.EMULATED,
+    hosts: Annotated[
+        Path | None,
+        typer.Option(
+            metavar="FILE",
+            help="A line a machine: its address, then the command that starts Python there. "
+            "Default: this machine, on loopback.",
+        ),
+    ] = None,
+    save: Annotated[
+        Path | None,
+        typer.Option(metavar="FILE", help="Write the scenario with the measured costs."),
+    ] = None,
+) -> int:
+    """Run a scenario as real processes, and show its simulation beside them.
+
+    One process a validator, with sockets and ML-DSA-87 signatures, for as long as the scenario
+    lasts. Exits with 1 if they commit conflicting blocks, and with 3 if they commit none.
+    """
+    from sim.live.comparison import compare, without_links
+    from sim.live.plan import LiveError, LivePlan, Machine, read_machines
+
+    screen, loaded = console(), load(scenario, set_, seed)
+    if save and (save.exists() or not save.parent.is_dir()):
+        raise UsageError(f"--save {save}: name a new file in a folder that exists")
+    loaded = without_links(loaded) if links is LinkMode.NONE else loaded
+    phases = [("starting processes", 0, 0)]
+
+    def line() -> str:
+        name, length_ns, began_ns = phases[-1]
+        done_s = min(length_ns, time.monotonic_ns() - began_ns) / 1e9
+        return f"{name}: {done_s:.0f} of {length_ns / 1e9:g} s" if length_ns else name
+
+    try:
+        machines = read_machines(hosts) if hosts else (Machine(),)
+        plan = LivePlan(loaded, machines[: loaded.validators.count], links is LinkMode.EMULATED)
+        with live_line(screen, line):
+            both = compare(plan, lambda name, ns: phases.append((name, ns, time.monotonic_ns())))
+    except LiveError as error:
+        for reason in str(error).splitlines():
+            print_error(f"creto-sim: {reason}")
+        return USAGE
+    _print(screen, both)
+    if save:
+        save.write_text(both.twin.to_yaml(), encoding="utf-8")
+        screen.out(f"{command_line('run', save)} repeats the simulation")
+    return FAILED if both.conflict is not None else MET if both.blocks else INCONCLUSIVE
+
+
+def _print(screen: Console, both: SideBySide) -> None:
+    from sim.record.histogram import AtLeast
+    from sim.settings.fields import to_plain
+
+    validators = both.twin.validators
+    costs = to_plain(validators.process)
+    cores = plural(min(costs.pop("cores"), validators.count), "core")
+    screen.print(f"{both.twin.title}: {validators.count} processes on {cores}", style="bold")
+    screen.print(
+        "pilot: " + ", ".join(f"{k} {each}" for k, each in costs.items() if each[0] != "0")
+    )
+    shown = table("", *figures("simulated", "real", "real / simulated"))
+    for figure in both.real:
+        (name, unit), ratio = figure, both.ratio(figure)
+        values = (both.simulated[figure], both.real[figure])
+        cells = [
+            "none" if each is None else "> " * isinstance(each, AtLeast) + amount(each, unit, 3)
+            for each in values
+        ]
+        known = ratio is not None and not any(isinstance(each, AtLeast) for each in values)
+        shown.add_row(name, *cells, f"{ratio:.2f}" if known else "")
+    screen.print(shown)
+    for reason, count in both.refused.items():
+        screen.print(f"{plural(count, 'connection')} closed for a frame: {reason}", style="yellow")
+    if both.conflict is not None:
+        screen.print(f"real validators differ at height {both.conflict}", style="bold red")
+    else:
+        screen.print(f"real validators committed {plural(both.blocks, 'block')}, without conflict")

@@ -1,0 +1,163 @@
+"""Validators as processes: one thread each, a cost for everything, on cores that they may share.
+
+A core stays with a process until that has nothing left to do, or waits for its disk; then it goes
+to the one that has waited longest. A process verifies each signature once, however it comes.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from typing import Any, Final
+from zlib import crc32
+
+from sim.engine.validators.node import Node
+from sim.engine.validators.transport import VERIFIED, QueuedCopy, Transmission, Transport, about
+from sim.engine.validators.verification_cost import NO_LOAD
+from sim.monitor.base import remember
+from sim.protocol.messages import Message, proposed_block, signed_statements
+from sim.scenario.sections import Process
+from sim.world.chance import Chance, mix
+
+KEPT_A_VALIDATOR: Final = 32
+"""Signatures that a process remembers as verified, for each validator of the network."""
+
+
+class CopyDraws:
+    """The bits that decide delay and loss of one sender's copies.
+
+    They follow from what a copy is about, not from what was sent before it: so real processes,
+    whose events come in another order, meet the same delays.
+    """
+
+    def __init__(self, chance: Chance, me: int, size: int) -> None:
+        self._key, self._kept = mix(chance.key("validators/copies"), me), KEPT_A_VALIDATOR * size
+        self._sent: dict[int, int] = {}
+
+    def bits(self, to: int, message: Message) -> int:
+        subject = crc32(f"{type(message).__name__} {about(message)}".encode()) << 16 | to
+        before = self._sent.pop(subject, 0)
+        remember(self._sent, subject, before + 1, self._kept)
+        return mix(self._key, subject, before)
+
+
+class _SharedCore:
+    def __init__(self) -> None:
+        self.free_ns = 0
+        self.ready: deque[_Thread] = deque()
+        """Who has something to do; the first runs."""
+
+
+class _Thread:
+    def __init__(self, core: _SharedCore, draws: CopyDraws) -> None:
+        self.core, self.draws = core, draws
+        self.inbox: deque[QueuedCopy] = deque()
+        self.asleep = True
+        self.stored_ns = 0
+        """When all that it has written is on disk."""
+        self.verified: dict[Any, None] = {}
+
+
+class ProcessTransport(Transport):
+    """The transport of a scenario with `validators.process`."""
+
+    def __init__(self, process: Process, **parts: Any) -> None:
+        super().__init__(**parts)
+        self._process, size = process, len(self.nodes)
+        cores = [_SharedCore() for _ in range(process.cores or size)]
+        self._threads = [
+            _Thread(cores[me % len(cores)], CopyDraws(parts["chance"], me, size))
+            for me in range(size)
+        ]
+
+    def _work(self, node: Node, work_ns: int) -> int:
+        """Charge a validator and its core; return when the work is done."""
+        core = self._threads[node.id].core
+        core.free_ns = node.cpu.serve(max(self.queue.now_ns, core.free_ns), work_ns)
+        return core.free_ns
+
+    def sign(self, node: Node) -> int:
+        node.sequence += 1
+        thread, signing_ns = self._threads[node.id], self._draws[node.id].signing_ns(node.sequence)
+        signed_ns = self._work(node, 0 if node.keys_elsewhere else signing_ns)
+        thread.stored_ns = max(thread.stored_ns, signed_ns) + self._process.storage_ns
+        return thread.stored_ns
+
+    def send(self, source: Node, to: int, message: Message, size_bytes: int, ready_ns: int) -> None:
+        sent = self._transmission(source.id, message, size_bytes)
+        self._launch_all(source, sent, [to], ready_ns, [], [])
+
+    def _launch_all(
+        self,
+        source: Node,
+        sent: Transmission,
+        targets: list[int],
+        ready_ns: int,
+        bits: list[int],
+        delays: list[int],
+    ) -> None:
+        draws, send_ns = self._threads[source.id].draws, self._process.send_ns
+        for to in targets:
+            ready_ns = max(ready_ns + send_ns, self._work(source, send_ns))
+            drawn = draws.bits(to, sent.message)
+            delay_ns = self.tables.delay_ns(source.region, self.nodes[to].region, drawn)
+            departed_ns = source.uplink.send(ready_ns, sent.size_bytes, to)
+            self._launch(source, sent, to, departed_ns, delay_ns, drawn)
+
+    def loop_back(self, node: Node, message: Message, ready_ns: int) -> None:
+        sent = Transmission(node.id, message, 0, NO_LOAD, 0, self._own)
+        self.receive(QueuedCopy(self, node, 0, sent, VERIFIED))
+
+    def receive(self, event: QueuedCopy) -> None:
+        relay = event.transmission.relay
+        if relay is None or self._relay(event.receiver, event, relay):
+            thread = self._threads[event.receiver.id]
+            thread.inbox.append(event)
+            if thread.asleep:
+                self._wake(thread)
+
+    def _wake(self, thread: _Thread) -> None:
+        thread.asleep = False
+        thread.core.ready.append(thread)
+        if len(thread.core.ready) == 1:
+            self.queue.at(self.queue.now_ns, self._run, thread.core)
+
+    def _run(self, core: _SharedCore) -> None:
+        """Begin with the next message on a core, once that is free."""
+        now_ns = self.queue.now_ns
+        if core.free_ns > now_ns:
+            self.queue.at(core.free_ns, self._run, core)
+            return
+        while core.ready:
+            thread = core.ready[0]
+            if thread.stored_ns > now_ns:
+                self.queue.at(thread.stored_ns, self._wake, core.ready.popleft())
+            elif not thread.inbox:
+                core.ready.popleft().asleep = True
+            elif (event := thread.inbox.popleft()).life != event.receiver.life:
+                self._lose(event, "receiver_down")
+            else:
+                done_ns = self._work(event.receiver, self._cost_ns(thread, event.transmission))
+                self.queue.at(done_ns, self._done, event)
+                return
+
+    def _done(self, event: QueuedCopy) -> None:
+        self.hand_over(event)
+        self._run(self._threads[event.receiver.id].core)
+
+    def _cost_ns(self, thread: _Thread, sent: Transmission) -> int:
+        process, costs, known = self._process, self.costs, thread.verified
+        work_ns = process.receive_ns + (process.block_ns if proposed_block(sent.message) else 0)
+        if sent.flow is self._own:
+            return work_ns
+        checks: list[tuple[Any, int]]
+        if self._aggregate_ns is None:
+            work_ns += costs.decode_ns(sent.size_bytes)
+            checks = [(each[:2], 0) for each in signed_statements(sent.message)]
+        else:
+            work_ns += sent.work_ns
+            checks = [(key, signers * self._aggregate_ns) for key, signers in sent.certificates]
+        for key, more_ns in checks:
+            if key not in known:
+                remember(known, key, None, KEPT_A_VALIDATOR * len(self.nodes))
+                work_ns += costs.verify_ns + more_ns
+        return work_ns

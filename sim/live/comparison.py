@@ -1,0 +1,191 @@
+"""One scenario, simulated and real, measured alike.
+
+A short pilot under another seed gives the CPU time of single steps on these machines. The
+simulation takes those and nothing else from real processes; the run that judges it comes later.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, replace
+from typing import Any
+
+import polars as pl
+
+from sim.engine.build import SECOND_NS, build
+from sim.engine.genesis import validator_regions
+from sim.engine.row_stream import RowStream
+from sim.engine.validators.clients import ClientPayload
+from sim.live.launch import run_live
+from sim.live.plan import LiveError, LivePlan, obstacles
+from sim.live.process import ProcessReport
+from sim.protocol.types import QC, Block, BlockId
+from sim.record.recorder import NullRecorder
+from sim.record.summary import METRICS
+from sim.record.tables import table_of
+from sim.scenario.model import Scenario
+from sim.scenario.protocols import Constant
+from sim.scenario.sections import Process
+
+LOOPBACK_NS = 50_000
+"""From a write to a loopback socket until an idle core runs its reader (assumption)."""
+_PILOT_NS = 4 * SECOND_NS
+_TIMES = {
+    "block latency, p50": "block_latency_p50_ns",
+    "block latency, p99": "block_latency_p99_ns",
+    "commit latency, p50": "commit_latency_p50_ns",
+    "commit latency, p99": "commit_latency_p99_ns",
+    "longest gap": "longest_commit_gap_ns",
+}
+Figures = dict[tuple[str, str], float | None]
+"""By name and unit."""
+
+
+@dataclass(frozen=True, slots=True)
+class SideBySide:
+    """`twin`: the scenario as it was simulated. `blocks`: how many the real validators committed.
+
+    `conflict`: the first height at which two of them differ.
+    """
+
+    twin: Scenario
+    simulated: Figures
+    real: Figures
+    blocks: int
+    conflict: int | None
+    refused: Counter[str]
+
+    def ratio(self, figure: tuple[str, str]) -> float | None:
+        """Return real over simulated; None if either is missing."""
+        real, simulated = self.real[figure], self.simulated[figure]
+        return real / simulated if real is not None and simulated else None
+
+
+class _Rows(NullRecorder):
+    """The tables that the figures need, in memory."""
+
+    def __init__(self) -> None:
+        self.rows: dict[str, list[dict[str, Any]]] = defaultdict(list)
+
+    def keeps(self, table: str) -> bool:
+        return table in ("blocks", "ending", "latency", "traffic")
+
+    def append_row(self, *table: Any, **values: Any) -> None:
+        if self.keeps(table[0]):
+            self.rows[table[0]].append(values)
+
+    def table(self, name: str) -> pl.LazyFrame:
+        return pl.LazyFrame(self.rows[name], schema=table_of(name).schema)
+
+    def figures(self, scenario: Scenario, messages: int, sent_bytes: int, cpu_ns: int) -> Figures:
+        blocks = sum(row["status"] == "committed" for row in self.rows["blocks"])
+        found: Figures = {("blocks a second", ""): blocks * SECOND_NS / scenario.duration_ns}
+        for name, metric in _TIMES.items():
+            measure = next(each.measure for each in METRICS if each.name == metric)
+            if measure and (scenario.clients or not name.startswith("commit")):
+                found[name, "ns"] = measure(self.table)
+        sums = (
+            ("messages", "", messages),
+            ("bytes", "bytes", sent_bytes),
+            ("CPU time", "ns", cpu_ns),
+        )
+        for name, unit, total in sums:
+            found[f"{name} a block", unit] = total / blocks if blocks else None
+        return found
+
+
+def without_links(scenario: Scenario) -> Scenario:
+    """Return a scenario whose links are those of loopback."""
+    wide: dict[str, Any] = {"bandwidth_bits_per_s": 10**12, "flow_limit_bits_per_s": 10**12}
+    delays = Constant(kind="constant", delay_ns=LOOPBACK_NS)
+    return replace(scenario, network=replace(scenario.network, delays=delays, loss_ppb=0, **wide))
+
+
+def measured_costs(reports: Sequence[ProcessReport], cores: int) -> Process:
+    """Return the mean cost of each step. CPU time that no step has booked goes to `receive`."""
+    spent = sum((each.spent_ns for each in reports), Counter[str]())
+    counts = sum((each.counts for each in reports), Counter[str]())
+    spent["receive"] = sum(each.cpu_ns for each in reports) - spent.total() + spent["storage"]
+    means = {f"{step}_ns": round(spent[step] // count, -3) for step, count in counts.items()}
+    return Process(cores=cores, **{"storage_ns": 0} | means)
+
+
+def simulated(twin: Scenario) -> Figures:
+    world = build(twin, 0, rows := _Rows())
+    world.start()
+    world.advance(twin.duration_ns)
+    world.close(twin.duration_ns)
+    rows.rows["ending"] = [{"time_ns": twin.duration_ns}]
+    cpu_ns = sum(node.cpu.busy_ns for node in world.nodes)
+    return rows.figures(twin, *world.traffic.offered(), cpu_ns)
+
+
+def _real_blocks(reports: Sequence[ProcessReport], end_ns: int) -> list[dict[str, Any]]:
+    """Return rows of the table `blocks`, each with its `payload`."""
+    epochs = {number: pinned for each in reports for number, pinned in each.epochs.items()}
+    rows: dict[BlockId, dict[str, Any]] = {}
+    for report in reports:
+        for block, (at_ns, epoch, height, payload) in report.proposals.items():
+            tail = epoch + 1 in epochs and height > epochs[epoch + 1][2]
+            rows[block] = {"proposed_ns": at_ns, "epoch": epoch, "height": height}
+            rows[block] |= {"status": "tail" if tail else "pending", "payload": payload}
+    held = Counter[BlockId]()
+    for at_ns, block, place, me in sorted((*c, r.me) for r in reports for c in r.commits):
+        if at_ns <= end_ns and (row := rows.get(block)):
+            weights, quorum, _ = epochs.get(row["epoch"], epochs[0])
+            held[block] += weights[me]
+            row.update(status="committed", height=place)
+            row.setdefault("committed_ns", at_ns)
+            if held[block] >= quorum:
+                row.setdefault("quorum_committed_ns", at_ns)
+    return list(rows.values())
+
+
+def real(scenario: Scenario, reports: Sequence[ProcessReport]) -> Figures:
+    rows, end_ns = _Rows(), scenario.duration_ns
+    blocks = _real_blocks(reports, end_ns)
+    carried = [
+        (row.get("quorum_committed_ns", end_ns + 1), row["height"], row.pop("payload"))
+        for row in blocks
+    ]
+    rows.rows.update(blocks=blocks, ending=[{"time_ns": end_ns}])
+    if scenario.clients:
+        regions = validator_regions(scenario)
+        clients = ClientPayload(scenario.clients, scenario.consensus, regions, RowStream(rows))
+        carried.sort(reverse=True)
+        for second_ns in (*range(SECOND_NS, end_ns, SECOND_NS), end_ns):
+            while carried and carried[-1][0] <= second_ns:
+                at_ns, height, refs = carried.pop()
+                clients.commit(Block(0, 0, height, 0, b"", QC(0, 0, b"", 0), None, refs), at_ns)
+            clients.close_second(second_ns)
+    sums = [(each.counts["send"], each.sent_bytes, each.cpu_ns) for each in reports]
+    return rows.figures(scenario, *map(sum, zip(*sums, strict=True)))
+
+
+def compare(plan: LivePlan, phase: Callable[[str, int], None] = lambda *_: None) -> SideBySide:
+    """Run the pilot, the real run and the simulation. Raises LiveError.
+
+    `phase` is told what begins, and for how long, or 0.
+    """
+    scenario = plan.scenario
+    if reasons := list(obstacles(scenario)):
+        raise LiveError("\n".join(reasons))
+
+    def run(name: str, what: Scenario) -> tuple[list[ProcessReport], int]:
+        phase("starting processes", 0)
+        return run_live(replace(plan, scenario=what), lambda: phase(name, what.duration_ns))
+
+    pilot_ns = min(_PILOT_NS, scenario.duration_ns)
+    pilot = run("pilot", replace(scenario, seed=scenario.seed ^ 1, duration_ns=pilot_ns))
+    reports, _ = run("real run", scenario)
+    phase("simulating", 0)
+    workers = replace(scenario.validators.workers, consensus=1)
+    validators = replace(scenario.validators, process=measured_costs(*pilot), workers=workers)
+    twin = replace(scenario, validators=validators, replicates=1, until=None)
+    first: dict[int, BlockId] = {}
+    commits = (commit for each in reports for commit in each.commits)
+    differ = [place for _, block, place in commits if first.setdefault(place, block) != block]
+    refused = sum((each.refused for each in reports), Counter[str]())
+    figures = simulated(twin), real(scenario, reports)
+    return SideBySide(twin, *figures, len(first), min(differ, default=None), refused)

@@ -1,0 +1,173 @@
+"""The parent of one machine's validators: `python -m sim.live.host`, spoken to on standard input.
+
+Nothing outlives whoever started it: the host ends when its input does, a validator when its host
+does, and each of them by an alarm that the kernel rings. Files have no names.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import gc
+import os
+import selectors
+import signal
+import socket
+import tempfile
+import threading
+import time
+import traceback
+from contextlib import nullcontext, suppress
+from multiprocessing.connection import Connection, Pipe, wait
+from typing import Any
+
+from sim.engine.resolved import resolve
+from sim.engine.validators.processes import KEPT_A_VALIDATOR
+from sim.live.plan import LiveError, LivePlan
+from sim.live.process import ValidatorProcess
+from sim.protocol.rules import AuthorError
+from sim.world.chance import Chance
+from sim.world.crypto.signer import RealSigner
+from sim.world.crypto.suites import suite
+
+HELLO = b"creto-sim host\n"
+"""Comes before all that a host says; a remote shell may have said other things."""
+PATIENCE_S = 120
+"""Time to start, and beyond the scenario's duration to report."""
+
+
+def _limit(plan: LivePlan) -> None:
+    signal.alarm(3 * PATIENCE_S + plan.scenario.duration_ns // 10**9)
+
+
+def _cores() -> list[int]:
+    if hasattr(os, "sched_getaffinity"):
+        return sorted(os.sched_getaffinity(0))
+    return list(range(os.cpu_count() or 1))
+
+
+def _told(error: Exception) -> Exception:
+    """Return an error in a form that another process can raise."""
+    if isinstance(error, AuthorError | LiveError):
+        return error
+    return RuntimeError("".join(traceback.format_exception(error)))
+
+
+def _validate(process: ValidatorProcess, signer: RealSigner, host: Connection, core: int) -> None:
+    """Be a validator, on one core, which it takes from no other by waking up."""
+    _limit(process.plan)
+    if hasattr(os, "sched_setaffinity"):
+        os.sched_setaffinity(0, [core])
+        with suppress(OSError):
+            os.sched_setscheduler(0, os.SCHED_BATCH, os.sched_param(0))
+    stated = process.plan.scenario.validators.process
+    # epoll rounds timers up to milliseconds, select does not.
+    loop = asyncio.SelectorEventLoop(selectors.SelectSelector())
+    loop.set_exception_handler(lambda _, said: process.failed(said.get("exception") or OSError()))
+    try:
+        with tempfile.TemporaryFile() if stated and stated.storage_ns else nullcontext() as disk:
+            loop.run_until_complete(process.run(signer, disk, host))
+    except Exception as error:
+        host.send(_told(error))
+
+
+class _Host:
+    def __init__(self, orders: Connection, answers: Connection) -> None:
+        self._orders, self._answers = orders, answers
+        self._children: dict[Connection, tuple[int, int]] = {}
+        """Validator and process id."""
+        self._lifeline = os.pipe()
+
+    def serve(self) -> None:
+        plan, place = self._orders.recv()
+        _limit(plan)
+        scenario, size = plan.scenario, plan.scenario.validators.count
+        resolved = resolve(scenario, Chance(scenario.seed, 0))
+        kept = KEPT_A_VALIDATOR * size
+        signer = RealSigner(suite(scenario.crypto.suite), size, scenario.seed, remembered=kept)
+        stated = scenario.validators.process
+        cores = _cores()[: -(-stated.cores // plan.apart) if stated and stated.cores else None]
+        address = plan.machines[place].address
+        ports = {me: _reserved(address) for me in range(place, size, len(plan.machines))}
+        self._answers.send((len(cores), {me: s.getsockname()[:2] for me, s in ports.items()}))
+        while (book := self._orders.recv()) is None:
+            self._answers.send(time.monotonic_ns())
+        gc.freeze()
+        for me in ports:
+            core = cores[me // plan.apart % len(cores)]
+            self._fork(ValidatorProcess(me, plan, resolved, book), signer, core)
+        self._answers.send(self._gather())
+        start_ns = self._orders.recv()
+        for child in self._children:
+            child.send(start_ns)
+        self._answers.send(self._gather())
+
+    def _fork(self, process: ValidatorProcess, signer: RealSigner, core: int) -> None:
+        here, there = Pipe()
+        if pid := os.fork():
+            self._children[here] = (process.report.me, pid)
+            there.close()
+            return
+        try:
+            os.close(self._lifeline[1])
+            self._answers.close()
+            watcher = threading.Thread(target=self._end_with_host)
+            watcher.start()
+            _validate(process, signer, there, core)
+            watcher.join()  # Its sockets stay open until all have ended.
+        finally:
+            os._exit(1)
+
+    def _end_with_host(self) -> None:
+        os.read(self._lifeline[0], 1)
+        os._exit(0)
+
+    def _gather(self) -> list[Any]:
+        """Return the next word of each validator. Raises EOFError when nobody waits for them."""
+        said: dict[Any, Any] = {}
+        while silent := [child for child in self._children if child not in said]:
+            child: Any = wait([self._orders, *silent])[0]
+            if child is self._orders:
+                raise EOFError
+            try:
+                said[child] = child.recv()
+            except (EOFError, OSError):
+                raise LiveError(f"validator {self._children[child][0]} was killed") from None
+            if isinstance(said[child], Exception):
+                raise said[child]
+        return list(said.values())
+
+    def end(self) -> None:
+        for _, pid in self._children.values():
+            os.kill(pid, signal.SIGKILL)
+        for _, pid in self._children.values():
+            os.waitpid(pid, 0)
+
+
+def _reserved(address: str) -> socket.socket:
+    """Return a socket that keeps a port for a validator, also while that is down."""
+    keeper = socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET)
+    try:
+        keeper.bind((address, 0))
+    except OSError as error:
+        raise LiveError(f"cannot listen on {address}: {error.strerror}") from None
+    keeper.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    return keeper
+
+
+def main() -> None:
+    answers = Connection(os.dup(1))
+    os.dup2(2, 1)  # What a user's protocol prints is no answer.
+    host = _Host(Connection(0), answers)
+    try:
+        os.write(answers.fileno(), HELLO)
+        host.serve()
+    except Exception as error:
+        with suppress(OSError):
+            answers.send(_told(error))
+    finally:
+        host.end()
+    os._exit(0)
+
+
+if __name__ == "__main__":
+    main()

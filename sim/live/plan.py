@@ -1,0 +1,106 @@
+"""What a live run is asked to do, where, and what of a scenario it cannot do."""
+
+from __future__ import annotations
+
+import ipaddress
+import shlex
+from collections.abc import Iterator
+from dataclasses import dataclass
+from pathlib import Path
+from typing import NamedTuple
+
+from sim.engine.faults.resolve import fault_injections
+from sim.engine.resolved import ResolvedScenario
+from sim.faults.kinds import Crash, LinkDelay, LinkLoss, LinkReordering, Outage, Partition
+from sim.live.cluster import MAX_LIMIT_NS
+from sim.live.node import HOST
+from sim.scenario.model import Scenario
+
+MAX_PROCESSES = 64
+_FAULTS = (Crash, Outage, Partition, LinkLoss, LinkDelay, LinkReordering)
+_ONLY_SIMULATED = (
+    "agents adversaries clouds compliance lockstep monitors operations start_from sweep"
+)
+
+
+class LiveError(Exception):
+    """A live run cannot start or go on; each line of the text is one reason."""
+
+
+class Machine(NamedTuple):
+    """Where validators listen, and the command that starts Python there; none: this Python."""
+
+    address: str = HOST
+    command: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class LivePlan:
+    """Validator i runs on machine i modulo their number.
+
+    `holds_back`: whether messages are delayed as the scenario's links would delay them.
+    """
+
+    scenario: Scenario
+    machines: tuple[Machine, ...] = (Machine(),)
+    holds_back: bool = True
+
+    @property
+    def apart(self) -> int:
+        """The number of machines that have cores of their own: loopback addresses are one."""
+        here = all(ipaddress.ip_address(each.address).is_loopback for each in self.machines)
+        return 1 if here else len(self.machines)
+
+
+def obstacles(scenario: Scenario) -> Iterator[str]:
+    """Yield each key of a scenario that real processes cannot honour, with the reason."""
+    stated = {key: getattr(scenario, key) for key in _ONLY_SIMULATED.split()}
+    stated["validators.candidates"] = scenario.validators.candidates
+    for key in filter(stated.get, stated):
+        yield f"{key}: can only be simulated" + "; `clients` run live" * (key == "agents")
+    if scenario.signatures and scenario.signatures.kind != "ml-dsa-87":
+        yield "signatures: real processes sign with ML-DSA-87"
+    if scenario.consensus.dissemination.kind != "star":
+        yield "consensus.dissemination: real processes send to each other directly (star)"
+    for index, fault in enumerate(scenario.faults):
+        if not isinstance(fault, _FAULTS):
+            yield f"faults.{index}: {fault.kind} can only be simulated"
+    for index, rule in enumerate(scenario.network.rules):
+        if rule.kind not in ("drop", "delay"):
+            yield f"network.rules.{index}: {rule.kind} can only be simulated"
+    if scenario.validators.count > MAX_PROCESSES:
+        yield f"validators.count: at most {MAX_PROCESSES} run live"
+    if scenario.duration_ns > MAX_LIMIT_NS:
+        yield "duration: at most 10 min run live; try --set duration=20s"
+
+
+def downtimes(resolved: ResolvedScenario) -> list[list[tuple[int, int]]]:
+    """Return for each validator from when until when it is down, in order and without overlap."""
+    end_ns = resolved.scenario.duration_ns
+    found: list[list[tuple[int, int]]] = [[] for _ in resolved.nodes]
+    for each in sorted(fault_injections(resolved.scenario, resolved.census), key=lambda e: e.at_ns):
+        crashes = isinstance(each.fault, Crash | Outage) and not getattr(each.fault, "cut_off", 0)
+        for spans in (found[node] for node in each.nodes if crashes and each.at_ns < end_ns):
+            before = spans.pop() if spans and spans[-1][1] >= each.at_ns else (each.at_ns, 0)
+            spans.append((before[0], max(before[1], each.until_ns or end_ns)))
+    return found
+
+
+def read_machines(file: Path) -> tuple[Machine, ...]:
+    """Read lines of an address and a command. Raises LiveError with all that is wrong."""
+    raw = file.read_bytes()
+    wide = raw[:2] in (b"\xff\xfe", b"\xfe\xff")
+    lines = raw.decode("utf-16" if wide else "utf-8-sig", "surrogateescape").splitlines()
+    machines, errors = [], []
+    for number, text in enumerate(lines, 1):
+        try:
+            if words := shlex.split(text, comments=True):
+                address = ipaddress.ip_address(words[0])
+                if address.is_global or address.is_unspecified or address.is_multicast:
+                    raise ValueError(f"{address} is no loopback or private address of one machine")
+                machines.append(Machine(str(address), tuple(words[1:])))
+        except ValueError as error:
+            errors.append(f"{file}:{number}:{len(text) - len(text.lstrip()) + 1}: {error}")
+    if errors or not machines:
+        raise LiveError("\n".join(errors) or f"{file}:1:1: names no address")
+    return tuple(machines)

@@ -1,0 +1,261 @@
+"""One validator as a process of its own: delayed links, its timetable, and what it reports.
+
+A frame says when it is due, by the scenario's links, and its receiver holds it back until then. The
+bytes of clients' transactions follow the message that names them.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import struct
+import time
+from collections import Counter
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from multiprocessing.connection import Connection
+from typing import IO, Any, TypeVar
+
+from sim.engine.faults.resolve import fault_injections, link_rules
+from sim.engine.resolved import ResolvedScenario
+from sim.engine.row_stream import RowStream
+from sim.engine.validators.clients import ClientPayload
+from sim.engine.validators.processes import CopyDraws
+from sim.engine.validators.transport import repair_ns
+from sim.live import line
+from sim.live.codec import MESSAGE, Malformed, decode, encode
+from sim.live.node import LiveNode, Surroundings, seconds
+from sim.live.plan import LivePlan, downtimes
+from sim.live.wire import frame
+from sim.live.word_codec import codec_of
+from sim.protocol.effects import Committed, EpochChanged
+from sim.protocol.events import Started
+from sim.protocol.messages import Message, Sizes, proposed_block, wire_size_bytes
+from sim.protocol.types import Block, BlockId, PayloadRef
+from sim.protocol.words import phases_of
+from sim.record.recorder import NullRecorder
+from sim.world.crypto.signer import RealSigner
+from sim.world.crypto.signing import Signatures
+from sim.world.network.links import DROP, LinkRules
+from sim.world.payload import NoPayload, Payload
+
+_HEAD = struct.Struct(">qI")
+"""When a frame is due, and the length of its message."""
+_PAGE = bytes(4096)
+T = TypeVar("T")
+
+
+@dataclass(slots=True)
+class ProcessReport:
+    """What one validator has done. Times count from the common start."""
+
+    me: int
+    proposals: dict[BlockId, tuple[int, int, int, tuple[PayloadRef, ...]]] = field(
+        default_factory=dict
+    )
+    """Of its own blocks: time, epoch, height, transactions."""
+    commits: list[tuple[int, BlockId, int]] = field(default_factory=list)
+    """Time, block, and its place in the order of commits."""
+    epochs: dict[int, tuple[tuple[int, ...], int, int]] = field(default_factory=dict)
+    """Weights, quorum and height of the root."""
+    spent_ns: Counter[str] = field(default_factory=Counter)
+    counts: Counter[str] = field(default_factory=Counter)
+    """Both by the costs of `validators.process`."""
+    refused: Counter[str] = field(default_factory=Counter)
+    """Frames of peers that it could not read, by reason."""
+    cpu_ns: int = 0
+    sent_bytes: int = 0
+
+
+class ProcessNode(LiveNode):
+    """A node that takes the CPU time of all that it does."""
+
+    def __init__(
+        self, process: ValidatorProcess, signer: RealSigner, disk: IO[bytes] | None
+    ) -> None:
+        self._resolved, self._report = resolved, report = process.resolved, process.report
+        core: Any = resolved.nodes[report.me].validator
+        super().__init__(core, Signatures(signer, 0), signer, process)
+        self._held, self._disk = process.plan.holds_back, disk
+        self._codec = MESSAGE if resolved.ledger else codec_of(phases_of(type(core.rules)))
+        self._draws = CopyDraws(resolved.chance, self.id, process.size)
+        injections = fault_injections(resolved.scenario, resolved.census)
+        rules = link_rules(resolved.scenario, resolved.census, injections)
+        self._rules = LinkRules(rules, resolved.regions)
+        self._gone: dict[int, asyncio.Event] = {}
+        """Peers that refuse connections, until they dial themselves."""
+        self._encoded: tuple[Any, int, bytes] = (None, 0, b"")
+        self._booked_ns = 0
+
+    def _timed(self, cost: str, act: Callable[..., T], *arguments: Any) -> T:
+        """Book the CPU time of a call, less what is booked inside it."""
+        before_ns = time.thread_time_ns() - self._booked_ns
+        result = act(*arguments)
+        spent_ns = time.thread_time_ns() - self._booked_ns - before_ns
+        self._booked_ns += spent_ns
+        self._report.spent_ns[cost] += spent_ns
+        self._report.counts[cost] += 1
+        return result
+
+    async def _connect(self, to: int) -> line.Connection:
+        try:
+            connection = await super()._connect(to)
+        except ConnectionRefusedError:
+            if to not in self._callers or self._callers[to].done():
+                await self._gone.setdefault(to, asyncio.Event()).wait()
+            connection = await super()._connect(to)
+        self._gone.pop(to, None)
+        return connection
+
+    async def open(self) -> None:
+        self._gone.clear()
+        await super().open()
+
+    async def _listen(self, sender: int, reader: asyncio.StreamReader) -> None:
+        if sender in self._gone:
+            self._gone.pop(sender).set()
+        await super()._listen(sender, reader)
+
+    def _arrived(self, sender: int, content: bytes) -> None:
+        if len(content) < _HEAD.size:
+            raise Malformed("truncated")
+        due_ns, length = _HEAD.unpack_from(content)
+        body = content[_HEAD.size : _HEAD.size + length]
+        began_ns = time.thread_time_ns()
+        message = decode(body, self._codec)
+        if proposed_block(message):
+            self._report.spent_ns["block"] += time.thread_time_ns() - began_ns
+        if (wait_ns := due_ns - self._cluster.now_ns()) > 0:
+            self._after(wait_ns, lambda: self._deliver(sender, message))
+        else:
+            self._deliver(sender, message)
+
+    def _deliver(self, sender: int, message: Message) -> None:
+        self._report.counts["receive"] += 1
+        if proposed_block(message):
+            self._timed("block", super()._deliver, sender, message)
+        else:
+            super()._deliver(sender, message)
+
+    def _holds(self, sender: int, message: Message) -> bool:
+        return self._timed("verify", super()._holds, sender, message)
+
+    def _sign(self, message: Message) -> Message:
+        if (block := proposed_block(message)) and block.proposer == self.id:
+            facts = (self.handled_ns, block.epoch, block.height, block.payload)
+            self._report.proposals.setdefault(block.id, facts)
+        signed = self._timed("sign", super()._sign, message)
+        if self._disk is not None:
+            began_ns = time.monotonic_ns() - time.thread_time_ns()
+            os.pwrite(self._disk.fileno(), self.persisted or _PAGE, 0)
+            getattr(os, "fdatasync", os.fsync)(self._disk.fileno())
+            waited_ns = time.monotonic_ns() - time.thread_time_ns() - began_ns
+            self._report.spent_ns["storage"] += max(0, waited_ns)
+            self._report.counts["storage"] += 1
+        return signed
+
+    def _queue(self, to: int, message: Message) -> None:
+        self._timed("send", self._write, to, message)
+
+    def _write(self, to: int, message: Message) -> None:
+        if self._encoded[0] is not message:
+            body, more = encode(message, self._codec), 0
+            if self._resolved.scenario.clients:
+                more = wire_size_bytes(message, Sizes(0, inline=True))
+                more -= wire_size_bytes(message, Sizes(0))
+            self._encoded = (message, len(body), body + bytes(more))
+        _, length, body = self._encoded
+        due_ns = self._due_ns(to, message, len(body)) if self._held or self._rules.rules else 0
+        content = frame(_HEAD.pack(due_ns or 0, length) + body)
+        self._report.sent_bytes += len(content)
+        if due_ns is not None and to not in self._gone:
+            self.lines[to].send(content)
+
+    def _due_ns(self, to: int, message: Message, size_bytes: int) -> int | None:
+        """Return when a copy arrives over the scenario's link; None if a rule drops it."""
+        due_ns, bits = self._cluster.now_ns(), self._draws.bits(to, message)
+        verdict = self._rules.judge(self.id, to, due_ns, bits)
+        if self._held:
+            nodes, tables = self._resolved.nodes, self._resolved.tables
+            ends = nodes[self.id].region, nodes[to].region
+            delay_ns = tables.delay_ns(*ends, bits)
+            delay_ns += repair_ns(int(tables.loss_ppb[ends]), size_bytes, delay_ns, bits)
+            due_ns = nodes[self.id].uplink.send(due_ns, size_bytes, to) + delay_ns
+            due_ns += nodes[to].downlink.service_ns(size_bytes)
+        if verdict is None:
+            return due_ns
+        return None if verdict.kind == DROP else due_ns + verdict.extra_ns
+
+
+class ValidatorProcess(Surroundings):
+    """The life of one validator, from its first connection to its report."""
+
+    def __init__(
+        self, me: int, plan: LivePlan, resolved: ResolvedScenario, book: dict[int, tuple[str, int]]
+    ) -> None:
+        scenario, rows = resolved.scenario, RowStream(NullRecorder())
+        payload: Payload = NoPayload()
+        if scenario.clients:
+            payload = ClientPayload(scenario.clients, scenario.consensus, resolved.regions, rows)
+        order_key = resolved.chance.key("live/broadcast-order")
+        super().__init__(resolved.first.root, len(book), order_key, payload)
+        self.plan, self.resolved, self._book = plan, resolved, book
+        self.report = ProcessReport(me)
+        self.report.epochs[0] = (resolved.first.weights.weights, resolved.first.quorum, 0)
+        self._failure: asyncio.Future[None]
+
+    def address(self, node: int) -> tuple[str, int]:
+        return self._book[node]
+
+    def failed(self, error: BaseException) -> None:
+        if not self._failure.done():
+            self._failure.set_exception(error)
+
+    def observed(self, node: LiveNode, observation: Any) -> None:
+        core = node.validator
+        if type(observation) is Committed:
+            self.report.commits.append((node.handled_ns, observation.block, observation.height))
+            held: Callable[..., Block] = core.chain.tree.get if self.resolved.ledger else core.block
+            self.payload.commit(held(observation.block), node.handled_ns)
+        elif type(observation) is EpochChanged:
+            new = core.chain.epoch
+            self.report.epochs[new.epoch] = (new.weights.weights, new.quorum, new.root_height)
+
+    async def _until(self, when_ns: int) -> None:
+        await asyncio.wait([self._failure], timeout=max(0, seconds(when_ns - self.now_ns())))
+        if self._failure.done():
+            self._failure.result()
+
+    async def run(self, signer: RealSigner, disk: IO[bytes] | None, host: Connection) -> None:
+        """Connect, say so, hear when to start, live through the timetable, and report."""
+        self._failure = asyncio.get_running_loop().create_future()
+        node, report, down = ProcessNode(self, signer, disk), self.report, downtimes(self.resolved)
+        late = [i for i, spans in enumerate(down) if spans and spans[0][0] == 0]
+        if node.id not in late:
+            await node.open()
+        while not all(each.connections or to in late for to, each in node.lines.items()):
+            await asyncio.sleep(0.02)
+        host.send(None)
+        self.began_ns = await asyncio.to_thread(host.recv)
+        # Nothing is read meanwhile: the core has its first event before any message.
+        time.sleep(max(0, seconds(-self.now_ns())))
+        cpu_ns, verified = time.thread_time_ns(), signer.verified
+        if node.id in late:
+            node.validator.handle(Started(), 0)
+        node.start(())
+        end_ns = self.resolved.scenario.duration_ns
+        for from_ns, until_ns in down[node.id]:
+            await self._until(from_ns)
+            await node.close()
+            if until_ns < end_ns:
+                await self._until(until_ns)
+                await node.open()
+                node.restart(amnesia=False)
+        await self._until(end_ns)
+        node.silence()
+        report.cpu_ns = time.thread_time_ns() - cpu_ns
+        report.counts["verify"] = signer.verified - verified
+        for (_, peer, reason), count in self.refused.items():
+            if peer is not None and reason not in ("lost", "truncated"):  # Those are crashes.
+                report.refused[reason] += count
+        host.send(report)

@@ -1,0 +1,112 @@
+"""Messages of a protocol of rules as bytes. Their format follows from what its phases hold."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from functools import cache
+from types import NoneType, UnionType
+from typing import Any, get_args, get_origin
+
+from sim.live.codec import (
+    BITMAP,
+    BLOCK,
+    MAX_BLOCK_DEPTH,
+    MESSAGE,
+    NUMBER,
+    SIGNATURE,
+    ByteReader,
+    Codec,
+    Malformed,
+    at_most,
+    many,
+    one_of,
+    record,
+)
+from sim.protocol.types import Block
+from sim.protocol.words import Again, Certificate, Missing, Phase, fits
+
+_BYTES = at_most(1 << 24, 4)
+
+
+def _mapped(shape: Codec, out: Callable[[Any], Any], back: Callable[[Any], Any]) -> Codec:
+    return Codec(
+        lambda value, to, depth: shape.write(out(value), to, depth),
+        lambda source, depth: back(shape.read(source, depth)),
+    )
+
+
+def _row(*shapes: Codec) -> Codec:
+    """A tuple of a fixed length."""
+
+    def write(value: Any, out: bytearray, depth: int) -> None:
+        for shape, item in zip(shapes, value, strict=True):
+            shape.write(item, out, depth)
+
+    return Codec(write, lambda source, depth: tuple([s.read(source, depth) for s in shapes]))
+
+
+def _either(kinds: Sequence[Any], shape_of: Callable[[Any], Codec]) -> Codec:
+    """A value of one of some types, its place among them in front. `object` takes the rest."""
+
+    def write(value: Any, out: bytearray, depth: int) -> None:
+        for place, kind in enumerate(kinds):
+            if (
+                type(value) is kind
+                or kind is object
+                or (type(kind) is not type and fits(value, kind))
+            ):
+                out.append(place)
+                return shape_of(kind).write(value, out, depth + 1)
+        raise Malformed("unknown_kind")
+
+    def read(source: ByteReader, depth: int) -> Any:
+        if (place := source.number(1)) >= len(kinds):
+            raise Malformed("unknown_kind")
+        if depth >= MAX_BLOCK_DEPTH:
+            raise Malformed("too_deep")
+        return shape_of(kinds[place]).read(source, depth + 1)
+
+    return Codec(write, read)
+
+
+_WHOLE = _mapped(
+    at_most(255, 1),
+    lambda value: value.to_bytes(value.bit_length() // 8 + 1, "big", signed=True),
+    lambda body: int.from_bytes(body, "big", signed=True),
+)
+_NOTHING = Codec(lambda value, out, depth: None, lambda source, depth: None)
+
+
+def codec_of(phases: tuple[Phase, ...]) -> Codec:
+    """Return the format of all messages of a protocol; whatever it reads is well typed."""
+    phase, flag = one_of(phases), one_of((False, True))
+
+    @cache
+    def shape_of(holds: Any) -> Codec:
+        if holds in known:
+            return known[holds]
+        if holds in phases:
+            return record(holds, value=shape_of(holds.holds), proof=proof)
+        kinds = get_args(holds)
+        if get_origin(holds) is UnionType:
+            return _either(kinds, shape_of)
+        if get_origin(holds) is not tuple:
+            raise TypeError(f"a word that holds {holds} cannot be sent")
+        return many(shape_of(kinds[0])) if kinds[-1] is Ellipsis else _row(*map(shape_of, kinds))
+
+    proof = many(_either((Certificate, *phases), shape_of))
+    signed = {"signers": BITMAP, "signatures": many(SIGNATURE)}
+    heard = many(_row(phase, NUMBER, NUMBER, BITMAP, NUMBER))
+    known: dict[Any, Codec] = {
+        bytes: _BYTES,
+        int: _WHOLE,
+        bool: flag,
+        None: _NOTHING,
+        NoneType: _NOTHING,
+        Block: BLOCK,
+        Certificate: record(Certificate, phase=phase, value=_BYTES, **signed),
+        Missing: record(Missing, heard=heard, of_others=flag),
+        Again: record(Again, proof=proof),
+        object: MESSAGE,
+    }
+    return _either((*phases, Missing, Again, object), shape_of)

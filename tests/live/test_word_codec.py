@@ -1,0 +1,38 @@
+"""Whatever a protocol of rules sends comes back from its bytes; other bytes are refused."""
+
+import random
+from contextlib import suppress
+
+import pytest
+
+from sim.live.codec import Malformed, decode, encode
+from sim.live.word_codec import codec_of
+from sim.protocol.messages import signed_statements
+from sim.protocol.words import Word, phases_of
+from sim.study.explore.network import SmallNetwork, Step
+
+
+@pytest.mark.parametrize("kind", ["hotstuff", "pbft", "simplex", "streamlet", "tendermint"])
+def test_all_messages_of_a_troubled_run_come_back_and_damaged_ones_harm_nobody(kind):
+    small, sent, chance = SmallNetwork({"kind": kind}, 4, 3), {}, random.Random(1)
+    codec = codec_of(phases_of(type(small.nodes()[0].core.rules)))
+    for node in range(4):
+        story = (Step(3, "apart", (node,)),)
+        small.play(story, lambda _, __, letters: sent.update((repr(m), m) for _, m in letters))
+    assert {"Proposal", "Missing", "Again"} < {type(each).__name__ for each in sent.values()}
+    for text, message in sent.items():
+        data = bytearray(encode(message, codec))
+        assert repr(decode(bytes(data), codec)) == text
+        data[chance.randrange(len(data))] = chance.randrange(8)
+        with suppress(Malformed):
+            signed_statements(decode(bytes(data), codec))
+
+
+def test_unions_and_negative_numbers():
+    class Odd(Word):
+        holds = tuple[int | tuple[bytes, int] | None, ...]
+
+    word, codec = Odd(1, 2, (-129, None, (b"x", 1 << 70)), 3), codec_of((Odd,))
+    assert decode(encode(word, codec), codec) == word
+    with pytest.raises(Malformed, match="trailing"):
+        decode(encode(word, codec) + b"\0", codec)

@@ -7,16 +7,15 @@ share one heap with SimPy's own events. Must not know: SimPy.
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Callable
 from heapq import heappop, heappush
 from typing import Any, Final
 
 NORMAL: Final = 1
 """Default priority; the value of SimPy's constant."""
-_SMALL: Final = 256
-_BUCKET: Final = -(1 << 16)
-"""Rounds a time down to the start of its bucket, of 66 us."""
-_NEVER: Final = 1 << 61
+_RANKS: Final = 5
+"""Priorities from -1 to 3. Odd, so that keys of round times spread over a hash table."""
 
 
 class QueuedEvent:
@@ -43,39 +42,32 @@ class QueuedCall(QueuedEvent):
 
 
 class EventQueue:
-    """The present in nanoseconds, and a heap of (time, priority, sequence, event).
+    """The present in nanoseconds, and the events to come.
 
-    While many events wait, later ones lie unsorted in buckets of time: the heap stays in the cache.
+    The heap holds bare integers, time and priority in one: they compare several times as fast as
+    tuples. Events of one key wait in a line.
     """
 
-    __slots__ = ("_bucket_ns", "_buckets", "_sequence", "_starts", "heap", "now_ns")
+    __slots__ = ("_first", "_keys", "for_simpy", "now_ns")
 
     def __init__(self) -> None:
         self.now_ns = 0
-        self.heap: list[tuple[Any, ...]] = []
-        self._sequence = 0
-        self._buckets: dict[int, list[tuple[Any, ...]]] = {}
-        self._starts: list[int] = []
-        self._bucket_ns = _NEVER
-        """When the earliest bucket starts."""
+        self.for_simpy: list[Any] = []
+        """SimPy's event once it is the next of all, in the form of SimPy's own heap."""
+        self._keys: list[Any] = []
+        self._first: dict[Any, Any] = {}
+        """By key: its event, or the line of them."""
 
     def schedule(self, when_ns: int, event: Any, priority: int = NORMAL) -> None:
-        """Add an event, ours or SimPy's, not before now."""
-        self._sequence = number = self._sequence + 1
-        entry: tuple[Any, ...] = (when_ns, priority, number, event)
-        if len(self.heap) < _SMALL or (start_ns := when_ns & _BUCKET) <= self.now_ns:
-            heappush(self.heap, entry)
-        elif (bucket := self._buckets.get(start_ns)) is not None:
-            bucket.append(entry)
+        """Add an event, ours or SimPy's, not before now. It must not be waiting already."""
+        key: Any = when_ns * _RANKS + priority + 1
+        first = self._first.setdefault(key, event)
+        if first is event:
+            heappush(self._keys, key)
+        elif type(first) is deque:
+            first.append(event)
         else:
-            self._buckets[start_ns] = [entry]
-            heappush(self._starts, start_ns)
-            self._bucket_ns = self._starts[0]
-
-    def _open_bucket(self) -> None:
-        for entry in self._buckets.pop(heappop(self._starts)):
-            heappush(self.heap, entry)
-        self._bucket_ns = self._starts[0] if self._starts else _NEVER
+            self._first[key] = deque((first, event))
 
     def at(
         self, when_ns: int, act: Callable[[Any], None], value: Any = None, priority: int = NORMAL
@@ -88,14 +80,21 @@ class EventQueue:
 
     def run_until_simpy_event(self) -> None:
         """Run all events before SimPy's next one; time moves with them."""
-        heap = self.heap
-        while heap or self._starts:
-            if self._starts and (not heap or heap[0][0] >= self._bucket_ns):
-                self._open_bucket()
-            entry = heappop(heap)
-            event = entry[3]
+        keys, first, take = self._keys, self._first, self._first.pop
+        while keys:
+            key = keys[0]
+            event = take(key)
+            if type(event) is deque:
+                line, event = event, event.popleft()
+                if line:
+                    first[key] = line
+                else:
+                    heappop(keys)
+            else:
+                heappop(keys)
+            rank: int = key
+            self.now_ns = rank // _RANKS
             if not isinstance(event, QueuedEvent):
-                heappush(heap, entry)
+                self.for_simpy.append((self.now_ns, NORMAL, 0, event))
                 return
-            self.now_ns = entry[0]
             event.run()

@@ -21,7 +21,7 @@ class Loop(simpy.Environment):
         self.queue = EventQueue()
         self.at = self.queue.at
         super().__init__(initial_time=0)
-        self._queue = self.queue.heap
+        self._queue = self.queue.for_simpy
 
     @property
     def now(self) -> int:

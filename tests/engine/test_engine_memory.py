@@ -63,7 +63,8 @@ SWINGS = {
     # Each validator's last broadcast, three items a copy: its place in the queue, when it leaves,
     # the delivery.
     "Node.leaving": 10 * 9 * 3,
-    "EventQueue.heap": 10 * 9 * 6,
+    "EventQueue._keys": 10 * 9,
+    "EventQueue._first": 10 * 9 * 6,
     # Views of the running epoch: the two counts are made at different places of one.
     "Validator._by_view": 10 * VIEWS,
     "Validator._proposals": 10 * VIEWS,

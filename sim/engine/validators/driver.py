@@ -39,7 +39,7 @@ from sim.protocol.messages import (
     is_statement,
     wire_size_bytes,
 )
-from sim.protocol.types import Block
+from sim.protocol.types import Block, new_tuple
 from sim.protocol.words import FARTHEST, Again, Certificate, Word, parts
 from sim.world.agents.kinds import NEVER
 from sim.world.crypto.signing import Signatures
@@ -114,7 +114,7 @@ class Driver(MessageReceiver):
         if type(message) is BlocksResponse:
             event = BlocksReceived(sender, message, verified)
         else:
-            event = tuple.__new__(MessageReceived, (sender, message, verified))
+            event = new_tuple(MessageReceived, (sender, message, verified))
         if not doubted:
             sent.event = event
         return event
@@ -135,18 +135,19 @@ class Driver(MessageReceiver):
 
     def execute(self, node: Node, effects: Sequence[Edited]) -> None:
         """Carry out `effects` in order."""
-        actions = self._actions
+        effect: Any
         for effect in effects:
-            if isinstance(effect, Send):
+            kind = type(effect)  # An `isinstance` that fails costs several times as much.
+            if kind is Send:
                 self._send(node, effect)
-            elif isinstance(effect, Persist):
-                node.persisted = effect.state
-            elif isinstance(effect, SetTimer):
-                self._set_timer(node, effect)
-            elif isinstance(effect, (Committed, ViewChanged)):
+            elif kind is Committed or kind is ViewChanged:
                 self._monitors.observe(node.id, self.queue.now_ns, effect)
+            elif kind is SetTimer:
+                self._set_timer(node, effect)
+            elif kind is Persist:
+                node.persisted = effect.state
             else:
-                actions[type(effect)](node, effect)
+                self._actions[kind](node, effect)
 
     def _hold_back(self, node: Node, held: Delayed) -> None:
         effect = held.effect
@@ -205,7 +206,7 @@ class Driver(MessageReceiver):
         self._monitors.observe(node.id, self.queue.now_ns, effect)
 
     def _send(self, node: Node, effect: Send) -> None:
-        to, message = effect
+        to, message = effect.to, effect.message
         ready = self.queue.now_ns
         if self.signatures.needs_signature(node.id, message):
             message, ready = self._signed(node, message)
@@ -266,9 +267,9 @@ class Driver(MessageReceiver):
 
         One call a purpose counts at a time: when it comes early it is put in again.
         """
-        timer_id, delay_ns = effect
+        timer_id: Any = effect.timer_id
         purpose = timer_id[2]
-        due = self.queue.now_ns + delay_ns
+        due = self.queue.now_ns + effect.delay_ns
         pending = node.timers.get(purpose)
         if pending is None or pending[2] > due:
             self._schedule_timer(node, timer_id, due)

@@ -77,7 +77,7 @@ class Node:
         self.sequence = 0
         self.delivered = 0
         self.persisted: PersistentState | None = None
-        self.timers: dict[str, tuple[tuple[int, int, str], int, int]] = {}
+        self.timers: dict[str, Any] = {}
         # purpose -> (timer id, due_ns, wake_ns of the one call that counts)
         self.verified: dict[bytes, None] = {}
         self.relayed: dict[int, None] = {}

@@ -37,7 +37,7 @@ from sim.protocol.mempool import Mempool
 from sim.protocol.messages import BlocksRequest, BlocksResponse, Message
 from sim.protocol.pacemaker import ConsensusParameters, delay_ns
 from sim.protocol.rules import AuthorError, Rules
-from sim.protocol.types import QC, Block, BlockId, PayloadRef, ValidatorId
+from sim.protocol.types import QC, Block, BlockId, PayloadRef, ValidatorId, new_tuple
 from sim.protocol.words import (
     FARTHEST,
     YES,
@@ -91,7 +91,7 @@ class Replica:
             electorate.genesis, electorate.size, parameters.store_blocks, chained=self.chained
         )
         self.mine: dict[Slot, Word] = {}
-        self.timers: dict[str, tuple[Any, int]] = {}
+        self.timers: dict[str, Any] = {}
         """By name: what it is about, and when it runs out."""
         self._private: dict[Slot, ValidatorId] = {}
         self._mempool = Mempool(refs=parameters.mempool_refs, operations=0)
@@ -135,6 +135,8 @@ class Replica:
                     and 0 <= said.view | said.height < FARTHEST
                 ):
                     moved = self.heard.add(said, out)
+                elif isinstance(said, (Word, Again)):
+                    moved = self._hear(said)
                 else:
                     moved = self._receive(said)
             if moved:
@@ -194,7 +196,7 @@ class Replica:
         Return False, and do nothing, if a word of this phase, view and height was said before.
         `proof`: certificates and words of others that come along.
         """
-        slot = (phase, view, height)
+        slot: Slot = (phase, view, height)
         if slot in self.mine or self.heard.age(view, height) > KEPT_BEHIND:
             return False
         if type(view) is not int or type(height) is not int:
@@ -202,12 +204,12 @@ class Replica:
         if type(value) is not phase.holds or type(value) is not bytes:
             value = _checked(phase, value)
         along = _checked_proof(proof) if proof else ()
-        word = self.mine[slot] = tuple.__new__(phase, (view, height, value, self.me, along, b""))
+        word = self.mine[slot] = new_tuple(phase, (view, height, value, self.me, along, b""))
         if to is None:
             self._out += (Send(self.me, word), Broadcast(word))
         elif 0 <= to < self.electorate.size:
             self._private[slot] = to
-            self._out.append(tuple.__new__(Send, (to, word)))
+            self._out.append(new_tuple(Send, (to, word)))
         else:
             raise ValueError(f"there is no validator {to}")
         self._act()
@@ -341,14 +343,14 @@ class Replica:
             self.rules.view = self.view = view
             self.epoch = height
             reason = "timeout" if timeout else "certificate"
-            self._out.append(tuple.__new__(ViewChanged, (height, view, reason)))
+            self._out.append(new_tuple(ViewChanged, (height, view, reason)))
             self._act()
 
     def timer(self, name: str, after_ns: int, about: Any) -> bool:
         """Return whether a timer has run out. It starts anew when it is `about` another thing."""
         known = self.timers.get(name)
         if known is not None and known[0] == about:
-            return known[1] == _RUN_OUT
+            return bool(known[1] == _RUN_OUT)
         if type(after_ns) is not int or after_ns <= 0:
             raise ValueError(f"a timer takes whole nanoseconds above 0, not {after_ns!r}")
         self._arm(name, about, after_ns)
@@ -356,7 +358,7 @@ class Replica:
 
     def _arm(self, name: str, about: Any, after_ns: int) -> None:
         self.timers[name] = (about, self._now_ns + after_ns)
-        self._out.append(tuple.__new__(SetTimer, ((0, 0, name), after_ns)))
+        self._out.append(new_tuple(SetTimer, ((0, 0, name), after_ns)))
 
     def patience(self, failures: int = 0) -> int:
         """Return the time that the scenario's `consensus` gives a view after so many failed."""
@@ -365,9 +367,7 @@ class Replica:
     # -- what comes in --------------------------------------------------------------------------
 
     def _receive(self, message: Message) -> bool:
-        """Take any message but a bare ballot; return whether rules may care."""
-        if isinstance(message, (Word, Again)):
-            return self._hear(message)
+        """Take a request; return False, for rules don't care."""
         if isinstance(message, Missing):
             self._answer(message)
         elif isinstance(message, BlocksRequest):
@@ -496,7 +496,7 @@ class Replica:
         heard.forget()
         self.blocks.forget(heard.block_ids())
         self.mine = {slot: self.mine[slot] for slot in heard.young(self.mine)}
-        self._private = {slot: to for slot, to in self._private.items() if slot in self.mine}
+        self._private = {slot: self._private[slot] for slot in self.mine if slot in self._private}
         words = 1 + sum([len(tally.by) for tally in heard.slots.values()])
         self._room = len(heard.slots) + max(
             _ROOM, min(len(heard.slots) * _WORDS // words, _ROOM**2)

@@ -72,13 +72,16 @@ class NetworkTables:
 
     def delay_ns(self, src: int, dst: int, bits: int) -> int:
         """Draw the one-way delay from `src` to `dst` at 64 uniform bits. At least 1 ns."""
+        spread = self._spread[src][dst]
+        if not spread:
+            return self._median[src][dst] or 1
         # chance.interpolate, written out: a call costs as much as the arithmetic.
         shape = self._shape
         cell = bits >> _CELL_SHIFT
         low = shape[cell]
         fraction = (bits >> _FRACTION_SHIFT) & _FRACTION_MASK
         drawn = low + (((shape[cell + 1] - low) * fraction) >> _FRACTION_BITS)
-        delay = self._median[src][dst] + (self._spread[src][dst] * drawn >> FIXED_POINT_BITS)
+        delay = self._median[src][dst] + (spread * drawn >> FIXED_POINT_BITS)
         return delay if delay > 1 else 1
 
     def delay_array(self, src: NDArray[Any], dst: NDArray[Any], bits: U64) -> I64:

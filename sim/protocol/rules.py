@@ -33,7 +33,7 @@ class Rules:
     """Whether it goes on only while clocks agree: `explore` then asks no commit after a jump."""
     symmetric: ClassVar[bool] = False
     """Whether any quorum is as good as another: the rules never ask who made a certificate of
-    ballots, nor in which order words came. `explore` is many times faster then."""
+    ballots, nor in which order words came. `explore` then plays fewer states."""
 
     def __init__(self, replica: Replica) -> None:
         electorate, heard = replica.electorate, replica.heard

@@ -414,6 +414,6 @@ class Crypto:
     those of several suites."""
     costs: Annotated[str, Text(200, what="a cost table or a path to one")] = "pycryptodome"
     """Simulated time of each operation: the name of a cost table, or the path of a file written by
-    `creto-sim calibrate`, relative to the working folder. The default is the faster of the two
-    suites that are checked against test vectors: 0.48 ms to sign, 0.16 ms to verify, measured on
+    `creto-sim calibrate`, from the working folder or else the scenario's. The default is the faster
+    of the two suites that are checked against test vectors: 0.48 ms to sign, 0.16 ms to verify, on
     one Zen 5 core. `pqcrypto`, an unoptimised reference, takes 13.3 ms and 0.26 ms."""

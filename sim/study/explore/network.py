@@ -161,7 +161,7 @@ class SmallNetwork:
         self._core = resolve(scenario, Chance(self.seed, 0)).core
 
     def _rounds_of(self, views: int) -> int:
-        """Return the round in which, without faults, the block after so many views is proposed."""
+        """Return the rounds that so many views take without faults."""
         begun: dict[int, int] = {}
 
         def see(number: int, node: WatchedNode, sent: list[Letter]) -> None:
@@ -170,7 +170,7 @@ class SmallNetwork:
 
         self.last_fault = 8 * views
         self.play((), see)
-        return begun.get(views + 1, TIMER_ROUNDS * views)
+        return max(1, begun.get(views + 1, TIMER_ROUNDS * views + 1) - 1)
 
     def nodes(self) -> list[WatchedNode]:
         return [WatchedNode(self._core(i), self.size, self.round_ns) for i in range(self.size)]

@@ -37,7 +37,7 @@ class ConsensusParameters:
     """Factor on the timer for each view in a row that ended in a timeout."""
     timer_max_ns: int = LONGEST_TIMER * 2_000_000_000
     leader: str = "weighted"
-    """weighted | round_robin."""
+    """weighted | round_robin | shuffled."""
     late_vote_leaders: int = 2
     """Late votes are forwarded to this many coming leaders."""
     min_block_interval_ns: int = 0
@@ -57,8 +57,8 @@ class ConsensusParameters:
     """halt | reconcile."""
 
     def __post_init__(self) -> None:
-        if self.leader not in ("weighted", "round_robin"):
-            raise ValueError(f"leader is weighted or round_robin, not {self.leader!r}")
+        if self.leader not in ("weighted", "round_robin", "shuffled"):
+            raise ValueError(f"leader is weighted, round_robin or shuffled, not {self.leader!r}")
         if self.on_safety_violation not in ("halt", "reconcile"):
             raise ValueError(
                 f"on_safety_violation is halt or reconcile, not {self.on_safety_violation!r}"
@@ -84,7 +84,11 @@ def leader(parameters: EpochParameters, view: int, kind: str) -> ValidatorId:
     weighted: a member is drawn with probability weight / W, by SHA-256 of (beacon, epoch, view).
     round_robin: members in turn, from an offset that the beacon draws; after every second round it
     draws a new order. A fixed one could have no three in a row who are up, for ever.
+    shuffled: members in turn, in one order that the beacon draws, with that risk.
     """
+    if kind == "shuffled":
+        order = _order(parameters, 1)
+        return order[view % len(order)]
     if kind == "round_robin":
         number, place = divmod(view, _ROUNDS_OF_AN_ORDER * len(members(parameters)))
         order = _order(parameters, number)

@@ -51,6 +51,9 @@ class Tendermint:
     """Tendermint: each sends prevotes and precommits to all."""
 
     kind: Literal["tendermint"]
+    commit_wait_ns: Annotated[int, duration("0 s", "1 h")] | None = None
+    """Pause of every validator between a commit and the next height (CometBFT's `timeout_commit`).
+    Default: none."""
 
 
 @settings

@@ -209,8 +209,9 @@ class Consensus:
     """Minimum time between a leader's block and its parent."""
     epoch_blocks: Annotated[int, Count(3, 1_000_000)] = 100
     """Number of blocks in an epoch."""
-    leader: Literal["weighted", "round_robin"] = "weighted"
-    """How the leader of a view is chosen: at random by weight, or in turn."""
+    leader: Literal["weighted", "round_robin", "shuffled"] = "weighted"
+    """How the leader of a view is chosen: at random by weight, or in turn. `round_robin` begins
+    region by region; `shuffled` keeps one random order for an epoch, as sorted public keys do."""
     late_vote_leaders: Annotated[int, Count(0, 100)] = 3
     """Number of next leaders to which late votes are sent, so that they count as attendance."""
     max_block_transactions: Annotated[int, Count(1, 10**9)] = 100_000

@@ -22,6 +22,9 @@ class Precommit(Ballot):
 
 
 class Tendermint(Rules):
+    commit_wait_ns: int = 0
+    """Pause before the first round of a height: CometBFT's `timeout_commit`, not in the paper."""
+
     def start(self) -> None:
         self.height = self.final.height + 1
         self.locked: Certificate | None = None
@@ -36,6 +39,9 @@ class Tendermint(Rules):
         # Line 55: more than f are in a later round.
         if later := self.ahead(Prevote, round_, height):
             return self.enter(later, height, timeout=True)
+        pauses = self.commit_wait_ns and round_ == 1 < height
+        if pauses and not self.timer("commit", self.commit_wait_ns, height):
+            return None
         if not self.spoke(Prevote, round_, height):
             self.step_propose(height, round_)
         elif not self.spoke(Precommit, round_, height):

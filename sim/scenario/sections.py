@@ -190,7 +190,23 @@ class Gossip:
     """Number of peers to which each validator forwards."""
 
 
-Dissemination: TypeAlias = Annotated[Star | Tree | Gossip, ByKind()]
+@settings
+class Mesh:
+    """Every broadcast, votes too, floods a fixed random graph of peers. Only the first copy to
+    reach a validator is simulated and counted. Link rules act between origin and receiver."""
+
+    kind: Literal["mesh"]
+    fanout: Annotated[int, Count(2, 1_000)]
+    """Number of peers that each validator dials. About as many dial it."""
+    poll_ns: Annotated[int, duration("0 s", "1 min")] = 0
+    """How often a validator looks for what a peer lacks (CometBFT's `peer_gossip_sleep_duration`).
+    At each hop a message waits for a random part of it."""
+    flush_ns: Annotated[int, duration("0 s", "1 min")] = 0
+    """How often a busy connection is flushed (CometBFT's `flush_throttle_timeout`). At each hop a
+    message waits for a random part of it."""
+
+
+Dissemination: TypeAlias = Annotated[Star | Tree | Gossip | Mesh, ByKind()]
 
 
 @settings

@@ -23,11 +23,13 @@ from sim.engine.validators.verification_cost import NO_LOAD, Load, load_of
 from sim.monitor.base import kind_of
 from sim.protocol.messages import Message, Proposal, TimeoutCertificateMessage, is_statement
 from sim.protocol.words import Again, BlockWord, Word
-from sim.scenario.sections import Dissemination, Star, Tree
+from sim.scenario.sections import Dissemination, Mesh, Star, Tree
 from sim.world.chance import Chance
 from sim.world.crypto.costs import CostModel
 from sim.world.network.dissemination import gossip_peers, star_order, tree
 from sim.world.network.links import CORRUPT, DELAY, DROP, DUPLICATE, LinkRules
+from sim.world.network.mesh import UNREACHED, PeerGraph
+from sim.world.network.stations import serialisation_ns
 from sim.world.network.tables import NetworkTables
 
 _LOSS_BITS: Final = 30
@@ -251,6 +253,11 @@ class Transport:
         self._aggregate_ns = aggregate_ns
         self.links = links
         self._dissemination = dissemination
+        self._mesh: PeerGraph | None = None
+        if isinstance(dissemination, Mesh):
+            pauses = dissemination.poll_ns, dissemination.flush_ns
+            key = chance.key("validators/mesh")
+            self._mesh = PeerGraph(len(nodes), dissemination.fanout, pauses, key)
         self._members = list(range(len(nodes)))
         self._traffic = traffic
         self._own = Flow("own", 1)
@@ -316,6 +323,10 @@ class Transport:
         """Send to every other node, as the scenario's dissemination says."""
         source.sequence += 1
         number = source.id << 32 | source.sequence
+        if self._mesh is not None:
+            sent = self._transmission(source.id, message, size_bytes)
+            self._flood(self._mesh, source, sent, number, ready_ns)
+            return
         how = self._dissemination
         relay = None
         if isinstance(how, Star) or not isinstance(message, _SPREAD):
@@ -337,6 +348,20 @@ class Transport:
             targets = gossip_peers(self._members, source.id, how.fanout, self._order_key, number)
         sent = self._transmission(source.id, message, size_bytes, relay)
         self.fan_out(source, sent, targets, ready_ns)
+
+    def _flood(
+        self, mesh: PeerGraph, source: Node, sent: Transmission, number: int, ready_ns: int
+    ) -> None:
+        """Send each node the copy that reaches it first, over relays that are up now."""
+        size, limit = sent.size_bytes, source.uplink.flow_bits_per_s
+        copy_ns = np.array([node.uplink.service_ns(size) for node in self.nodes], np.int64)
+        flow_ns = 0 if limit is None else serialisation_ns(size, limit)
+        hops = mesh.hops_ns(self.tables, self._regions, number, copy_ns, flow_ns)
+        delays = mesh.arrivals_ns(source.id, hops, [node.up for node in self.nodes])
+        draws = self._draws[source.id]
+        for to, delay in enumerate(delays):
+            if to != source.id and delay < UNREACHED:
+                self._launch(source, sent, to, ready_ns, delay, draws.bits(to, source.sequence))
 
     def fan_out(self, source: Node, sent: Transmission, targets: list[int], ready_ns: int) -> None:
         """Send one copy to each of `targets`, one after the other on the uplink."""

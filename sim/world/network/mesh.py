@@ -1,0 +1,60 @@
+"""Flooding over a fixed graph of peers: when the first copy of a message reaches each node.
+
+Owns the graph and the quickest paths through it. Single hops are not events: with 175 nodes of 50
+peers, one block of Tendermint would be three million. Must not know: queues, what is sent.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+import numpy as np
+
+from sim.world.chance import I64, begin_array, mix, proceed_array
+from sim.world.network.dissemination import gossip_peers
+from sim.world.network.tables import NetworkTables
+
+UNREACHED: Final = 1 << 61
+_PAUSE_BITS: Final = 16
+
+
+class PeerGraph:
+    """Each of `count` nodes dials `dialled` others; a connection carries both directions."""
+
+    def __init__(self, count: int, dialled: int, pauses_ns: Sequence[int], key: int) -> None:
+        linked = np.zeros((count, count), np.bool_)
+        for node in range(count):
+            linked[node, gossip_peers(range(count), node, dialled, key, 0)] = True
+        self._to, self._from = np.nonzero(linked | linked.T)
+        self._firsts = np.searchsorted(self._to, np.arange(count))
+        self._peers = np.bincount(self._from)
+        self._pauses_ns = pauses_ns
+        hops = np.arange(len(self._to))
+        self._draws = [begin_array(mix(key, use, 1), hops) for use in range(1 + len(pauses_ns))]
+
+    def hops_ns(
+        self, tables: NetworkTables, regions: I64, message: int, copy_ns: I64, flow_ns: int
+    ) -> I64:
+        """Return what a message would take over each hop: pauses, transmission and delay.
+
+        `copy_ns`: one copy on each node's uplink, which all its peers share. `flow_ns`: one copy at
+        the limit of a connection.
+        """
+        wire, *pauses = (proceed_array(begun, message) for begun in self._draws)
+        taken = tables.delay_array(regions[self._from], regions[self._to], wire)
+        taken += np.maximum(copy_ns * self._peers, flow_ns)[self._from]
+        for bits, most_ns in zip(pauses, self._pauses_ns, strict=True):
+            taken += (bits >> np.uint64(64 - _PAUSE_BITS)).astype(np.int64) * most_ns >> _PAUSE_BITS
+        return taken
+
+    def arrivals_ns(self, origin: int, hops_ns: I64, up: Sequence[bool]) -> list[int]:
+        """Return how long the quickest path to each node takes; UNREACHED if none is `up`."""
+        hops_ns = np.where(np.array(up)[self._from], hops_ns, UNREACHED)
+        best = np.full(len(up), UNREACHED, np.int64)
+        best[origin] = 0
+        while True:
+            relayed = np.minimum.reduceat(best[self._from] + hops_ns, self._firsts)
+            if not (relayed < best).any():
+                return list(best.tolist())
+            best = np.minimum(best, relayed)

@@ -106,13 +106,44 @@ class OwnMonitor:
 
 
 @settings
+class Tcp:
+    """A TCP connection from each validator to each other, with slow start, also after idleness."""
+
+    initial_window: Annotated[int, Count(1, 10**6)] = 10
+    """Segments of 1,460 bytes that a new or idle connection sends in its first round trip (Linux:
+    10)."""
+    nagle: Annotated[bool, Flag()] = True
+    """Whether the end of a batch waits for the next batch or an acknowledgement, as it does without
+    `TCP_NODELAY`."""
+
+
+@settings
+class ClientBatches:
+    """Each validator sends its clients' transactions to all others in batches, on the agents' share
+    of its uplink. Blocks name batches, and a validator votes once it has them."""
+
+    size_bytes: Annotated[int, size("1 B", "1 GiB")]
+    """Size at which a batch is closed."""
+    age_ns: Annotated[int, duration("1 ms", "1 h")] | None = None
+    """Time after which a batch is closed though it is not full. Default: only full ones are."""
+    acknowledged: Annotated[bool, Flag()] = False
+    """Whether a validator uses a batch of its own only once more than two thirds of the validators,
+    or all that are up, have acknowledged it."""
+    tcp: Tcp | None = None
+    """What holds a batch back at its sender. Default: only the bandwidth."""
+
+
+@settings
 class Clients:
-    """An even stream of transactions, without agents. They travel inside the blocks."""
+    """An even stream of transactions, without agents."""
 
     rate_nhz: Annotated[int, rate("0.001 /s", "10000000 /s")]
     """Transactions of all clients together."""
     size_bytes: Annotated[int, size("1 B", "1 MiB")] = 512
     """Size of one transaction."""
+    batches: ClientBatches | None = None
+    """How transactions travel ahead of the blocks. Default: every proposer knows them at once, and
+    they travel inside the blocks."""
 
 
 @settings

@@ -71,15 +71,18 @@ class ClientPayload:
     def give_back(self, validator: int, refs: tuple[PayloadRef, ...]) -> None:
         """Do nothing: whatever is not committed is shown again."""
 
+    def submitted_ns(self, ref: PayloadRef) -> int:
+        """Return when the transactions of a batch were submitted, on average."""
+        before = ref.first * len(self._regions) + ref.gateway * self._batch
+        return (2 * before + self._batch + 1) * _NS_NHZ // (2 * self._clients.rate_nhz)
+
     def commit(self, block: Block, now_ns: int) -> None:
         """End the transactions of a block; those of a batch count as submitted in its middle."""
         for ref in block.payload:
             number = ref.first // self._batch
             if self._is_made(ref, now_ns) and number >= self._ended[ref.gateway]:
                 self._ended[ref.gateway] = number + 1
-                before = (number * len(self._regions) + ref.gateway) * self._batch
-                middle_ns = (2 * before + self._batch + 1) * _NS_NHZ // (2 * self._clients.rate_nhz)
-                bucket = bucket_of(now_ns - middle_ns)
+                bucket = bucket_of(now_ns - self.submitted_ns(ref))
                 self._latencies[self._regions[ref.gateway], bucket] += self._batch
 
     def close_second(self, now_ns: int) -> None:

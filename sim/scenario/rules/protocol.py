@@ -144,6 +144,12 @@ def _one_load(clients: Any, agents: Any) -> Iterator[Finding]:
     yield ("clients",), "stand in place of `agents`: leave out one of the two"
 
 
+@needs("clients!")
+def _batch_size(clients: Any) -> Iterator[Finding]:
+    if clients.batches is not None and clients.batches.size_bytes < clients.size_bytes:
+        yield ("clients", "batches", "size"), "holds no transaction: at least `clients.size`"
+
+
 @needs("signatures!", "crypto")
 def _real_signatures(signatures: Any, crypto: Any) -> Iterator[Finding]:
     if crypto.signatures == "real" and figures_of(signatures) is not None:

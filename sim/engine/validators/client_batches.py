@@ -1,0 +1,130 @@
+"""Clients whose transactions travel ahead of the blocks, in batches that their validator sends.
+
+Transaction i goes to validator i mod n, and waits at its client while that is down or its share of
+the mempool is full. A leader proposes the batches that it holds; a voter waits for those it lacks.
+Left out: link rules, downlinks and outages of receivers, which delay no batch.
+"""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from sim.engine.resolved import ResolvedScenario
+from sim.engine.row_stream import RowStream
+from sim.engine.validators.clients import ClientPayload
+from sim.engine.validators.node import Node
+from sim.protocol.types import Block, PayloadRef
+from sim.scenario.protocols import ClientBatches, Clients
+from sim.world.agents.kinds import NEVER
+from sim.world.chance import begin, mix, proceed
+from sim.world.latency_buckets import bucket_of
+from sim.world.network.tables import PPB
+from sim.world.network.tcp import SEGMENT_BYTES, Connection
+
+_NS_NHZ = 10**18
+_PARTS = 16
+"""Parts of a batch whose latencies are told apart."""
+_LOSS_BITS = 30
+
+
+class _Batch(NamedTuple):
+    ref: PayloadRef
+    held_ns: list[int]
+    """From when each validator has it."""
+
+
+class BatchedPayload(ClientPayload):
+    """The batches of all validators, from their close to their commit."""
+
+    def __init__(
+        self, clients: Clients, batches: ClientBatches, resolved: ResolvedScenario, rows: RowStream
+    ) -> None:
+        limits, count = resolved.scenario.consensus, len(resolved.nodes)
+        super().__init__(clients, limits, resolved.regions, rows)
+        # Validators take turns by the transaction, so `_full` and `_ended` count transactions.
+        self._batch = 1
+        self._env, self._nodes, self._tables = resolved.env, resolved.nodes, resolved.tables
+        self._key = resolved.chance.key("clients/batches")
+        self._acknowledged = batches.acknowledged
+        self._most = min(batches.size_bytes // clients.size_bytes, limits.max_block_transactions)
+        self._gap_ns = -(-count * _NS_NHZ // clients.rate_nhz)
+        self._period_ns = min(self._most * self._gap_ns, batches.age_ns or NEVER)
+        self._room = max(1, limits.mempool_refs // count)
+        self._closed = [0] * count
+        self._open: list[dict[int, _Batch]] = [{} for _ in range(count)]
+        """Batches that are not committed, by validator and first transaction."""
+        self._arrived_ns = [[0] * count for _ in range(count)]
+        self._connections: list[list[Connection]] = []
+        for node in self._nodes:
+            if tcp := batches.tcp:
+                made = [Connection(tcp.initial_window, nagle=tcp.nagle) for _ in range(count)]
+                self._connections.append(made)
+            self._env.at(1 + mix(self._key, node.id, count) % self._period_ns, self._close, node)
+
+    def _close(self, node: Node) -> None:
+        """Send what the clients of a validator have submitted since its last batch."""
+        now, me = self._env.now, node.id
+        submitted = self._full(me, now)
+        while node.up and self._closed[me] < submitted and len(self._open[me]) < self._room:
+            first = self._closed[me]
+            self._closed[me] = end = min(submitted, first + self._most)
+            ref = PayloadRef(me, first, end - 1, (end - first) * self._clients.size_bytes)
+            self._open[me][first] = _Batch(ref, self._spread(node, ref, now))
+        self._env.at(now + self._period_ns, self._close, node)
+
+    def _spread(self, source: Node, ref: PayloadRef, now_ns: int) -> list[int]:
+        """Return when each validator has a batch. None overtakes an earlier one."""
+        me, first, _, size = ref
+        held, uplink = self._arrived_ns[me], source.links[0].agents
+        medians = self._tables.median_ns[source.region].tolist()
+        losses = (self._tables.loss_ppb[source.region] * -(-size // SEGMENT_BYTES)).tolist()
+        # On average half of the last segment is still to be filled.
+        filled_ns = now_ns + max(self._period_ns, self._gap_ns) * -(-SEGMENT_BYTES // (2 * size))
+        begun, answers = begin(mix(self._key, me), first), [now_ns]
+        for peer in self._nodes[me + 1 :] + self._nodes[:me]:
+            to, back_ns, bits = peer.id, medians[peer.region], proceed(begun, peer.id)
+            left_ns = uplink.send(now_ns, size, to)
+            if self._connections:
+                let_ns = self._connections[me][to].send(now_ns, size, 2 * back_ns, filled_ns)
+                left_ns = max(left_ns, let_ns)
+            if bits % (1 << _LOSS_BITS) * PPB < losses[peer.region] << _LOSS_BITS:
+                left_ns += 2 * back_ns
+            delay_ns = self._tables.delay_ns(source.region, peer.region, bits)
+            held[to] = max(held[to], left_ns + delay_ns)
+            if peer.up:
+                answers.append(held[to] + back_ns)
+        needed = 2 * len(held) // 3 + 1 if self._acknowledged else 1
+        held[me] = max(held[me], sorted(answers)[:needed][-1])
+        return list(held)
+
+    def _batch_of(self, ref: PayloadRef) -> _Batch | None:
+        known = 0 <= ref.gateway < len(self._open) and self._open[ref.gateway].get(ref.first)
+        return known if known and known.ref == ref else None
+
+    def new_refs(self, validator: int, now_ns: int) -> tuple[PayloadRef, ...]:
+        batches = (batch for each in self._open for batch in each.values())
+        return tuple(ref for ref, held_ns in batches if held_ns[validator] <= now_ns)
+
+    def ready_ns(self, validator: int, refs: tuple[PayloadRef, ...], now_ns: int) -> int:
+        ready = now_ns
+        for ref in refs:
+            if batch := self._batch_of(ref):
+                ready = max(ready, batch.held_ns[validator])
+            elif not (0 <= ref.gateway < len(self._ended) and ref.last < self._ended[ref.gateway]):
+                return NEVER
+        return ready
+
+    def submitted_ns(self, ref: PayloadRef) -> int:
+        twice = (ref.first + ref.last) * len(self._nodes) + 2 * (ref.gateway + 1)
+        return twice * _NS_NHZ // (2 * self._clients.rate_nhz)
+
+    def commit(self, block: Block, now_ns: int) -> None:
+        """End the transactions of a block, but for those that a rival block has ended already."""
+        for ref in filter(self._batch_of, block.payload):
+            del self._open[ref.gateway][ref.first]
+            self._ended[ref.gateway] = ref.last + 1
+            step = -(-ref.tx_count // _PARTS)
+            for first in range(ref.first, ref.last + 1, step):
+                part = PayloadRef(ref.gateway, first, min(first + step - 1, ref.last), 0)
+                bucket = bucket_of(now_ns - self.submitted_ns(part))
+                self._latencies[self._regions[ref.gateway], bucket] += part.tx_count

@@ -44,6 +44,9 @@ class HotStuff:
     repeat_votes: Annotated[bool, Flag()] | None = None
     """Whether who gives a view up tells everybody the vote that its leader was to collect. Without
     that, as in the paper, a commit takes four leaders in a row who are up. Default: true."""
+    leave_on_vote: Annotated[bool, Flag()] | None = None
+    """Whether who has voted enters the next view at once. Otherwise it waits for a certificate, and
+    a dead leader costs two timeouts. Default: true."""
 
 
 @settings

@@ -29,6 +29,8 @@ class HotStuff(Rules):
     repeat_votes: bool = True
     """Whether who gives a view up tells everybody the vote that its leader was to collect. Without
     that, a commit takes four leaders in a row who are up."""
+    leave_on_vote: bool = True
+    """Whether a vote ends the voter's view. Else a dead leader costs the view before its own."""
 
     def start(self) -> None:
         self.locked, self.decided_by = self.final, 0
@@ -64,7 +66,8 @@ class HotStuff(Rules):
                 if (first := self.parent(parent)).view > self.locked.view:
                     self.locked = first
                 self.say(Vote, view, block.id, to=self.leader((view + 1) // self.reign))
-                return self.enter(view + 1)
+                if self.leave_on_vote:
+                    return self.enter(view + 1)
         # The nextView interrupt.
         if self.timer("view", self.patience(view - high.view - 2), view):
             self.give_up(view)

@@ -300,6 +300,11 @@ def with_baselines() -> list[dict[str, Any]]:
     normal = {"kind": "normal", "mean": "10 ms", "deviation": "1 ms"}
     return [
         one_of_the_others(),
+        {
+            "duration": "500 ms",
+            "consensus": {"dissemination": {"kind": "mesh", "fanout": 2}},
+            "clients": {"rate": "100 /s", "batches": {"size": "1 kB", "tcp": {"nagle": True}}},
+        },
         *(
             {**HOTSTUFF, "duration": "500 ms", "protocol": protocol, "network": {"delays": delays}}
             for protocol, delays in (
@@ -365,7 +370,7 @@ def scenario_field_counts(kind: type[Any], module: str) -> bool:
         beside = "sim.scenario.checks"
     elif kind.__module__ == "sim.scenario.alerts":
         beside = "sim.scenario.alert"
-    elif kind.__name__ in ("Pbft", "HotStuff", "OwnProtocol"):
+    elif kind.__name__ in ("Pbft", "HotStuff", "Tendermint", "OwnProtocol"):
         beside = "sim.scenario.protocols"
     elif kind.__name__.startswith("Own"):
         beside = "sim.settings.own"

@@ -146,6 +146,10 @@ class ChainRows:
         record = self._blocks.get(block_id)
         return -1 if record is None else record.proposed_ns
 
+    def unwritten(self) -> list[tuple[Block, int, int]]:
+        """Return the blocks still known, when each was proposed, and first committed (or -1)."""
+        return [(each.block, each.proposed_ns, each.committed_ns) for each in self._blocks.values()]
+
     def epoch_of(self, epoch: int) -> EpochParameters | None:
         """Return what an epoch pinned; None before anyone entered it."""
         return self._fixed or self._epochs.get(epoch)

@@ -1,0 +1,28 @@
+# yaml-language-server: $schema=../../sim/scenario/schema.json
+schema: creto-sim/1
+title: 3-chain HotStuff as published, in five regions
+question: >-
+  How long do blocks and transactions take with the settings of asonnino/hotstuff, branch 3-chain,
+  whose batches leave when they are full?
+seed: 1
+duration: 20 s
+
+protocol: {kind: hotstuff, repeat_votes: false, leave_on_vote: false}
+network: {bandwidth: 10 Gbit/s}
+signatures: {kind: ed25519}
+validators:
+  count: 10
+  placement: [aws:us-east-1, aws:eu-north-1, aws:ap-southeast-2, aws:us-west-1, aws:ap-northeast-1]
+consensus:
+  timer_base: 5 s
+  timer_backoff: 1
+  leader: shuffled
+  max_block_refs: 31  # 1,000 B of digests
+clients:
+  rate: 50000 /s
+  size: 512 B
+  batches: {size: 500 kB, tcp: {nagle: true}}
+
+expect:
+  - safety: held
+  - {metric: transactions_committed, at_least: 1000}

@@ -1,0 +1,29 @@
+# yaml-language-server: $schema=../../sim/scenario/schema.json
+schema: creto-sim/1
+title: 2-chain HotStuff as published, in five regions
+question: >-
+  How long do blocks and transactions take with the settings of asonnino/hotstuff, v0.3.0? The main
+  protocol stands in for it: within one epoch it has the same commit rule.
+seed: 1
+duration: 20 s
+
+network: {bandwidth: 10 Gbit/s}
+signatures: {kind: ed25519}
+validators:
+  count: 10
+  placement: [aws:us-east-1, aws:eu-north-1, aws:ap-southeast-2, aws:us-west-1, aws:ap-northeast-1]
+consensus:
+  timer_base: 5 s
+  timer_backoff: 1
+  leader: shuffled
+  epoch_blocks: 100000
+  late_vote_leaders: 0
+  max_block_transactions: 1000000000
+clients:
+  rate: 10000 /s
+  size: 512 B
+  batches: {size: 500 kB, age: 100 ms, acknowledged: true, tcp: {nagle: true}}
+
+expect:
+  - safety: held
+  - {metric: transactions_committed, at_least: 1000}

@@ -56,6 +56,7 @@ def obstacles(scenario: Scenario) -> Iterator[str]:
     """Yield each key of a scenario that real processes cannot honour, with the reason."""
     stated = {key: getattr(scenario, key) for key in _ONLY_SIMULATED.split()}
     stated["validators.candidates"] = scenario.validators.candidates
+    stated["clients.batches"] = scenario.clients and scenario.clients.batches
     for key in filter(stated.get, stated):
         yield f"{key}: can only be simulated" + "; `clients` run live" * (key == "agents")
     if scenario.signatures and scenario.signatures.kind != "ml-dsa-87":

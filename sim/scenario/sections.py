@@ -220,7 +220,23 @@ class Gossip:
     """Number of peers to which each validator forwards."""
 
 
-Dissemination: TypeAlias = Annotated[Star | Tree | Gossip, ByKind()]
+@settings
+class Mesh:
+    """Every broadcast, votes too, floods a fixed random graph of peers. Only the first copy to
+    reach a validator is simulated and counted. Link rules act between origin and receiver."""
+
+    kind: Literal["mesh"]
+    fanout: Annotated[int, Count(2, 1_000)]
+    """Number of peers that each validator dials. About as many dial it."""
+    poll_ns: Annotated[int, duration("0 s", "1 min")] = 0
+    """How often a validator looks for what a peer lacks (CometBFT's `peer_gossip_sleep_duration`).
+    At each hop a message waits for a random part of it."""
+    flush_ns: Annotated[int, duration("0 s", "1 min")] = 0
+    """How often a busy connection is flushed (CometBFT's `flush_throttle_timeout`). At each hop a
+    message waits for a random part of it."""
+
+
+Dissemination: TypeAlias = Annotated[Star | Tree | Gossip | Mesh, ByKind()]
 
 
 @settings
@@ -239,8 +255,9 @@ class Consensus:
     """Minimum time between a leader's block and its parent."""
     epoch_blocks: Annotated[int, Count(3, 1_000_000)] = 100
     """Number of blocks in an epoch."""
-    leader: Literal["weighted", "round_robin"] = "weighted"
-    """How the leader of a view is chosen: at random by weight, or in turn."""
+    leader: Literal["weighted", "round_robin", "shuffled"] = "weighted"
+    """How the leader of a view is chosen: at random by weight, or in turn. `round_robin` begins
+    region by region; `shuffled` keeps one random order for an epoch, as sorted public keys do."""
     late_vote_leaders: Annotated[int, Count(0, 100)] = 3
     """Number of next leaders to which late votes are sent, so that they count as attendance."""
     max_block_transactions: Annotated[int, Count(1, 10**9)] = 100_000

@@ -92,6 +92,8 @@ def _thresholds_rise(quorum: sections.Quorum) -> Iterator[Finding]:
 
 @needs("consensus", "validators")
 def _consensus_fits(consensus: Consensus, validators: Validators) -> Iterator[Finding]:
+    if validators.process is not None and consensus.dissemination.kind == "mesh":
+        yield ("validators", "process"), "cannot charge the relays of a `mesh`: take `gossip`"
     if consensus.longest_timer_ns < consensus.timer_base_ns:
         yield ("consensus", "timer_max"), "is below `timer_base`"
     if consensus.min_block_interval_ns >= consensus.timer_base_ns:

@@ -99,28 +99,33 @@ def live(
     return FAILED if both.conflict is not None else MET if both.blocks else INCONCLUSIVE
 
 
-def _print(screen: Console, both: SideBySide) -> None:
+def _cell(value: float | None, unit: str) -> str:
     from sim.record.histogram import AtLeast
+
+    return "none" if value is None else "> " * isinstance(value, AtLeast) + amount(value, unit, 3)
+
+
+def _print(screen: Console, both: SideBySide) -> None:
     from sim.settings.fields import to_plain
 
     validators = both.twin.validators
     costs = to_plain(validators.process)
     cores = plural(min(costs.pop("cores"), validators.count), "core")
     screen.print(f"{both.twin.title}: {validators.count} processes on {cores}", style="bold")
-    screen.print(
-        "pilot: " + ", ".join(f"{k} {each}" for k, each in costs.items() if each[0] != "0")
-    )
-    shown = table("", *figures("simulated", "real", "real / simulated"))
-    for figure in both.real:
-        (name, unit), ratio = figure, both.ratio(figure)
-        values = (both.simulated[figure], both.real[figure])
-        cells = [
-            "none" if each is None else "> " * isinstance(each, AtLeast) + amount(each, unit, 3)
-            for each in values
-        ]
-        known = ratio is not None and not any(isinstance(each, AtLeast) for each in values)
-        shown.add_row(name, *cells, f"{ratio:.2f}" if known else "")
+    steps = table("in the pilot", *figures(*costs))
+    steps.add_row("one step", *costs.values())
+    screen.print(steps)
+    shown = table("", *figures("real", "simulated", "ratio", "paced", "ratio"))
+    for (name, unit), real in both.real.items():
+        cells = [_cell(real, unit)]
+        for model in (both.simulated, both.paced):
+            ratio = both.ratio((name, unit), paced=model is both.paced)
+            cells += [_cell(model[name, unit], unit), "" if ratio is None else f"{ratio:.2f}"]
+        shown.add_row(name, *cells)
     screen.print(shown)
+    screen.print(
+        "ratio: real / simulated. paced: simulated at the real cores' varying speed.", style="dim"
+    )
     for reason, count in both.refused.items():
         screen.print(f"{plural(count, 'connection')} closed for a frame: {reason}", style="yellow")
     if both.conflict is not None:

@@ -2,6 +2,7 @@
 
 A short pilot under another seed gives the CPU time of single steps on these machines. The
 simulation takes those and nothing else from real processes; the run that judges it comes later.
+A second simulation is also told how fast the cores were during that run: shared machines vary.
 """
 
 from __future__ import annotations
@@ -13,14 +14,15 @@ from typing import Any
 
 import polars as pl
 
-from sim.engine.build import SECOND_NS, build
+from sim.engine.build import SECOND_NS, Replicate, build
 from sim.engine.genesis import validator_regions
 from sim.engine.row_stream import RowStream
 from sim.engine.validators.clients import ClientPayload
 from sim.live.launch import run_live
 from sim.live.plan import LiveError, LivePlan, obstacles
-from sim.live.process import ProcessReport
+from sim.live.process import PACE_NS, ProcessReport
 from sim.protocol.types import QC, Block, BlockId
+from sim.record.histogram import AtLeast
 from sim.record.recorder import NullRecorder
 from sim.record.summary import METRICS
 from sim.record.tables import table_of
@@ -51,14 +53,18 @@ class SideBySide:
 
     twin: Scenario
     simulated: Figures
+    paced: Figures
+    """Simulated with cores as fast, moment by moment, as they were in the real run."""
     real: Figures
     blocks: int
     conflict: int | None
     refused: Counter[str]
 
-    def ratio(self, figure: tuple[str, str]) -> float | None:
-        """Return real over simulated; None if either is missing."""
-        real, simulated = self.real[figure], self.simulated[figure]
+    def ratio(self, figure: tuple[str, str], *, paced: bool = False) -> float | None:
+        """Return real over simulated; None if either is missing, or only a bound."""
+        real, simulated = self.real[figure], (self.paced if paced else self.simulated)[figure]
+        if isinstance(real, AtLeast) or isinstance(simulated, AtLeast):
+            return None
         return real / simulated if real is not None and simulated else None
 
 
@@ -106,13 +112,29 @@ def measured_costs(reports: Sequence[ProcessReport], cores: int) -> Process:
     """Return the mean cost of each step. CPU time that no step has booked goes to `receive`."""
     spent = sum((each.spent_ns for each in reports), Counter[str]())
     counts = sum((each.counts for each in reports), Counter[str]())
-    spent["receive"] = sum(each.cpu_ns for each in reports) - spent.total() + spent["storage"]
+    spent["receive"] = sum(each.cpu_ns for each in reports) - spent.total()
     means = {f"{step}_ns": round(spent[step] // count, -3) for step, count in counts.items()}
-    return Process(cores=cores, **{"storage_ns": 0} | means)
+    # The short waits are those for the disk alone: the simulation adds those for a core itself.
+    waits = sorted(wait for each in reports for wait in each.stored_ns) or [0]
+    return Process(cores=cores, storage_ns=round(waits[len(waits) // 4], -3), **means)
 
 
-def simulated(twin: Scenario) -> Figures:
+def _pace(world: Replicate, process: Process, reports: Sequence[ProcessReport]) -> None:
+    """Make each simulated core as fast, moment by moment, as the real one verified signatures."""
+    cores = process.cores or len(reports)
+    for core in range(cores):
+        sharing = [each for each in reports if each.me % cores == core]
+        taken_ns = sum((each.pace_ns for each in sharing), Counter[int]())
+        for moment, count in sum((each.verified for each in sharing), Counter[int]()).items():
+            slow_ppm = max(1, taken_ns[moment] * 10**6 // count // (process.verify_ns or 1))
+            for each in sharing:
+                world.env.at(moment * PACE_NS, world.nodes[each.me].cpu.set_slowdown, slow_ppm)
+
+
+def simulated(twin: Scenario, pace_of: Sequence[ProcessReport] = ()) -> Figures:
     world = build(twin, 0, rows := _Rows())
+    if twin.validators.process and twin.validators.process.verify_ns:
+        _pace(world, twin.validators.process, pace_of)
     world.start()
     world.advance(twin.duration_ns)
     world.close(twin.duration_ns)
@@ -187,5 +209,5 @@ def compare(plan: LivePlan, phase: Callable[[str, int], None] = lambda *_: None)
     commits = (commit for each in reports for commit in each.commits)
     differ = [place for _, block, place in commits if first.setdefault(place, block) != block]
     refused = sum((each.refused for each in reports), Counter[str]())
-    figures = simulated(twin), real(scenario, reports)
+    figures = simulated(twin), simulated(twin, reports), real(scenario, reports)
     return SideBySide(twin, *figures, len(first), min(differ, default=None), refused)

@@ -7,11 +7,15 @@ does, and each of them by an alarm that the kernel rings. Files have no names.
 from __future__ import annotations
 
 import asyncio
+import ctypes
 import gc
 import os
+import platform
 import selectors
 import signal
 import socket
+import struct
+import sys
 import tempfile
 import threading
 import time
@@ -33,6 +37,8 @@ HELLO = b"creto-sim host\n"
 """Comes before all that a host says; a remote shell may have said other things."""
 PATIENCE_S = 120
 """Time to start, and beyond the scenario's duration to report."""
+_SCHED_SETATTR = {"x86_64": 314, "aarch64": 274}
+_SLICE_NS = 100_000_000
 
 
 def _limit(plan: LivePlan) -> None:
@@ -52,13 +58,22 @@ def _told(error: Exception) -> Exception:
     return RuntimeError("".join(traceback.format_exception(error)))
 
 
-def _validate(process: ValidatorProcess, signer: RealSigner, host: Connection, core: int) -> None:
-    """Be a validator, on one core, which it takes from no other by waking up."""
-    _limit(process.plan)
-    if hasattr(os, "sched_setaffinity"):
+def _keep_to(core: int) -> None:
+    """Ask Linux for one core, kept until this process waits: so the simulation shares cores.
+
+    Python has no call for the length of a slice, and older kernels ignore it.
+    """
+    if sys.platform == "linux":
         os.sched_setaffinity(0, [core])
-        with suppress(OSError):
-            os.sched_setscheduler(0, os.SCHED_BATCH, os.sched_param(0))
+        if number := _SCHED_SETATTR.get(platform.machine()):
+            asked = struct.pack("IIQiIQQQ", 48, os.SCHED_BATCH, 0, os.nice(0), 0, _SLICE_NS, 0, 0)
+            ctypes.CDLL(None).syscall(number, 0, asked, 0)
+
+
+def _validate(process: ValidatorProcess, signer: RealSigner, host: Connection, core: int) -> None:
+    """Be a validator."""
+    _limit(process.plan)
+    _keep_to(core)
     stated = process.plan.scenario.validators.process
     # epoll rounds timers up to milliseconds, select does not.
     loop = asyncio.SelectorEventLoop(selectors.SelectSelector())

@@ -14,7 +14,7 @@ from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from multiprocessing.connection import Connection
-from typing import IO, Any, TypeVar
+from typing import IO, Any
 
 from sim.engine.faults.resolve import fault_injections, link_rules
 from sim.engine.resolved import ResolvedScenario
@@ -29,7 +29,7 @@ from sim.live.plan import LivePlan, downtimes
 from sim.live.wire import frame
 from sim.live.word_codec import codec_of
 from sim.protocol.effects import Committed, EpochChanged
-from sim.protocol.events import Started
+from sim.protocol.events import Event, Started
 from sim.protocol.messages import Message, Sizes, proposed_block, wire_size_bytes
 from sim.protocol.types import Block, BlockId, PayloadRef
 from sim.protocol.words import phases_of
@@ -41,8 +41,8 @@ from sim.world.payload import NoPayload, Payload
 
 _HEAD = struct.Struct(">qI")
 """When a frame is due, and the length of its message."""
+PACE_NS = 20_000_000
 _PAGE = bytes(4096)
-T = TypeVar("T")
 
 
 @dataclass(slots=True)
@@ -61,6 +61,11 @@ class ProcessReport:
     spent_ns: Counter[str] = field(default_factory=Counter)
     counts: Counter[str] = field(default_factory=Counter)
     """Both by the costs of `validators.process`."""
+    pace_ns: Counter[int] = field(default_factory=Counter)
+    verified: Counter[int] = field(default_factory=Counter)
+    """CPU time and number of verifications in each `PACE_NS`: fixed work, which gauges its core."""
+    stored_ns: list[int] = field(default_factory=list)
+    """Each wait for the disk, and then for its core."""
     refused: Counter[str] = field(default_factory=Counter)
     """Frames of peers that it could not read, by reason."""
     cpu_ns: int = 0
@@ -76,7 +81,7 @@ class ProcessNode(LiveNode):
         self._resolved, self._report = resolved, report = process.resolved, process.report
         core: Any = resolved.nodes[report.me].validator
         super().__init__(core, Signatures(signer, 0), signer, process)
-        self._held, self._disk = process.plan.holds_back, disk
+        self._held, self._disk, self._real = process.plan.holds_back, disk, signer
         self._codec = MESSAGE if resolved.ledger else codec_of(phases_of(type(core.rules)))
         self._draws = CopyDraws(resolved.chance, self.id, process.size)
         injections = fault_injections(resolved.scenario, resolved.census)
@@ -87,15 +92,17 @@ class ProcessNode(LiveNode):
         self._encoded: tuple[Any, int, bytes] = (None, 0, b"")
         self._booked_ns = 0
 
-    def _timed(self, cost: str, act: Callable[..., T], *arguments: Any) -> T:
-        """Book the CPU time of a call, less what is booked inside it."""
-        before_ns = time.thread_time_ns() - self._booked_ns
-        result = act(*arguments)
-        spent_ns = time.thread_time_ns() - self._booked_ns - before_ns
+    def _clock_ns(self) -> int:
+        """Return the CPU time so far that is not booked."""
+        return time.thread_time_ns() - self._booked_ns
+
+    def _book(self, cost: str, since_ns: int, count: int = 1) -> int:
+        """Book and return the CPU time since a reading of the clock, less what was booked since."""
+        spent_ns = self._clock_ns() - since_ns
         self._booked_ns += spent_ns
         self._report.spent_ns[cost] += spent_ns
-        self._report.counts[cost] += 1
-        return result
+        self._report.counts[cost] += count
+        return spent_ns
 
     async def _connect(self, to: int) -> line.Connection:
         try:
@@ -121,10 +128,10 @@ class ProcessNode(LiveNode):
             raise Malformed("truncated")
         due_ns, length = _HEAD.unpack_from(content)
         body = content[_HEAD.size : _HEAD.size + length]
-        began_ns = time.thread_time_ns()
+        since_ns = self._clock_ns()
         message = decode(body, self._codec)
         if proposed_block(message):
-            self._report.spent_ns["block"] += time.thread_time_ns() - began_ns
+            self._book("block", since_ns, 0)
         if (wait_ns := due_ns - self._cluster.now_ns()) > 0:
             self._after(wait_ns, lambda: self._deliver(sender, message))
         else:
@@ -132,44 +139,53 @@ class ProcessNode(LiveNode):
 
     def _deliver(self, sender: int, message: Message) -> None:
         self._report.counts["receive"] += 1
+        since_ns = self._clock_ns()
+        super()._deliver(sender, message)
         if proposed_block(message):
-            self._timed("block", super()._deliver, sender, message)
-        else:
-            super()._deliver(sender, message)
+            self._book("block", since_ns)
+
+    def handle(self, event: Event) -> None:
+        since_ns, before = self._clock_ns(), len(self._report.proposals)
+        super().handle(event)
+        if made := len(self._report.proposals) - before:
+            self._book("propose", since_ns, made)
 
     def _holds(self, sender: int, message: Message) -> bool:
-        return self._timed("verify", super()._holds, sender, message)
+        moment, before = self._cluster.now_ns() // PACE_NS, self._real.verified
+        since_ns, holds = self._clock_ns(), super()._holds(sender, message)
+        if count := self._real.verified - before:
+            self._report.pace_ns[moment] += self._book("verify", since_ns, count)
+            self._report.verified[moment] += count
+        return holds
 
     def _sign(self, message: Message) -> Message:
         if (block := proposed_block(message)) and block.proposer == self.id:
             facts = (self.handled_ns, block.epoch, block.height, block.payload)
             self._report.proposals.setdefault(block.id, facts)
-        signed = self._timed("sign", super()._sign, message)
+        since_ns, signed = self._clock_ns(), super()._sign(message)
+        self._book("sign", since_ns)
         if self._disk is not None:
             began_ns = time.monotonic_ns() - time.thread_time_ns()
             os.pwrite(self._disk.fileno(), self.persisted or _PAGE, 0)
             getattr(os, "fdatasync", os.fsync)(self._disk.fileno())
             waited_ns = time.monotonic_ns() - time.thread_time_ns() - began_ns
-            self._report.spent_ns["storage"] += max(0, waited_ns)
-            self._report.counts["storage"] += 1
+            self._report.stored_ns.append(max(0, waited_ns))
         return signed
 
     def _queue(self, to: int, message: Message) -> None:
-        self._timed("send", self._write, to, message)
-
-    def _write(self, to: int, message: Message) -> None:
         if self._encoded[0] is not message:
             body, more = encode(message, self._codec), 0
             if self._resolved.scenario.clients:
                 more = wire_size_bytes(message, Sizes(0, inline=True))
                 more -= wire_size_bytes(message, Sizes(0))
             self._encoded = (message, len(body), body + bytes(more))
-        _, length, body = self._encoded
+        since_ns, (_, length, body) = self._clock_ns(), self._encoded
         due_ns = self._due_ns(to, message, len(body)) if self._held or self._rules.rules else 0
         content = frame(_HEAD.pack(due_ns or 0, length) + body)
         self._report.sent_bytes += len(content)
         if due_ns is not None and to not in self._gone:
             self.lines[to].send(content)
+        self._book("send", since_ns)
 
     def _due_ns(self, to: int, message: Message, size_bytes: int) -> int | None:
         """Return when a copy arrives over the scenario's link; None if a rule drops it."""
@@ -239,7 +255,7 @@ class ValidatorProcess(Surroundings):
         self.began_ns = await asyncio.to_thread(host.recv)
         # Nothing is read meanwhile: the core has its first event before any message.
         time.sleep(max(0, seconds(-self.now_ns())))
-        cpu_ns, verified = time.thread_time_ns(), signer.verified
+        cpu_ns = time.thread_time_ns()
         if node.id in late:
             node.validator.handle(Started(), 0)
         node.start(())
@@ -254,7 +270,6 @@ class ValidatorProcess(Surroundings):
         await self._until(end_ns)
         node.silence()
         report.cpu_ns = time.thread_time_ns() - cpu_ns
-        report.counts["verify"] = signer.verified - verified
         for (_, peer, reason), count in self.refused.items():
             if peer is not None and reason not in ("lost", "truncated"):  # Those are crashes.
                 report.refused[reason] += count

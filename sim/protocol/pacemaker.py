@@ -164,8 +164,8 @@ def healing_ns(parameters: ConsensusParameters, lost_views: int, message_ns: int
 
     From the healing on a quorum is up, and a message takes `message_ns` at most, until its receiver
     has dealt with it. Within three timers all are past the view in which the cut held them: who is
-    one behind says so twice (see `Pacemaker.tells`), then that view's own timer runs out, and that of
-    the next where some enter it a timer late. Three leaders in a row who are up then commit.
+    one behind says so twice (see `Pacemaker.tells`), then that view's own timer runs out, and that
+    of the next where some enter it a timer late. Three leaders in a row who are up then commit.
 
     `lost_views`: views until then whose leader, or the next one, who collects the votes, is down.
     While d members are down, fewer than a third by number, leaders in turn lose 4 d at most: 2 d in

@@ -152,9 +152,11 @@ class Process:
     receive_ns: CpuTime = 150_000
     """CPU time to read, decode and handle a message, without its signatures."""
     send_ns: CpuTime = 50_000
-    """CPU time to encode and write one copy of a message."""
+    """CPU time to write one copy of a message."""
     block_ns: CpuTime = 300_000
-    """Further CPU time for a message that proposes a block."""
+    """Further CPU time to receive a message that proposes a block."""
+    propose_ns: CpuTime = 500_000
+    """CPU time to make and encode a block."""
     storage_ns: CpuTime = 500_000
     """Wait until an own statement is on disk, before it leaves. `0 s`: nothing is written."""
     sign_ns: CpuTime | None = None

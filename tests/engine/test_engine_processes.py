@@ -1,13 +1,16 @@
 """`validators.process`: each cost is charged where it falls, and no core is overbooked."""
 
+from collections import Counter
+
 import pytest
 
 import sim
 from sim.live.comparison import simulated
+from sim.live.process import ProcessReport
 from sim.settings.errors import ScenarioErrors
 from tests.live.agreement import plan
 
-FREE = dict.fromkeys(("receive", "send", "block", "storage", "sign", "verify"), "0 s")
+FREE = dict.fromkeys(("receive", "send", "block", "propose", "storage", "sign", "verify"), "0 s")
 
 
 def scenario(delay="10 ms", *more, **costs):
@@ -24,7 +27,8 @@ def figures(*arguments, **costs):
 
 # A block of HotStuff among four: a proposal and four votes, one of each to oneself.
 @pytest.mark.parametrize(
-    ("cost", "times"), [("receive", 8), ("send", 6), ("block", 4), ("sign", 5), ("verify", 15)]
+    ("cost", "times"),
+    [("receive", 8), ("send", 6), ("block", 4), ("propose", 1), ("sign", 5), ("verify", 15)],
 )
 def test_a_block_costs_each_step_as_often_as_it_takes_it(cost, times):
     assert figures(**{cost: "1 ms"})["CPU time a block"] == pytest.approx(times * 1e6, rel=0.1)
@@ -50,6 +54,16 @@ def test_live_shows_the_figures_of_a_run(tmp_path):
     assert found["blocks a second"] * 2 == metrics["blocks_committed"] > 20
     assert found["block latency, p99"] == metrics["block_latency_p99_ns"]
     assert found["commit latency, p50"] == metrics["commit_latency_p50_ns"]
+
+
+def test_a_core_that_verified_half_as_fast_is_simulated_so():
+    stated = scenario("1 us", verify="1 ms", cores=1)
+    slow = [
+        ProcessReport(i, pace_ns=Counter({0: 2 * 10**6}), verified=Counter({0: 1}))
+        for i in range(4)
+    ]
+    steady, paced = (simulated(stated, each)["blocks a second", ""] for each in ((), slow))
+    assert paced == pytest.approx(steady / 2, rel=0.05)
 
 
 def test_a_process_has_one_worker():

@@ -9,6 +9,7 @@ from pathlib import Path
 from sim import load_scenario
 from sim.live.comparison import compare, without_links
 from sim.live.plan import LivePlan
+from sim.record.histogram import AtLeast
 
 FILE = Path(__file__).parents[2] / "scenarios/live.yaml"
 REGIONS = "aws:us-east-1, aws:eu-north-1, aws:ap-southeast-2, aws:us-west-1"
@@ -29,11 +30,12 @@ def row(count, down, delays, seconds):
     assert both.conflict is None
     cells = [str(count), str(down), "emulated" if delays else "none"]
     for figure, unit in zip(both.real, (1, 1e6, 1e6), strict=False):
-        ratio, values = both.ratio(figure), (both.simulated[figure], both.real[figure])
-        mark = "**" * (abs(ratio - 1) > 0.1)
-        shown = (f"{float(f'{each / unit:.3g}'):,g}" for each in values)
-        cells += [" / ".join(shown), f"{mark}{ratio:.2f}{mark}"]
-    return "| " + " | ".join([*cells, f"{both.ratio(('CPU time a block', 'ns')):.2f}"]) + " |"
+        real, models = both.real[figure], (both.simulated[figure], both.paced[figure])
+        ratios = [round(real / each, 2) for each in models]
+        bound = "> " * any(isinstance(each, AtLeast) for each in (real, *models))
+        cells.append(f"{bound}{float(f'{real / unit:.3g}'):,g}")
+        cells.append(" / ".join(f"{r:.2f}" if 0.9 <= r <= 1.1 else f"**{r:.2f}**" for r in ratios))
+    return "| " + " | ".join(cells) + " |"
 
 
 if __name__ == "__main__":

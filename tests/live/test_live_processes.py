@@ -33,9 +33,10 @@ def test_a_small_case_is_near_its_simulation_which_can_be_saved(tmp_path):
     far = ("--set", "consensus.timer_base=2s", "--set", "clients={rate: 100 /s}")
     told = live(FILE, "--set", "duration=3s", *far, "--save", tmp_path / "twin.yaml")
     assert told.exit_code == 0, told.output
-    for figure in ("blocks a second", "block latency, p50", "commit latency, p50", "bytes a block"):
+    for figure in ("blocks a second", "block latency, p50", "messages a block", "bytes a block"):
         (line,) = (each for each in told.output.splitlines() if figure in each)
         assert 0.3 < float(line.split()[-1]) < 3, told.output
+    assert "commit latency, p50" in told.output
     assert load_scenario(tmp_path / "twin.yaml").validators.process.sign_ns > 10_000
 
 
@@ -56,7 +57,7 @@ def test_who_crashes_is_silent_and_then_catches_up(kind):
     assert all(a[1:] == b[1:] for a, b in zip(commits[2], commits[0], strict=False))
     assert not any(each.refused for each in reports)
     assert measured_costs(reports, cores).verify_ns > 10_000
-    assert all(each.counts["storage"] == each.counts["sign"] > 0 for each in reports)
+    assert all(len(each.stored_ns) == each.counts["sign"] > 0 for each in reports)
 
 
 def test_an_own_protocol_runs_on_two_addresses_once_they_are_no_longer_cut(tmp_path):

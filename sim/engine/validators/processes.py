@@ -86,6 +86,12 @@ class ProcessTransport(Transport):
         sent = self._transmission(source.id, message, size_bytes)
         self._launch_all(source, sent, [to], ready_ns, [], [])
 
+    def broadcast(self, source: Node, message: Message, size_bytes: int, ready_ns: int) -> None:
+        if proposed_block(message):
+            self._work(source, self._process.propose_ns)
+            ready_ns += self._process.propose_ns
+        super().broadcast(source, message, size_bytes, ready_ns)
+
     def _launch_all(
         self,
         source: Node,

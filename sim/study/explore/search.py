@@ -163,7 +163,7 @@ class Explorer:
                 if len(after.setdefault(state, story)) > len(story):
                     after[state] = story
             self.found.states = states + len(after)
-            if not count % 1024:
+            if not (self._symmetry or count % 1024):
                 gc.collect(0)
             if not count % 16 and self._look(self.found):
                 raise _Over

@@ -41,6 +41,9 @@ class PeerQueue:
         self._queued_bytes = 0
         self._wake = asyncio.Event()
         self._open: asyncio.WriteTransport | None = None
+        self.worth_trying = asyncio.Event()
+        """Cleared by who knows that the peer is down: nobody dials meanwhile."""
+        self.worth_trying.set()
         self.dropped = 0
         self.connections = 0
         self.failures = 0
@@ -64,6 +67,7 @@ class PeerQueue:
         """Connect, send, and connect again whenever the connection is lost."""
         pause_s = RETRY_FIRST_S
         while True:
+            await self.worth_trying.wait()
             before = self.sent
             try:
                 async with asyncio.timeout(CONNECT_S):

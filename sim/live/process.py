@@ -87,8 +87,6 @@ class ProcessNode(LiveNode):
         injections = fault_injections(resolved.scenario, resolved.census)
         rules = link_rules(resolved.scenario, resolved.census, injections)
         self._rules = LinkRules(rules, resolved.regions)
-        self._gone: dict[int, asyncio.Event] = {}
-        """Peers that refuse connections, until they dial themselves."""
         self._encoded: tuple[Any, int, bytes] = (None, 0, b"")
         self._booked_ns = 0
 
@@ -106,21 +104,14 @@ class ProcessNode(LiveNode):
 
     async def _connect(self, to: int) -> line.Connection:
         try:
-            connection = await super()._connect(to)
+            return await super()._connect(to)
         except ConnectionRefusedError:
             if to not in self._callers or self._callers[to].done():
-                await self._gone.setdefault(to, asyncio.Event()).wait()
-            connection = await super()._connect(to)
-        self._gone.pop(to, None)
-        return connection
-
-    async def open(self) -> None:
-        self._gone.clear()
-        await super().open()
+                self.lines[to].worth_trying.clear()  # It is down, and dials when it is back.
+            raise
 
     async def _listen(self, sender: int, reader: asyncio.StreamReader) -> None:
-        if sender in self._gone:
-            self._gone.pop(sender).set()
+        self.lines[sender].worth_trying.set()
         await super()._listen(sender, reader)
 
     def _arrived(self, sender: int, content: bytes) -> None:
@@ -183,7 +174,7 @@ class ProcessNode(LiveNode):
         due_ns = self._due_ns(to, message, len(body)) if self._held or self._rules.rules else 0
         content = frame(_HEAD.pack(due_ns or 0, length) + body)
         self._report.sent_bytes += len(content)
-        if due_ns is not None and to not in self._gone:
+        if due_ns is not None and self.lines[to].worth_trying.is_set():
             self.lines[to].send(content)
         self._book("send", since_ns)
 

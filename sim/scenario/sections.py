@@ -143,21 +143,21 @@ CpuTime: TypeAlias = Annotated[int, duration("0 s", "10 s")]
 class Process:
     """Each validator as one thread that does one thing after the other, and pays for each.
 
-    Defaults were measured by `creto-sim live`, whose validators are Python, on an AMD EPYC.
+    Defaults were measured by `creto-sim live`, with eight validators in Python on an AMD EPYC.
     """
 
     cores: Annotated[int, Count(1, MAX_VALIDATORS)] | None = None
     """Number of cores that all validators share: validator i runs on core i modulo this number.
     Default: each has its own."""
-    receive_ns: CpuTime = 150_000
+    receive_ns: CpuTime = 130_000
     """CPU time to read, decode and handle a message, without its signatures."""
-    send_ns: CpuTime = 50_000
+    send_ns: CpuTime = 30_000
     """CPU time to write one copy of a message."""
-    block_ns: CpuTime = 300_000
+    block_ns: CpuTime = 390_000
     """Further CPU time to receive a message that proposes a block."""
-    propose_ns: CpuTime = 500_000
+    propose_ns: CpuTime = 450_000
     """CPU time to make and encode a block."""
-    storage_ns: CpuTime = 500_000
+    storage_ns: CpuTime = 450_000
     """Wait until an own statement is on disk, before it leaves. `0 s`: nothing is written."""
     sign_ns: CpuTime | None = None
     """Mean CPU time to sign. Default: that of `signatures` or `crypto.costs`."""

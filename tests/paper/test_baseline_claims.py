@@ -76,7 +76,7 @@ def test_a_block_is_final_after_so_many_delays(kind: str, delays: int) -> None:
     assert set(found) == {delays}
 
 
-def test_streamlet_is_final_two_epochs_and_two_delays_later() -> None:
+def test_streamlet_is_final_an_epoch_and_two_delays_later() -> None:
     """[S] Of three notarised blocks in a row the second is final: it waits one epoch of its own."""
     epochs = TIMER_MS["streamlet"] * MS // DELAY_NS
     assert set(run("streamlet").delays()) == {epochs + 2}
@@ -104,6 +104,12 @@ def test_tendermint_prevotes_and_precommits_are_everybodys() -> None:
     kinds, others = run("tendermint", 12).kinds, COUNT - 1
     assert kinds["proposal"] in (12 * others, 13 * others)
     assert kinds["prevote"] == kinds["precommit"] == 12 * COUNT * others
+
+
+def test_streamlet_votes_are_everybodys() -> None:
+    """[S] n (n - 1) an epoch, under one proposal."""
+    kinds = run("streamlet").kinds
+    assert kinds["vote"] == COUNT * kinds["proposal"] > 0
 
 
 def test_simplex_votes_and_finalize_messages_are_everybodys() -> None:

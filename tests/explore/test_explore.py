@@ -136,7 +136,7 @@ def test_hotstuff_as_in_its_paper_stands_still_with_one_down():
 
 def test_a_standstill_that_the_engine_does_not_show_is_a_false_alarm(monkeypatch):
     small = network("creto", 1)
-    monkeypatch.setattr(small, "go_on", lambda *state: (STANDSTILL, 0))
+    monkeypatch.setattr(small, "go_on", lambda *state, goal: (STANDSTILL, 0))
     found = Explorer(small).exhaust(0)
     assert (found.broke, found.false_alarms) == ("", 1)
 

@@ -29,6 +29,8 @@ HOLD_ROUNDS = 8
 """Rounds for which cuts and lies outlast the last fault: a timeout, and a commit after it."""
 STILL_ROUNDS = 150
 """Rounds without a commit after which a healed network counts as standing still."""
+NO_GOAL = 1 << 30
+"""The length that the chain owes, before the heal."""
 CUTS = ("unheard", "deaf", "apart", "alone_hears", "heal")
 CONFLICT, CONTRADICTION, STANDSTILL = "conflict", "contradiction", "standstill"
 
@@ -187,9 +189,10 @@ class SmallNetwork:
         post: dict[int, list[Letter]],
         chain: Chain,
         witness: Witness | None = None,
+        goal: int = NO_GOAL,
     ) -> tuple[str, int]:
         """Play on from a round until something breaks, or the healed network has committed."""
-        healed, lost, goal = self.heal_of(story), frozenset[tuple[int, int]](), 1 << 30
+        healed, lost = self.heal_of(story), frozenset[tuple[int, int]]()
         first = number
         for number in range(first, healed + STILL_ROUNDS):
             deeds: dict[int, list[Any]] = {}
@@ -220,7 +223,7 @@ class SmallNetwork:
                 chain = both
             if len(chain) >= goal:
                 return "", number
-            if number == healed + HOLD_ROUNDS and self.is_excused(story):
+            if number >= healed + HOLD_ROUNDS and self.is_excused(story):
                 return "", number
         return STANDSTILL, number
 

@@ -18,12 +18,12 @@ from typing import Any, TypeAlias
 from sim.attacks.lies import AGAINST_ALL, AGAINST_ONE
 from sim.engine.run import rare_collections
 from sim.engine.validators.lockstep import Letter
+from sim.protocol.rules import AuthorError
 from sim.study.explore.network import (
     CONFLICT,
     CUTS,
-    HOLD_ROUNDS,
+    NO_GOAL,
     STANDSTILL,
-    STILL_ROUNDS,
     Chain,
     SmallNetwork,
     Step,
@@ -77,13 +77,11 @@ class _Local:
 
 
 _DOWN = _Local(None, None, lies=("down",))
-_HONEST = ("honest", None)
 Links: TypeAlias = tuple[Post, ...]
 """By sender and receiver: 1 if messages arrive, else 0."""
 _State: TypeAlias = tuple[tuple[_Local, ...], tuple[Post, ...], Links, Chain, int]
 """Validators, their letters, the cut, what is final, and the length that it owes since the heal."""
 _Layer: TypeAlias = dict[_State, Story]
-_NO_GOAL = 1 << 30
 
 
 class _Over(Exception):
@@ -135,20 +133,19 @@ class Explorer:
     def _all_of(self, faults: int) -> None:
         network, found = self.network, self.found
         start = tuple(map(self._local, network.nodes()))
-        layer: _Layer = {(start, (self._silence,) * network.size, self._whole, (), _NO_GOAL): ()}
+        layer: _Layer = {(start, (self._silence,) * network.size, self._whole, (), NO_GOAL): ()}
         for found.round in range(1, network.last_fault + 1):
             layer = self._next(layer, partial(self._struck, faults))
         layer = {state: story for state, story in layer.items() if len(story) == faults}
         found.to_heal += len(layer)
-        while layer and self._symmetry:
+        while self._symmetry and found.round + 1 < network.healed:
             found.round += 1
-            layer = self._next(layer, self._healing)
+            layer = self._next(layer, self._held)
             found.healed = found.to_heal - len(layer)
-        # Where few states meet again, comparing them costs more than playing each to its end.
+        # From here on few states meet again: comparing costs more than playing each to its end.
         found.round += 1
         for state, story in layer.items():
-            if self._breaks(story, self._end(state, story)):
-                raise _Over
+            self._judge(story, self._end(state, story))
 
     def _next(self, layer: _Layer, step: Callable[..., Iterable[tuple[_State, Story]]]) -> _Layer:
         """Return the states after one more round, each with its shortest story."""
@@ -170,14 +167,14 @@ class Explorer:
         return after
 
     def _end(self, state: _State, story: Story) -> str:
-        """Play on from the last fault; return what breaks."""
-        locals_, letters, _, chain, _ = state
+        """Play on to the end; return what breaks."""
+        locals_, letters, _, chain, goal = state
         copy = self._snapshots.copy
         nodes = {me: copy(each.snapshot) for me, each in enumerate(locals_) if each is not _DOWN}
         post = {me: self._opened(letters[me]) for me in nodes}
-        if not self.found.healed % 1024:
+        if not self.found.healed % 64:
             gc.collect(0)
-        return self.network.go_on(story, self.found.round, nodes, post, chain)[0]
+        return self.network.go_on(story, self.found.round, nodes, post, chain, goal=goal)[0]
 
     def _breaks(self, story: Story, broke: str) -> bool:
         """Count a story that has ended, and return whether the search does."""
@@ -189,6 +186,8 @@ class Explorer:
         return self._look(self.found)
 
     def _is_real(self, story: Story, broke: str) -> bool:
+        if self._symmetry and not self.network.play(story)[0]:
+            raise AuthorError("these rules tell quorums apart: take `symmetric = True` out")
         for jitter in JITTERS if broke == STANDSTILL else ():
             run = probe(self.network.scenario(story, jitter))
             assert not run.refused, run.refused
@@ -223,23 +222,12 @@ class Explorer:
                 if after[1] != uncut[1] or not self._postpone:
                     yield after, (*told, Step(self.found.round, *cut))
 
-    def _healing(self, state: _State, story: Story) -> list[tuple[_State, Story]]:
-        """Return what follows after the last fault, as in `SmallNetwork.go_on`; none at the end."""
-        (nodes, post, links, chain, goal), network, number = state, self.network, self.found.round
-        results = map(self._play, nodes, post)
-        if goal != _NO_GOAL:
-            since = number - network.heal_of(story) if number > network.healed else 0
-            if since > HOLD_ROUNDS and network.is_excused(story):
-                return []
-            if since == STILL_ROUNDS:
-                self._broken(story, STANDSTILL)
-                return []
-        elif number in (network.last_fault + 1, network.healed) and number >= network.heal_of(
-            story
-        ):
-            links, goal = self._whole, len(chain) + 2
-            results = map(self._play, nodes, post, [_HONEST if e.lies else None for e in nodes])
-        after = self._joined(results, links, chain, goal, story)
+    def _held(self, state: _State, story: Story) -> list[tuple[_State, Story]]:
+        """Return what follows while cuts and lies stay; nothing if all that is owed is done."""
+        (nodes, post, links, chain, goal), number = state, self.found.round
+        if number == self.network.last_fault + 1 == self.network.heal_of(story):
+            goal = len(chain) + 2
+        after = self._joined(map(self._play, nodes, post), links, chain, goal, story)
         return [(after, story)] if len(after[3]) < goal else []
 
     def _joined(self, results: Any, links: Links, chain: Chain, goal: int, story: Story) -> _State:
@@ -249,16 +237,14 @@ class Explorer:
             if local.broke or local.chain != chain[: len(local.chain)]:
                 both = longer(chain, local.chain)
                 if local.broke or both is None:
-                    self._broken(story, local.broke or CONFLICT)
+                    self._judge(story, local.broke or CONFLICT)
                 chain = both or chain
         post = tuple(zip(*map(self._masked, sent, links), strict=True))
         if _DOWN in nodes:
             post = tuple([self._silence if nodes[i] is _DOWN else p for i, p in enumerate(post)])
         return nodes, post, links, chain, goal
 
-    def _broken(self, story: Story, broke: str) -> None:
-        if self._symmetry and not self.network.play(story)[0]:
-            raise ValueError("these rules tell quorums apart: their `symmetric` must be False")
+    def _judge(self, story: Story, broke: str) -> None:
         if self._breaks(story, broke):
             raise _Over
 
@@ -286,8 +272,6 @@ class Explorer:
         if local is not _DOWN and (deed or any(letters) or not 1 < number < local.next_round):
             self.found.played += 1
             node, deeds = self._snapshots.copy(local.snapshot), [deed] if deed else []
-            if deed is _HONEST:
-                node.lies, deeds = (), []
             sent = self._bundled(node.act(number, self._opened(letters), deeds))
             known = (self._local(node), sent)
         self._played[local, letters, deed] = known

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from collections.abc import Iterator
 from enum import StrEnum
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
@@ -29,6 +30,7 @@ if TYPE_CHECKING:
     from sim.live.comparison import SideBySide
 
 app = typer.Typer()
+_BUSY = 0.15
 
 
 class LinkMode(StrEnum):
@@ -66,15 +68,21 @@ def live(
 ) -> int:
     """Run a scenario as real processes, and show its simulation beside them.
 
-    One process a validator, with sockets and ML-DSA-87 signatures, for as long as the scenario
-    lasts. Exits with 1 if they commit conflicting blocks, and with 3 if they commit none.
+    One process a validator, with sockets and real signatures, for as long as the scenario
+    lasts. Exits with 1 if they commit conflicting blocks, and with 3 if they commit none or lose
+    messages at a limit.
     """
     from sim.live.comparison import compare, without_links
     from sim.live.plan import LiveError, LivePlan, Machine, read_machines
+    from sim.scenario.own import seen_from
+    from sim.settings.document import written
+    from sim.settings.fields import to_plain
 
     screen, loaded = console(), load(scenario, set_, seed)
     if save and (save.exists() or not save.parent.is_dir()):
         raise UsageError(f"--save {save}: name a new file in a folder that exists")
+    if links is LinkMode.REAL and not hosts:
+        raise UsageError("--links real: name the machines with --hosts")
     loaded = without_links(loaded) if links is LinkMode.NONE else loaded
     phases = [("starting processes", 0, 0)]
 
@@ -92,11 +100,30 @@ def live(
         for reason in str(error).splitlines():
             print_error(f"creto-sim: {reason}")
         return USAGE
-    _print(screen, both)
+    if both.conflict is not None:
+        screen.print(f"real validators differ at height {both.conflict}", style="bold red")
+        screen.print("creto-sim run and explore show whether and how simulated ones do")
+        return FAILED
+    _print(screen, both, links)
+    for warning in _warnings(both):
+        screen.print(f"warning: {warning}", style="yellow")
     if save:
-        save.write_text(both.twin.to_yaml(), encoding="utf-8")
-        screen.out(f"{command_line('run', save)} repeats the simulation")
-    return FAILED if both.conflict is not None else MET if both.blocks else INCONCLUSIVE
+        save.write_text(written(seen_from(save.parent, to_plain(both.twin))), encoding="utf-8")
+        screen.out(f"{command_line('run', save)} repeats the column `simulated`")
+    return MET if both.blocks and not both.refused else INCONCLUSIVE
+
+
+def _warnings(both: SideBySide) -> Iterator[str]:
+    if not both.blocks:
+        yield "the real validators committed nothing"
+    if lost := [each for each in both.twin.fallen_away() if not each.startswith("expect")]:
+        yield f"the run ended too early for {', '.join(lost)}"
+    if both.others > _BUSY:
+        yield f"other programs took {both.others:.0%} of this machine: real figures may be too slow"
+    for reason, count in both.refused.items():
+        remedy = "; a frame holds 32 MiB: lower consensus.max_block_transactions"
+        lost_frames = f"{plural(count, 'real message')} lost as {reason}, so the sides differ"
+        yield lost_frames + remedy * (reason == "too_large")
 
 
 def _cell(value: float | None, unit: str) -> str:
@@ -105,15 +132,17 @@ def _cell(value: float | None, unit: str) -> str:
     return "none" if value is None else "> " * isinstance(value, AtLeast) + amount(value, unit, 3)
 
 
-def _print(screen: Console, both: SideBySide) -> None:
+def _print(screen: Console, both: SideBySide, links: LinkMode) -> None:
     from sim.settings.fields import to_plain
 
     validators = both.twin.validators
     costs = to_plain(validators.process)
     cores = plural(min(costs.pop("cores"), validators.count), "core")
-    screen.print(f"{both.twin.title}: {validators.count} processes on {cores}", style="bold")
+    screen.print(both.twin.title, style="bold")
+    size = f"{validators.count} processes on {cores}, {amount(both.twin.duration_ns, 'ns')}"
+    screen.print(f"{both.twin.protocol.kind}, {size}, links: {links}")
     steps = table("in the pilot", *figures(*costs))
-    steps.add_row("one step", *costs.values())
+    steps.add_row("one step", *("none" if each[0] == "0" else each for each in costs.values()))
     screen.print(steps)
     shown = table("", *figures("real", "simulated", "ratio", "paced", "ratio"))
     for (name, unit), real in both.real.items():
@@ -126,9 +155,5 @@ def _print(screen: Console, both: SideBySide) -> None:
     screen.print(
         "ratio: real / simulated. paced: simulated at the real cores' varying speed.", style="dim"
     )
-    for reason, count in both.refused.items():
-        screen.print(f"{plural(count, 'connection')} closed for a frame: {reason}", style="yellow")
-    if both.conflict is not None:
-        screen.print(f"real validators differ at height {both.conflict}", style="bold red")
-    else:
+    if both.blocks:
         screen.print(f"real validators committed {plural(both.blocks, 'block')}, without conflict")

@@ -7,12 +7,14 @@ A second simulation is also told how fast the cores were during that run: shared
 
 from __future__ import annotations
 
+import os
 from collections import Counter, defaultdict
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
 import polars as pl
+import psutil  # type: ignore[import-untyped]
 
 from sim.engine.build import SECOND_NS, Replicate, build
 from sim.engine.genesis import validator_regions
@@ -33,6 +35,7 @@ from sim.scenario.sections import Process
 LOOPBACK_NS = 50_000
 """From a write to a loopback socket until an idle core runs its reader (assumption)."""
 _PILOT_NS = 4 * SECOND_NS
+_STEPS = ("receive_ns", "send_ns", "block_ns", "propose_ns")
 _TIMES = {
     "block latency, p50": "block_latency_p50_ns",
     "block latency, p99": "block_latency_p99_ns",
@@ -59,6 +62,8 @@ class SideBySide:
     blocks: int
     conflict: int | None
     refused: Counter[str]
+    others: float
+    """Share of this machine's cores that other programs took during the real run."""
 
     def ratio(self, figure: tuple[str, str], *, paced: bool = False) -> float | None:
         """Return real over simulated; None if either is missing, or only a bound."""
@@ -87,6 +92,9 @@ class _Rows(NullRecorder):
     def figures(self, scenario: Scenario, messages: int, sent_bytes: int, cpu_ns: int) -> Figures:
         blocks = sum(row["status"] == "committed" for row in self.rows["blocks"])
         found: Figures = {("blocks a second", ""): blocks * SECOND_NS / scenario.duration_ns}
+        if scenario.clients:
+            ended = sum(row["count"] for row in self.rows["latency"])
+            found["transactions a second", ""] = ended * SECOND_NS / scenario.duration_ns
         for name, metric in _TIMES.items():
             measure = next(each.measure for each in METRICS if each.name == metric)
             if measure and (scenario.clients or not name.startswith("commit")):
@@ -116,7 +124,11 @@ def measured_costs(reports: Sequence[ProcessReport], cores: int) -> Process:
     means = {f"{step}_ns": round(spent[step] // count, -3) for step, count in counts.items()}
     # The short waits are those for the disk alone: the simulation adds those for a core itself.
     waits = sorted(wait for each in reports for wait in each.stored_ns) or [0]
-    return Process(cores=cores, storage_ns=round(waits[len(waits) // 4], -3), **means)
+    return Process(
+        cores=cores,
+        storage_ns=round(waits[len(waits) // 4], -3),
+        **dict.fromkeys(_STEPS, 0) | means,
+    )
 
 
 def _pace(world: Replicate, process: Process, reports: Sequence[ProcessReport]) -> None:
@@ -185,6 +197,11 @@ def real(scenario: Scenario, reports: Sequence[ProcessReport]) -> Figures:
     return rows.figures(scenario, *map(sum, zip(*sums, strict=True)))
 
 
+def _busy_s() -> float:
+    times = psutil.cpu_times()
+    return float(times.user + times.nice + times.system)
+
+
 def compare(plan: LivePlan, phase: Callable[[str, int], None] = lambda *_: None) -> SideBySide:
     """Run the pilot, the real run and the simulation. Raises LiveError.
 
@@ -194,20 +211,31 @@ def compare(plan: LivePlan, phase: Callable[[str, int], None] = lambda *_: None)
     if reasons := list(obstacles(scenario)):
         raise LiveError("\n".join(reasons))
 
+    busy_s: list[float] = []
+
     def run(name: str, what: Scenario) -> tuple[list[ProcessReport], int]:
         phase("starting processes", 0)
-        return run_live(replace(plan, scenario=what), lambda: phase(name, what.duration_ns))
+
+        def started() -> None:
+            busy_s.append(_busy_s())
+            phase(name, what.duration_ns)
+
+        return run_live(replace(plan, scenario=what), started)
 
     pilot_ns = min(_PILOT_NS, scenario.duration_ns)
     pilot = run("pilot", replace(scenario, seed=scenario.seed ^ 1, duration_ns=pilot_ns))
     reports, _ = run("real run", scenario)
+    others_ns = (_busy_s() - busy_s[-1]) * SECOND_NS - sum(each.cpu_ns for each in reports)
+    others = others_ns / (scenario.duration_ns + SECOND_NS) / (os.cpu_count() or 1)
     phase("simulating", 0)
     workers = replace(scenario.validators.workers, consensus=1)
     validators = replace(scenario.validators, process=measured_costs(*pilot), workers=workers)
     twin = replace(scenario, validators=validators, replicates=1, until=None)
     first: dict[int, BlockId] = {}
-    commits = (commit for each in reports for commit in each.commits)
+    commits = (
+        commit for each in reports for commit in each.commits if commit[0] <= scenario.duration_ns
+    )
     differ = [place for _, block, place in commits if first.setdefault(place, block) != block]
     refused = sum((each.refused for each in reports), Counter[str]())
     figures = simulated(twin), simulated(twin, reports), real(scenario, reports)
-    return SideBySide(twin, *figures, len(first), min(differ, default=None), refused)
+    return SideBySide(twin, *figures, len(first), min(differ, default=None), refused, others)

@@ -30,6 +30,7 @@ from sim.live.plan import LiveError, LivePlan
 from sim.live.process import ValidatorProcess
 from sim.protocol.rules import AuthorError
 from sim.world.chance import Chance
+from sim.world.crypto.ed25519 import Ed25519Suite
 from sim.world.crypto.signer import RealSigner
 from sim.world.crypto.suites import suite
 
@@ -98,7 +99,9 @@ class _Host:
         scenario, size = plan.scenario, plan.scenario.validators.count
         resolved = resolve(scenario, Chance(scenario.seed, 0))
         kept = KEPT_A_VALIDATOR * size
-        signer = RealSigner(suite(scenario.crypto.suite), size, scenario.seed, remembered=kept)
+        short = scenario.signatures and scenario.signatures.kind == "ed25519"
+        chosen = Ed25519Suite() if short else suite(scenario.crypto.suite)
+        signer = RealSigner(chosen, size, scenario.seed, remembered=kept)
         stated = scenario.validators.process
         cores = _cores()[: -(-stated.cores // plan.apart) if stated and stated.cores else None]
         address = plan.machines[place].address

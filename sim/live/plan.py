@@ -59,8 +59,8 @@ def obstacles(scenario: Scenario) -> Iterator[str]:
     stated["clients.batches"] = scenario.clients and scenario.clients.batches
     for key in filter(stated.get, stated):
         yield f"{key}: can only be simulated" + "; `clients` run live" * (key == "agents")
-    if scenario.signatures and scenario.signatures.kind != "ml-dsa-87":
-        yield "signatures: real processes sign with ML-DSA-87"
+    if scenario.signatures and scenario.signatures.kind not in ("ml-dsa-87", "ed25519"):
+        yield "signatures: real processes sign with ml-dsa-87 or ed25519"
     if scenario.consensus.dissemination.kind != "star":
         yield "consensus.dissemination: real processes send to each other directly (star)"
     for index, fault in enumerate(scenario.faults):

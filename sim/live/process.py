@@ -67,7 +67,7 @@ class ProcessReport:
     stored_ns: list[int] = field(default_factory=list)
     """Each wait for the disk, and then for its core."""
     refused: Counter[str] = field(default_factory=Counter)
-    """Frames of peers that it could not read, by reason."""
+    """Frames that it could not read or queue, by reason."""
     cpu_ns: int = 0
     sent_bytes: int = 0
 
@@ -264,4 +264,6 @@ class ValidatorProcess(Surroundings):
         for (_, peer, reason), count in self.refused.items():
             if peer is not None and reason not in ("lost", "truncated"):  # Those are crashes.
                 report.refused[reason] += count
+        report.refused["queue_full"] += sum(each.dropped for each in node.lines.values())
+        report.refused = +report.refused
         host.send(report)

@@ -174,6 +174,9 @@ def estimate_text(scenario: Scenario) -> str:
 
 def _signer(scenario: Scenario) -> str:
     """Return the scheme or the suite whose costs validators are charged."""
+    process = scenario.validators.process
+    if process and (process.sign_ns, process.verify_ns) != (None, None):
+        return "validators.process"
     if scenario.signatures and schemes.figures_of(scenario.signatures):
         return scenario.signatures.kind
     return load_costs(scenario.crypto.costs, scenario.crypto.suite).suite

@@ -81,6 +81,11 @@ def load_scenario(
     if found and is_set and all(error.file != "--set" for error in found):
         root.content.setdefault("shortened_from", stated)
         scenario, found = _checked(root, errors)
+    elif found and is_set:
+        # What the file plans for later is no error beside those of the command line.
+        root.content.setdefault("shortened_from", stated)
+        still = _checked(root, errors)[1]
+        found = [error for error in found if error.file == "--set" or error in still]
     if run_code and not _is_stored(FilePath(path)):
         found += _own_errors(root, None if found else scenario)
     if found or scenario is None:

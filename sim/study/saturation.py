@@ -77,6 +77,12 @@ def class_loads(
     # The last second may be a part of one.
     after_ns = scenario.duration_ns - first * _SECOND_NS
     rows = run.table("stations", point=point, replicate=replicate).collect()
+    if (process := scenario.validators.process) and process.cores:
+        # A shared core goes by the first validator on it.
+        cores = rows.filter(pl.col("class") == "cpu", lane="consensus")
+        by_core = cores.group_by("second", "lane", pl.col("station") % process.cores)
+        used = by_core.agg(pl.col("busy_ns").sum(), pl.lit("shared core").alias("class"))
+        rows = pl.concat([rows.cast({"class": pl.String}), used], how="diagonal_relaxed")
     found = []
     for (station, lane), group in rows.group_by(["class", "lane"], maintain_order=True):
         capacity = known.get((str(station), str(lane)), 1)

@@ -8,6 +8,7 @@ import sim
 from sim.live.comparison import simulated
 from sim.live.process import ProcessReport
 from sim.settings.errors import ScenarioErrors
+from sim.study.saturation import class_loads
 from tests.live.agreement import plan
 
 FREE = dict.fromkeys(("receive", "send", "block", "propose", "storage", "sign", "verify"), "0 s")
@@ -66,6 +67,13 @@ def test_a_core_that_verified_half_as_fast_is_simulated_so():
     assert paced == pytest.approx(steady / 2, rel=0.05)
 
 
+def test_a_full_shared_core_is_the_busiest_station(tmp_path):
+    stated = scenario("1 us", receive="2 ms", cores=1)
+    top = class_loads(sim.open_run(sim.run(stated, tmp_path).path), stated)[0]
+    assert (top.station, top.sustained_ppm) == ("shared core", pytest.approx(10**6, rel=0.01))
+
+
 def test_a_process_has_one_worker():
-    with pytest.raises(ScenarioErrors, match="is one thread"):
+    with pytest.raises(ScenarioErrors, match="is one thread") as refused:
         plan(4, 0, True, 2, "validators.process={}")
+    assert len(refused.value.errors) == 1  # None for the bound that the short run cannot test.

@@ -19,6 +19,7 @@ from sim.live.launch import run_live
 from sim.live.plan import LiveError, Machine, read_machines
 from sim.live.process import ProcessReport
 from sim.protocol.rules import AuthorError
+from sim.world.crypto.ed25519 import Ed25519Suite
 from tests.live.agreement import FILE, plan
 
 SECOND = 10**9
@@ -38,6 +39,23 @@ def test_a_small_case_is_near_its_simulation_which_can_be_saved(tmp_path):
         assert 0.3 < float(line.split()[-1]) < 3, told.output
     assert "commit latency, p50" in told.output
     assert load_scenario(tmp_path / "twin.yaml").validators.process.sign_ns > 10_000
+
+
+def test_the_start_of_an_own_protocol_runs_as_it_is_and_is_saved_anywhere(tmp_path, monkeypatch):
+    monkeypatch.setattr("sim.live.comparison._busy_s", iter((0, 0, 10**6)).__next__)
+    CliRunner().invoke(app, ["new", "--protocol", str(tmp_path / "mine.py")])
+    (tmp_path / "far").mkdir()
+    told = live(tmp_path / "mine.yaml", "--set", "duration=2s", "--save", tmp_path / "far/t.yaml")
+    assert told.exit_code in (0, 3), told.output
+    assert "too early for faults.0 (crash)" in told.output
+    assert "other programs took" in told.output
+    assert load_scenario(tmp_path / "far/t.yaml").validators.process.verify_ns
+
+
+def test_ed25519_signatures_hold_for_their_message_only():
+    keys = (suite := Ed25519Suite()).keygen()
+    signature = suite.sign(keys.secret, b"a")
+    assert [suite.verify(keys.public, each, signature) for each in (b"a", b"b")] == [True, False]
 
 
 OTHERS = ("hotstuff", "simplex", "streamlet", "tendermint")

@@ -32,6 +32,12 @@ def published(
     causes: Annotated[
         bool, typer.Option("--causes", help="Add one cause after the other, and show its effect.")
     ] = False,
+    quirks: Annotated[
+        bool,
+        typer.Option(
+            "--quirks", help="Use the small model of the 2-chain and 3-chain nodes instead."
+        ),
+    ] = False,
     overrides: Overrides = None,
 ) -> None:
     """Compare latencies with published deployments of HotStuff and CometBFT.
@@ -41,12 +47,15 @@ def published(
     """
     from sim.study.validation import published as study
 
-    known = study.deployments()
+    if quirks and overrides:
+        raise UsageError("--quirks takes no --set: its model reads few of the settings")
+    known = [one for one in study.deployments() if one.chain or not quirks]
     chosen = {} if names else {one.name: one for one in known}
     for name in names or ():
         found = {one.name: one for one in known if name in (one.name, one.name.split("/")[0])}
         if not found:
-            raise UsageError(f"no deployment {name}: {', '.join(one.name for one in known)}")
+            what = "model of the quirks of" if quirks else "deployment"
+            raise UsageError(f"no {what} {name}; there are {', '.join(one.name for one in known)}")
         chosen |= found
     screen, folder = console(), shipped() / "published"
     rows: list[Row] = []
@@ -56,7 +65,10 @@ def published(
     for one in chosen.values():
         try:
             with screen.status(one.name):
-                compared = study.compare(one, folder, overrides or (), stepwise=causes)
+                if quirks:
+                    compared = study.compare_quirks(one, folder, stepwise=causes)
+                else:
+                    compared = study.compare(one, folder, overrides or (), stepwise=causes)
         except study.TooFewBlocks as error:
             raise UsageError(str(error)) from None
         rows += compared

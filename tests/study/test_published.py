@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 from pathlib import Path
+from statistics import fmean
 
 import pytest
 from typer.testing import CliRunner
 
 from sim import load_scenario, run
 from sim.cli.main import app
-from sim.study.validation.published import deployments, measure
+from sim.study.validation.published import deployments, measure, model
+from sim.study.validation.published_quirks import QUIRKS
 
 FOLDER = Path(__file__).parents[2] / "scenarios" / "published"
+NAMED = {one.name: one for one in deployments()}
 
 
 def test_every_deployment_is_a_scenario() -> None:
@@ -28,9 +31,39 @@ def test_batches_of_orphans_are_not_counted() -> None:
     assert found["block"] < found["plain block"]
 
 
-@pytest.mark.parametrize("name", ["comet/10", pytest.param("2-chain/10", marks=pytest.mark.slow)])
-def test_the_page_shows_what_the_command_prints(name: str) -> None:
-    result = CliRunner().invoke(app, ["published", name, "--causes"])
+@pytest.mark.parametrize("name", ["2-chain/10", "3-chain/10"])
+def test_the_model_without_quirks_agrees_with_the_engine(name: str) -> None:
+    scenario = load_scenario(FOLDER / f"{NAMED[name].system}.yaml")
+    modelled, simulated = model(NAMED[name], scenario, ()), measure(scenario)
+    assert modelled.pop("lost %") == 0
+    assert modelled == pytest.approx({each: simulated[each] for each in modelled}, rel=0.1)
+
+
+def test_repeated_proposals_lose_the_backlog_of_a_timeout() -> None:
+    one = NAMED["3-chain/20-1"]
+    scenario = load_scenario(FOLDER / "three_chain.yaml", one.set)
+    assert model(one, scenario, QUIRKS[:-1])["lost %"] < 10 < model(one, scenario)["lost %"]
+
+
+@pytest.mark.slow
+def test_the_page_shows_what_doubled_delays_give() -> None:
+    one = NAMED["2-chain/10-1"]
+    runs = [model(one, each, stretch=2) for each in one.scenarios(FOLDER, len(one.causes))]
+    block, client = (fmean(run[figure] for run in runs) for figure in one.ms)
+    assert f"{block:.0f} ms, {client:.0f} ms" in (FOLDER / "README.md").read_text("utf-8")
+
+
+@pytest.mark.parametrize(
+    "words",
+    [
+        "comet/10",
+        pytest.param("2-chain/10", marks=pytest.mark.slow),
+        pytest.param("3-chain/20-1 --quirks", marks=pytest.mark.slow),
+    ],
+)
+def test_the_page_shows_what_the_command_prints(words: str) -> None:
+    name, *options = words.split()
+    result = CliRunner().invoke(app, ["published", name, "--causes", *options])
     assert result.exit_code == 0
     lines, page = result.output.splitlines(), (FOLDER / "README.md").read_text("utf-8")
     assert max(map(len, lines)) <= 80
@@ -40,7 +73,12 @@ def test_the_page_shows_what_the_command_prints(name: str) -> None:
 
 @pytest.mark.parametrize(
     ("words", "said"),
-    [(["comet/11"], "comet/175"), (["comet/10", "--set", "duration=1 s"], "too few")],
+    [
+        (["comet/11"], "comet/175"),
+        (["comet/10", "--set", "duration=1 s"], "too few"),
+        (["comet/10", "--quirks"], "no model"),
+        (["--quirks", "--set", "seed=2"], "no --set"),
+    ],
 )
 def test_what_cannot_be_compared_is_refused(words: list[str], said: str) -> None:
     result = CliRunner().invoke(app, ["published", *words])

@@ -20,6 +20,7 @@ from sim.record.recorder import NullRecorder
 from sim.scenario.load import load_scenario
 from sim.scenario.model import Scenario
 from sim.scenario.sections import Star
+from sim.study.validation.published_quirks import QUIRKS, Model
 
 TOLERANCE = 0.25
 _MS = 1_000_000
@@ -56,6 +57,13 @@ class Deployment:
     set: Sequence[str]
     seeds: int
     ms: Mapping[str, Sequence[int]]
+    lost_percent: Sequence[int] = ()
+    """Load that was never committed, in each run."""
+
+    @property
+    def chain(self) -> int | None:
+        """The version of HotStuff, if its quirks are modelled."""
+        return {"two_chain": 2, "three_chain": 3}.get(self.system)
 
     @property
     def causes(self) -> Mapping[str, Mapping[str, Any]]:
@@ -87,7 +95,7 @@ def _with(section: Any, path: str, value: Any) -> Any:
 
 @dataclass(frozen=True)
 class Row:
-    """One published figure beside its simulation, all in milliseconds."""
+    """One published figure beside its simulation, in milliseconds but for `lost %`."""
 
     deployment: str
     figure: str
@@ -189,4 +197,32 @@ def compare(
             before = fmean(run[f"plain {figure}"] for run in plain)
         seeds = [run[figure] for run in last]
         rows.append(Row(deployment.name, figure, published, {"before": before} | steps, seeds))
+    return rows
+
+
+def model(
+    deployment: Deployment, scenario: Scenario, quirks: Sequence[str] = QUIRKS, stretch: int = 1
+) -> dict[str, float]:
+    """Run one of a deployment's scenarios in the model of the authors' nodes."""
+    if deployment.chain is None:
+        raise ValueError(f"{deployment.name} has no model of its quirks")
+    dead = [each for crash in scenario.faults for each in cast("Any", crash).nodes.ids]
+    nodes = Model(scenario, deployment.chain, dead, quirks, stretch)
+    return nodes.run(scenario.duration_ns // _WARM_UP_PARTS, scenario.duration_ns)
+
+
+def compare_quirks(deployment: Deployment, folder: Path, *, stepwise: bool = False) -> list[Row]:
+    """Model a deployment without and with all quirks; `stepwise`: with each in between too."""
+    scenarios = deployment.scenarios(folder, len(deployment.causes))
+    runs = {
+        name: [model(deployment, each, QUIRKS[:count]) for each in scenarios]
+        for count, name in enumerate(("before", *QUIRKS))
+        if stepwise or count in (0, len(QUIRKS))
+    }
+    lost = {"lost %": deployment.lost_percent} if deployment.lost_percent else {}
+    rows = []
+    for figure, published in {**deployment.ms, **lost}.items():
+        steps = {name: fmean(run[figure] for run in found) for name, found in runs.items()}
+        seeds = [run[figure] for run in runs[QUIRKS[-1]]]
+        rows.append(Row(deployment.name, figure, published, steps, seeds))
     return rows

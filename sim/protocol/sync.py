@@ -23,6 +23,8 @@ ANYTHING = b""
 """As `wanted`: whatever the peer follows."""
 ORPHANS = 16
 """Proposals kept until their parent has been fetched."""
+_IN_VAIN = 4
+"""Questions without a new block that a peer may be ahead of another, and still be waited for."""
 _PULLS = 64
 _PULLS_A_CERTIFICATE = 3
 
@@ -30,13 +32,27 @@ _PULLS_A_CERTIFICATE = 3
 class Sync:
     """What one validator has asked for and not got yet; each ask may be repeated after a while."""
 
-    __slots__ = ("_above", "_asked_ns", "_me", "_pulls", "_retry_ns", "depth", "floor", "orphans")
+    __slots__ = (
+        "_above",
+        "_asked_ns",
+        "_me",
+        "_peer",
+        "_pulls",
+        "_retry_ns",
+        "depth",
+        "floor",
+        "in_vain",
+        "orphans",
+    )
 
     def __init__(self, me: ValidatorId, retry_ns: int) -> None:
         self._me = me
         self._retry_ns = retry_ns
         self._asked_ns: int | None = None
         self._above = 0
+        self._peer = me
+        self.in_vain: dict[ValidatorId, int] = {}
+        """Questions to each peer since an answer last brought a new block."""
         self._pulls: dict[CertificateRef, tuple[int, int]] = {}
         self.orphans: dict[BlockId, tuple[ValidatorId, Proposal]] = {}
         """Parent that is not here -> sender and proposal."""
@@ -58,24 +74,28 @@ class Sync:
     def ask(
         self, peer: ValidatorId, wanted: BlockId, chain: Chain, now_ns: int, out: list[Effect]
     ) -> None:
-        """Request blocks unless an answer is still awaited."""
+        """Request blocks unless an answer is still awaited.
+
+        No peer keeps the one question to itself, by silence or by answers that bring nothing.
+        """
         awaited = self._asked_ns is not None and now_ns - self._asked_ns < self._retry_ns
-        if awaited or peer == self._me:
+        asked = self.in_vain.get(peer, 0)
+        if peer == self._me or (awaited and self.in_vain.get(self._peer, 0) <= asked + _IN_VAIN):
             return
-        self._asked_ns = now_ns
+        self._asked_ns, self._peer, self.in_vain[peer] = now_ns, peer, asked + 1
         floor = self.floor
         if floor is None:
             floor = max(chain.epoch.root_height, chain.tree.final.height - self.depth)
         self._above = floor
         out.append(RequestBlocks(peer, wanted, floor, chain.epoch.epoch))
 
-    def answered(self, response: BlocksResponse) -> bool:
-        """Await no answer any more; return False instead if this one is of an earlier question.
+    def answered(self, sender: ValidatorId, response: BlocksResponse) -> bool:
+        """Await no answer any more; return False instead if this one is not the awaited one.
 
         Only the awaited answer may lead to the next question, or each duplicate would double them.
         """
-        awaited = self._asked_ns is not None
-        if awaited and response.blocks and response.blocks[0].height != self._above + 1:
+        earlier = bool(response.blocks) and response.blocks[0].height != self._above + 1
+        if self._asked_ns is not None and (earlier or sender != self._peer):
             return False
         self._asked_ns = None
         return True

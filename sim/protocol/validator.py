@@ -770,7 +770,7 @@ class Validator:
     def _on_blocks(self, event: BlocksReceived, out: list[Effect]) -> None:
         """Take up a peer's blocks as far as they are proved, then ask for the rest."""
         sender, response, signatures_hold = event
-        awaited = self.sync.answered(response)
+        awaited = self.sync.answered(sender, response)
         if not signatures_hold:
             out.append(Rejected(sender, "blocks", "invalid_signature"))
             return
@@ -793,7 +793,7 @@ class Validator:
             self._judge_certificate(sender, response.certificate, out)
         if self.epoch == epoch and response.proof is not None:
             self._take_proof(sender, response.proof, out)
-        elif missing and not response.blocks and response.proof is None:
+        elif awaited and missing and not response.blocks and response.proof is None:
             self._look_deeper(sender, missing, out)
             return
         if self.epoch != epoch:
@@ -802,7 +802,7 @@ class Validator:
             self.sync.ask(sender, next(iter(chain.pending)), chain, self._now_ns, out)
         elif len(response.blocks) == self.parameters.sync_blocks:
             self.sync.ask(sender, ANYTHING, chain, self._now_ns, out)
-        else:
+        elif awaited:
             self.sync.floor = None
 
     def _take_synced(self, sender: ValidatorId, block: VerifiedBlock, out: list[Effect]) -> None:
@@ -813,6 +813,7 @@ class Validator:
             self._take_certificate(sender, justification(block), out)
         known = block.epoch == self.epoch
         if known and self.chain.insert(block, out, certified=True) is None:
+            self.sync.in_vain.clear()
             self._complete(sender, block, out)
 
     def _complete(self, sender: ValidatorId, block: VerifiedBlock, out: list[Effect]) -> None:

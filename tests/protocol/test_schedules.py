@@ -32,6 +32,12 @@ def test_no_schedule_breaks_an_invariant() -> None:
     assert seen["accused", "double_vote"] > 10
 
 
+def test_two_who_lack_one_block_do_not_ask_only_each_other_for_ever(monkeypatch) -> None:
+    assert run(draw(1, 95_801)).broken is None
+    monkeypatch.setattr("sim.protocol.sync._IN_VAIN", 10**9)
+    assert run(draw(1, 95_801)).broken.what == "bound"
+
+
 def test_a_schedule_depends_on_its_number_only() -> None:
     first = run(draw(1, 7))
     search(1, range(3))

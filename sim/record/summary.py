@@ -123,19 +123,15 @@ def _agents_latency(kind: str, ppm: int, tables: Tables) -> int | None:
 def _block_latency(ppm: int, tables: Tables) -> int | None:
     """Return a quantile of the latencies of all proposed blocks; None before the first commit.
 
-    A chain that stands still owes a block. Where its wait takes a larger share of the run than may
+    A chain that stands still owes a block. Where its waits take a larger share of the run than may
     take longer than the quantile, that counts, however many blocks came before.
     """
     ended, waiting = unfinished.block_times(tables)
     if not ended:
         return None
     found = open_quantile_ns(ended, waiting, ppm, exact=True)
-    since_ns, end_ns = unfinished.halted_since_ns(tables), unfinished.ended_ns(tables)
-    if since_ns is None or end_ns is None:
-        return found
-    open_ns = end_ns - since_ns
-    counts = open_ns * 1_000_000 > end_ns * (1_000_000 - ppm)
-    return AtLeast(max(found or 0, open_ns)) if counts else found
+    owed_ns = unfinished.owed_ns(tables, 1_000_000 - ppm)
+    return AtLeast(max(found or 0, owed_ns)) if owed_ns else found
 
 
 def _direct(outcome: str) -> TableFigure:

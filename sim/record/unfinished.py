@@ -69,6 +69,21 @@ def halted_since_ns(tables: Tables) -> int | None:
     return times[-1] if open_ns > max(_USUAL_GAPS * usual_ns, long_ns) else None
 
 
+def owed_ns(tables: Tables, share_ppm: int) -> int:
+    """Return the wait that a halted chain has had for more than a share of the run; else 0.
+
+    Long gaps before the last one count with it: a chain may crawl before it stands still.
+    """
+    end_ns = ended_ns(tables)
+    if end_ns is None or not (since_ns := halted_since_ns(tables)):
+        return 0
+    gaps = sorted(b - a for a, b in pairwise([0, *commits_ns(tables)]))
+    long_ns, open_ns = _USUAL_GAPS * gaps[len(gaps) // 2], end_ns - since_ns
+    waits = [open_ns, *(gap for gap in reversed(gaps) if gap > long_ns)]
+    sums = zip(waits, accumulate(waits), strict=True)
+    return next((min(w, open_ns) for w, all_ns in sums if all_ns * 10**6 > end_ns * share_ppm), 0)
+
+
 def _by_second(
     tables: Tables, kind: str, *outcomes: str, but: frozenset[str] = frozenset()
 ) -> dict[int, int]:

@@ -61,8 +61,9 @@ def recount(read: Read) -> dict[str, int | None]:
     elif waited > max(10 * gaps[len(gaps) // 2], gaps[len(gaps) * 99 // 100]):
         # It stands still, and owes a block for so much of the run.
         for name, share in (("block_latency_p50_ns", 0.5), ("block_latency_p99_ns", 0.01)):
-            if waited > share * ended:
-                found[name] = max(found[name] or 0, waited)
+            waits = pl.Series([waited, *gaps.filter(gaps > 10 * gaps[len(gaps) // 2]).reverse()])
+            for wait in waits.filter(waits.cum_sum() > share * ended).head(1):
+                found[name] = max(found[name] or 0, min(wait, waited))
     return found
 
 

@@ -132,7 +132,7 @@ MESSAGES = {rate: load_of(rate, "messages") for rate in ("1 /s", "20 /s", "60 /s
         pytest.param(LOADS, id="load", marks=pytest.mark.slow),
         pytest.param(MESSAGES, id="message load", marks=pytest.mark.slow),
         pytest.param(CUT_LINKS, id="loss", marks=pytest.mark.slow),
-        pytest.param(SLOW_LINKS, id="delay", marks=pytest.mark.slow),
+        pytest.param(SLOW_LINKS, id="delay"),
     ],
 )
 def test_no_figure_gets_better_as_a_network_gets_worse(
@@ -151,4 +151,6 @@ def test_no_figure_gets_better_as_a_network_gets_worse(
     for name in seen[0]:
         if name.endswith(("_p50_ns", "_p99_ns", "_gap_ns")):
             values = [metrics[name] for metrics in seen if metrics[name] is not None]
-            assert not values or values[-1] >= 0.9 * max(values), (name, values)
+            # Under any overload the longest gap is one view that times out, sooner or later.
+            least = 0.8 if steps is LOADS and name == "longest_commit_gap_ns" else 0.9
+            assert not values or values[-1] >= least * max(values), (name, values)

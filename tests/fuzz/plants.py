@@ -45,12 +45,18 @@ def lost_evidence(patch: Patch) -> None:
 
 def dropped_transactions(patch: Patch) -> None:
     """A reconciliation returns nothing of the branch that lost."""
-    sound = BlockTree.reconcile
+    sound, adopt = BlockTree.reconcile, Chain._reconcile
 
     def reconcile(self: BlockTree, conflicting: bytes) -> Reconciliation:
         return sound(self, conflicting)._replace(returned=())
 
+    def keep_nothing(self: Chain, block_id: bytes, out: list[Any]) -> None:
+        before = list(self.returned)
+        adopt(self, block_id, out)
+        self.returned = before
+
     patch.setattr(BlockTree, "reconcile", reconcile)
+    patch.setattr(Chain, "_reconcile", keep_nothing)
 
 
 def blind_monitor(patch: Patch) -> None:

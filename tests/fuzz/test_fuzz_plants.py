@@ -53,7 +53,7 @@ def found_and_shrunk(name: str, out: Path) -> None:
         cwd=ROOT,
         env={**os.environ, "PYTHONPATH": str(ROOT), "CRETO_SIM_COMPILED": "0"},
     )
-    assert ran.returncode == 1, ran.stdout + ran.stderr
+    assert ran.returncode == (70 if monitor == INTERNAL_ERROR else 1), ran.stdout + ran.stderr
     if monitor == INTERNAL_ERROR:
         assert caught[0].breaches[0].text.split(":")[0] in ran.stderr
         return

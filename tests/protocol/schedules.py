@@ -9,6 +9,7 @@ Each failure is shrunk and printed as an expression that `--repeat` plays again,
 from __future__ import annotations
 
 import argparse
+import os
 import sys
 import time
 from collections import Counter
@@ -17,6 +18,9 @@ from concurrent.futures import ProcessPoolExecutor
 from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple
+
+# Nothing can be planted in machine code, so the search runs from the sources.
+os.environ.setdefault("CRETO_SIM_COMPILED", "0")
 
 import pytest
 

@@ -27,6 +27,8 @@ from sim.compiled import cache
 _GROUP = cache.LIBRARY.removesuffix("__mypyc")
 _DOORS = "doors.c"
 _FLAGS = ("-fwrapv", "-fno-strict-aliasing", "-fvisibility=hidden", "-DNDEBUG", "-g0")
+_ELF_FLAGS = ("-fno-plt", "-fno-semantic-interposition") * (sys.platform == "linux")
+"""Nearly every line calls into Python: straight, not by way of a table of jumps."""
 _LINES_SHOWN = 20
 
 
@@ -178,7 +180,7 @@ def _compile(scratch: Path, sources: list[Path], optimise: int) -> Path:
     from mypyc.build import include_dir
 
     compiler = shlex.split(os.environ.get("CC") or _configured("CC"))
-    flags = [f"-O{optimise}", "-w", *_FLAGS, *shlex.split(_configured("CCSHARED"))]
+    flags = [f"-O{optimise}", "-w", *_FLAGS, *_ELF_FLAGS, *shlex.split(_configured("CCSHARED"))]
     for folder in (include_dir(), str(scratch / "c"), sysconfig.get_path("include")):
         flags += ("-I", folder)
 

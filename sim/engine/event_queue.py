@@ -16,6 +16,10 @@ NORMAL: Final = 1
 """Default priority; the value of SimPy's constant."""
 _RANKS: Final = 5
 """Priorities from -1 to 3. Odd, so that keys of round times spread over a hash table."""
+_push: Final[Any] = heappush
+_pop: Final[Any] = heappop
+_LINE: Final[Any] = deque
+"""Compiled code looks up a name at each use, unless it is final."""
 
 
 class QueuedEvent:
@@ -60,11 +64,12 @@ class EventQueue:
 
     def schedule(self, when_ns: int, event: Any, priority: int = NORMAL) -> None:
         """Add an event, ours or SimPy's, not before now. It must not be waiting already."""
-        key: Any = when_ns * _RANKS + priority + 1
+        # Times `_RANKS`: compiled, a product beyond 32 bits would go through Python's integers.
+        key: Any = (when_ns << 2) + when_ns + priority + 1
         first = self._first.setdefault(key, event)
         if first is event:
-            heappush(self._keys, key)
-        elif type(first) is deque:
+            _push(self._keys, key)
+        elif type(first) is _LINE:
             first.append(event)
         else:
             self._first[key] = deque((first, event))
@@ -84,14 +89,14 @@ class EventQueue:
         while keys:
             key = keys[0]
             event = take(key)
-            if type(event) is deque:
+            if type(event) is _LINE:
                 line, event = event, event.popleft()
                 if line:
                     first[key] = line
                 else:
-                    heappop(keys)
+                    _pop(keys)
             else:
-                heappop(keys)
+                _pop(keys)
             rank: int = key
             self.now_ns = rank // _RANKS
             if not isinstance(event, QueuedEvent):

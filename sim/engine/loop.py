@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import simpy
-from simpy.events import NORMAL, Event, EventPriority
+from simpy.events import NORMAL, URGENT, Event, EventPriority
 
 from sim.engine.event_queue import EventQueue
 
@@ -38,6 +38,16 @@ class Loop(simpy.Environment):
     def schedule(self, event: Event, priority: EventPriority = NORMAL, delay: float = 0) -> None:
         """Schedule an event of SimPy's; `delay` is an integer number of nanoseconds."""
         self.queue.schedule(self.queue.now_ns + int(delay), event, priority)
+
+    def run_before(self, when_ns: int) -> None:
+        """Do as `run(until=when_ns)`, which ends by an exception and costs thrice as much."""
+        if when_ns <= self.queue.now_ns:
+            raise ValueError(f"{when_ns} ns is not after the present, {self.queue.now_ns} ns")
+        end = Event(self)
+        end._ok, end._value = True, None
+        self.queue.schedule(when_ns, end, URGENT)
+        while not end.processed:
+            self.step()
 
     def step(self) -> None:
         """Process the next event of SimPy's, and every event of ours before it."""

@@ -7,9 +7,17 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
+from typing import Any
 
 from sim.monitor import branches, own, pinned, progress, punishment, safety, votes
-from sim.monitor.base import KEEP, Handler, Monitor, MonitorContext, Violation, handlers_of
+from sim.monitor.base import (
+    Handler,
+    Monitor,
+    MonitorContext,
+    Violation,
+    handlers_of,
+    remember,
+)
 from sim.monitor.progress import Liveness, NoLostMessage, NoLostRegistration, SupplyConservation
 from sim.protocol.chain import Chain
 from sim.protocol.effects import Committed, Observation
@@ -61,18 +69,18 @@ class Monitors:
         routes = self._of[node]
         handlers = routes.get(type(observation))
         if handlers is None and isinstance(observation, Word):
-            handlers = routes.get(Word)
+            handlers = routes[type(observation)] = routes.get(Word, ())
         elif type(observation) is Committed and routes is self._believed:
             # Validators that derive one ledger may show one object: most monitors need it once.
-            shown = self._shown
-            first = shown.setdefault(observation.height, (observation, node))
-            if first[0] is observation and first[1] != node:
+            first = self._shown.get(observation.height)
+            if first is None:
+                remember(self._shown, observation.height, (observation, node))
+            elif first[0] is observation and first[1] != node:
                 handlers = self._again
-            elif len(shown) > KEEP:
-                del shown[next(iter(shown))]
         if handlers is not None:
+            boxed_ns: Any = now_ns
             for handler in handlers:
-                handler(node, now_ns, observation)
+                handler(node, boxed_ns, observation)
 
     def restarted(self, node: int, *, amnesia: bool = False) -> None:
         """Take in that a validator came back.

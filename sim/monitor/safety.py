@@ -48,6 +48,11 @@ class _FinalBlocks:
     def add(self, height: int, final: _Final) -> None:
         """Store what is final first at a height."""
         missing = height + 1 - len(self._nodes)
+        if missing == 1:
+            self._blocks += final.block
+            self._nodes.append(final.node)
+            self._times.append(final.time_ns)
+            return
         if missing > 0:
             self._blocks.extend(bytes(_ID_BYTES * missing))
             self._nodes.extend([NOBODY] * missing)
@@ -210,9 +215,8 @@ class CommitMonotonicity(Monitor):
         if seen.height != last.height + 1:
             self._fire(node, now_ns, since_ns, height=seen.height, height_before=last.height)
             return
-        try:
-            parent = self._parents[seen.block]
-        except KeyError:
+        parent = self._parents.get(seen.block)
+        if parent is None and seen.block not in self._parents:
             block = self._context.block(seen.block)
             parent = None if block is None else block.parent
             remember(self._parents, seen.block, parent)

@@ -155,16 +155,15 @@ class TimeoutCollector:
         return AcceptedTimeout(self.certificate)
 
 
+_BITS = [[bit for bit in range(8) if octet >> bit & 1] for octet in range(256)]
+
+
 def members(bitmap: int) -> tuple[int, ...]:
     """Return the validators of `bitmap`, ascending. Errors: ValueError when it is negative."""
     if bitmap < 0:
         raise ValueError("a bitmap is not negative")
-    found = []
-    while bitmap:
-        low = bitmap & -bitmap
-        found.append(low.bit_length() - 1)
-        bitmap ^= low
-    return tuple(found)
+    octets = bitmap.to_bytes((bitmap.bit_length() + 7) // 8, "little")
+    return tuple([8 * at + bit for at in range(len(octets)) for bit in _BITS[octets[at]]])
 
 
 @lru_cache(maxsize=4096)

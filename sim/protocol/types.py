@@ -20,7 +20,7 @@ WEIGHT_UNIT = 10**9
 """Weights are floor(WEIGHT_UNIT x share)."""
 
 
-_NUMBERS: dict[int, bytes] = {}
+_NUMBERS: Final[dict[int, bytes]] = {}
 _NUMBERS_KEPT = 1 << 16
 """Encodings of integers are remembered: states are mostly tuples of the same few thousand."""
 
@@ -42,7 +42,7 @@ def _encode(value: object) -> bytes:
     if kind is bytes:
         return b"b" + len(value).to_bytes(4, "big") + value  # type: ignore[arg-type, operator]
     if isinstance(value, tuple):
-        parts = [_NUMBERS.get(v) or _encode(v) for v in value]
+        parts = [_encode(v) for v in value]
         return b"t" + len(value).to_bytes(4, "big") + b"".join(parts)
     if value is None:
         return b"n"
@@ -228,9 +228,9 @@ class Block:
             self.parent,
             self.justify.id(),
             None if self.tc is None else self.tc.id(),
-            tuple(tuple(ref) for ref in self.payload),
+            self.payload,
             tuple(tuple(op[:4]) for op in self.operations),
-            tuple(tuple(vote[:4]) for vote in self.attendance),
+            tuple([vote[:4] for vote in self.attendance]),
             tuple(e.key() for e in self.evidence),
         )
         object.__setattr__(self, "id", digest("block", content, *self.others))

@@ -8,7 +8,6 @@ Must not judge: that is the monitors' part.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
 from typing import Any
 
 from sim.engine.row_stream import RowStream
@@ -34,6 +33,7 @@ from sim.protocol.types import QC, TC, Block, BlockId, EpochParameters, Evidence
 from sim.protocol.weighted_voting import PPM, effective_cap_ppm
 from sim.protocol.words import Certificate
 from sim.record.tables import NO_ID, table_of
+from sim.world.recent import Recent
 
 _SECOND = 1_000_000_000
 _SETTLED_AFTER = 64
@@ -44,22 +44,33 @@ _ONCE_KEPT = 16_384
 """Observations remembered so that those of 150 validators make one row."""
 
 
-@dataclass(slots=True)
 class _BlockRecord:
     """What is known of one block while it may still change."""
 
-    block: Block
-    size_bytes: int
-    proposed_ns: int
-    height: int
-    """Its place in the order of commits. In a graph of blocks only its commit tells."""
-    certified_ns: int = -1
-    committed_ns: int = -1
-    quorum_ns: int = -1
-    holders: int = 0
-    """Bitmap of the validators that have committed it, those of an adversary included."""
-    weight: int = 0
-    """Theirs, in the block's epoch."""
+    def __init__(self, block: Block, size_bytes: int, proposed_ns: int, validators: int) -> None:
+        self.block = block
+        self.size_bytes = size_bytes
+        self.proposed_ns = proposed_ns
+        self.height = block.height
+        """Its place in the order of commits. In a graph of blocks only its commit tells."""
+        self.certified_ns = self.committed_ns = self.quorum_ns = -1
+        self.holders = [False] * validators
+        """Who has committed it, those of an adversary included."""
+        self.weight = 0
+        """Theirs, in the block's epoch."""
+
+    def held_by(self, bitmap: int) -> int:
+        """Return how many of some validators have committed it."""
+        return sum([bitmap >> node & 1 for node, holds in enumerate(self.holders) if holds])
+
+
+class _Entered:
+    """How many validators have entered one view for one reason, and when."""
+
+    def __init__(self, now_ns: int) -> None:
+        self.count = 0
+        self.first_ns = now_ns
+        self.last_ns = now_ns
 
 
 class ChainRows:
@@ -93,8 +104,8 @@ class ChainRows:
         from then on it counts as committed, and so do its transactions. Parents come first."""
         self._blocks: dict[BlockId, _BlockRecord] = {}
         self._epochs: dict[int, EpochParameters] = {}
-        self._once: dict[tuple[object, ...], None] = {}
-        self._rounds: dict[tuple[int, int, str], list[int]] = {}
+        self._once = Recent(_ONCE_KEPT)
+        self._rounds: dict[ViewChanged, _Entered] = {}
         self._counts: dict[tuple[int, str, str, str], int] = {}
         self.handlers = handlers_of(self)
         """What to call for each type of observation, with (node, now_ns, observation)."""
@@ -134,7 +145,7 @@ class ChainRows:
     def proposed(self, block: Block, now_ns: int, size_bytes: int) -> None:
         """Note a proposal as it leaves its proposer."""
         if block.id not in self._blocks:
-            self._blocks[block.id] = _BlockRecord(block, size_bytes, now_ns, block.height)
+            self._blocks[block.id] = _BlockRecord(block, size_bytes, now_ns, len(self._regions))
 
     def block_of(self, block_id: BlockId) -> Block | None:
         """Return a proposed block; None once it is written."""
@@ -159,10 +170,7 @@ class ChainRows:
         return tuple(self._epochs.values())
 
     def _new(self, *key: object) -> bool:
-        if key in self._once:
-            return False
-        remember(self._once, key, None, _ONCE_KEPT)
-        return True
+        return self._once.add(key)
 
     # -- chain --------------------------------------------------------------------------------
 
@@ -220,9 +228,9 @@ class ChainRows:
                 (now_ns, node, seen.epoch, seen.view, seen.height, seen.block, seen.state)
             )
         record = self._blocks.get(seen.block)
-        if record is None or record.holders >> node & 1:
+        if record is None or record.holders[node]:
             return
-        record.holders |= 1 << node
+        record.holders[node] = True
         if record.committed_ns < 0 and self._honest >> node & 1:
             record.height = seen.height
             self._first_committed(record, now_ns)
@@ -290,7 +298,7 @@ class ChainRows:
         lowest = [r for r in committed if r.block.height == self._settled + 1]
         found: set[BlockId] = set()
         while lowest:
-            last = max(lowest, key=lambda r: ((r.holders & self._honest).bit_count(), r.block.id))
+            last = max(lowest, key=lambda r: (r.held_by(self._honest), r.block.id))
             found.add(last.block.id)
             lowest = following.get(last.block.id, [])
         return found
@@ -400,13 +408,11 @@ class ChainRows:
             )
 
     def _view_changed(self, node: int, now_ns: int, seen: ViewChanged) -> None:
-        key = (seen.epoch, seen.view, seen.reason)
-        cell = self._rounds.get(key)
-        if cell is None:
-            self._rounds[key] = [1, now_ns, now_ns]
-        else:
-            cell[0] += 1
-            cell[2] = now_ns
+        entered = self._rounds.get(seen)
+        if entered is None:
+            entered = self._rounds[seen] = _Entered(now_ns)
+        entered.count += 1
+        entered.last_ns = now_ns
         if self._keeps_views:
             self._views.append((now_ns, node, seen.epoch, seen.view, seen.reason))
 
@@ -528,7 +534,7 @@ class ChainRows:
             "commits": self._commits,
             "views": self._views,
             "rejections": [(second, *key, count) for key, count in self._counts.items()],
-            "rounds": [(*key, *cell) for key, cell in self._rounds.items()],
+            "rounds": [(*key, e.count, e.first_ns, e.last_ns) for key, e in self._rounds.items()],
         }
         for table, rows in written.items():
             self._rows.append_rows(table, table_of(table).names, rows)

@@ -10,14 +10,22 @@ from typing import Any, Final
 
 import numpy as np
 
-from sim.world.chance import Chance, begin_array, mix_array, proceed, proceed_array
+from sim.world.chance import (
+    Chance,
+    begin,
+    begin_array,
+    mix_array,
+    proceed,
+    proceed_array,
+    proceed_from,
+)
 from sim.world.crypto.costs import CostModel, attempt_thresholds
 from sim.world.network.tables import NetworkTables
 
 _AHEAD: Final = 256
 """Running numbers that are drawn for at once."""
 FEW: Final = 24
-"""Below so many copies an array costs more than they do: broadcasts are then drawn ahead."""
+"""Below so many copies an array costs more than they do: votes to all are then drawn ahead."""
 
 
 class SenderDraws:
@@ -31,19 +39,20 @@ class SenderDraws:
             chance.key(f"validators/{name}") for name in ("sign", "delay", "broadcast-order")
         ]
         self._begun = begin_array(self._keys[1], me << 32 | np.arange(len(regions)))
-        self._pairs: list[int] = self._begun.tolist()
+        self._pairs: Any = self._begun.data
         self._signing_from = self._star_from = -_AHEAD
-        self._signing_ns: list[int] = []
+        self._signing_ns: Any = None
         self._stars: Any = None
 
     def signing_ns(self, number: int) -> int:
         """Return how long a signature takes."""
         if number >= self._signing_from + _AHEAD:
-            bits = mix_array(self._keys[0], np.array([self._me]), number + np.arange(_AHEAD))
-            attempts = np.searchsorted(_THRESHOLDS, bits, side="right") + 1
+            bits = proceed_from(begin(self._keys[0], self._me), number, _AHEAD)
+            attempts = _THRESHOLDS.searchsorted(bits, side="right") + 1
             taken = self._costs.sign_fixed_ns + self._costs.sign_attempt_ns * attempts
-            self._signing_from, self._signing_ns = number, taken.tolist()
-        return self._signing_ns[number - self._signing_from]
+            self._signing_from, self._signing_ns = number, taken.data
+        taken_ns: int = self._signing_ns[number - self._signing_from]
+        return taken_ns
 
     def bits(self, to: int, number: int) -> int:
         """Return the 64 bits that decide delay and loss of one copy."""

@@ -8,13 +8,13 @@ between a simulation and real sockets.
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Sequence
-from typing import Any, get_args
+from collections.abc import Callable
+from typing import Any, Final, get_args
 
-from sim.attacks.base import Alarm, Corrupted, Delayed, Edited
+from sim.attacks.base import Alarm, Corrupted, Delayed
 from sim.engine.loop import Loop
 from sim.engine.validators.chain_rows import ChainRows
-from sim.engine.validators.node import Node
+from sim.engine.validators.node import ArmedTimer, Core, Node
 from sim.engine.validators.transport import MessageReceiver, Transmission, Transport
 from sim.monitor.monitors import Monitors
 from sim.protocol.effects import (
@@ -22,6 +22,7 @@ from sim.protocol.effects import (
     Certified,
     Committed,
     Dropped,
+    Effect,
     Observation,
     Persist,
     RequestBlocks,
@@ -31,6 +32,7 @@ from sim.protocol.effects import (
     ViewChanged,
 )
 from sim.protocol.events import BlocksReceived, Event, MessageReceived, PayloadReady, TimerFired
+from sim.protocol.hosting.replica import Replica
 from sim.protocol.messages import (
     BlocksRequest,
     BlocksResponse,
@@ -40,10 +42,27 @@ from sim.protocol.messages import (
     wire_size_bytes,
 )
 from sim.protocol.types import Block, new_tuple
+from sim.protocol.validator import Validator
 from sim.protocol.words import FARTHEST, Again, Certificate, Word, parts
 from sim.world.agents.kinds import NEVER
 from sim.world.crypto.signing import Signatures
 from sim.world.payload import Payload
+
+# Compiled code looks up a name at each use, unless it is final.
+_SEND: Final[Any] = Send
+_COMMITTED: Final[Any] = Committed
+_VIEW_CHANGED: Final[Any] = ViewChanged
+_SET_TIMER: Final[Any] = SetTimer
+_PERSIST: Final[Any] = Persist
+
+
+def _handled(core: Core, event: Event, now_ns: int) -> list[Effect]:
+    """Call a core. Compiled, the call of a known class goes straight to its machine code."""
+    if isinstance(core, Validator):
+        return core.handle(event, now_ns)
+    if isinstance(core, Replica):
+        return core.handle(event, now_ns)
+    return core.handle(event, now_ns)
 
 
 class Driver(MessageReceiver):
@@ -96,7 +115,7 @@ class Driver(MessageReceiver):
         if event is None:
             event = self._event(node, sent)
         now = self.queue.now_ns
-        effects = node.validator.handle(event, now)
+        effects = _handled(node.validator, event, now)
         if effects:
             self.execute(node, effects)
             if self._answers:
@@ -107,7 +126,7 @@ class Driver(MessageReceiver):
         sender, message, verified = sent.sender, sent.message, sent.verified
         doubted = verified and self.signatures.needs_verification(sender, message)
         if doubted and sender != node.id:
-            verified = self.signatures.verify(sender, message)
+            verified = sent.proven = sent.proven or self.signatures.verify(sender, message)
             if verified:
                 self._monitors.received(node.id, self.queue.now_ns, message)
         event: Event
@@ -133,18 +152,17 @@ class Driver(MessageReceiver):
             node, answer = self._answers.popleft()
             self.execute(node, node.validator.handle(answer, now_ns))
 
-    def execute(self, node: Node, effects: Sequence[Edited]) -> None:
+    def execute(self, node: Node, effects: list[Any]) -> None:
         """Carry out `effects` in order."""
-        effect: Any
         for effect in effects:
             kind = type(effect)  # An `isinstance` that fails costs several times as much.
-            if kind is Send:
+            if kind is _SEND:
                 self._send(node, effect)
-            elif kind is Committed or kind is ViewChanged:
+            elif kind is _COMMITTED or kind is _VIEW_CHANGED:
                 self._monitors.observe(node.id, self.queue.now_ns, effect)
-            elif kind is SetTimer:
+            elif kind is _SET_TIMER:
                 self._set_timer(node, effect)
-            elif kind is Persist:
+            elif kind is _PERSIST:
                 node.persisted = effect.state
             else:
                 self._actions[kind](node, effect)
@@ -155,7 +173,7 @@ class Driver(MessageReceiver):
             block = effect.message.block
             if block.proposer == node.id:
                 self._monitors.proposed(block, self.queue.now_ns)
-        self._later(node, self.queue.now_ns + held.delay_ns, self.execute, (held.effect,))
+        self._later(node, self.queue.now_ns + held.delay_ns, self.execute, [held.effect])
 
     def _later(
         self, node: Node, when_ns: int, act: Callable[[Node, Any], None], value: Any
@@ -271,30 +289,30 @@ class Driver(MessageReceiver):
         purpose = timer_id[2]
         due = self.queue.now_ns + effect.delay_ns
         pending = node.timers.get(purpose)
-        if pending is None or pending[2] > due:
+        if pending is None or pending.wake_ns > due:
             self._schedule_timer(node, timer_id, due)
         else:
-            node.timers[purpose] = (timer_id, due, pending[2])
+            pending.id, pending.due_ns = timer_id, due
 
     def _schedule_timer(self, node: Node, timer_id: tuple[int, int, str], due: int) -> None:
-        node.timers[timer_id[2]] = (timer_id, due, due)
+        node.timers[timer_id[2]] = ArmedTimer(timer_id, due)
         self.queue.at(due, self._timer_due, (node, node.life, timer_id[2], due))
 
     def due_ns(self, node: int) -> dict[str, int]:
         """Return when the armed timers of a validator are due, by purpose."""
-        return {purpose: timer[1] for purpose, timer in self.nodes[node].timers.items()}
+        return {purpose: timer.due_ns for purpose, timer in self.nodes[node].timers.items()}
 
     def move_timer(self, node: int, purpose: str, due_ns: int) -> None:
         """Move an armed timer to another time, not before now."""
         struck = self.nodes[node]
-        self._schedule_timer(struck, struck.timers[purpose][0], due_ns)
+        self._schedule_timer(struck, struck.timers[purpose].id, due_ns)
 
     def _timer_due(self, alarm: tuple[Node, int, str, int]) -> None:
         node, life, purpose, wake = alarm
         armed = node.timers.get(purpose)
-        if not node.up or life != node.life or armed is None or armed[2] != wake:
+        if not node.up or life != node.life or armed is None or armed.wake_ns != wake:
             return
-        timer_id, due, _ = armed
+        timer_id, due = armed.id, armed.due_ns
         if due > self.queue.now_ns:
             self._schedule_timer(node, timer_id, due)
             return

@@ -10,6 +10,11 @@ from sim.protocol.effects import Effect, PersistentState
 from sim.protocol.events import Event
 from sim.protocol.validator import Validator
 from sim.world.network.stations import AccessLink, Cpu, Lane
+from sim.world.recent import Recent
+
+_VERIFIED_KEPT = 256
+"""Certificates that a node remembers as verified; an older one is verified again."""
+_RELAYED_KEPT = 1024
 
 
 class Core(Protocol):
@@ -32,6 +37,17 @@ class CoreUnderAttack(Core, Protocol):
     """What runs the core: itself, or the faulty machine under it."""
 
     def on_alarm(self, alarm: Any, now_ns: int) -> list[Any]: ...
+
+
+class ArmedTimer:
+    """The latest timer of one purpose. `wake_ns`: of the one call in the queue that counts."""
+
+    __slots__ = ("due_ns", "id", "wake_ns")
+
+    def __init__(self, id_: Any, due_ns: int) -> None:
+        self.id = id_
+        self.due_ns = due_ns
+        self.wake_ns = due_ns
 
 
 class Node:
@@ -77,10 +93,9 @@ class Node:
         self.sequence = 0
         self.delivered = 0
         self.persisted: PersistentState | None = None
-        self.timers: dict[str, Any] = {}
-        # purpose -> (timer id, due_ns, wake_ns of the one call that counts)
-        self.verified: dict[bytes, None] = {}
-        self.relayed: dict[int, None] = {}
+        self.timers: dict[str, ArmedTimer] = {}
+        self.verified = Recent(_VERIFIED_KEPT)
+        self.relayed = Recent(_RELAYED_KEPT)
         self.leaving: deque[tuple[int, Any]] = deque()
         """(when its last bit leaves, delivery) of what may still wait in the uplink."""
         self.attacked: CoreUnderAttack | None = None

@@ -22,9 +22,18 @@ class Flow:
         self.delivered = [0] * pairs
         self.delivered_bytes = [0] * pairs
 
+    # Not `+=`: on an item of a list, compiled code leaves that to Python's integers.
+    def offer(self, pair: int, size_bytes: int) -> None:
+        self.offered[pair] = self.offered[pair] + 1
+        self.offered_bytes[pair] = self.offered_bytes[pair] + size_bytes
+
+    def deliver(self, pair: int, size_bytes: int) -> None:
+        self.delivered[pair] = self.delivered[pair] + 1
+        self.delivered_bytes[pair] = self.delivered_bytes[pair] + size_bytes
+
 
 class ConsensusTraffic:
-    """The flows of all kinds. The transport counts in the flow's lists itself: it is its hot path.
+    """The flows of all kinds.
 
     `delivered`: messages handed to cores in the whole run, up to the last closed second.
     """
@@ -81,8 +90,18 @@ class ConsensusTraffic:
             counted.append((kind_of(kind), pair, "dropped", reason, count, size))
         second, names, regions = (now_ns - 1) // _SECOND, self._names, self.regions
         rows = [
-            (second, "consensus", name, names[pair // regions], names[pair % regions], *what)
-            for name, pair, *what in counted
+            (
+                second,
+                "consensus",
+                name,
+                names[pair // regions],
+                names[pair % regions],
+                end,
+                why,
+                n,
+                size,
+            )
+            for name, pair, end, why, n, size in counted
         ]
         self._rows.append_rows("traffic", table_of("traffic").names, rows)
         self._closed = self.offered()

@@ -35,9 +35,6 @@ from sim.world.network.tables import NetworkTables
 _LOSS_BITS: Final = 30
 _LOSS_MASK: Final = (1 << _LOSS_BITS) - 1
 _PACKET_BYTES: Final = 1460
-_VERIFIED_KEPT: Final = 256
-"""Certificates that a node remembers as verified; an older one is verified again."""
-_RELAYED_KEPT: Final = 1024
 
 
 ARRIVING: Final = 0
@@ -73,6 +70,7 @@ class Transmission:
         "event",
         "flow",
         "message",
+        "proven",
         "relay",
         "risk",
         "sender",
@@ -100,6 +98,8 @@ class Transmission:
         self.flow = flow
         self.relay = relay
         self.verified = True
+        self.proven = False
+        """Whether its signatures were in doubt, and a receiver has found that they hold."""
         self.risk = risk
         self.event: Any = None
         """The event for the receivers' cores: the same for all, so it is made once."""
@@ -260,6 +260,7 @@ class Transport:
         self.nodes = nodes
         self.tables = tables
         self.costs = costs
+        self._verify_ns: int = costs.verify_ns
         self._aggregate_ns = aggregate_ns
         self.links = links
         self._dissemination = dissemination
@@ -340,21 +341,21 @@ class Transport:
         how = self._dissemination
         relay = None
         if isinstance(how, Star) or not isinstance(message, _SPREAD):
-            if len(self._members) <= FEW:
+            if len(self._members) <= FEW and is_statement(message):
                 targets, bits, delays = self._draws[source.id].star(source.sequence)
                 source.sequence += 1
                 sent = self._transmission(source.id, message, size_bytes)
                 self._launch_all(source, sent, targets, ready_ns, bits, delays)
                 return
-            others = [node for node in self._members if node != source.id]
-            targets = star_order(others, self._order_key, number)
+            targets = star_order(self._members, self._order_key, number)
+            targets.remove(source.id)
         elif isinstance(how, Tree):
             children = tree(self._members, source.id, how.fanout, self._order_key, number)
             relay = BroadcastRelay(source.id, number, children, how.fanout)
             targets = children[source.id]
         else:
             relay = BroadcastRelay(source.id, number, None, how.fanout)
-            source.relayed[number] = None
+            source.relayed.add(number)
             targets = gossip_peers(self._members, source.id, how.fanout, self._order_key, number)
         sent = self._transmission(source.id, message, size_bytes, relay)
         self.fan_out(source, sent, targets, ready_ns)
@@ -376,7 +377,11 @@ class Transport:
     def fan_out(self, source: Node, sent: Transmission, targets: list[int], ready_ns: int) -> None:
         """Send one copy to each of `targets`, one after the other on the uplink."""
         source.sequence += 1
-        bits, delays = self._draws[source.id].copies(targets, source.sequence)
+        if self._by_chance:
+            bits, delays = self._draws[source.id].copies(targets, source.sequence)
+        else:
+            here, bits = source.region, [0] * len(targets)
+            delays = [self.tables.delay_ns(here, self.nodes[to].region, 0) for to in targets]
         self._launch_all(source, sent, targets, ready_ns, bits, delays)
 
     def _launch_all(
@@ -399,9 +404,7 @@ class Transport:
         target = self.nodes[to]
         size = sent.size_bytes
         pair = source.region * self._region_count + target.region
-        flow = sent.flow
-        flow.offered[pair] += 1
-        flow.offered_bytes[pair] += size
+        sent.flow.offer(pair, size)
         event = QueuedCopy(self, target, pair, sent, ARRIVING)
         if self.trace is not None:
             self.trace.sent(event, source, self.queue.now_ns, departed)
@@ -435,8 +438,7 @@ class Transport:
             sent = event.transmission
             twin = QueuedCopy(self, target, event.pair, sent, ARRIVING)
             service = target.downlink.service_ns(sent.size_bytes)
-            sent.flow.offered[event.pair] += 1
-            sent.flow.offered_bytes[event.pair] += sent.size_bytes
+            sent.flow.offer(event.pair, sent.size_bytes)
             if self.trace is not None:
                 self.trace.sent(twin, source, self.queue.now_ns, departed)
             if self._revocable:
@@ -506,14 +508,14 @@ class Transport:
         if sent.certificates:
             known = node.verified
             for key, signatures in sent.certificates:
-                if key in known:
+                if known.has(key):
                     continue
                 if self._aggregate_ns is None:
                     fresh += signatures
                 else:
-                    work += self.costs.verify_ns + signatures * self._aggregate_ns
+                    work += self._verify_ns + signatures * self._aggregate_ns
         if fresh:
-            done = node.cpu.serve_split(now, work + fresh * self.costs.verify_ns)
+            done = node.cpu.serve_split(now, work + fresh * self._verify_ns)
         else:
             done = node.cpu.serve(now, work)
         event.stage = VERIFIED
@@ -521,12 +523,9 @@ class Transport:
 
     def _relay(self, node: Node, event: QueuedCopy, relay: BroadcastRelay) -> bool:
         """Forward a tree or gossip copy; False when this copy is a duplicate."""
-        if relay.message in node.relayed:
+        if not node.relayed.add(relay.message):
             self._lose(event, "duplicate")
             return False
-        node.relayed[relay.message] = None
-        if len(node.relayed) > _RELAYED_KEPT:
-            del node.relayed[next(iter(node.relayed))]
         if relay.children is not None:
             targets = relay.children.get(node.id, [])
         else:
@@ -545,10 +544,7 @@ class Transport:
             return
         if sent.certificates and sent.verified:
             self.remember(node, sent.certificates)
-        flow = sent.flow
-        pair = event.pair
-        flow.delivered[pair] += 1
-        flow.delivered_bytes[pair] += sent.size_bytes
+        sent.flow.deliver(event.pair, sent.size_bytes)
         if self.trace is not None:
             outcome = "delivered" if sent.verified else "corrupted"
             self.trace.ended(event, self.queue.now_ns, outcome)
@@ -556,11 +552,8 @@ class Transport:
 
     def remember(self, node: Node, certificates: tuple[tuple[bytes, int], ...]) -> None:
         """Note certificates that `node` has verified or made: it will not verify them again."""
-        known = node.verified
-        for key, _ in certificates:
-            known[key] = None
-        while len(known) > _VERIFIED_KEPT:
-            del known[next(iter(known))]
+        for certificate in certificates:
+            node.verified.add(certificate[0])
 
 
 _ONE = Load(1)

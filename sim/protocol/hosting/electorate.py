@@ -9,10 +9,18 @@ from collections.abc import Iterable, Sequence
 from math import gcd
 from typing import Any, Final
 
-from sim.protocol.effects import Committed
+from sim.protocol.effects import Committed, SetTimer, ViewChanged
 from sim.protocol.multi_signature import members
 from sim.protocol.pacemaker import leader
-from sim.protocol.types import QC, Block, EpochParameters, ValidatorId, WeightTable, digest
+from sim.protocol.types import (
+    QC,
+    Block,
+    EpochParameters,
+    ValidatorId,
+    WeightTable,
+    digest,
+    new_tuple,
+)
 
 _KEPT: Final = 4096
 
@@ -48,6 +56,8 @@ class Electorate:
         self.contents: dict[int, Any] = {}
         """What the latest messages hold, by their `id`."""
         self._commits: dict[bytes, Committed] = {}
+        self._entered = ViewChanged(0, 0, "certificate")
+        self._timers: dict[str, SetTimer] = {}
         table, root = WeightTable(self.weights, self.total), self.genesis.id
         self.pinned = EpochParameters(0, root, 0, table, 0, self.quorum, self.faults, root)
 
@@ -79,6 +89,20 @@ class Electorate:
                 self._commits.clear()
             known = Committed(block.id, block.epoch, block.view, place, block.id)
             self._commits[block.id] = known
+        return known
+
+    def entered(self, height: int, view: int, reason: str) -> ViewChanged:
+        """Return what validators show that enter a view: mostly one object for all."""
+        known = self._entered
+        if known.view != view or known.epoch != height or known.reason != reason:
+            known = self._entered = new_tuple(ViewChanged, (height, view, reason))
+        return known
+
+    def timer(self, name: str, after_ns: int) -> SetTimer:
+        """Return the effect that starts a timer: mostly one object for all."""
+        known = self._timers.get(name)
+        if known is None or known.delay_ns != after_ns:
+            known = self._timers[name] = new_tuple(SetTimer, ((0, 0, name), after_ns))
         return known
 
     def coin(self, *about: int | bytes | str) -> int:

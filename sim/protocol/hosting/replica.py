@@ -17,8 +17,6 @@ from sim.protocol.effects import (
     RequestBlocks,
     RequestPayload,
     Send,
-    SetTimer,
-    ViewChanged,
 )
 from sim.protocol.events import (
     BlocksReceived,
@@ -42,7 +40,6 @@ from sim.protocol.words import (
     FARTHEST,
     YES,
     Again,
-    Ballot,
     Certificate,
     Missing,
     Phase,
@@ -110,7 +107,8 @@ class Replica:
         self._sender = me
         self._out: list[Effect] = []
         self.rules = protocol(self)
-        vars(self.rules).update(settings)
+        for name, value in settings.items():
+            setattr(self.rules, name, value)
         self.heard.quorum_of = self.rules.quorum_of
 
     def handle(self, event: Event, now_ns: int) -> list[Effect]:
@@ -128,14 +126,15 @@ class Replica:
                     moved = self._forged(said)
                 elif (
                     # Nearly all messages are bare ballots: all that the gate would ask of them.
-                    isinstance(said, Ballot)
-                    and type(said.value) is bytes is said.holds
+                    isinstance(said, Word)
+                    and type(said.value) is bytes
                     and not said.proof
+                    and said.holds is bytes
                     and said.by == self._sender
                     and 0 <= said.view | said.height < FARTHEST
                 ):
                     moved = self.heard.add(said, out)
-                elif isinstance(said, (Word, Again)):
+                elif isinstance(said, Word) or type(said) is Again:
                     moved = self._hear(said)
                 else:
                     moved = self._receive(said)
@@ -206,7 +205,8 @@ class Replica:
         along = _checked_proof(proof) if proof else ()
         word = self.mine[slot] = new_tuple(phase, (view, height, value, self.me, along, b""))
         if to is None:
-            self._out += (Send(self.me, word), Broadcast(word))
+            self._out.append(new_tuple(Send, (self.me, word)))
+            self._out.append(new_tuple(Broadcast, (word,)))
         elif 0 <= to < self.electorate.size:
             self._private[slot] = to
             self._out.append(new_tuple(Send, (to, word)))
@@ -244,7 +244,8 @@ class Replica:
         """
         if self.spoke(phase, view, height):
             return False
-        heights = [-1 if b is None else b.height for b in map(self.block, (parent, *others))]
+        parents = [self.block(each) for each in [parent, *others]]
+        heights = [-1 if each is None else each.height for each in parents]
         if min(heights) < 0:
             return False
         if self.chained and others:
@@ -343,7 +344,7 @@ class Replica:
             self.rules.view = self.view = view
             self.epoch = height
             reason = "timeout" if timeout else "certificate"
-            self._out.append(new_tuple(ViewChanged, (height, view, reason)))
+            self._out.append(self.electorate.entered(height, view, reason))
             self._act()
 
     def timer(self, name: str, after_ns: int, about: Any) -> bool:
@@ -358,7 +359,7 @@ class Replica:
 
     def _arm(self, name: str, about: Any, after_ns: int) -> None:
         self.timers[name] = (about, self._now_ns + after_ns)
-        self._out.append(new_tuple(SetTimer, ((0, 0, name), after_ns)))
+        self._out.append(self.electorate.timer(name, after_ns))
 
     def patience(self, failures: int = 0) -> int:
         """Return the time that the scenario's `consensus` gives a view after so many failed."""

@@ -155,9 +155,10 @@ class Tallies:
 
     def share(self, slot: Slot, tally: Tally) -> bool:
         """Take a tally for a slot of which nothing was heard yet; return whether that was so."""
-        if slot in self.slots:
+        before = len(self.slots)
+        self.slots.setdefault(slot, tally)
+        if len(self.slots) == before:
             return False
-        self.slots[slot] = tally
         if slot[0] in self._top:
             self._top[slot[0]] = max(self._top[slot[0]], (slot[2], slot[1]))
         return True

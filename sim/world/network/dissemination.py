@@ -26,7 +26,7 @@ def star_order(receivers: Sequence[int], key: int, message: int) -> list[int]:
     """
     ids, begun = _begun(key, tuple(receivers))
     ranks = proceed_array(begun, message)
-    order: list[int] = ids[np.argsort(ranks, kind="stable")].tolist()
+    order: list[int] = ids[ranks.argsort(kind="stable")].tolist()
     return order
 
 

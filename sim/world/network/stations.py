@@ -8,7 +8,7 @@ past alone.
 
 from __future__ import annotations
 
-from heapq import heapify, heapreplace
+from heapq import heapify, heappush, heapreplace
 from typing import Final
 
 NS: Final = 1_000_000_000
@@ -334,6 +334,7 @@ class Cpu:
     __slots__ = (
         "_free_ns",
         "_last_end_ns",
+        "_rest_ns",
         "busy_ns",
         "longest_wait_ns",
         "served",
@@ -346,7 +347,9 @@ class Cpu:
         if workers < 1:
             raise ValueError(f"workers: {workers}; need at least 1")
         self.workers = workers
-        self._free_ns = [0] * workers
+        self._free_ns: list[int] = []
+        """When workers are free, as a heap; those that it lacks are from `_rest_ns` on."""
+        self._rest_ns = 0
         self._last_end_ns = 0
         """When the last of the workers is free."""
         self.slowdown_ppm = PPM
@@ -359,8 +362,7 @@ class Cpu:
         """Hand in a job of `service_ns` at `now_ns`; return when it is done."""
         if self.slowdown_ppm != PPM:
             service_ns = -(-service_ns * self.slowdown_ppm // PPM)
-        free = self._free_ns
-        start = free[0]
+        start = self._first_free_ns()
         if start > now_ns:
             wait = start - now_ns
             self.wait_ns += wait
@@ -369,20 +371,28 @@ class Cpu:
         else:
             start = now_ns
         end = start + service_ns
-        heapreplace(free, end)
+        if not self._free_ns:
+            self._free_ns.append(end)
+        elif len(self._free_ns) < self.workers:
+            heappush(self._free_ns, end)
+        else:
+            heapreplace(self._free_ns, end)
         if end > self._last_end_ns:
             self._last_end_ns = end
         self.busy_ns += service_ns
         self.served += 1
         return end
 
+    def _first_free_ns(self) -> int:
+        return self._free_ns[0] if len(self._free_ns) == self.workers else self._rest_ns
+
     def serve_split(self, now_ns: int, service_ns: int) -> int:
         """Hand in a job that all workers share in equal parts; return when the last is done."""
         part = -(-service_ns // self.workers)
         if self.slowdown_ppm == PPM and self._last_end_ns <= now_ns:
             # All are idle, so all start now.
-            self._last_end_ns = end = now_ns + part
-            self._free_ns = [end] * self.workers
+            self._last_end_ns = self._rest_ns = end = now_ns + part
+            self._free_ns.clear()
             self.busy_ns += part * self.workers
             self.served += self.workers
             return end
@@ -396,10 +406,11 @@ class Cpu:
 
     def backlog_ns(self, now_ns: int) -> int:
         """Return how long a job handed in now would wait."""
-        return max(0, self._free_ns[0] - now_ns)
+        return max(0, self._first_free_ns() - now_ns)
 
     def clear(self, now_ns: int) -> None:
         """Lose waiting and running jobs (a crash)."""
+        self._free_ns += [self._rest_ns] * (self.workers - len(self._free_ns))
         self.busy_ns -= sum(max(0, free - now_ns) for free in self._free_ns)
         self._free_ns = [min(free, now_ns) for free in self._free_ns]
         self._last_end_ns = min(self._last_end_ns, now_ns)

@@ -1,3 +1,4 @@
+# yaml-language-server: $schema=../sim/scenario/schema.json
 schema: creto-sim/1
 title: Seven validators in five regions
 question: >-

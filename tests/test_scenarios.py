@@ -10,7 +10,7 @@ import pytest
 from sim import load_scenario, open_run, run
 
 ROOT = Path(__file__).resolve().parent.parent
-QUICK = ("smoke", "seven_nodes", "thousand_agents")
+QUICK = ("smoke", "seven_nodes", "thousand_agents", "live")
 MILLION = ("million_agents", "million_agents_dht", "million_agents_under_fire")
 DIRECTORY = ("registry_storm", "churn", "flat_vs_hierarchical", "dht_million", "entry_gateways")
 
@@ -41,7 +41,7 @@ def test_the_scenario_of_the_directory_is_met(name: str, tmp_path: Path) -> None
 
 def test_every_scenario_is_of_a_kind_that_is_run() -> None:
     found = {path.stem for path in (ROOT / "scenarios").glob("*.yaml")}
-    assert found == {*QUICK, *DIRECTORY, *MILLION}
+    assert found == {*QUICK, *DIRECTORY, *MILLION, "a_day"}
 
 
 @pytest.mark.parametrize("readme", ["tests/README.md", "sim/README.md"])

@@ -24,14 +24,14 @@ def bench(
     ] = None,
     seconds: Annotated[int, typer.Option(min=1, help="Simulated seconds of a measurement.")] = 10,
 ) -> None:
-    """Measure this machine: messages per CPU-second of agents and of validators, and memory."""
+    """Measure this machine: messages per CPU-second of agents and validators, cores, memory."""
     from sim.compiled.finder import core
     from sim.study.bench import bench as measure
 
     screen = console()
     screen.out(f"validators: {core()}")
     for figure in measure(agents or [10_000, 100_000, 1_000_000, 10_000_000], seconds):
-        screen.out(f"{figure.what:<44} {figure.value:>16,} {figure.unit}")
+        screen.out(f"{figure.what}{figure.value:>{65 - len(figure.what)},} {figure.unit}")
 
 
 @app.command("compile", epilog="Example: creto-sim compile")

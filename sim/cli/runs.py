@@ -361,9 +361,15 @@ def _print_directory(screen: Console, run: Run) -> None:
     state = table_state(stored.result.metrics)
     if state is not None:
         screen.out(state)
+    step_s = 1
+    if "flows" in stored.result.tables:
+        from sim.study.replay import recorded_scenario
+
+        step_s = recorded_scenario(run).points()[0].scenario.record.step_s
+        step_s = min(step_s, -(-stored.result.simulated_ns // 10**9))
     named = ", ".join(
         f"{host.node} ({host.share_ppm / 10_000:.2f} %, {host.peak_per_s:,} a second at most)"
-        for host in hot_hosts(run, 0, 0)
+        for host in hot_hosts(run, 0, 0, step_s=step_s)
     )
     print_hanging(screen, "", f"hottest hosts of the registry: {named}")
 

@@ -346,14 +346,12 @@ class AlertFeed:
 
     def _agent_latency(self, columns: Mapping[str, Any]) -> None:
         kinds, buckets, counts = columns["kind"], columns["bucket"], columns["count"]
-        for code in np.unique(kinds):
+        for code in np.flatnonzero(np.bincount(kinds)):
             mine = kinds == code
-            order = np.argsort(buckets[mine], kind="stable")
-            below = np.cumsum(counts[mine][order])
+            below = np.bincount(buckets[mine], counts[mine]).cumsum()
             for name, ppm in (("p50", _P50_PPM), ("p99", _P99_PPM)):
                 rank = -(-int(below[-1]) * ppm // _PPM)
-                bucket = buckets[mine][order][int(np.searchsorted(below, rank))]
-                latency_ns = bucket_edges(int(bucket))[1]
+                latency_ns = bucket_edges(int(below.searchsorted(rank)))[1]
                 self.gauge(f"request_latency_{name}", latency_ns, KINDS[int(code)])
 
     def _agent_stations(self, columns: Mapping[str, Any]) -> None:

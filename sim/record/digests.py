@@ -21,7 +21,7 @@ from sim.record.tables import Column, Table
 
 _KEY_BITS = 63
 _KEY = "(key)"
-_REDUCE = {"sum": np.add, "min": np.minimum, "max": np.maximum}
+REDUCE = {"sum": np.add, "min": np.minimum, "max": np.maximum}
 
 
 def canonical(table: Table, rows: pl.LazyFrame) -> pl.DataFrame:
@@ -82,7 +82,7 @@ def _merged_in_order(table: Table, frame: pl.DataFrame) -> pl.DataFrame:
     if first.size == frame.height:
         return frame
     return frame[first].with_columns(
-        pl.Series(c.name, _REDUCE[c.merge].reduceat(frame.get_column(c.name).to_numpy(), first))
+        pl.Series(c.name, REDUCE[c.merge].reduceat(frame.get_column(c.name).to_numpy(), first))
         for c in table.columns
         if c.merge != "key"
     )

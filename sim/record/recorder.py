@@ -9,6 +9,7 @@ from __future__ import annotations
 import contextlib
 import shutil
 from collections.abc import Mapping, Sequence
+from functools import lru_cache
 from pathlib import Path
 from typing import Any, NamedTuple, Protocol
 
@@ -17,7 +18,7 @@ import polars as pl
 
 from sim.record.digests import TableDigest, TableHash, canonical
 from sim.record.histogram import bucket_of
-from sim.record.store import PIECE_ROWS, write_frame, write_table
+from sim.record.store import PIECE_ROWS, TablePart, write_frame, write_table
 from sim.record.tables import DETAILS, TABLES, Column, Table, table_of
 
 Vocabularies = Mapping[str, Sequence[str]]
@@ -46,8 +47,9 @@ def frame_of(table: Table, columns: Mapping[str, Any], vocabularies: Vocabularie
     for column in table.columns:
         values = columns[column.name]
         if isinstance(values, int | str):
-            values = [values] * length
-        series.append(_series(table, column, values, vocabularies))
+            series.append(_series(table, column, [values], vocabularies).new_from_index(0, length))
+        else:
+            series.append(_series(table, column, values, vocabularies))
     return pl.DataFrame(series)
 
 
@@ -55,7 +57,10 @@ def _series(table: Table, column: Column, values: Any, vocabularies: Vocabularie
     if column.dtype in ("int", "uint"):
         return _integers(table, column, values)
     if column.dtype == "id":
-        return pl.Series(column.name, [_id(table, column, v) for v in values], dtype=pl.String)
+        if not set(map(type, values)) <= {bytes}:
+            values = [_id(table, column, value) for value in values]
+        texts = {value: _id(table, column, value) for value in dict.fromkeys(values)}
+        return pl.Series(column.name, list(map(texts.get, values)), dtype=pl.String)
     return _words(table, column, values, vocabularies)
 
 
@@ -73,7 +78,7 @@ def _integers(table: Table, column: Column, values: Any) -> pl.Series:
         if array.size and (int(array.min()) < limits.min or int(array.max()) > limits.max):
             raise _fail(table, column, f"{array.min()} to {array.max()} do not fit {limits.dtype}")
         return pl.Series(column.name, array.astype(wanted))
-    for value in values:
+    for value in () if set(map(type, values)) == {int} else values:
         if type(value) is not int and not isinstance(value, np.integer):
             raise _fail(table, column, f"an integer wanted, not {value!r}")
     try:
@@ -98,8 +103,9 @@ def _words(table: Table, column: Column, values: Any, vocabularies: Vocabularies
         if values.size and not 0 <= int(values.min()) <= int(values.max()) < len(words):
             problem = f"codes {values.min()} to {values.max()} outside 0 to {len(words) - 1}"
             raise _fail(table, column, problem)
-        series = pl.Series(column.name, words, dtype=pl.String).gather(values.astype(np.uint32))
-        return series.cast(column.storage)
+        return _vocabulary(column, tuple(words)).gather(values.astype(np.uint32))
+    if set(map(type, values)) == {str} and (not column.values or set(values) <= set(words)):
+        return pl.Series(column.name, values, dtype=column.storage)
     out = []
     for value in values:
         word = value
@@ -113,14 +119,23 @@ def _words(table: Table, column: Column, values: Any, vocabularies: Vocabularies
     return pl.Series(column.name, out, dtype=column.storage)
 
 
+@lru_cache(maxsize=256)
+def _vocabulary(column: Column, words: tuple[str, ...]) -> pl.Series:
+    return pl.Series(column.name, words, dtype=column.storage)
+
+
 def _one(value: Any) -> Any:
     return np.array([value]) if isinstance(value, np.integer) else [value]
 
 
 BUFFER_ROWS = 1 << 16
 """Rows that one table may hold in memory."""
-BUFFER_BYTES = 48 << 20
-"""Bytes that all tables together may hold in memory, at 8 bytes an integer and 64 an id."""
+BUFFER_BYTES = 32 << 20
+"""Bytes that all tables together may hold in memory."""
+_VALUE_BYTES = {"int": 8, "uint": 8, "enum": 4, "label": 24, "id": 80}
+"""In a frame. A text takes a view of 16 bytes, which Polars' own estimate leaves out."""
+_SERIES_BYTES = 512
+"""Of a column without its values: a frame of few rows is mostly that."""
 
 _ROW_OVERHEAD_BYTES = 64
 """Size of a buffered row's tuple, beside 40 bytes a value (sys.getsizeof, CPython 3.11)."""
@@ -197,8 +212,9 @@ class _Buffer:
         self.frames: list[pl.DataFrame] = []
         self.frames_rows = 0
         self.row_bytes = _ROW_OVERHEAD_BYTES + 40 * len(table.columns)
+        self._held_row_bytes = sum(_VALUE_BYTES[column.dtype] for column in table.columns)
         self.bytes = 0
-        self.parts: list[Path] = []
+        self.parts: list[TablePart] = []
 
     def row(self, values: Mapping[str, Any], vocabularies: Vocabularies) -> Sequence[Any]:
         """Return the checked values of a row in stored order, or raise RecordError."""
@@ -252,7 +268,7 @@ class _Buffer:
     def hold(self, frame: pl.DataFrame) -> None:
         self.frames.append(frame)
         self.frames_rows += frame.height
-        self.bytes += int(frame.estimated_size())
+        self.bytes += frame.height * self._held_row_bytes + frame.width * _SERIES_BYTES
 
     def take(self) -> pl.DataFrame | None:
         """Empty the buffer; return its rows as one frame, rows of one key merged."""
@@ -385,7 +401,7 @@ class Recorder:
     def _write_part(self, buffer: _Buffer, *, merge_only: bool) -> None:
         self._held_bytes -= buffer.bytes
         frame = buffer.take()
-        if frame is None:
+        if frame is None or frame.is_empty():
             return
         if merge_only and frame.height <= self._buffer_rows // 2:
             buffer.hold(frame)
@@ -393,7 +409,7 @@ class Recorder:
             return
         path = self._parts / f"{buffer.table.name}-{len(buffer.parts):06d}.parquet"
         write_frame(path, frame)
-        buffer.parts.append(path)
+        buffer.parts.append(TablePart.of(buffer.table, frame, path))
 
     def flush(self) -> None:
         """Write all buffers to part files, where readers find the rows."""
@@ -411,13 +427,13 @@ class Recorder:
         digests = {}
         for name, buffer in self._buffers.items():
             held = buffer.take()
-            sources = [pl.scan_parquet(path, glob=False) for path in buffer.parts]
-            if held is not None:
-                sources.append(held.lazy())
+            parts, buffer.parts = buffer.parts, []
+            if held is not None and held.height:
+                parts.append(TablePart.of(buffer.table, held))
             digest = TableHash(buffer.table).result()
-            if sources:
+            if parts:
                 path = self.directory / f"{name}.parquet"
-                digest = write_table(path, buffer.table, pl.concat(sources), self._piece_rows)
+                digest = write_table(path, buffer.table, parts, self._piece_rows)
             if digest.rows or not buffer.table.optional:
                 digests[name] = digest
         self._closed = True

@@ -10,18 +10,18 @@ import json
 import os
 import shutil
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 import polars as pl
 
 from sim.record.digests import TableDigest, TableHash, canonical
-from sim.record.tables import Table
+from sim.record.tables import Column, Table
 
-PIECE_ROWS = 1 << 20
-"""Most rows that are sorted at once: about 100 MB for the widest table."""
+PIECE_ROWS = 1 << 18
+"""Most rows that are sorted at once: about 25 MB for the widest table."""
 
 
 def sync_folder(folder: Path) -> None:
@@ -67,6 +67,47 @@ def write_frame(path: Path, frame: pl.DataFrame) -> None:
         frame.write_parquet(temporary, compression="zstd", statistics=True)
 
 
+def _lead(table: Table) -> Column:
+    """Return the column by which a table is sorted first."""
+    return next(column for column in table.columns if not column.wall)
+
+
+class TablePart(NamedTuple):
+    """Some rows in a file or in memory, with the range of their first column; 0 to 0 for words."""
+
+    low: int
+    high: int
+    height: int
+    source: Path | pl.DataFrame
+
+    @classmethod
+    def of(cls, table: Table, frame: pl.DataFrame, path: Path | None = None) -> TablePart:
+        lead: Any = frame.get_column(_lead(table).name)
+        low, high = (lead.min(), lead.max()) if lead.dtype.is_integer() else (0, 0)
+        return cls(low, high, frame.height, path or frame)
+
+    def rows(self) -> pl.LazyFrame:
+        source = self.source
+        return pl.scan_parquet(source, glob=False) if isinstance(source, Path) else source.lazy()
+
+
+def _stretches(table: Table, parts: Sequence[TablePart], most: int) -> Iterator[pl.LazyFrame]:
+    """Yield all rows in ascending ranges of the first column, each from the parts that meet it.
+
+    Rows come roughly in order of time, so a part is read about twice, however many there are.
+    """
+    lead, met, height = _lead(table), list[TablePart](), 0
+    after = pl.lit(value=True)
+    for part in sorted(parts, key=lambda part: part.low):
+        if met and height + part.height > most and part.low > met[-1].low:
+            before = pl.col(lead.name) < pl.lit(part.low, lead.storage)
+            yield pl.concat([each.rows() for each in met]).filter(after, before)
+            met, height, after = [each for each in met if each.high >= part.low], 0, ~before
+        met.append(part)
+        height += part.height
+    yield pl.concat([each.rows() for each in met]).filter(after)
+
+
 def canonical_pieces(
     table: Table, rows: pl.LazyFrame, piece_rows: int = PIECE_ROWS
 ) -> Iterator[pl.DataFrame]:
@@ -75,7 +116,7 @@ def canonical_pieces(
     The range of the first column is halved until a piece fits; rows that share its value stay
     together, however many they are.
     """
-    lead = next(column for column in table.columns if not column.wall)
+    lead = _lead(table)
     if lead.dtype not in ("int", "uint"):
         yield canonical(table, rows)
         return
@@ -97,7 +138,7 @@ def canonical_pieces(
 
 
 def write_table(
-    path: Path, table: Table, rows: pl.LazyFrame, piece_rows: int = PIECE_ROWS
+    path: Path, table: Table, parts: Sequence[TablePart], piece_rows: int = PIECE_ROWS
 ) -> TableDigest:
     """Write rows in canonical order and return their digest.
 
@@ -109,7 +150,9 @@ def write_table(
     shutil.rmtree(staging, ignore_errors=True)
     staging.mkdir()
     try:
-        for number, piece in enumerate(canonical_pieces(table, rows, piece_rows)):
+        stretches = _stretches(table, parts, piece_rows)
+        pieces = (each for rows in stretches for each in canonical_pieces(table, rows, piece_rows))
+        for number, piece in enumerate(pieces):
             if piece.is_empty():
                 continue
             hasher.update(piece)

@@ -106,7 +106,7 @@ def _quantile(ppm: int, table: str, *conditions: pl.Expr, **words: Words) -> Mea
 def _buckets(tables: Tables, table: str, *conditions: pl.Expr, **words: Words) -> dict[int, int]:
     """Return how many latencies lie in each bucket of a table."""
     rows = tables(table).filter(*_where(conditions, words)).group_by("bucket")
-    return dict(rows.agg(pl.col("count").sum()).collect().iter_rows())
+    return dict(rows.agg(pl.col("count").sum()).collect(engine="streaming").iter_rows())
 
 
 def _agents_latency(kind: str, ppm: int, tables: Tables) -> int | None:

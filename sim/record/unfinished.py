@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable
+from contextlib import suppress
 from itertools import accumulate, pairwise
 from typing import TypeAlias
 
@@ -84,6 +85,14 @@ def owed_ns(tables: Tables, share_ppm: int) -> int:
     return next((min(w, open_ns) for w, all_ns in sums if all_ns * 10**6 > end_ns * share_ppm), 0)
 
 
+def _flows(tables: Tables) -> pl.LazyFrame:
+    """Return the agents' traffic by second: a run with steps has a table of its own for it."""
+    with suppress(NotRecorded):
+        if tables("flows").head(1).collect().height:
+            return tables("flows")
+    return tables("traffic").filter(lane="agents")
+
+
 def _by_second(
     tables: Tables, kind: str, *outcomes: str, but: frozenset[str] = frozenset()
 ) -> dict[int, int]:
@@ -92,13 +101,18 @@ def _by_second(
     `but`: reasons for which they do not count.
     """
     rows = (
-        tables("traffic")
-        .filter(pl.col("outcome").is_in(outcomes), lane="agents", kind=kind)
+        _flows(tables)
+        .filter(pl.col("outcome").is_in(outcomes), kind=kind)
         .filter(~pl.col("reason").is_in(list(but)))
         .group_by("second")
         .agg(pl.col("messages").sum())
     )
     return dict(rows.collect().iter_rows())
+
+
+def _settled(tables: Tables, kind: str) -> dict[int, int]:
+    """Return how many stopped waiting for the network, by second. What expires was stored."""
+    return _by_second(tables, kind, "delivered", "dropped", "stored", but=frozenset({"expired"}))
 
 
 def open_ages_ns(tables: Tables, kind: str) -> dict[int, int]:
@@ -114,19 +128,12 @@ def open_ages_ns(tables: Tables, kind: str) -> dict[int, int]:
     given_up = _by_second(tables, kind, "dropped", but=excused)
     end_ns = ended_ns(tables) or (max(offered, default=-1) + 1) * SECOND_NS
     ages: Counter[int] = Counter()
-
-    def take(count: int, before: int) -> None:
-        """Count the newest of what was submitted up to a second and is not counted yet."""
-        for second in sorted((s for s in offered if s <= before), reverse=True):
-            taken = min(count, offered[second])
-            offered[second] -= taken
-            count -= taken
-            ages[max(0, end_ns - (second + 1) * SECOND_NS)] += taken
-
-    away = sum(_by_second(tables, kind, "stored").values())
-    take(max(0, pending(tables, kind) - away), max(offered, default=0))
-    for second in sorted(given_up, reverse=True):
-        take(given_up[second], second)
+    left = max(0, sum(offered.values()) - sum(_settled(tables, kind).values()))
+    for second in sorted(offered | given_up, reverse=True):
+        left += given_up.get(second, 0)
+        taken = min(left, offered.get(second, 0))
+        left -= taken
+        ages[max(0, end_ns - (second + 1) * SECOND_NS)] += taken
     return {age_ns: count for age_ns, count in ages.items() if count}
 
 
@@ -158,8 +165,7 @@ def pending(tables: Tables, kind: str) -> int:
 
 def backlog(tables: Tables, kind: str) -> tuple[dict[int, int], list[int]]:
     """Return how many were submitted by second, and how many waited as each whole second ended."""
-    offered = _by_second(tables, kind, "offered")
-    ended = _by_second(tables, kind, "delivered", "dropped", "stored")
+    offered, ended = _by_second(tables, kind, "offered"), _settled(tables, kind)
     seconds = range((ended_ns(tables) or 0) // SECOND_NS)
     return offered, list(accumulate(offered.get(s, 0) - ended.get(s, 0) for s in seconds))
 

@@ -17,7 +17,7 @@ import numpy as np
 from sim.compiled.finder import core
 from sim.scenario import protocols
 from sim.scenario.model import Scenario
-from sim.scenario.offered import mean_rate_per_s, offered
+from sim.scenario.offered import mean_rate_per_s, offered, online_share
 from sim.scenario.sections import Star
 from sim.world.agents.directory_settings import OneHop
 from sim.world.crypto import schemes
@@ -83,6 +83,7 @@ _PAIR_BYTES, _COPY_BYTES, _BLOCK_BYTES = 75, 300, 1_000
 """Of a pair of validators, of a message under way, of a block that one validator keeps."""
 _KERNELS_BYTES, _AGENT_BYTES, _RATE_BYTES = 150 << 20, 150, 2_000
 """Of the agents' machine code, of an agent with its tables, of one message a second."""
+_STORED_BYTES = 52
 _NS = 1e9
 
 
@@ -149,11 +150,15 @@ def estimate(scenario: Scenario) -> Estimate:
     if (agents := scenario.agents) is not None:
         work = agents.workload
         asking = (work.lookups.by_id, work.lookups.by_capability, work.registrations, work.renewals)
-        rate = sum(mean_rate_per_s(flow.arrivals, scenario.duration_ns) for flow in asking if flow)
+        rate = sum(mean_rate_per_s(flow.arrivals, scenario) for flow in asking if flow)
         sent = sum(offered(scenario).values()) + rate * agents.count * seconds
         each_s = _OFFERED_S if isinstance(agents.directory.routing, OneHop) else _DHT_OFFERED_S
         cpu_s += seconds * _AGENTS_SECOND_S + agents.count * _AGENT_S + sent * each_s
         memory += _KERNELS_BYTES + agents.count * _AGENT_BYTES + sent / seconds * _RATE_BYTES
+        kept_s = min(seconds, agents.store.ttl_ns / _NS or seconds)
+        each = offered(scenario).get("messages", 0) / agents.count * kept_s / seconds
+        away = agents.count * (1 - online_share(agents))
+        memory += away * min(each, agents.store.messages_per_agent) * _STORED_BYTES
     return Estimate(_RUN_S + seconds * _SECOND_S + cpu_s, memory)
 
 

@@ -11,6 +11,7 @@ import math
 
 from sim.scenario.model import Scenario
 from sim.world.agents.settings import Agents, Bursts, ClosedLoop, Diurnal, Poisson, WeibullSessions
+from sim.world.network.regions import known_regions
 
 _NANO, _MICRO = 1e9, 1e6
 
@@ -28,7 +29,7 @@ def online_share(agents: Agents) -> float:
     return on / (on + off)
 
 
-def mean_rate_per_s(arrivals: Poisson | Bursts | Diurnal | ClosedLoop, duration_ns: int) -> float:
+def mean_rate_per_s(arrivals: Poisson | Bursts | Diurnal | ClosedLoop, scenario: Scenario) -> float:
     """Return the mean rate of an online agent over a run; for a closed loop, its upper bound."""
     if isinstance(arrivals, ClosedLoop):
         return arrivals.share_ppm / _MICRO / (arrivals.think_ns / _NANO)
@@ -37,12 +38,26 @@ def mean_rate_per_s(arrivals: Poisson | Bursts | Diurnal | ClosedLoop, duration_
         burst, calm = arrivals.burst_ns, arrivals.calm_ns
         return (rate * calm + arrivals.burst_rate_nhz / _NANO * burst) / (calm + burst)
     if isinstance(arrivals, Diurnal):
-        turn = 2 * math.pi / arrivals.period_ns
-        swing = math.sin(turn * (duration_ns - arrivals.peak_ns)) + math.sin(
-            turn * arrivals.peak_ns
-        )
-        return rate * (1 + arrivals.amplitude_ppm / _MICRO * swing / (turn * duration_ns))
+        return rate * (1 + arrivals.amplitude_ppm / _MICRO * _mean_swing(arrivals, scenario))
     return rate
+
+
+def longitude_udeg(scenario: Scenario, region: str) -> int:
+    """Return how far east a region lies, known or the scenario's own."""
+    own = scenario.network.regions.get(region)
+    return own.longitude_microdegrees if own else known_regions()[region].longitude_udeg
+
+
+def _mean_swing(arrivals: Diurnal, scenario: Scenario) -> float:
+    """Return the mean of the daily cosine, over the run and all agents."""
+    assert scenario.agents is not None
+    placement, count = scenario.agents.placement, scenario.agents.count
+    turn, total = 2 * math.pi / arrivals.period_ns, 0.0
+    for region, agents in zip(placement.regions, placement.counts(count), strict=True):
+        east = longitude_udeg(scenario, region) / _MICRO if arrivals.clock else 0
+        start = math.radians(east) - turn * arrivals.peak_ns
+        total += agents * (math.sin(start + turn * scenario.duration_ns) - math.sin(start))
+    return total / (count * turn * scenario.duration_ns)
 
 
 def offered(scenario: Scenario) -> dict[str, int]:
@@ -53,7 +68,7 @@ def offered(scenario: Scenario) -> dict[str, int]:
     online = agents.count * online_share(agents) * scenario.duration_ns / _NANO
     flows = {"messages": agents.workload.messages, "transactions": agents.workload.transactions}
     return {
-        name: round(online * mean_rate_per_s(flow.arrivals, scenario.duration_ns))
+        name: round(online * mean_rate_per_s(flow.arrivals, scenario))
         for name, flow in flows.items()
         if flow is not None
     }

@@ -9,7 +9,8 @@ from dataclasses import replace
 from typing import Annotated, Literal, TypeAlias
 
 from sim.settings.distributions import Instant
-from sim.settings.fields import Flag, settings, share
+from sim.settings.fields import Flag, duration, settings, share
+from sim.settings.quantities import DURATION
 
 Detail: TypeAlias = Literal["rounds", "blocks", "messages"]
 
@@ -39,6 +40,19 @@ class Record:
     """Count the transaction batches between gateways, by pair of regions."""
     window: RecordWindow | None = None
     """Part of the run with more detail. By default all of it is recorded alike."""
+    step_ns: Annotated[int, duration("1 s", "1 h")] | None = None
+    """For long runs: traffic, latencies and stations are summed over so many whole seconds, not
+    over each. Metrics, alerts and the verdict stay the same; peaks of load are those of a step."""
+
+    @property
+    def step_s(self) -> int:
+        """Seconds that a row of sums covers."""
+        return 1 if self.step_ns is None else self.step_ns // 1_000_000_000
+
+    @property
+    def step_name(self) -> str:
+        """The step in a text: the busiest "second", or "5 min"."""
+        return "second" if self.step_s == 1 else DURATION.format(self.step_ns or 0)
 
     def at(self, detail: Detail) -> Record:
         """Return the same with the whole run at `detail`, and no window that keeps no more."""

@@ -5,7 +5,8 @@ estimated) over CPU time of the process, all threads (`time.process_time_ns`), s
 machine changes it little; wall time would measure the neighbours. Building a world and the warm-up
 before the clock starts (kernels loaded or compiled, queues filled, memories warm) are left out.
 Python's cyclic garbage collector runs as in a run (`rare_collections`); its work counts.
-Rows are thrown away, so that it is the simulation that is measured and not the recorder.
+Rows are thrown away, so that it is the simulation that is measured and not the recorder. The
+whole run is the exception: it records, and goes by the wall clock.
 
 Must not know: how figures are printed, or which of them is enough.
 """
@@ -18,13 +19,15 @@ from concurrent.futures import ProcessPoolExecutor
 from dataclasses import dataclass, replace
 from functools import cache
 from multiprocessing import get_context
+from operator import sub
 from pathlib import Path
+from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar
 
 from sim.attacks.leading import DelayProposals
 from sim.engine.build import build
 from sim.engine.reference.plane import Reference
-from sim.engine.run import rare_collections
+from sim.engine.run import Progress, rare_collections, run
 from sim.record.machine import peak_memory_bytes
 from sim.record.recorder import NullRecorder
 from sim.scenario.load import load_scenario
@@ -51,6 +54,7 @@ REFERENCE_AGENTS = 10_000
 """Agents of the reference: it needs a hundred times the time for each message."""
 WARM_UP_S = 2
 VALIDATORS = 150
+MAIN_AGENTS = 1_000_000
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,6 +79,10 @@ class Speed:
     @property
     def messages_per_cpu_s(self) -> int:
         return self.messages * SECOND_NS // max(1, self.cpu_ns)
+
+    @property
+    def message_ns(self) -> int:
+        return self.cpu_ns // max(1, self.messages)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -114,9 +122,13 @@ def bench(agents: Sequence[int] = SIZES, seconds: int = 10) -> Iterator[BenchFig
     reference = isolated(measure_reference, min(seconds, 3))
     name = f"SimPy reference, {reference.agents:,} agents"
     yield BenchFigure(f"{name}: delivered", reference.messages_per_cpu_s, "messages/CPU-s")
+    bare = isolated(measure_bare_loop, seconds)
+    yield BenchFigure("bare loop, 1,000,000 agents: a message", bare.message_ns, "ns")
     for count in agents:
         plane = isolated(measure_plane, count, seconds)
-        yield from _plane_figures(plane, reference)
+        yield from _plane_figures(plane, reference, bare)
+    count = min(max(agents), MAIN_AGENTS)
+    yield from isolated(whole_run_figures, count, 6 * seconds)
 
 
 def _consensus_figures(state: str, speed: ConsensusSpeed) -> Iterator[BenchFigure]:
@@ -125,11 +137,16 @@ def _consensus_figures(state: str, speed: ConsensusSpeed) -> Iterator[BenchFigur
     yield BenchFigure(f"{name}: peak memory", speed.peak_memory_bytes >> 20, "MiB")
 
 
-def _plane_figures(plane: PlaneSpeed, reference: PlaneSpeed) -> Iterator[BenchFigure]:
+def _plane_figures(plane: PlaneSpeed, reference: PlaneSpeed, bare: Speed) -> Iterator[BenchFigure]:
     name = f"agent plane, {plane.agents:,} agents"
     yield BenchFigure(f"{name}: delivered", plane.messages_per_cpu_s, "messages/CPU-s")
     times = plane.messages_per_cpu_s // max(1, reference.messages_per_cpu_s)
     yield BenchFigure(f"{name}: against the reference", times, "times")
+    if plane.agents == MAIN_AGENTS:
+        yield BenchFigure(f"{name}: a message", plane.message_ns, "ns")
+        yield BenchFigure(
+            f"{name}: of the bare loop", 100 * plane.message_ns // bare.message_ns, "%"
+        )
     yield BenchFigure(f"{name}: peak memory", plane.peak_memory_bytes >> 20, "MiB")
 
 
@@ -234,15 +251,55 @@ def measure_reference(
     return _agents(Reference, agents, seconds, warm_up_s)
 
 
+def measure_bare_loop(seconds: int = 10) -> Speed:
+    """Measure the plane's draws and accesses to memory, without the plane."""
+    from sim.world.agents.kernels.bare_loop import bare_cell, bare_state
+
+    state, cells = bare_state(), SECOND_NS // GRID_NS
+    for cell in range(cells):
+        bare_cell(state, cell)
+    before, start_ns = int(state.latencies.sum()), time.process_time_ns()
+    for cell in range(cells, cells * (1 + seconds)):
+        bare_cell(state, cell)
+    return Speed(
+        cpu_ns=time.process_time_ns() - start_ns,
+        simulated_ns=seconds * SECOND_NS,
+        messages=int(state.latencies.sum()) - before,
+        peak_memory_bytes=peak_memory_bytes(),
+    )
+
+
+def whole_run_figures(agents: int, seconds: int) -> list[BenchFigure]:
+    """Run validators, agents and recorder together; time it from the warm-up to the last second."""
+    marks: dict[int, tuple[int, int]] = {}
+
+    def mark(progress: Progress) -> None:
+        marks[progress.simulated_ns] = time.monotonic_ns(), time.process_time_ns()
+
+    end_ns = (WARM_UP_S + seconds) * SECOND_NS
+    with TemporaryDirectory() as out:
+        run(replace(_with_agents(agents), duration_ns=end_ns), out, progress=mark)
+    wall_ns, cpu_ns = map(sub, marks[end_ns], marks[WARM_UP_S * SECOND_NS])
+    name = f"whole run, {agents:,} agents"
+    return [
+        BenchFigure(f"{name}: a simulated minute", wall_ns * 60 // seconds // 10**6, "ms"),
+        BenchFigure(f"{name}: two cores busy", 50 * cpu_ns // wall_ns, "%"),
+        BenchFigure(f"{name}: peak memory", peak_memory_bytes() >> 20, "MiB"),
+    ]
+
+
+def _with_agents(count: int) -> Scenario:
+    job = main_job()
+    assert job.agents is not None
+    return replace(job, agents=replace(job.agents, count=count))
+
+
 def _agents(
     make: type[AgentPlane | Reference], agents: int, seconds: int, warm_up_s: int
 ) -> PlaneSpeed:
     """Advance a plane on its grid; what a validator holds is committed twice a second."""
     chance = Chance(1, 0)
-    job = main_job()
-    assert job.agents is not None
-    asked = replace(job, agents=replace(job.agents, count=agents))
-    plane = make(*plane_of(asked, chance), chance)
+    plane = make(*plane_of(_with_agents(agents), chance), chance)
     _drive(plane, 0, warm_up_s)
     before = plane.counters()
     with rare_collections():

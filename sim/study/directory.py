@@ -18,7 +18,7 @@ HOTTEST = 5
 
 @dataclass(frozen=True, slots=True)
 class HotHost:
-    """A host of the registry. `share_ppm`: of all operations; `peak_per_s`: in its worst second."""
+    """A host of the registry. `share_ppm`: of all operations; `peak_per_s`: in its worst step."""
 
     node: int
     operations: int
@@ -42,7 +42,9 @@ def table_state(metrics: Mapping[str, int | None]) -> str | None:
     )
 
 
-def hot_hosts(run: Run, point: int, replicate: int, count: int = HOTTEST) -> list[HotHost]:
+def hot_hosts(
+    run: Run, point: int, replicate: int, count: int = HOTTEST, step_s: int = 1
+) -> list[HotHost]:
     """Return the hosts that served most reads and writes, the busiest first."""
     served = (
         run.table("registry", point=point, replicate=replicate)
@@ -56,4 +58,7 @@ def hot_hosts(run: Run, point: int, replicate: int, count: int = HOTTEST) -> lis
     )
     whole = int(served["operations"].sum())
     rows = served.head(count).select("node", "operations", "peak").rows()
-    return [HotHost(n, operations, operations * 10**6 // whole, p) for n, operations, p in rows]
+    return [
+        HotHost(n, operations, operations * 10**6 // whole, p // step_s)
+        for n, operations, p in rows
+    ]

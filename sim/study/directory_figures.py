@@ -40,14 +40,14 @@ def registry(data: RunData) -> Figure | None:
     for (event, words), colour in zip(EVENTS.items(), COLOURS, strict=False):
         counts = data.by_second(rows.filter(event=event), "count")
         if counts.any():
-            seconds = np.arange(data.seconds + 1)
-            top.stairs(counts, seconds, baseline=None, color=colour, lw=1.3, label=words)
+            top.stairs(counts, data.edges, baseline=None, color=colour, lw=1.3, label=words)
     top.set_yscale("symlog", linthresh=1)
     highest = top.get_ylim()[1] * 1_000
     top.set(ylim=(0, highest), yticks=[tick for tick in _TICKS if tick <= highest])
     top.yaxis.set_major_formatter(thousands)
     top.minorticks_off()
-    top.set(xlim=(0, data.seconds), xlabel="simulated time (s)", ylabel="a second")
+    data.time_axis(top)
+    top.set_ylabel("a second")
     top.set_title("The registry, and its load by host")
     top.legend(loc="upper right", ncols=2, fontsize=6.5)
     share = np.array([host.share_ppm for host in hosts]) / 1e4

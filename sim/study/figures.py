@@ -39,6 +39,11 @@ FAINT = "#0a0b0c"
 _NS = 1e9
 _CAPTION_INCHES = 0.1
 """Room for the caption below the axes."""
+_MOST_STEPS = 900
+_TIME_UNITS = ((4 * 3_600, "h", 3_600), (_MOST_STEPS, "min", 60), (0, "s", 1))
+"""For runs of more than so many seconds: the unit of time, and its seconds."""
+_MOST_DOTS = 2_000
+"""Blocks that are drawn one by one."""
 _STYLE = Path(__file__).with_name("house.mplstyle")
 
 
@@ -185,11 +190,30 @@ class RunData:
         """What every figure of the replicate states."""
         return f"{self.scenario.name}: seed {self.scenario.seed}, replicate {self.replicate}"
 
+    @property
+    def edges(self) -> F64:
+        """The seconds between which curves show means: each, or whole minutes in a long run."""
+        step = self.scenario.record.step_s
+        if self.seconds > _MOST_STEPS * step:
+            step *= -(-60 // step)
+        return np.append(np.arange(0.0, self.seconds, step), self.seconds)
+
     def by_second(self, rows: pl.DataFrame, column: str) -> F64:
-        """Return a column added up by the column `second`, 0 where there are no rows."""
-        totals = np.zeros(self.seconds)
-        np.add.at(totals, rows["second"].to_numpy(), rows[column].to_numpy())
-        return totals
+        """Return a column's mean a second between the `edges`, 0 where there are no rows."""
+        edges = self.edges
+        totals = np.zeros(len(edges) - 1)
+        np.add.at(totals, rows["second"].to_numpy() // int(edges[1]), rows[column].to_numpy())
+        return totals / np.diff(edges)
+
+    def time_axis(self, axis: Axes, note: str = "") -> None:
+        """Label an axis that is drawn in seconds: in minutes or hours, if the run is long."""
+        from matplotlib.ticker import MaxNLocator
+
+        _, unit, size = next(each for each in _TIME_UNITS if self.seconds > each[0])
+        if size > 1:
+            ticks = MaxNLocator(8, steps=[1, 2, 3, 5, 10]).tick_values(0, self.seconds / size)
+            axis.set_xticks([tick * size for tick in ticks], map(thousands, ticks))
+        axis.set(xlim=(0, self.seconds), xlabel=f"simulated time ({unit}){note}")
 
 
 Draw = Callable[[RunData], "Figure | None"]
@@ -269,11 +293,11 @@ def throughput(data: RunData) -> Figure | None:
     figure, axes = new_figure(data.caption, 2, sharex=True)
     for axis, kind, colour in zip(axes, ("message", "transaction"), COLOURS, strict=False):
         counts = data.by_second(rows.filter(kind=kind), "messages")
-        axis.stairs(counts, np.arange(data.seconds + 1), baseline=None, color=colour, lw=1.4)
+        axis.stairs(counts, data.edges, baseline=None, color=colour, lw=1.4)
         axis.set(ylim=(0, counts.max() * 1.3 + 1), ylabel=f"{kind}s / s")
         axis.yaxis.set_major_formatter(thousands)
     axes[0].set_title("Agents' throughput: delivered, and committed")
-    axes[-1].set(xlabel="simulated time (s)", xlim=(0, data.seconds))
+    data.time_axis(axes[-1])
     _shade_disturbances(data, axes, axes[0])
     return figure
 
@@ -295,19 +319,34 @@ def consensus(data: RunData) -> Figure | None:
     )
     for column, label, colour in stages:
         took = (blocks[column].to_numpy() - proposed) / 1e6
-        latencies.plot(proposed / _NS, took, ".", markersize=3, color=colour, label=label)
+        if len(took) > _MOST_DOTS:
+            _draw_spread(latencies, data.edges, proposed / _NS, took, colour, label)
+        else:
+            latencies.plot(proposed / _NS, took, ".", markersize=3, color=colour, label=label)
     latencies.set(ylim=(0, latencies.get_ylim()[1] * 1.5), ylabel="latency (ms)")
-    latencies.set_title("Blocks: latency, and the quorum that they need")
+    shown = "median and longest latency" if blocks.height > _MOST_DOTS else "latency"
+    latencies.set_title(f"Blocks: {shown}, and the quorum that they need")
     latencies.legend(loc="upper right", ncols=2, handletextpad=0.1, columnspacing=0.8)
     epochs = data.table("epochs").sort("epoch").collect()
     quorum = (epochs["quorum"].to_numpy() / epochs["total_weight"].to_numpy()) * 100
     starts = epochs["started_ns"].to_numpy() / _NS
     quorums.step([*starts, data.seconds], [*quorum, quorum[-1]], where="post", color=COLOURS[2])
-    quorums.plot(starts, quorum, "|", color=COLOURS[2], markersize=6)
-    quorums.set(ylim=(60, 96), yticks=[67, 75, 82], ylabel="quorum (%)", xlim=(0, data.seconds))
-    quorums.set_xlabel("simulated time (s); ticks: epochs")
+    if few := len(starts) <= 100:
+        quorums.plot(starts, quorum, "|", color=COLOURS[2], markersize=6)
+    quorums.set(ylim=(60, 96), yticks=[67, 75, 82], ylabel="quorum (%)")
+    data.time_axis(quorums, "; ticks: epochs" * few)
     _shade_disturbances(data, (latencies, quorums), quorums)
     return figure
+
+
+def _draw_spread(axis: Axes, edges: F64, x: F64, y: F64, colour: str, label: str) -> None:
+    """Draw the median of the values between two edges, and a band up to the largest."""
+    rows = pl.DataFrame({"step": edges[1:].searchsorted(x), "y": y})
+    found = rows.group_by("step").agg(median=pl.col("y").median(), most=pl.col("y").max())
+    median, most = np.full((2, len(edges) - 1), np.nan)
+    median[found["step"]], most[found["step"]] = found["median"], found["most"]
+    axis.stairs(most, edges, baseline=median, fill=True, color=colour, alpha=0.25, linewidth=0)
+    axis.stairs(median, edges, baseline=None, color=colour, lw=1.2, label=label)
 
 
 @style()
@@ -316,7 +355,7 @@ def latency(data: RunData) -> Figure | None:
     if not data.has("latency"):
         return None
     by_bucket = data.table("latency").group_by("kind", "bucket").agg(pl.col("count").sum())
-    rows = by_bucket.sort("kind", "bucket").collect()
+    rows = by_bucket.collect(engine="streaming").sort("kind", "bucket")
     ends: list[float] = []
     lone: list[float] = []
     figure, (axis,) = new_figure(data.caption)
@@ -375,7 +414,7 @@ def weights(data: RunData) -> Figure | None:
 
 
 def utilisation(data: RunData) -> pl.DataFrame:
-    """Return for each class of station: mean and largest utilisation of a second, in per cent.
+    """Return for each class of station: mean and largest utilisation of a step, in per cent.
 
     Columns: class, lane, mean, p99, largest, station (where the largest was), second, waited_ms
     (mean wait of a job), dropped.
@@ -385,14 +424,16 @@ def utilisation(data: RunData) -> pl.DataFrame:
     parts = []
     for (name, lane), group in rows.group_by(["class", "lane"], maintain_order=True):
         capacity = known.get((str(name), str(lane)), 1) * _NS
-        share = group["busy_ns"].to_numpy() / capacity * 100
+        busy = group["busy_ns"].to_numpy() / capacity * 100
+        left_s = data.seconds - group["second"].to_numpy()
+        share = busy / np.clip(left_s, 1, data.scenario.record.step_s)
         top = int(share.argmax())
         waited, served = (int(group[column].sum()) for column in ("waited_ns", "served"))
         parts.append(
             {
                 "class": str(name),
                 "lane": str(lane),
-                "mean": float(share.sum() / (group["station"].n_unique() * data.seconds)),
+                "mean": float(busy.sum() / (group["station"].n_unique() * data.seconds)),
                 "p99": float(np.quantile(share, 0.99)),
                 "largest": float(share[top]),
                 "station": int(group["station"][top]),
@@ -412,7 +453,10 @@ def stations(data: RunData) -> Figure | None:
     rows = utilisation(data)
     figure, (axis,) = new_figure(data.caption)
     places = np.arange(rows.height)[::-1]
-    bars = (("largest", "busiest second", 0.2, COLOURS[1]), ("mean", "mean", -0.2, COLOURS[0]))
+    bars = (
+        ("largest", f"busiest {data.scenario.record.step_name}", 0.2, COLOURS[1]),
+        ("mean", "mean", -0.2, COLOURS[0]),
+    )
     for column, label, shift, colour in bars:
         axis.barh(places + shift, rows[column], 0.38, color=colour, label=label)
         for place, share in zip(places, rows[column], strict=True):
@@ -447,10 +491,11 @@ def traffic(data: RunData) -> Figure | None:
     ]
     labels = [*(name.replace("_", " ") for name in shown), f"{len(rest)} more"]
     figure, (axis,) = new_figure(data.caption)
-    middles = np.arange(data.seconds) + 0.5
+    middles = (data.edges[:-1] + data.edges[1:]) / 2
     axis.stackplot(middles, stacks, colors=COLOURS, labels=labels, alpha=0.85)
-    axis.set(xlim=(0, data.seconds), ylim=(0, np.sum(stacks, axis=0).max() * 1.75))
-    axis.set(xlabel="simulated time (s)", ylabel="offered (Gbit/s)", title="Traffic by kind")
+    data.time_axis(axis)
+    axis.set(ylim=(0, np.sum(stacks, axis=0).max() * 1.75))
+    axis.set(ylabel="offered (Gbit/s)", title="Traffic by kind")
     axis.legend(loc="upper center", ncols=2, fontsize=6.2, columnspacing=0.8)
     return figure
 
@@ -479,6 +524,7 @@ def pair_quantiles(data: RunData, percent: int) -> pl.DataFrame:
         .filter(kind="message")
         .group_by(*pair, "bucket")
         .agg(pl.col("count").sum())
+        .collect(engine="streaming")
         .sort("bucket")
         .with_columns(
             below=pl.col("count").cum_sum().over(*pair), whole=pl.col("count").sum().over(*pair)
@@ -486,7 +532,6 @@ def pair_quantiles(data: RunData, percent: int) -> pl.DataFrame:
         .filter(100 * pl.col("below") >= percent * pl.col("whole"))
         .group_by(*pair)
         .agg(pl.col("bucket").min())
-        .collect()
         .select(
             *pair,
             latency_ns=pl.col("bucket").map_elements(
@@ -585,7 +630,8 @@ def events(data: RunData) -> Figure | None:
         if place and lane.group != shown[place - 1].group:
             axis.axhline(place - 0.5, color=COLOURS[6], linewidth=0.6)
     axis.set_yticks(range(len(shown)), [lane.name for lane in shown], fontsize=6)
-    axis.set(ylim=(len(shown) - 0.4, -0.6), xlim=(0, data.seconds), xlabel="simulated time (s)")
+    axis.set(ylim=(len(shown) - 0.4, -0.6))
+    data.time_axis(axis)
     axis.grid(visible=False, axis="y")
     groups = ", ".join(dict.fromkeys(lane.group for lane in shown)).capitalize()
     axis.set_title(f"{groups} over time" + (f" ({rest} more later)" if rest else ""))

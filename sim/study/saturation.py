@@ -35,8 +35,8 @@ class ClassLoad:
     """One class of stations in one replicate. Utilisations are in millionths of all servers.
 
     `mean_ppm`: of all its stations; `sustained_ppm`: of its busiest station; both after the
-    warm-up. `peak_ppm`: the busiest second of any. `node`: the busiest station's validator, -1 for
-    blocks, which have none.
+    warm-up. `peak_ppm`: the busiest second, or step, of any. `node`: the busiest station's
+    validator, -1 for blocks, which have none.
     """
 
     station: str
@@ -71,7 +71,8 @@ def class_loads(
     `scenario`: the one of that point.
     """
     seconds = -(-scenario.duration_ns // _SECOND_NS)
-    first = int(seconds * WARM_UP_SHARE)
+    step_s = min(scenario.record.step_s, seconds)
+    first = int(seconds * WARM_UP_SHARE) // step_s * step_s
     regions = validator_regions(scenario)
     known = servers_of(scenario)
     # The last second may be a part of one.
@@ -99,7 +100,9 @@ def class_loads(
                 str(lane),
                 int(each["busy_ns"].sum()) * _MILLIONTHS // (whole * group["station"].n_unique()),
                 int(each["busy_ns"][top]) * _MILLIONTHS // whole,
-                int(group["busy_ns"].to_numpy().max()) * _MILLIONTHS // (capacity * _SECOND_NS),
+                int(group["busy_ns"].to_numpy().max())
+                * _MILLIONTHS
+                // (capacity * step_s * _SECOND_NS),
                 node,
                 regions[node],
                 _by_region(each, regions, whole),

@@ -7,7 +7,7 @@ from typing import Any, NamedTuple, Protocol
 
 from sim.protocol.types import PayloadRef
 from sim.world.agents import changes
-from sim.world.agents.kinds import GRID_NS, PPM
+from sim.world.agents.kinds import GRID_NS, PPM, SECOND_NS
 from sim.world.agents.plane import AgentPlane
 from sim.world.agents.tables import Counters, Drained
 from sim.world.chance import Chance, mix
@@ -45,11 +45,14 @@ class Plane(Protocol):
     def counters(self) -> Counters: ...
 
 
-def run_script(plane: Plane, case: Case, slices_ns: int = 0, ahead: bool = False) -> list[Any]:
+def run_script(
+    plane: Plane, case: Case, slices_ns: int = 0, ahead: bool = False, thread: bool = False
+) -> list[Any]:
     """Run a case; return all that the plane answered.
 
     `slices_ns`: advance in steps of this length; 0: from one entry of the script to the next.
     `ahead`: promise that no fault comes before the next one in the script.
+    `thread`: let one solve up to that fault, or to the end of the second, as the engine does.
     """
     answers: list[Any] = []
     now = 0
@@ -62,8 +65,10 @@ def run_script(plane: Plane, case: Case, slices_ns: int = 0, ahead: bool = False
         horizon = later if ahead else None
         while now < target_ns:
             step_ns = min(target_ns, now + slices_ns) if slices_ns else target_ns
-            if case.parameters.metered:
+            if case.parameters.metered or thread:
                 step_ns = min(step_ns, (now // GRID_NS + 1) * GRID_NS)
+            if thread and plane.now_ns == now and now % GRID_NS == 0 and not plane.is_ahead:
+                plane.solve_ahead(min(later, (now // SECOND_NS + 1) * SECOND_NS))
             now = step_ns
             plane.advance(now, horizon)
             if case.parameters.metered and now % GRID_NS == 0:

@@ -68,8 +68,15 @@ MUST_OCCUR = (
     "crash_with_queue_at_relay_uplink",
     "crash_with_queue_at_relay_downlink",
     "place_used_again",
+    "in_a_thread",
 )
-"""Counted by the reference over all cases; the last by the columns."""
+"""Counted by the reference over all cases; the last two by the columns."""
+WAYS = (
+    (0, False, False, 0),
+    (100 * MS, True, False, 2),
+    (0, True, True, 2),
+    (7 * MS + 1, False, False, 2),
+)
 
 
 def compare(case: Case, seen: Counter[str]) -> None:
@@ -78,13 +85,14 @@ def compare(case: Case, seen: Counter[str]) -> None:
     expected = run_script(reference, case)
     seen.update(reference.ledgers.notes)
     tables = rows(reference.drain(final=True))
-    for slices_ns, ahead, places in ((0, False, 0), (100 * MS, True, 2), (7 * MS + 1, False, 2)):
+    for slices_ns, ahead, thread, places in WAYS:
         with pytest.MonkeyPatch.context() as patch:
             if places:
                 # So few that they are used again and again.
                 patch.setattr(book, "_FIRST_PLACES", places)
             plane = AgentPlane(case.parameters, case.network, chance)
-        answers = run_script(plane, case, slices_ns, ahead)
+        answers = run_script(plane, case, slices_ns, ahead, thread)
+        seen["in_a_thread"] += plane._ahead_ns > 0
         if places:
             assert settled(answers) == settled(expected)
         else:

@@ -80,4 +80,4 @@ def test_all_figures_of_the_command() -> None:
     assert all(isinstance(figure, BenchFigure) and figure.value > 0 for figure in figures)
     for figure in figures:
         print(f"\n{figure.what:<60} {figure.value:>14,} {figure.unit}", end="")
-    assert len({figure.what for figure in figures}) == len(figures) == 10
+    assert len({figure.what for figure in figures}) == len(figures) == 14

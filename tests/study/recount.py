@@ -116,6 +116,7 @@ def _open(agents: pl.DataFrame, ended: int, kind: str) -> Iterator[tuple[int, in
     """
     rows = agents.filter(pl.col("kind") == kind)
     stored = int(rows.filter(pl.col("outcome") == "stored")["messages"].sum())
+    stored -= int(rows.filter(pl.col("reason") == "expired")["messages"].sum())
     refused = pl.col("reason").is_in(REFUSED.split()) & (pl.lit(kind) == "message")
     excused = int(rows.filter(refused, pl.col("outcome") == "dropped")["messages"].sum())
     rows = rows.filter(~(refused & (pl.col("outcome") == "dropped")))

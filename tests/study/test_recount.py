@@ -15,6 +15,7 @@ from tests.study.recount import quorum_times, recount, table_reader
 
 SCENARIOS = Path(__file__).resolve().parents[2] / "scenarios"
 SHIPPED = sorted(str(p.relative_to(SCENARIOS))[:-5] for p in SCENARIOS.glob("**/*.yaml"))
+SHORTENED = {"a_day": ["duration=30s", "record.step=1s"]}
 SEVEN = {"count": 7, "placement": [WEST]}
 
 
@@ -77,7 +78,7 @@ def _messages_add_up(done: Ran) -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("name", SHIPPED)
 def test_the_recount_finds_the_same_figures_in_shipped_scenarios(name: str, tmp_path: Path) -> None:
-    scenario = load_scenario(SCENARIOS / f"{name}.yaml")
+    scenario = load_scenario(SCENARIOS / f"{name}.yaml", SHORTENED.get(name, []))
     assert not differences(run(scenario, tmp_path))
 
 

@@ -10,6 +10,7 @@ from typing import Any
 
 from sim.engine.genesis import Census, validator_regions
 from sim.scenario.model import Scenario
+from sim.scenario.offered import longitude_udeg
 from sim.scenario.protocols import Constant, Normal
 from sim.scenario.recording import Record
 from sim.scenario.rules.agents import DEFAULT_ALPHA
@@ -114,6 +115,7 @@ def plane_parameters(
         metered=network.lanes == "shared",
         sample_ppm=_sample_ppm(scenario.record),
         assaults=assaults,
+        longitudes_udeg=tuple(longitude_udeg(scenario, region) for region in tables.regions),
     )
 
 

@@ -112,6 +112,7 @@ class Reference:
         while self.next_cell * GRID_NS < now_ns:
             start_ns = self.next_cell * GRID_NS
             self._run_to(start_ns)
+            self._expire(start_ns)
             self.registry.publish(start_ns)
             cell = self.workload.cell(self.next_cell)
             rows = zip(*(column.tolist() for column in cell), strict=True)
@@ -122,6 +123,7 @@ class Reference:
             self.next_cell += 1
         self._run_to(now_ns)
         if now_ns % GRID_NS == 0:
+            self._expire(now_ns)
             self.registry.publish(now_ns)
 
     def apply(self, change: Change) -> None:
@@ -403,6 +405,13 @@ class Reference:
             else:
                 rows.append((m, host, self.env.now, event))
                 self.ledgers.count(m, self.env.now, STORED)
+
+    def _expire(self, now_ns: int) -> None:
+        if self.p.expires_at(now_ns):
+            for rows in self.stored.values():
+                while rows and now_ns - rows[0][2] > self.p.store.ttl_ns:
+                    rows.pop(0)[3].fail(Lost(kinds.EXPIRED))
+            self._run_to(now_ns)
 
     # -- faults -------------------------------------------------------------------------------
 

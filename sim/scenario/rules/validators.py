@@ -243,6 +243,12 @@ def _times(
                 yield (*section, index, end), message
 
 
+@needs("record")
+def _step(record: Record) -> Iterator[Finding]:
+    if (record.step_ns or 0) % 1_000_000_000:
+        yield ("record", "step"), "is no whole number of seconds"
+
+
 @needs("duration", "record")
 def _window(duration: int, record: Record) -> Iterator[Finding]:
     window = record.window

@@ -15,7 +15,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from sim.world.agents.directory_settings import Directory
-from sim.world.agents.kinds import PPM
+from sim.world.agents.kinds import GRID_NS, PPM
 from sim.world.agents.settings import (
     AccessClass,
     Admission,
@@ -240,6 +240,13 @@ class PlaneParameters:
     """Whether bits on links are booked by grid cell, for lanes that lend each other capacity."""
     assaults: tuple[Assault, ...] = ()
     """What adversaries can do; `changes.Attack` turns each on and off."""
+    longitudes_udeg: tuple[int, ...] = ()
+    """By region, for arrivals by the local clock."""
+
+    def expires_at(self, now_ns: int) -> bool:
+        """Return whether stores drop what has expired now: they do every 16th of their `ttl`."""
+        ttl_ns = self.store.ttl_ns
+        return 0 < ttl_ns < now_ns and now_ns % (-(-ttl_ns // (16 * GRID_NS)) * GRID_NS) == 0
 
     @property
     def agents(self) -> int:

@@ -136,6 +136,10 @@ class Diurnal:
     """Length of one swing."""
     peak_ns: Annotated[int, duration("0 s", "7 d")] = 0
     """When the rate is highest, after the start of the run."""
+    clock: Literal["local"] | None = None
+    """`local`: `peak` is the solar time in the sender's region, and the run starts at midnight UTC:
+    15 degrees further west, the peak comes a 24th of the period later. Left out, all peak at
+    once."""
 
 
 @settings
@@ -365,8 +369,9 @@ class Store:
 
     messages_per_agent: Annotated[int, Count(0, 1_000_000)] = 100
     """Messages an agent; more are dropped, with that reason."""
-    ttl_ns: Annotated[int, duration("0 s", "365 d")] = 0
-    """Age at which a message is dropped at its agent's return; `0 s`: never."""
+    ttl_ns: Annotated[int, duration("0 s", "365 d")] = 300_000_000_000
+    """How long a message is kept for its agent; then it is dropped as `expired`. `0 s`: for ever,
+    and memory grows until all stores are full."""
     release_delay_ns: Annotated[int, duration("100 ms", "10 min")] = 100_000_000
     """Time between an agent's return and the release of what was kept."""
 

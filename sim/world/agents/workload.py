@@ -71,10 +71,11 @@ def part(columns: Arrivals, first: int, last: int) -> Arrivals:
 
 def retain(columns: Arrivals, stays: NDArray[np.bool_]) -> Arrivals:
     """Move the entries that stay to the front; return a view of them."""
-    kept = part(columns, 0, int(np.count_nonzero(stays)))
+    places = np.flatnonzero(stays)
+    kept = part(columns, 0, len(places))
     pairs: Iterable[tuple[NDArray[Any], NDArray[Any]]] = zip(columns, kept, strict=True)
     for column, front in pairs:
-        front[:] = column[stays]
+        front[:] = column.take(places)
     return kept
 
 
@@ -110,6 +111,8 @@ class WorkloadDraws:
     ) -> None:
         self._parameters = parameters
         self._region = np.ascontiguousarray(population.region)
+        self._east = np.array(parameters.longitudes_udeg) / 360e6
+        """By region: the part of a day by which its clock is ahead."""
         self._chance = chance
         self._agents = parameters.agents
         self._starts = np.concatenate(([0], np.cumsum(parameters.placement))).astype(np.int64)
@@ -194,7 +197,7 @@ class WorkloadDraws:
     def _poisson(self, traffic: Traffic, name: str, number: int, factor_ppm: int) -> int:
         """Draw a number of arrivals under `name`, at `factor_ppm` of the kind's highest rate."""
         rng = self._chance.stream(f"agents/workload/{name}/{number}")
-        mean = self._senders(traffic)[1] * _peak_nhz(traffic) * GRID_NS / _NHZ_NS
+        mean = self._senders(traffic)[1] * self._highest_nhz(traffic, number) * GRID_NS / _NHZ_NS
         return int(rng.poisson(mean * (factor_ppm / PPM)))
 
     def _senders(self, traffic: Traffic) -> tuple[int, int]:
@@ -248,8 +251,8 @@ class WorkloadDraws:
         if isinstance(traffic.arrivals, Bursts | Diurnal):
             thin = np.empty(len(columns.time_ns), dtype=np.int64)
             draw_uniform(key, number, THIN, 0, PPM, thin)
-            rates = self._rates(traffic, columns.time_ns)
-            columns = retain(columns, thin * (_peak_nhz(traffic) / PPM) < rates)
+            rates = self._rates(traffic, number, columns)
+            columns = retain(columns, thin * (self._highest_nhz(traffic, number) / PPM) < rates)
         columns.kind[:] = traffic.kind
         columns.size_bytes[:] = traffic.size_bytes
         if traffic.size_spread_bytes:
@@ -260,17 +263,26 @@ class WorkloadDraws:
             return retain(columns, np.isin(self._region[columns.source], draft.regions))
         return columns
 
-    def _rates(self, traffic: Traffic, time_ns: I64) -> NDArray[np.float64]:
+    def _highest_nhz(self, traffic: Traffic, number: int) -> float:
+        """Return the rate at which a cell is drawn: by the local clock, quiet hours draw less."""
+        if isinstance(traffic.arrivals, Diurnal) and traffic.arrivals.clock:
+            return float(self._local_rates(traffic.arrivals, number).max())
+        return _peak_nhz(traffic)
+
+    def _local_rates(self, arrivals: Diurnal, number: int) -> NDArray[np.float64]:
+        """Return the rate (nHz) of each region in the middle of a cell."""
+        return _daily(arrivals, (number + 0.5) * GRID_NS + self._east * arrivals.period_ns)
+
+    def _rates(self, traffic: Traffic, number: int, columns: Arrivals) -> NDArray[np.float64]:
         """Rate (nHz) at each arrival's time, for thinning (Lewis and Shedler 1979)."""
-        arrivals = traffic.arrivals
+        arrivals, time_ns = traffic.arrivals, columns.time_ns
         if isinstance(arrivals, Bursts):
             burst = self._bursts[traffic.kind].burst_at(time_ns)
             return np.where(burst, float(arrivals.burst_rate_nhz), float(arrivals.rate_nhz))
         assert isinstance(arrivals, Diurnal)
-        since_peak = (time_ns - arrivals.peak_ns) % arrivals.period_ns
-        angle = since_peak * (2.0 * math.pi / arrivals.period_ns)
-        swing = 1.0 + arrivals.amplitude_ppm / PPM * np.cos(angle)
-        return np.asarray(arrivals.rate_nhz * swing, dtype=np.float64)
+        if arrivals.clock:
+            return self._local_rates(arrivals, number).take(self._region.take(columns.source))
+        return _daily(arrivals, time_ns)
 
     def _targets(self, traffic: Traffic, number: int, columns: Arrivals, key: np.uint64) -> None:
         target = columns.target
@@ -307,6 +319,14 @@ class WorkloadDraws:
             table = alias_table(weights / weights.sum())
             self._alias[exponent_micro] = table
         return where, table
+
+
+def _daily(arrivals: Diurnal, time_ns: NDArray[Any]) -> NDArray[np.float64]:
+    """Return the rate (nHz) at some times."""
+    since_peak = (time_ns - arrivals.peak_ns) % arrivals.period_ns
+    angle = since_peak * (2.0 * math.pi / arrivals.period_ns)
+    swing = 1.0 + arrivals.amplitude_ppm / PPM * np.cos(angle)
+    return np.asarray(arrivals.rate_nhz * swing, dtype=np.float64)
 
 
 def _peak_nhz(traffic: Traffic) -> float:

@@ -179,7 +179,7 @@ def records(array: NDArray[Any]) -> NDArray[Any]:
 
 
 def line_dtype(*fields: tuple[str, Any], itemsize: int = LINE_BYTES) -> np.dtype[Any]:
-    """Return the record of `fields`, padded to cache lines or a part of one that is a power of two.
+    """Return the record of `fields`, padded to `itemsize`: by default a cache line.
 
     Raises ValueError if longer.
     """

@@ -34,6 +34,7 @@ from sim.world.agents.kernels.resolve import (
     limited,
     shard_pass,
 )
+from sim.world.agents.kernels.shelf import release, store
 from sim.world.agents.kernels.stations import Completions, arrive, refused, start_waiting
 from sim.world.agents.kernels.transit import (
     ask_for_batch,
@@ -75,7 +76,6 @@ from sim.world.kernels.shared import (
     schedule,
     take_by_station,
     take_due,
-    take_free,
 )
 
 
@@ -403,25 +403,6 @@ def last_mile(plane: Any, slot: int, t: int, t1: int, access_class: int, j: int)
         schedule(plane.pending, state.LAST_MILE, t + delay, slot, 0, 0)
 
 
-@inlined
-def store(plane: Any, slot: int, t: int) -> None:
-    """Keep a message for its offline receiver, if there is room for it."""
-    message = plane.messages.row[slot]
-    agent = plane.people[message.target]
-    if agent.stored >= plane.constants[0].store_limit:
-        lose(plane, slot, t, kinds.STORE_FULL)
-        return
-    agent.stored += 1
-    plane.counts.kept[MESSAGE] += 1
-    count_message(plane, message, state.STORED_COLUMN)
-    place = take_free(plane.shelf)
-    plane.shelf.row[place] = message
-    plane.shelf.row[place].arrival_ns = t
-    plane.shelf.row[place].following = agent.stored_head
-    agent.stored_head = place
-    give_back(plane.messages, slot)
-
-
 @passed
 def session_pass(plane: Any, t0: int, t1: int) -> None:
     """Toggle the sessions that end by `t1`; serve those who are back."""
@@ -447,23 +428,8 @@ def session_pass(plane: Any, t0: int, t1: int) -> None:
 @passed
 def returned(plane: Any, index: int, t: int, number: int) -> None:
     """Release what is stored for an agent that came back at `t`, and renew its lease."""
-    agent, constants = plane.people[index], plane.constants[0]
-    place = agent.stored_head
-    plane.counts.kept[MESSAGE] -= agent.stored
-    agent.stored_head = -1
-    agent.stored = 0
-    while place >= 0:
-        slot = take_free(plane.messages)
-        plane.messages.row[slot] = plane.shelf.row[place]
-        give_back(plane.shelf, place)
-        message, ttl_ns = plane.messages.row[slot], constants.store_ttl_ns
-        following = message.following
-        if ttl_ns > 0 and t - message.arrival_ns > ttl_ns:
-            lose(plane, slot, t, kinds.EXPIRED)
-        else:
-            due = t + constants.release_delay_ns
-            schedule(plane.pending, state.EGRESS, due, slot, message.station, 0)
-        place = following
+    constants = plane.constants[0]
+    release(plane, index, t)
     if constants.renew_within_ns > 0:
         bits = mix64(plane.draw[0].return_, index, number)
         due = t + GRID_NS + modulo64(bits, constants.renew_within_ns)

@@ -1,0 +1,131 @@
+"""Sums by step instead of by second (`record.step`), on the way to the recorder.
+
+Alert rules have seen each second before, and what backlogs and ages follow from stays by second, in
+the table `flows`: no metric, alert or verdict depends on the step.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from typing import Any
+
+import numpy as np
+
+from sim.record.digests import REDUCE
+from sim.record.recorder import Sink
+from sim.record.tables import Table, table_of
+from sim.world.chance import I64
+
+STEPPED = frozenset(
+    ("traffic", "latency", "stations", "lookups", "lookup_latency", "registry", "batches")
+)
+_SECOND_NS = 1_000_000_000
+
+
+class _CodedSums:
+    """Rows of the agents' plane, merged by key while their words are still small integers."""
+
+    def __init__(self, table: Table, columns: Mapping[str, Any]) -> None:
+        self._words = {name: word for name, word in columns.items() if isinstance(word, str)}
+        self._names = [name for name in table.keys[1:] if name not in self._words]
+        self._shape = (1 << 62 // len(self._names),) * len(self._names)
+        self._merges = {c.name: REDUCE[c.merge] for c in table.columns if c.merge != "key"}
+        self._keys: I64 = np.array([1 << 62])
+        """Ascending; the last one is above all and stands for no row."""
+        self._sums = {name: np.zeros(1, np.int64) for name in self._merges}
+
+    def add(self, columns: Mapping[str, Any]) -> None:
+        keys = np.ravel_multi_index([columns[name] for name in self._names], self._shape)
+        places = self._keys.searchsorted(keys)
+        new = np.unique(keys[self._keys[places] != keys])
+        if len(new):
+            at = self._keys.searchsorted(new)
+            self._keys = np.insert(self._keys, at, new)
+            self._sums = {name: np.insert(sums, at, 0) for name, sums in self._sums.items()}
+            places += new.searchsorted(keys)
+        for name, merge in self._merges.items():
+            merge.at(self._sums[name], places, columns[name])
+
+    def columns(self, second: int) -> dict[str, Any]:
+        keys = zip(self._names, np.unravel_index(self._keys[:-1], self._shape), strict=True)
+        sums = {name: each[:-1] for name, each in self._sums.items()}
+        return {"second": second, **self._words, **dict(keys), **sums}
+
+
+class SteppedRecorder:
+    """Stands before a recorder, and gives each row the first second of its step."""
+
+    def __init__(self, recorder: Sink, step_s: int) -> None:
+        self._recorder, self._step_s = recorder, step_s
+        self.keeps = recorder.keeps
+        self._open: dict[str, _CodedSums] = {}
+        self._first = 0
+        """The first second of the step that is open."""
+
+    def _floor(self, second: int) -> int:
+        return second - second % self._step_s
+
+    def append(self, table: str, columns: Mapping[str, Any]) -> None:
+        """Add rows of the agents' plane, or of a table that has no steps."""
+        if table not in STEPPED:
+            self._recorder.append(table, columns)
+            return
+        seconds = columns["second"]
+        first, last = int(seconds.min()), int(seconds.max())
+        for second in range(first, last + 1):
+            of = slice(None) if first == last else seconds == second
+            rows = {n: each if isinstance(each, str) else each[of] for n, each in columns.items()}
+            self._add(table, second, rows)
+
+    def _add(self, table: str, second: int, columns: Mapping[str, Any]) -> None:
+        if self._floor(second) != self._first:
+            self.flush()
+            self._first = self._floor(second)
+        if table not in self._open:
+            self._open[table] = _CodedSums(table_of(table), columns)
+        self._open[table].add(columns)
+        if table == "traffic":
+            flows = _CodedSums(table_of("flows"), {})
+            flows.add(columns)
+            self._recorder.append("flows", flows.columns(second))
+
+    def append_row(self, table: str, **values: Any) -> None:
+        if table == "traffic" and values["lane"] == "agents":
+            self._recorder.append_row("flows", **{n: values[n] for n in table_of("flows").names})
+        if table in STEPPED:
+            values["second"] = self._floor(values["second"])
+        self._recorder.append_row(table, **values)
+
+    def append_rows(self, table: str, names: Sequence[str], rows: Sequence[Sequence[Any]]) -> None:
+        """Add rows of the validators."""
+        if rows:
+            columns = dict(zip(names, zip(*rows, strict=True), strict=True))
+            if table in STEPPED:
+                columns["second"] = tuple(map(self._floor, columns["second"]))
+            self._recorder.append(table, columns)
+
+    def latency(
+        self,
+        kind: str,
+        source_region: str,
+        destination_region: str,
+        finished_ns: int,
+        latency_ns: int,
+    ) -> None:
+        inside_ns = self._floor((finished_ns - 1) // _SECOND_NS) * _SECOND_NS + 1
+        self._recorder.latency(kind, source_region, destination_region, inside_ns, latency_ns)
+
+    def flush(self) -> None:
+        """Hand the open step to the recorder, which merges it with any more that comes of it."""
+        for table, sums in self._open.items():
+            self._recorder.append(table, sums.columns(self._first))
+        self._open.clear()
+
+
+@contextmanager
+def stepped(recorder: Sink, step_s: int) -> Iterator[Sink]:
+    """Yield what takes the rows of a run; its last step reaches the recorder when that ends."""
+    steps = SteppedRecorder(recorder, step_s)
+    yield recorder if step_s == 1 else steps
+    steps.flush()

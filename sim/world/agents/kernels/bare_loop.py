@@ -1,0 +1,85 @@
+"""The draws and the accesses to memory of the agents' plane, and nothing else: its limit.
+
+A million agents, the messages of the main job, rows of the plane's own layout. Nothing is sorted,
+queued or decided, so the values mean nothing.
+"""
+
+from __future__ import annotations
+
+from typing import Any, NamedTuple
+
+import numpy as np
+
+from sim.world.agents.state import CACHE_ROW, MESSAGE_ROW
+from sim.world.chance import Chance
+from sim.world.kernels.shared import AHEAD, DUE, aligned_rows, compiled, mix64, prefetch, scaled64
+
+AGENTS = 1_000_000
+MESSAGES = 20_100
+"""Of one grid cell."""
+_CACHED, _BUCKETS = 150 * 8_192, 1 << 20
+_KEY = np.uint64(1)
+_TIME, _TARGET, _DELAY, _ENTRY, _BUCKET, _REST = range(6)
+
+
+class BareState(NamedTuple):
+    contacts: Any
+    alias: Any
+    cache: Any
+    rows: Any
+    free: Any
+    latencies: Any
+    """Each message is counted in one of them."""
+    due: Any
+    drawn: Any
+
+
+def bare_state() -> BareState:
+    rng = Chance(1, 0).stream("bare loop")
+    return BareState(
+        contacts=rng.integers(0, 1 << 40, AGENTS),
+        alias=rng.integers(0, AGENTS, AGENTS),
+        cache=aligned_rows(CACHE_ROW, _CACHED),
+        rows=aligned_rows(MESSAGE_ROW, 3 * MESSAGES),
+        free=rng.permutation(3 * MESSAGES)[:MESSAGES].astype(np.int32),
+        latencies=np.zeros(_BUCKETS, np.int32),
+        due=np.zeros((2, MESSAGES + AHEAD), DUE),
+        drawn=np.zeros((_REST + 1, MESSAGES + AHEAD), np.int64),
+    )
+
+
+@compiled
+def bare_cell(state: Any, cell: int) -> None:
+    """Take the messages of one cell from their draws to their latency."""
+    contacts, alias, cache, rows, free, latencies, due, drawn = state
+    for purpose, below in enumerate((1 << 27, AGENTS, 1 << 16, _CACHED, _BUCKETS, 2, 2, 2, 512)):
+        into = drawn[min(purpose, _REST)]
+        for i in range(MESSAGES):
+            into[i] = scaled64(mix64(_KEY, cell, 16 * i + purpose), below)
+    targets = drawn[_TARGET]
+    for i in range(MESSAGES):  # popularity
+        prefetch(alias, targets[i + AHEAD])
+        targets[i] = alias[targets[i]]
+    for i in range(MESSAGES):  # offered, by senders in order
+        prefetch(contacts, targets[i + AHEAD])
+        row, event, source = rows[free[i]], due[0, i], i * AGENTS // MESSAGES
+        row.created_ns, row.source, row.target = drawn[_TIME, i], source, targets[i]
+        row.home, row.size_bytes = contacts[targets[i]] & 63, drawn[_REST, i]
+        event.time_ns, event.slot = row.created_ns + drawn[_DELAY, i], free[i]
+        event.station = contacts[source] & 63
+    for stage in range(3):  # the gateway with its cache, a batch, egress
+        events, following = due[stage & 1], due[1 - (stage & 1)]
+        for i in range(MESSAGES):
+            prefetch(rows, events[i + AHEAD].slot)
+            if stage == 0:
+                prefetch(cache, drawn[_ENTRY, i + AHEAD])
+                cache[drawn[_ENTRY, i]].asked_ns += 1
+            event, then = events[i], following[i]
+            row = rows[event.slot]
+            row.arrival_ns = event.time_ns
+            then.time_ns, then.slot, then.station = event.time_ns + 1, event.slot, row.home
+    for i in range(MESSAGES):  # delivered
+        prefetch(contacts, targets[i + AHEAD])
+        prefetch(latencies, drawn[_BUCKET, i + AHEAD])
+        free[i] = due[1, i].slot
+        latencies[drawn[_BUCKET, i]] += contacts[rows[free[i]].target] >= 0

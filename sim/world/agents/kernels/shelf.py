@@ -1,0 +1,75 @@
+"""Messages that gateways keep for agents who are offline: stored, released, expired.
+
+An agent's messages are a list from the newest on, of which the first `stored` count: the oldest
+expire first, so they leave by that number alone.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from sim.world.agents import kinds, state
+from sim.world.agents.kernels.requests import count_message, finish, lose, new_message
+from sim.world.agents.kinds import GRID_NS, ID_INDEX_BITS, MESSAGE, NEVER
+from sim.world.kernels.shared import compiled, give_back, inlined, passed, schedule, take_free
+
+
+@inlined
+def store(plane: Any, slot: int, t: int) -> None:
+    """Keep a message for its offline receiver, if there is room for it."""
+    message = plane.messages.row[slot]
+    agent = plane.people[message.target]
+    if agent.stored >= plane.constants[0].store_limit:
+        lose(plane, slot, t, kinds.STORE_FULL)
+        return
+    agent.stored += 1
+    plane.counts.kept[MESSAGE] += 1
+    count_message(plane, message, state.STORED_COLUMN)
+    place = take_free(plane.shelf)
+    kept = plane.shelf.row[place]
+    kept.ident, kept.stored_ns, kept.sent_ns = message.ident, t, message.sent_ns
+    kept.in_cell_ns = message.created_ns - (message.ident >> ID_INDEX_BITS) * GRID_NS
+    kept.source, kept.target, kept.size_bytes = message.source, message.target, message.size_bytes
+    kept.station, kept.attempt = message.station, message.attempt
+    kept.following = agent.stored_head
+    agent.stored_head = place
+    give_back(plane.messages, slot)
+
+
+@passed
+def take_out(plane: Any, place: int) -> int:
+    """Make a stored message one that is under way again; return its slot."""
+    kept = plane.shelf.row[place]
+    created_ns = (kept.ident >> ID_INDEX_BITS) * GRID_NS + kept.in_cell_ns
+    slot = new_message(
+        plane, kept.ident, MESSAGE, kept.source, kept.target, kept.size_bytes, created_ns
+    )
+    message = plane.messages.row[slot]
+    message.sent_ns, message.station, message.attempt = kept.sent_ns, kept.station, kept.attempt
+    plane.people[kept.target].stored -= 1
+    plane.counts.kept[MESSAGE] -= 1
+    kept.stored_ns = NEVER
+    give_back(plane.shelf, place)
+    return slot
+
+
+@passed
+def release(plane: Any, index: int, t: int) -> None:
+    """Send on what is stored for an agent that came back at `t`."""
+    constants, place = plane.constants[0], plane.people[index].stored_head
+    for _ in range(plane.people[index].stored):
+        kept = plane.shelf.row[place]
+        expired = 0 < constants.store_ttl_ns < t - kept.stored_ns
+        slot, place = take_out(plane, place), kept.following
+        if expired:
+            lose(plane, slot, t, kinds.EXPIRED)
+        else:
+            due = t + constants.release_delay_ns
+            schedule(plane.pending, state.EGRESS, due, slot, kept.station, 0)
+
+
+@compiled
+def expire(plane: Any, places: Any, t: int) -> None:
+    """Drop the messages at some places of the shelf."""
+    for i in range(len(places)):
+        finish(plane, take_out(plane, places[i]), t, kinds.EXPIRED)

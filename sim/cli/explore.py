@@ -64,7 +64,8 @@ def explore(
     take a minute, three up to an hour. Exits with 1 and the shortest story, as text, picture and
     scenario, or with 3 if time or memory ran out.
     """
-    os.environ[SWITCH] = "0"  # Machine code cannot be copied.
+    if protocol.lower() in ("core", "creto") or not protocol.isalpha():
+        os.environ[SWITCH] = "0"  # These may be pickled, which machine code cannot be.
     from sim.engine.run import graceful
     from sim.study.explore.network import SmallNetwork
     from sim.study.explore.search import Explorer
@@ -130,8 +131,8 @@ def _tell(screen: Console, network: SmallNetwork, found: Exploration, out: Path)
     """Print a story, write its scenario, run that, and draw the run."""
     from sim.engine.run import run
     from sim.record.runs import open_run
-    from sim.study.explore.network import STANDSTILL
     from sim.study.explore.telling import HEADLINES, Telling
+    from sim.study.explore.watched import STANDSTILL
     from sim.study.figures import save_figure
     from sim.study.replay import Stretch
     from sim.study.replay_events import scene

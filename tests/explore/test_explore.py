@@ -11,10 +11,11 @@ from sim.cli.scenarios import parts_of
 from sim.engine.build import build
 from sim.record.recorder import NullRecorder
 from sim.scenario.model import validate
-from sim.study.explore.network import CONFLICT, CONTRADICTION, STANDSTILL, SmallNetwork, Step
+from sim.study.explore.network import SmallNetwork, Step
 from sim.study.explore.search import Explorer, random_story
 from sim.study.explore.snapshots import Snapshots
 from sim.study.explore.symmetry import SymmetricSnapshots
+from sim.study.explore.watched import CONFLICT, CONTRADICTION, STANDSTILL
 from sim.study.fuzz.draw import Die
 from sim.study.fuzz.probe import probe
 from sim.world.chance import Chance

@@ -6,9 +6,8 @@ everywhere, a timer replaces the older one of its name.
 
 from __future__ import annotations
 
-from collections import deque
 from collections.abc import Iterable
-from typing import Any, TypeAlias
+from typing import Any, Final, TypeAlias
 
 from sim.attacks import lies
 from sim.attacks.base import Corrupted
@@ -24,13 +23,14 @@ from sim.protocol.events import (
 )
 from sim.protocol.hosting.replica import REPAIR
 from sim.protocol.messages import BlocksRequest, BlocksResponse, Message
+from sim.protocol.types import new_tuple
 from sim.scenario.lockstep import Lockstep
 from sim.world.crypto.signing import Signatures
 
 Letter: TypeAlias = tuple[int, Message]
 """A message with its sender."""
 _TICK = (0, 0, "(round)")
-_MARKS = Signatures(None, 0)
+_MARKS: Final = Signatures(None, 0)
 
 
 def signed(me: int, message: Message) -> Message:
@@ -45,7 +45,8 @@ class RoundNode:
         self.core, self.size, self.round_ns = core, size, round_ns
         self.ahead_ns = -round_ns
         """Its clock, less the true time: it starts in round 1."""
-        self.timers: dict[str, tuple[int, tuple[int, int, str]]] = {}
+        self.timers: dict[str, Any] = {}
+        """By name: when it is due, and its id."""
         self.disk: Any = None
         self.lies: tuple[tuple[str, int | None], ...] = ()
 
@@ -76,7 +77,7 @@ class RoundNode:
 
     def next_round(self) -> int:
         """Return the round in which its next timer runs out."""
-        due_ns = min(self.timers.values(), default=(1 << 62,))[0]
+        due_ns: int = min(self.timers.values(), default=(1 << 62,))[0]
         return -((self.ahead_ns - due_ns) // self.round_ns)
 
     def _in_order(self, letters: list[Letter]) -> list[Letter]:
@@ -98,14 +99,15 @@ class RoundNode:
 
     def _take(self, event: Event, number: int, out: list[Any]) -> None:
         """Hand the core an event, and at once all that it says to itself."""
-        me, waiting, now_ns = self.core.me, deque([event]), number * self.round_ns + self.ahead_ns
+        me: int = self.core.me
+        waiting, now_ns = [event], number * self.round_ns + self.ahead_ns
         while waiting:
-            for effect in self.core.handle(waiting.popleft(), now_ns):
+            for effect in self.core.handle(waiting.pop(0), now_ns):
                 kind = type(effect)
                 if kind is SetTimer:
                     self.timers[effect.timer_id[2]] = (now_ns + effect.delay_ns, effect.timer_id)
                 elif kind is RequestPayload:
-                    waiting.appendleft(PayloadReady(*effect))
+                    waiting.insert(0, PayloadReady(*effect))
                 elif kind is RequestBlocks:
                     out += self._told(Send(effect.peer, BlocksRequest(*effect[1:])))
                 elif kind is Send and effect.to == me:
@@ -133,7 +135,7 @@ def received(sender: int, message: Message) -> Event:
     """Return the event of a message whose signatures hold."""
     if type(message) is BlocksResponse:
         return BlocksReceived(sender, message)
-    return tuple.__new__(MessageReceived, (sender, message, True))
+    return new_tuple(MessageReceived, (sender, message, True))
 
 
 class LockstepCore:
@@ -154,9 +156,9 @@ class LockstepCore:
             return list(node.core.handle(event, now_ns + node.ahead_ns))
         number, past_ns = divmod(now_ns, node.round_ns)
         tick = SetTimer(_TICK, node.round_ns - past_ns)
-        if isinstance(event, MessageReceived | BlocksReceived):
+        if isinstance(event, (MessageReceived, BlocksReceived)):
             if event.verified and event.sender != node.core.me:
-                self._letters.append(event[:2])
+                self._letters.append((event.sender, event[1]))
             return []
         if not isinstance(event, TimerFired):
             if isinstance(event, Restarted):

@@ -41,6 +41,16 @@ class BlockStore:
         self._open: dict[BlockId, None] = {}
         self._final: deque[Block] = deque()
 
+    def become(self, other: BlockStore) -> None:
+        """Take on the state of another store; final blocks never change, and are shared."""
+        self.tip, self.held, self.loose = other.tip, other.held.copy(), other.loose.copy()
+        self._open = other._open.copy()
+        self._final.extend(other._final)
+        for block_id in self._open:
+            held = other.held[block_id]
+            own = self.held[block_id] = HeldBlock(held.block, held.next_tx, held.seen_ns)
+            own.payload = held.payload
+
     def parent(self, block: Block) -> Block:
         """Return a block's first parent; the first block for itself, and for what is forgotten."""
         held = self.held.get(block.parent)

@@ -149,7 +149,21 @@ class Replica:
 
     def twin(self) -> Replica:
         """Return a second core of this validator, at genesis."""
-        return Replica(self.me, self.parameters, self.electorate, *self._made_of)
+        return Replica(
+            self.me, self.parameters, self.electorate, self._made_of[0], self._made_of[1]
+        )
+
+    def copy(self) -> Replica:
+        """Return a core in the same state, with new rules: for a network without transactions."""
+        twin = self.twin()
+        twin.heard.become(self.heard)
+        twin.blocks.become(self.blocks)
+        twin.epoch, twin.view, twin.halted = self.epoch, self.view, self.halted
+        twin.committed, twin._stalls, twin._room = self.committed, self._stalls, self._room
+        twin.mine, twin._private = self.mine.copy(), self._private.copy()
+        twin.timers, twin._asked = self.timers.copy(), self._asked.copy()
+        twin._mempool = self._mempool
+        return twin
 
     def standing(self) -> str:
         """Return where it stands and what it has heard last, as a sentence."""

@@ -47,6 +47,8 @@ class Tally:
         self.certificate: Certificate | None = None
         self.certificates: dict[bytes, Certificate] = {}
         """By value: quorums that need not overlap can agree on several."""
+        self.numbers: Any = None
+        """What `explore` compares a shared tally by."""
 
     def copy(self) -> Tally:
         own = Tally()
@@ -85,6 +87,13 @@ class Tallies:
         """And the view that it was last asked about."""
         self.eager = False
         """Whether rules are applied after every ballot."""
+
+    def become(self, other: Tallies) -> None:
+        """Take on the state of another, all of whose tallies are `shared`."""
+        self.slots, self.final, self.eager = other.slots.copy(), other.final, other.eager
+        self._quorums, self._high = other._quorums.copy(), other._high.copy()
+        self._top, self._beyond = other._top.copy(), other._beyond.copy()
+        self._recent = {phase: each.copy() for phase, each in other._recent.items()}
 
     # -- what rules ask -------------------------------------------------------------------------
 

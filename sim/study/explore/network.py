@@ -11,17 +11,13 @@ from functools import cache
 from itertools import combinations, product
 from typing import Any, NamedTuple, TypeAlias
 
-from sim.compiled.cache import SWITCH
-from sim.compiled.finder import core
 from sim.engine.resolved import resolve
-from sim.engine.validators.lockstep import Letter, RoundNode, signed
-from sim.protocol.effects import Broadcast, Committed, Forked, Send
+from sim.engine.validators.lockstep import Letter
 from sim.protocol.hosting.replica import REPAIR
-from sim.protocol.messages import TimeoutMessage, VoteMessage, proposed_block
-from sim.protocol.types import BlockId
-from sim.protocol.words import Word
+from sim.protocol.messages import proposed_block
 from sim.scenario.model import validate
 from sim.settings.quantities import DURATION
+from sim.study.explore.watched import CONFLICT, STANDSTILL, Chain, WatchedNode
 from sim.world.chance import Chance
 
 TIMER_ROUNDS = 3
@@ -32,7 +28,6 @@ STILL_ROUNDS = 150
 NO_GOAL = 1 << 30
 """The length that the chain owes, before the heal."""
 CUTS = ("unheard", "deaf", "apart", "alone_hears", "heal")
-CONFLICT, CONTRADICTION, STANDSTILL = "conflict", "contradiction", "standstill"
 
 
 class Step(NamedTuple):
@@ -44,7 +39,6 @@ class Step(NamedTuple):
 
 
 Story: TypeAlias = tuple[Step, ...]
-Chain: TypeAlias = tuple[BlockId, ...]
 
 
 def cuts(size: int) -> list[tuple[str, tuple[int, ...]]]:
@@ -67,56 +61,6 @@ def _ends(kind: str, nodes: Sequence[int], size: int) -> list[tuple[Sequence[int
     return list(known.get(kind, [(range(size), rest)]))
 
 
-class WatchedNode(RoundNode):
-    """A validator, with what it has committed and what it has promised."""
-
-    chain: Chain = ()
-    broke = ""
-    liar = False
-    """Whether it has ever lied: nothing is asked of it then."""
-    rivals: Chain = ()
-    """Its final block, and a conflicting one that it had to commit."""
-    _spent = (0, 0)
-    """Of the main protocol: epoch and view of its last vote or timeout."""
-    _said: tuple[Word, ...] = ()
-    """Words that it may forget."""
-
-    def act(self, number: int, letters: list[Letter], deeds: Any = ()) -> list[Letter]:
-        """Play a round; return the messages that leave, each with its receiver."""
-        me, sent = self.core.me, list[Letter]()
-        effects = self.play(number, letters, deeds)
-        if self.lies:
-            self.liar, self.chain = True, ()
-        for effect in effects:
-            kind = type(effect)
-            if kind is Send:
-                self._promise(effect.message)
-                if effect.to != me:
-                    sent.append((effect.to, signed(me, effect.message)))
-            elif kind is Broadcast:
-                message = signed(me, effect.message)
-                sent += [(to, message) for to in range(self.size) if to != me]
-            elif kind is Committed and not self.liar:
-                self.chain += (effect.block,)
-            elif kind is Forked and effect.kind == "finality" and not self.liar:
-                self.broke, self.rivals = CONFLICT, effect.branches
-        return sent
-
-    def _promise(self, message: Any) -> None:
-        """Note what it signs, and whether that breaks an earlier promise."""
-        if self.liar:
-            return
-        if type(message) in (VoteMessage, TimeoutMessage):
-            if type(message) is VoteMessage and message.vote[:2] <= self._spent:
-                self.broke = CONTRADICTION
-            self._spent = max(self._spent, message[0][:2])
-        elif isinstance(message, Word) and not message.durable:
-            before = [w for w in self._said if type(w) is type(message) and w[:2] == message[:2]]
-            if before and before[0].value != message.value:
-                self.broke = CONTRADICTION
-            self._said += (message,) * (not before)
-
-
 def longer(chain: Chain, other: Chain) -> Chain | None:
     """Return the chain that holds both; None if they conflict."""
     long, short = (chain, other) if len(chain) >= len(other) else (other, chain)
@@ -131,8 +75,6 @@ class SmallNetwork:
     """`size` validators of a protocol, given as YAML values. Raises ValueError if it can't be."""
 
     def __init__(self, protocol: Mapping[str, Any], size: int, views: int, seed: int = 1) -> None:
-        if core() != "interpreted":
-            raise ValueError(f"machine code cannot be copied: set {SWITCH}=0")
         self.protocol, self.size, self.seed = protocol, size, seed
         self.round_ns, self.last_fault = 100_000_000, 1
         # Rounds follow the protocol's own timers, and the time for faults its pace.

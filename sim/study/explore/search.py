@@ -16,15 +16,14 @@ from operator import mul
 from typing import Any, TypeAlias
 
 from sim.attacks.lies import AGAINST_ALL, AGAINST_ONE
+from sim.compiled.cache import SWITCH
+from sim.compiled.finder import core
 from sim.engine.run import rare_collections
 from sim.engine.validators.lockstep import Letter
 from sim.protocol.rules import AuthorError
 from sim.study.explore.network import (
-    CONFLICT,
     CUTS,
     NO_GOAL,
-    STANDSTILL,
-    Chain,
     SmallNetwork,
     Step,
     Story,
@@ -34,6 +33,7 @@ from sim.study.explore.network import (
 )
 from sim.study.explore.snapshots import Snapshots
 from sim.study.explore.symmetry import SymmetricSnapshots
+from sim.study.explore.watched import CONFLICT, STANDSTILL, Chain
 from sim.study.fuzz.draw import Die
 from sim.study.fuzz.probe import probe
 from sim.world.chance import Chance
@@ -112,7 +112,9 @@ class Explorer:
         self.network, self.found, size = network, Exploration(), network.size
         self._look, self._postpone = look, postpone
         self._symmetry = symmetry and network.symmetric
-        self._snapshots = SymmetricSnapshots(network.nodes()[0]) if self._symmetry else Snapshots()
+        self._snapshots: Snapshots | SymmetricSnapshots = (
+            SymmetricSnapshots(network.nodes()[0]) if self._symmetry else Snapshots()
+        )
         self._locals: dict[Hashable, _Local] = {}
         self._played: dict[tuple[Any, ...], tuple[_Local, Post]] = {}
         self._bundles: list[tuple[int, ...]] = [()]
@@ -124,6 +126,8 @@ class Explorer:
 
     def exhaust(self, faults: int) -> Exploration:
         """Try all stories of up to so many faults."""
+        if not self._symmetry and core() != "interpreted":
+            raise ValueError(f"this machine code cannot be copied: set {SWITCH}=0")
         with _no_collections(), suppress(_Over):
             while self.found.complete < faults:
                 self._all_of(self.found.complete + 1)
@@ -144,6 +148,9 @@ class Explorer:
             found.healed = found.to_heal - len(layer)
         # From here on few states meet again: comparing costs more than playing each to its end.
         found.round += 1
+        self._played.clear()
+        self._locals.clear()
+        self._snapshots.forget()
         for state, story in layer.items():
             self._judge(story, self._end(state, story))
 
@@ -172,9 +179,13 @@ class Explorer:
         copy = self._snapshots.copy
         nodes = {me: copy(each.snapshot) for me, each in enumerate(locals_) if each is not _DOWN}
         post = {me: self._opened(letters[me]) for me in nodes}
-        if not self.found.healed % 64:
+        broke, _ = self.network.go_on(story, self.found.round, nodes, post, chain, goal=goal)
+        if isinstance(self._snapshots, SymmetricSnapshots):
+            for node in nodes.values():
+                self._snapshots.discard(node)
+        elif not self.found.healed % 64:
             gc.collect(0)
-        return self.network.go_on(story, self.found.round, nodes, post, chain, goal=goal)[0]
+        return broke
 
     def _breaks(self, story: Story, broke: str) -> bool:
         """Count a story that has ended, and return whether the search does."""

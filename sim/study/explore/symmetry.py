@@ -6,57 +6,39 @@ in which they heard things. That is right for rules that say so (`Rules.symmetri
 
 from __future__ import annotations
 
-from collections import deque
-from collections.abc import Hashable
 from copy import deepcopy
-from types import MethodType, NoneType
+from types import NoneType
 from typing import Any
 
+from sim.protocol.hosting.replica import Replica
+from sim.protocol.hosting.tallies import Slot, Tally
 from sim.protocol.types import Block
 from sim.protocol.words import Again, Ballot, Certificate, Missing, Word
 from sim.study.explore.snapshots import Snapshots
+from sim.study.explore.watched import WatchedNode
 
 _PLAIN = frozenset({int, bool, bytes, str, NoneType, type})
 _FIXED = _PLAIN | {Block, Certificate}
 
 
-def _twin(value: Any, *containers: str) -> Any:
-    """Return a shallow copy that has some containers of its own."""
-    twin = object.__new__(type(value))
-    twin.__dict__ = own = value.__dict__.copy()
-    for name in containers:
-        own[name] = own[name].copy()
-    return twin
-
-
-class SymmetricSnapshots(Snapshots):
+class SymmetricSnapshots:
     """A snapshot is the validator itself, never touched again; copies share what is unchanged."""
 
-    def __init__(self, sample: Any) -> None:
-        super().__init__()
-        self._numbers: dict[Hashable, int] = {}
-        self._parts: dict[Hashable, int] = {}
+    def __init__(self, sample: WatchedNode) -> None:
+        self.values: list[Any] = []
+        self._pickled = Snapshots()
+        self._numbers: dict[object, int] = {}
+        self._parts: dict[object, int] = {}
         self._seen: dict[int, tuple[int, Any]] = {}
-        core = sample.core
-        owners = [core, core.heard, core.blocks]
-        self._containers = [
-            [name for name, each in vars(owner).items() if isinstance(each, dict | deque)]
-            for owner in owners
-        ]
-        calls = {name: each for name, each in vars(core.rules).items() if type(each) is MethodType}
-        self._calls = [
-            (name, call.__func__, owners.index(call.__self__))
-            for name, call in calls.items()
-            if call.__self__ in owners
-        ]
-        self._shared = {k: call for k, call in calls.items() if call.__self__ not in owners}
+        calls = [name for name, each in vars(sample.core.rules).items() if callable(each)]
         self._given = {*calls, "_heard", "now_ns"}
 
     def forget(self) -> None:
         self._seen.clear()
 
     def number(self, value: Any) -> int:
-        if seen := self._seen.get(id(value)):
+        seen = self._seen.get(id(value))
+        if seen is not None:
             return seen[0]
         number = self._numbers.setdefault(self._content(value), len(self.values))
         if number == len(self.values):
@@ -65,7 +47,7 @@ class SymmetricSnapshots(Snapshots):
         return number
 
     def _content(self, value: Any) -> Any:
-        kind = type(value)
+        kind: Any = type(value)
         if kind in _PLAIN:
             return value
         if kind is Block:
@@ -75,75 +57,67 @@ class SymmetricSnapshots(Snapshots):
         if kind is Again:
             return frozenset(map(self.number, value.proof))
         if kind is Missing:
-            heard = (e[:3] + e[4:] if e[4] and issubclass(e[0], Ballot) else e for e in value.heard)
+            heard = [e[:3] + e[4:] if e[4] and issubclass(e[0], Ballot) else e for e in value.heard]
             return value.view, value.height, value.of_others, frozenset(heard)
         if isinstance(value, Word):
-            return kind, *value[:2], value.by, self._content(value[2]), self._content(value.proof)
-        if isinstance(value, tuple | list):
-            return kind, *map(self._content, value)
+            said, proof = self._content(value.value), self._content(value.proof)
+            return kind, value.view, value.height, value.by, said, proof
+        if isinstance(value, (tuple, list)):
+            return kind, tuple([self._content(each) for each in value])
         if kind is dict:
             return kind, *map(self._content, value.items())
-        return kind, super().take(value)[0]
+        return kind, self._pickled.take(value)[0]
 
-    def _part(self, part: Hashable) -> int:
+    def _part(self, part: object) -> int:
         return self._parts.setdefault(part, len(self._parts))
 
-    def _tally(self, slot: Any, tally: Any, me: int) -> tuple[int, int]:
+    def _tally(self, slot: Slot, tally: Tally, me: int) -> None:
         """Number a tally: while peers may still ask for its words, and from then on."""
-        words = frozenset(map(self.number, tally.by.values()))
-        now = later = (slot, tuple(tally.certificates), words)
-        if tally.certificates and issubclass(slot[0], Ballot):
-            later = (*now[:2], frozenset())
-            own = [self.number(tally.by[me])] if me in tally.by else [-1 - tally.closed]
-            now = (*now[:2], frozenset(own))
-        tally.shared, tally.numbers = True, (self._part(now), self._part(later))
-        return tally.numbers  # type: ignore[no-any-return]
+        values = tuple(tally.certificates)
+        if values and issubclass(slot[0], Ballot):
+            own = self.number(tally.by[me]) if me in tally.by else -1 - tally.closed
+            tally.numbers = self._part((slot, values, own)), self._part((slot, values))
+        else:
+            words = frozenset([self.number(word) for word in tally.by.values()])
+            tally.numbers = (self._part((slot, values, words)),) * 2
+        tally.shared = True
 
-    def take(self, node: Any) -> tuple[Hashable, Any]:
-        core, number, part = node.core, self.number, self._part
-        heard, blocks, age = core.heard, core.blocks, core.heard.age
-        tallies = [
-            (getattr(tally, "numbers", None) or self._tally(slot, tally, core.me))[
-                age(slot[1], slot[2]) > 0
-            ]
-            for slot, tally in heard.slots.items()
+    def take(self, node: WatchedNode) -> tuple[Any, Any]:
+        """Return a validator's comparable state, and its snapshot. It must not be used again."""
+        core: Replica = node.core
+        heard, blocks = core.heard, core.blocks
+        tallies = []
+        for slot, tally in heard.slots.items():
+            if tally.numbers is None:
+                self._tally(slot, tally, core.me)
+            tallies.append(tally.numbers[heard.age(slot[1], slot[2]) > 0])
+        kept = {name: each for name, each in vars(core.rules).items() if name not in self._given}
+        mine = [
+            self.number(word) if heard.age(word.view, word.height) <= 0 else -1 - self._part(slot)
+            for slot, word in core.mine.items()
         ]
-        given = self._given
-        kept = [item for item in vars(core.rules).items() if item[0] not in given]
-        mine = [number(w) if age(w[0], w[1]) <= 0 else part(s) ^ -1 for s, w in core.mine.items()]
-        key = (
-            tuple(sorted(tallies)),
-            tuple(sorted(mine)),
-            part(tuple([(name, self._content(each)) for name, each in kept])),
-            part(frozenset([each[:4] for each in heard._high.values() if each.signers])),
-            part(tuple([each[:4] for recent in heard._recent.values() for each in recent])),
-            part(frozenset(core.timers.items())),
-            part((frozenset(blocks.held), frozenset(blocks.loose), frozenset(core._asked))),
-            part((frozenset(core._private), frozenset(heard._beyond.items()), heard.eager)),
+        parts: list[object] = [
+            tuple([(name, self._content(each)) for name, each in kept.items()]),
+            frozenset([each[:4] for each in heard._high.values() if each.signers]),
+            tuple([each[:4] for recent in heard._recent.values() for each in recent]),
+            frozenset(core.timers.items()),
+            (frozenset(blocks.held), frozenset(blocks.loose), frozenset(core._asked)),
+            (frozenset(core._private), frozenset(heard._beyond.items()), heard.eager),
             (core.epoch, core.halted, core._stalls, node.ahead_ns),
-            part((node.lies, node.liar, node.chain, node.broke, node._said)),
-        )
+            (node.lies, node.liar, node.chain, node.broke, node._said),
+        ]
+        numbers = tuple([self._part(part) for part in parts])
         # Without circles of references, a snapshot is freed with the last state that holds it.
-        core.rules.__dict__, heard.quorum_of, core._out = dict(kept), None, None
-        core._applied_ns = -1
-        return key, node
+        core.rules.__dict__, core._out = kept, []
+        return (tuple(sorted(tallies)), tuple(sorted(mine)), numbers), node
 
-    def copy(self, snapshot: Any) -> Any:
-        node = _twin(snapshot, "timers")
-        core = node.core = _twin(node.core, *self._containers[0])
-        heard = core.heard = _twin(core.heard, *self._containers[1])
-        blocks = core.blocks = _twin(core.blocks, *self._containers[2])
-        heard._recent = {phase: each.copy() for phase, each in heard._recent.items()}
-        for block_id in blocks._open:
-            held = blocks.held[block_id]
-            blocks.held[block_id] = type(held)(held.block, held.next_tx, held.seen_ns)
-        rules = core.rules = _twin(core.rules)
-        own, owners = vars(rules), (core, heard, blocks)
-        for name, each in own.items():
-            if type(each) not in _FIXED:
-                own[name] = deepcopy(each)
-        for name, function, owner in self._calls:
-            own[name] = MethodType(function, owners[owner])
-        own.update(self._shared)
-        rules._heard, heard.quorum_of = heard, rules.quorum_of
-        return node
+    def copy(self, snapshot: WatchedNode) -> WatchedNode:
+        core: Replica = snapshot.core
+        twin = core.copy()
+        for name, each in vars(core.rules).items():
+            setattr(twin.rules, name, each if type(each) in _FIXED else deepcopy(each))
+        return snapshot.copy(twin)
+
+    def discard(self, node: WatchedNode) -> None:
+        """Let a validator that is not needed any more be freed at once."""
+        node.core.rules.__dict__ = {}

@@ -10,16 +10,8 @@ from sim.engine.validators.lockstep import Letter
 from sim.protocol.messages import TimeoutMessage, VoteMessage, proposed_block
 from sim.protocol.words import NIL, YES, Word
 from sim.scenario.own import seen_from
-from sim.study.explore.network import (
-    CONFLICT,
-    CONTRADICTION,
-    CUTS,
-    STANDSTILL,
-    SmallNetwork,
-    Step,
-    Story,
-    WatchedNode,
-)
+from sim.study.explore.network import CUTS, SmallNetwork, Step, Story
+from sim.study.explore.watched import CONFLICT, CONTRADICTION, STANDSTILL, WatchedNode
 from sim.study.fuzz.text import scenario_text
 
 HEADLINES = {

@@ -1,0 +1,74 @@
+"""A validator in rounds that is held to its commits and its promises."""
+
+from __future__ import annotations
+
+from typing import Any, TypeAlias
+
+from sim.engine.validators.lockstep import Letter, RoundNode, signed
+from sim.protocol.effects import Broadcast, Committed, Forked, Send
+from sim.protocol.messages import TimeoutMessage, VoteMessage
+from sim.protocol.types import BlockId
+from sim.protocol.words import Word
+
+CONFLICT, CONTRADICTION, STANDSTILL = "conflict", "contradiction", "standstill"
+Chain: TypeAlias = tuple[BlockId, ...]
+
+
+class WatchedNode(RoundNode):
+    """A validator, with what it has committed and what it has promised."""
+
+    chain: Chain = ()
+    broke = ""
+    liar = False
+    """Whether it has ever lied: nothing is asked of it then."""
+    rivals: Chain = ()
+    """Its final block, and a conflicting one that it had to commit."""
+    _spent: tuple[int, ...] = (0, 0)
+    """Of the main protocol: epoch and view of its last vote or timeout."""
+    _said: tuple[Word, ...] = ()
+    """Words that it may forget."""
+
+    def act(self, number: int, letters: list[Letter], deeds: Any = ()) -> list[Letter]:
+        """Play a round; return the messages that leave, each with its receiver."""
+        me: int = self.core.me
+        sent: list[Letter] = []
+        effects = self.play(number, letters, deeds)
+        if self.lies:
+            self.liar, self.chain = True, ()
+        for effect in effects:
+            kind = type(effect)
+            if kind is Send:
+                self._promise(effect.message)
+                if effect.to != me:
+                    sent.append((effect.to, signed(me, effect.message)))
+            elif kind is Broadcast:
+                message = signed(me, effect.message)
+                sent += [(to, message) for to in range(self.size) if to != me]
+            elif kind is Committed and not self.liar:
+                self.chain += (effect.block,)
+            elif kind is Forked and effect.kind == "finality" and not self.liar:
+                self.broke, self.rivals = CONFLICT, effect.branches
+        return sent
+
+    def copy(self, core: Any) -> WatchedNode:
+        """Return a validator in the same state, around a copy of its core."""
+        twin = WatchedNode(core, self.size, self.round_ns)
+        twin.ahead_ns, twin.timers, twin.disk = self.ahead_ns, self.timers.copy(), self.disk
+        twin.lies, twin.liar, twin.chain = self.lies, self.liar, self.chain
+        twin.broke, twin.rivals = self.broke, self.rivals
+        twin._spent, twin._said = self._spent, self._said
+        return twin
+
+    def _promise(self, message: Any) -> None:
+        """Note what it signs, and whether that breaks an earlier promise."""
+        if self.liar:
+            return
+        if type(message) in (VoteMessage, TimeoutMessage):
+            if type(message) is VoteMessage and message.vote[:2] <= self._spent:
+                self.broke = CONTRADICTION
+            self._spent = max(self._spent, message[0][:2])
+        elif isinstance(message, Word) and not message.durable:
+            before = [w for w in self._said if type(w) is type(message) and w[:2] == message[:2]]
+            if before and before[0].value != message.value:
+                self.broke = CONTRADICTION
+            self._said += (message,) * (not before)

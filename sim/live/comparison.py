@@ -14,7 +14,6 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 import polars as pl
-import psutil  # type: ignore[import-untyped]
 
 from sim.engine.build import SECOND_NS, Replicate, build
 from sim.engine.genesis import validator_regions
@@ -198,6 +197,8 @@ def real(scenario: Scenario, reports: Sequence[ProcessReport]) -> Figures:
 
 
 def _busy_s() -> float:
+    import psutil  # type: ignore[import-untyped]
+
     times = psutil.cpu_times()
     return float(times.user + times.nice + times.system)
 

@@ -52,7 +52,7 @@ def test_a_step_changes_no_metric_and_sums_up_the_seconds(runs):
 
 def test_the_backlog_of_clients_is_known_by_second_too(tmp_path):
     halt = "faults=[{kind: crash, nodes: {ids: [0, 1, 2, 3]}, at: 1 s}]"
-    (_, one), (_, other) = pair(tmp_path, "live", "duration=10s", halt)
+    (_, one), (_, other) = pair(tmp_path, "live", "duration=10s", "clients={rate: 100 /s}", halt)
     assert one.results[0].metrics["commit_latency_p50_ns"] > SECOND
     assert one.results[0].metrics == other.results[0].metrics
 
@@ -109,3 +109,8 @@ def test_the_day_begins_in_the_american_evening(tmp_path):
     )
     # 16:01 in Oregon and 00:35 in Frankfurt, by the sun: 1.52 and 0.44 of the mean.
     assert west / europe == pytest.approx(1.52 / 0.44, rel=0.2)
+
+
+def test_sessions_longer_than_their_tables_are_refused():
+    with pytest.raises(ValueError, match="off_scale: durations up to 134 years"):
+        sim.load_scenario(SCENARIOS / "a_day.yaml", ["agents.sessions.off_scale=365d"])

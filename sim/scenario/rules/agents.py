@@ -12,8 +12,11 @@ from sim.scenario.rules.rulebook import Finding, needs
 from sim.settings.quantities import DURATION, RATE, SHARE
 from sim.settings.selection import ByStake, ByWeight, Ids, InRegion, Random
 from sim.world.agents.directory_settings import AgentNodes, Directory, OneHop, RouterNodes
-from sim.world.agents.settings import Bursts, Diurnal, EntryGateway
+from sim.world.agents.settings import Bursts, Diurnal, EntryGateway, WeibullSessions
 
+_YEAR_NS = 365 * 86_400 * 10**9
+_FARTHEST_TAIL = 30
+"""No table of sessions reaches lengths that are as rare as exp(-30)."""
 DEFAULT_ALPHA = 3
 """Questions in flight (Maymounkov and Mazieres, "Kademlia", 2002, section 2.3)."""
 COLLISIONS_PER_RUN = 2_000
@@ -62,6 +65,25 @@ def _next_hop(agents: Any, validators: Any) -> Iterator[Finding]:
         )
     if agents.workload.messages is None:
         yield where, "there are no messages: state `workload.messages`, or leave it out"
+
+
+@needs("agents")
+def _sessions(agents: Any) -> Iterator[Finding]:
+    if agents is None or not isinstance(agents.sessions, WeibullSessions):
+        return
+    for side in ("on", "off"):
+        shape = getattr(agents.sessions, f"{side}_shape_micro") / 1e6
+        scale_ns = getattr(agents.sessions, f"{side}_scale_ns")
+        if scale_ns * _FARTHEST_TAIL ** (1 / shape) < 2 * _YEAR_NS:
+            continue
+        # Only near the limit: the tables take NumPy, and a tenth of a second.
+        from sim.world.agents.draws import weibull_residual_table, weibull_table
+
+        try:
+            weibull_table(shape, scale_ns)
+            weibull_residual_table(shape, scale_ns)
+        except ValueError as error:
+            yield ("agents", "sessions", f"{side}_scale"), str(error)
 
 
 @needs("agents", "record")

@@ -15,7 +15,7 @@ from sim.world.chance import I64, begin_array, mix, proceed_array
 from sim.world.network.dissemination import gossip_peers
 from sim.world.network.tables import NetworkTables
 
-UNREACHED: Final = 1 << 61
+UNREACHED = 1 << 61
 _PAUSE_BITS: Final = 16
 
 

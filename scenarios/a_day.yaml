@@ -11,6 +11,8 @@ record: {detail: rounds, step: 5 min}
 
 consensus:
   epoch_blocks: 1000
+  # About 900 blocks are committed while the region is away: its validators need them all.
+  store_blocks: 1536
 
 operations: []
 adversaries: []

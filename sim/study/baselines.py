@@ -135,7 +135,7 @@ def measure(protocol: Protocol, validators: int, plan: ProtocolComparison) -> di
         "blocks": blocks,
         "interval_ns": taken[0] // blocks,
         "latency_ns": sum(latency) // len(latency),
-        "messages": taken[1] // blocks,
+        "messages": round(taken[1] / blocks),
         "bytes": taken[2] // blocks,
         "certificate_bytes": (validators - (validators - 1) // 3) * SIGNATURE_BYTES,
         "delay_ns": plan.delay_ns,

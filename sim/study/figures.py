@@ -323,9 +323,15 @@ def consensus(data: RunData) -> Figure | None:
             _draw_spread(latencies, data.edges, proposed / _NS, took, colour, label)
         else:
             latencies.plot(proposed / _NS, took, ".", markersize=3, color=colour, label=label)
-    latencies.set(ylim=(0, latencies.get_ylim()[1] * 1.5), ylabel="latency (ms)")
-    shown = "median and longest latency" if blocks.height > _MOST_DOTS else "latency"
-    latencies.set_title(f"Blocks: {shown}, and the quorum that they need")
+    if blocks.height > _MOST_DOTS:
+        latencies.set(yscale="log", title="Blocks: median and longest latency, and their quorum")
+        low, high = latencies.get_ylim()
+        latencies.set_ylim(low / 2, max(10 * low, high * (high / low) ** 0.5))
+        latencies.yaxis.set_major_formatter(thousands)
+    else:
+        latencies.set_title("Blocks: latency, and the quorum that they need")
+        latencies.set_ylim(0, latencies.get_ylim()[1] * 1.5)
+    latencies.set_ylabel("latency (ms)")
     latencies.legend(loc="upper right", ncols=2, handletextpad=0.1, columnspacing=0.8)
     epochs = data.table("epochs").sort("epoch").collect()
     quorum = (epochs["quorum"].to_numpy() / epochs["total_weight"].to_numpy()) * 100

@@ -16,6 +16,7 @@ from tests.fuzz.plants import PLANTS
 
 OF_THE_CORE = (
     "quorum off by one",
+    "stale timer",
     "lost persistence",
     "vote after timeout",
     "TC without the high-QC rule",
@@ -28,9 +29,9 @@ OF_THE_CORE = (
 def explored(seconds: float) -> str:
     """Try all single faults, and then random stories."""
     end = time.process_time() + seconds
-    explorer = Explorer(SmallNetwork({"kind": "creto"}, 4, 4), lambda _: time.process_time() > end)
+    explorer = Explorer(SmallNetwork({"kind": "creto"}, 4, 6), lambda _: time.process_time() > end)
     found = explorer.exhaust(1)
-    found = found if found.broke else explorer.wander(5)
+    found = found if found.broke else explorer.wander(10)
     return f"{found.broke} by {[step.kind for step in found.story]}" if found.broke else "nothing"
 
 

@@ -367,8 +367,9 @@ def _print_directory(screen: Console, run: Run) -> None:
 
         step_s = recorded_scenario(run).points()[0].scenario.record.step_s
         step_s = min(step_s, -(-stored.result.simulated_ns // 10**9))
+    when = "at most" if step_s == 1 else f"in its busiest {step_s:,} s"
     named = ", ".join(
-        f"{host.node} ({host.share_ppm / 10_000:.2f} %, {host.peak_per_s:,} a second at most)"
+        f"{host.node} ({host.share_ppm / 10_000:.2f} %, {host.peak_per_s:,} a second {when})"
         for host in hot_hosts(run, 0, 0, step_s=step_s)
     )
     print_hanging(screen, "", f"hottest hosts of the registry: {named}")

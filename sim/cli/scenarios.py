@@ -168,7 +168,8 @@ def parts_of(protocol: str) -> dict[str, Any]:
         return parts
     kind = protocol if is_own(protocol) else protocol.lower().replace("core", "creto")
     if not is_own(kind) and kind not in kinds_of(Protocol):
-        raise UsageError(f"{protocol}: no protocol; one of {', '.join(kinds_of(Protocol))}")
+        known = ", ".join(kinds_of(Protocol)).replace("creto", "core")
+        raise UsageError(f"{protocol}: no protocol; FILE.py:Class, or one of {known}")
     parts = {"protocol": {"kind": OwnKind.read(kind, Path()) if ".py:" in kind else kind}}
     findings, errors = own.checked(parts)
     if errors:

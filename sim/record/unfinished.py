@@ -85,7 +85,7 @@ def owed_ns(tables: Tables, share_ppm: int) -> int:
     return next((min(w, open_ns) for w, all_ns in sums if all_ns * 10**6 > end_ns * share_ppm), 0)
 
 
-def _flows(tables: Tables) -> pl.LazyFrame:
+def flows(tables: Tables) -> pl.LazyFrame:
     """Return the agents' traffic by second: a run with steps has a table of its own for it."""
     with suppress(NotRecorded):
         if tables("flows").head(1).collect().height:
@@ -101,7 +101,7 @@ def _by_second(
     `but`: reasons for which they do not count.
     """
     rows = (
-        _flows(tables)
+        flows(tables)
         .filter(pl.col("outcome").is_in(outcomes), kind=kind)
         .filter(~pl.col("reason").is_in(list(but)))
         .group_by("second")

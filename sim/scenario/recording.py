@@ -10,7 +10,6 @@ from typing import Annotated, Literal, TypeAlias
 
 from sim.settings.distributions import Instant
 from sim.settings.fields import Flag, duration, settings, share
-from sim.settings.quantities import DURATION
 
 Detail: TypeAlias = Literal["rounds", "blocks", "messages"]
 
@@ -48,11 +47,6 @@ class Record:
     def step_s(self) -> int:
         """Seconds that a row of sums covers."""
         return 1 if self.step_ns is None else self.step_ns // 1_000_000_000
-
-    @property
-    def step_name(self) -> str:
-        """The step in a text: the busiest "second", or "5 min"."""
-        return "second" if self.step_s == 1 else DURATION.format(self.step_ns or 0)
 
     def at(self, detail: Detail) -> Record:
         """Return the same with the whole run at `detail`, and no window that keeps no more."""

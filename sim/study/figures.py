@@ -20,7 +20,9 @@ import polars as pl
 
 from sim.engine.validators.stations import servers_of
 from sim.record.histogram import bucket_edges
+from sim.record.unfinished import flows
 from sim.scenario.model import Scenario
+from sim.settings.quantities import DURATION
 from sim.study.statistics.intervals import F64, Interval
 
 if TYPE_CHECKING:
@@ -198,6 +200,12 @@ class RunData:
             step *= -(-60 // step)
         return np.append(np.arange(0.0, self.seconds, step), self.seconds)
 
+    @property
+    def step_name(self) -> str:
+        """What a row of sums covers, in a text: the busiest "second", or "5 min"."""
+        step_s = min(self.scenario.record.step_s, self.seconds)
+        return "second" if step_s == 1 else DURATION.format(step_s * int(_NS))
+
     def by_second(self, rows: pl.DataFrame, column: str) -> F64:
         """Return a column's mean a second between the `edges`, 0 where there are no rows."""
         edges = self.edges
@@ -287,17 +295,23 @@ def throughput(data: RunData) -> Figure | None:
     """Draw agents' messages delivered and transactions committed, by second."""
     if not data.has("traffic"):
         return None
-    rows = data.table("traffic").filter(lane="agents", outcome="delivered").collect()
+    rows = flows(data.table).filter(outcome="delivered").collect()
     if rows.is_empty():
         return None
     figure, axes = new_figure(data.caption, 2, sharex=True)
     for axis, kind, colour in zip(axes, ("message", "transaction"), COLOURS, strict=False):
         counts = data.by_second(rows.filter(kind=kind), "messages")
         axis.stairs(counts, data.edges, baseline=None, color=colour, lw=1.4)
+        if data.edges[1] > 1:
+            of = rows.filter(kind=kind)
+            each = np.bincount(of["second"].to_numpy(), of["messages"].to_numpy(), data.seconds)
+            least = np.minimum.reduceat(each, data.edges[:-1].astype(int))
+            axis.stairs(counts, data.edges, baseline=least, fill=True, color=colour, alpha=0.25)
         axis.set(ylim=(0, counts.max() * 1.3 + 1), ylabel=f"{kind}s / s")
         axis.yaxis.set_major_formatter(thousands)
     axes[0].set_title("Agents' throughput: delivered, and committed")
-    data.time_axis(axes[-1])
+    means = f"; means of {data.edges[1]:,.0f} s, shaded down to the worst second"
+    data.time_axis(axes[-1], means if data.edges[1] > 1 else "")
     _shade_disturbances(data, axes, axes[0])
     return figure
 
@@ -431,8 +445,7 @@ def utilisation(data: RunData) -> pl.DataFrame:
     for (name, lane), group in rows.group_by(["class", "lane"], maintain_order=True):
         capacity = known.get((str(name), str(lane)), 1) * _NS
         busy = group["busy_ns"].to_numpy() / capacity * 100
-        left_s = data.seconds - group["second"].to_numpy()
-        share = busy / np.clip(left_s, 1, data.scenario.record.step_s)
+        share = busy / min(data.seconds, data.scenario.record.step_s)
         top = int(share.argmax())
         waited, served = (int(group[column].sum()) for column in ("waited_ns", "served"))
         parts.append(
@@ -460,7 +473,7 @@ def stations(data: RunData) -> Figure | None:
     figure, (axis,) = new_figure(data.caption)
     places = np.arange(rows.height)[::-1]
     bars = (
-        ("largest", f"busiest {data.scenario.record.step_name}", 0.2, COLOURS[1]),
+        ("largest", f"busiest {data.step_name}", 0.2, COLOURS[1]),
         ("mean", "mean", -0.2, COLOURS[0]),
     )
     for column, label, shift, colour in bars:
@@ -497,8 +510,8 @@ def traffic(data: RunData) -> Figure | None:
     ]
     labels = [*(name.replace("_", " ") for name in shown), f"{len(rest)} more"]
     figure, (axis,) = new_figure(data.caption)
-    middles = (data.edges[:-1] + data.edges[1:]) / 2
-    axis.stackplot(middles, stacks, colors=COLOURS, labels=labels, alpha=0.85)
+    stairs = [np.append(stack, stack[-1]) for stack in stacks]
+    axis.stackplot(data.edges, stairs, step="post", colors=COLOURS, labels=labels, alpha=0.85)
     data.time_axis(axis)
     axis.set(ylim=(0, np.sum(stacks, axis=0).max() * 1.75))
     axis.set(ylabel="offered (Gbit/s)", title="Traffic by kind")

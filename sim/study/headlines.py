@@ -33,6 +33,8 @@ def headlines(run: Run, scenario: Scenario, result: ReplicateResult) -> list[tup
         found.append(("transactions", _transactions(figures, lasted_ns)))
     if figures.get("messages_offered"):
         found.append(("messages", _messages(figures, lasted_ns)))
+    if dropped := _dropped(run, result):
+        found.append(("dropped", dropped))
     busiest = _busiest(run, scenario, result)
     found.append(("busiest", UNRECORDED if busiest is None else _load(busiest)))
     return [*found, *_troubles(run, scenario, result, busiest)]
@@ -85,6 +87,22 @@ def _offered(figures: Figures, what: str) -> str:
     counts = (figures.get(f"{what}_{state}") for state in ("offered", "pending"))
     offered, pending = (UNRECORDED if count is None else f"{count:,}" for count in counts)
     return f"offered: {offered}, backlog at the end: {pending}"
+
+
+def _dropped(run: Run, result: ReplicateResult) -> str:
+    """Return how many transactions and messages were given up, with the commonest reason."""
+    try:
+        traffic = run.table("traffic", point=result.point, replicate=result.replicate)
+    except RunError:
+        return ""
+    rows = traffic.filter(lane="agents", outcome="dropped").select("kind", "reason", "messages")
+    sums = rows.group_by("kind", "reason").sum().sort("messages", "reason").collect()
+    lines = []
+    for kind in ("transaction", "message"):
+        if (of := sums.filter(kind=kind)).height:
+            _, reason, most = of.row(-1)
+            lines.append(f"{kind}s: {int(of['messages'].sum()):,}, of them {most:,} as {reason}")
+    return ";\n".join(lines)
 
 
 def _busiest(run: Run, scenario: Scenario, result: ReplicateResult) -> ClassLoad | None:

@@ -309,11 +309,7 @@ def _facts(scenario: Scenario, run: Run) -> list[tuple[str, str]]:
 def _busiest(data: figures.RunData) -> list[dict[str, Any]]:
     """Return the use of each class of stations; services that begin late end in the next second."""
     shares = pl.col("mean", "p99", "largest").clip(upper_bound=100.0)
-    return (
-        figures.utilisation(data)
-        .with_columns(shares, step=pl.lit(data.scenario.record.step_name))
-        .to_dicts()
-    )
+    return figures.utilisation(data).with_columns(shares, step=pl.lit(data.step_name)).to_dicts()
 
 
 SECTIONS: dict[str, tuple[str, Callable[[figures.RunData], Any]]] = {

@@ -103,6 +103,15 @@ def test_own_files_run_alike_on_machine_code(built: Path, name: str, tmp_path: P
     assert fast == slow
 
 
+@pytest.mark.parametrize("kind", ["core", "hotstuff", "pbft"])
+def test_explore_meets_the_same_states_on_machine_code(built: Path, kind: str) -> None:
+    command = [sys.executable, "-m", "sim", "explore", kind, "--faults", "1"]
+    said = (subprocess.check_output(command, env=environment(built, on)) for on in "10")
+    fast, slow = (text.splitlines()[-2].rpartition(b", ")[0] for text in said)
+    assert b"states" in fast
+    assert fast == slow
+
+
 def test_digests_are_those_of_the_sources(built: Path, tmp_path: Path) -> None:
     fast = manifest(built, tmp_path, "1")
     slow = manifest(built, tmp_path, "0")

@@ -13,6 +13,7 @@ from sim.record.steps import STEPPED
 from sim.record.tables import table_of
 from sim.scenario.offered import offered
 from sim.study import figures
+from sim.study.headlines import headlines
 from sim.study.replay import Stretch, compare_replay, replay
 from sim.study.saturation import class_loads
 
@@ -74,7 +75,7 @@ def test_long_runs_are_drawn_by_the_minute(runs, hours, unit):
     data = runs[0][0]
     long = replace(data, scenario=replace(data.scenario, duration_ns=hours * 3_600 * SECOND))
     assert len(long.edges) == 60 * hours + 1
-    assert figures.throughput(long).axes[-1].get_xlabel() == f"simulated time ({unit})"
+    assert f"({unit}); means of 60 s" in figures.throughput(long).axes[-1].get_xlabel()
 
 
 def test_a_replay_that_ends_inside_a_step_agrees(runs):
@@ -88,9 +89,12 @@ def test_a_replay_that_ends_inside_a_step_agrees(runs):
 def test_messages_expire_though_their_agents_never_return(tmp_path):
     gone = ["agents.sessions.on_scale=1d", "agents.sessions.off_scale=1d", "duration=8s"]
     scenario = sim.load_scenario(SCENARIOS / "thousand_agents.yaml", [*BRIEF, *gone])
-    rows = sim.open_run(sim.run(scenario, tmp_path).path).table("traffic").collect()
+    outcome = sim.run(scenario, tmp_path)
+    run = sim.open_run(outcome.path)
+    rows = run.table("traffic").collect()
     stored = rows.filter(pl.col("second") < 6, outcome="stored")["messages"].sum()
     assert rows.filter(reason="expired")["messages"].sum() == stored > 1_000
+    assert f"{stored:,} as expired" in dict(headlines(run, scenario, outcome.results[0]))["dropped"]
 
 
 def test_a_step_is_whole_seconds():

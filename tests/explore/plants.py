@@ -40,7 +40,9 @@ def fuzzed(seconds: float) -> str:
     while time.process_time() < end:
         drawn = draw(1, number)
         if "agents" not in drawn and (monitors := probe(drawn).monitors):
-            return f"{monitors[0]} in scenario {number}"
+            parts = (drawn.get("faults"), drawn.get("adversaries"), drawn["network"].get("rules"))
+            length = sum(len(part or ()) for part in parts)
+            return f"{monitors[0]} in scenario {number}, of {length} faults, attacks and rules"
         number += 1
     return "nothing"
 

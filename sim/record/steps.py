@@ -124,8 +124,9 @@ class SteppedRecorder:
 
 
 @contextmanager
-def stepped(recorder: Sink, step_s: int) -> Iterator[Sink]:
+def stepped(recorder: Sink, step_ns: int | None) -> Iterator[Sink]:
     """Yield what takes the rows of a run; its last step reaches the recorder when that ends."""
+    step_s = (step_ns or _SECOND_NS) // _SECOND_NS
     steps = SteppedRecorder(recorder, step_s)
     yield recorder if step_s == 1 else steps
     steps.flush()

@@ -10,7 +10,7 @@ import pytest
 
 from sim.engine.build import Replicate
 from sim.engine.validators import chain_rows as observer
-from sim.monitor import base, monitors, pinned, safety
+from sim.monitor import base, pinned, safety
 from sim.protocol import ledger
 from sim.world.agents import payload as book
 from tests.engine.census import census
@@ -47,7 +47,7 @@ def grown(world: Replicate, blocks: int, now_ns: int) -> int:
 @pytest.fixture
 def small_memories(monkeypatch: pytest.MonkeyPatch) -> None:
     """Bounds that a short run reaches; they are counts, and the code beside them is the same."""
-    for module in (base, monitors, safety):
+    for module in (base, safety):
         monkeypatch.setattr(module, "KEEP", 64)
     monkeypatch.setattr(pinned, "_EPOCHS_KEPT", 16)
     monkeypatch.setattr(observer, "_ONCE_KEPT", 128)

@@ -12,7 +12,7 @@ from typing import Any
 import polars as pl
 import pytest
 
-from sim.monitor import base, branches, monitors, safety
+from sim.monitor import base, branches, safety
 from sim.monitor.base import MonitorContext, Violation
 from sim.monitor.monitors import Monitors
 from sim.monitor.verdict import VerdictLine, judge
@@ -54,7 +54,7 @@ def safety_line(found: tuple[Violation, ...]) -> VerdictLine:
 
 def test_in_commits_however_old(monkeypatch: pytest.MonkeyPatch) -> None:
     """One that has lost its memory is told another past, which ends before what is remembered."""
-    for module in (base, monitors, safety):
+    for module in (base, safety):
         monkeypatch.setattr(module, "KEEP", 8)
     chain = Chain(40)
     rival = chain.add(1, 9, ROOT, QC(0, 0, ROOT, 0))

@@ -11,7 +11,7 @@ from typing import Any
 import polars as pl
 import pytest
 
-from sim.monitor import base, monitors, safety
+from sim.monitor import base, safety
 from sim.monitor.base import MonitorContext, Violation
 from sim.monitor.monitors import Monitors
 from sim.protocol.effects import (
@@ -417,7 +417,7 @@ def test_supply_conservation(held: dict[str, int]) -> None:
 
 def test_memory_is_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
     assert base.KEEP > 8
-    for module in (base, monitors, safety):
+    for module in (base, safety):
         monkeypatch.setattr(module, "KEEP", 8)
     chain = Chain(40)
     watch = chain.watch(commit_within_ns=None)

@@ -40,7 +40,7 @@ class Loop(simpy.Environment):
         self.queue.schedule(self.queue.now_ns + int(delay), event, priority)
 
     def run_before(self, when_ns: int) -> None:
-        """Do as `run(until=when_ns)`, which ends by an exception and costs thrice as much."""
+        """Run all events before `when_ns`, as `run(until=...)` does, without its exception."""
         if when_ns <= self.queue.now_ns:
             raise ValueError(f"{when_ns} ns is not after the present, {self.queue.now_ns} ns")
         end = Event(self)

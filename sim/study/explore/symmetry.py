@@ -119,5 +119,5 @@ class SymmetricSnapshots:
         return snapshot.copy(twin)
 
     def discard(self, node: WatchedNode) -> None:
-        """Let a validator that is not needed any more be freed at once."""
+        """Clear a validator's rules, which breaks its reference cycles. It is unusable then."""
         node.core.rules.__dict__ = {}

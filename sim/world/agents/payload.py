@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 import numpy as np
 from numpy.typing import NDArray
 
-from sim.protocol.types import PayloadRef
+from sim.protocol.types import PayloadRef, new_tuple
 from sim.world.agents.draws import jittered
 from sim.world.agents.kernels.lanes import book_ahead
 from sim.world.agents.kernels.payload import (
@@ -136,7 +136,7 @@ class PayloadBook:
         self._newest = np.full(nodes, -1, dtype=np.int64)
         self._nevers = np.full(nodes, NEVER, dtype=np.int64)
         self._long_since = np.zeros(nodes, dtype=np.int64)
-        self._numbers: dict[tuple[int, int], int] = {}
+        self._numbers: dict[PayloadRef, int] = {}
         self._refs: list[PayloadRef] = []
         """The reference of each row."""
         self.version = 0
@@ -182,8 +182,9 @@ class PayloadBook:
         number = self._base + self._size
         columns = closed[:, [GATEWAY, FIRST, COUNT, SIZE]].tolist()
         for place, (gateway, first, items, size) in enumerate(columns):
-            self._numbers[gateway, first] = number + place
-            self._refs.append(PayloadRef(gateway, first, first + items - 1, size))
+            ref = new_tuple(PayloadRef, (gateway, first, first + items - 1, size))
+            self._numbers[ref] = number + place
+            self._refs.append(ref)
         self._committed[self._size : self._size + count] = NEVER
         self._handed[self._size : self._size + count] = False
         self._size += count
@@ -395,7 +396,7 @@ class PayloadBook:
             column: NDArray[Any] = getattr(self, f"_{name}")
             keep(column.reshape(len(column), -1), stays)
         self._refs = list(compress(self._refs, stays.tolist()))
-        self._numbers = {(r.gateway, r.first): base + row for row, r in enumerate(self._refs)}
+        self._numbers = dict(zip(self._refs, range(base, base + kept), strict=True))
         self._size = kept
         self._base = base
 
@@ -409,13 +410,11 @@ class PayloadBook:
 
     def _row(self, ref: PayloadRef) -> int | None:
         """Return the row of a batch, None if it has left memory; ValueError if it never was."""
-        number = self._numbers.get((ref.gateway, ref.first))
+        number = self._numbers.get(ref)
         if number is not None:
-            row = number - self._base
-            if self._refs[row] == ref:
-                return row
-        elif 0 <= ref.gateway < self._nodes and 0 <= ref.first <= ref.last:
-            oldest = min((f for g, f in self._numbers if g == ref.gateway), default=None)
+            return number - self._base
+        if 0 <= ref.gateway < self._nodes and 0 <= ref.first <= ref.last:
+            oldest = next((r.first for r in self._refs if r.gateway == ref.gateway), None)
             ceiling = int(self._ends[ref.gateway]) if oldest is None else oldest
             if ref.last < ceiling:
                 return None

@@ -56,9 +56,10 @@ CONTACT_ROW = line_dtype(
 """What every message needs of both its ends, at random: eight agents a cache line, for at a million
 agents a miss costs as much as a stage."""
 
-ONLINE, UNSURE, LEASED = 1, 2, 4
+ONLINE, UNSURE, LEASED, WRITTEN = 1, 2, 4, 8
 """Marks. UNSURE: the session toggles before the horizon, so only the agent's row knows; else ONLINE
-tells. LEASED: the lease lasts beyond the horizon; else only the row knows."""
+tells. LEASED: the lease lasts beyond the horizon; else only the row knows. WRITTEN: replicas may
+differ about the agent; else all have the newest version of its record."""
 
 
 class Population(NamedTuple):

@@ -9,7 +9,7 @@ Must not know: who is online (the plane thins by that), gateways, slices.
 from __future__ import annotations
 
 import math
-from collections.abc import Iterable
+from functools import lru_cache
 from typing import Any, NamedTuple
 
 import numpy as np
@@ -18,12 +18,17 @@ from numpy.typing import NDArray
 from sim.world.agents import kinds
 from sim.world.agents.changes import Surge
 from sim.world.agents.kernels.offered import (
+    ALL_STAY,
+    BY_REGION,
+    BY_TIME,
+    MOST,
     PEER,
-    SIZE,
     SOURCE,
     THIN,
+    Crowd,
+    Drafts,
     alias_table,
-    draw_targets,
+    draw_cell,
     draw_times,
     draw_uniform,
 )
@@ -38,7 +43,7 @@ from sim.world.agents.population import (
 )
 from sim.world.agents.settings import Bursts, ClosedLoop, Community, Diurnal, Uniform
 from sim.world.chance import I64, Chance, mix_array
-from sim.world.kernels.shared import BLOCK
+from sim.world.kernels.shared import BLOCK, zeros
 
 _NHZ_NS = 1e18
 """Nanohertz times nanoseconds in one event."""
@@ -67,16 +72,6 @@ def room_for(count: int) -> Arrivals:
 def part(columns: Arrivals, first: int, last: int) -> Arrivals:
     """Return a view of entries [first, last)."""
     return Arrivals._make(column[first:last] for column in columns)
-
-
-def retain(columns: Arrivals, stays: NDArray[np.bool_]) -> Arrivals:
-    """Move the entries that stay to the front; return a view of them."""
-    places = np.flatnonzero(stays)
-    kept = part(columns, 0, len(places))
-    pairs: Iterable[tuple[NDArray[Any], NDArray[Any]]] = zip(columns, kept, strict=True)
-    for column, front in pairs:
-        front[:] = column.take(places)
-    return kept
 
 
 class Senders(NamedTuple):
@@ -110,13 +105,8 @@ class WorkloadDraws:
         chance: Chance,
     ) -> None:
         self._parameters = parameters
-        self._region = np.ascontiguousarray(population.region)
-        self._east = np.array(parameters.longitudes_udeg) / 360e6
-        """By region: the part of a day by which its clock is ahead."""
         self._chance = chance
         self._agents = parameters.agents
-        self._starts = np.concatenate(([0], np.cumsum(parameters.placement))).astype(np.int64)
-        self._registration = registration_order(parameters, keys)
         self._open = [t for t in parameters.traffic if not isinstance(t.arrivals, ClosedLoop)]
         self._bursts = {
             t.kind: BurstTimeline(t.arrivals, chance, KINDS[t.kind])
@@ -126,11 +116,9 @@ class WorkloadDraws:
         self._keys = {
             t.kind: np.uint64(chance.key(f"agents/workload/{KINDS[t.kind]}")) for t in self._open
         }
-        self._alias: dict[int, I64] = {}
-        self._popularity = {t.kind: self._destinations(t) for t in self._open}
-        self._mates = _words(affine(chance.key("agents/communities"), 0, self._agents))
-        self._ranks = _words(affine(chance.key("agents/popularity"), 0, self._agents))
-        self._room = np.empty((2, BLOCK), dtype=np.uint64)
+        exponents = sorted({_exponent_micro(traffic) for traffic in self._open} - {0})
+        self._crowd = _crowd(parameters, keys, chance, exponents)
+        self._plans = {t.kind: _plan(t, self._senders(t)[0], exponents) for t in self._open}
         self._counts: dict[int, tuple[int, list[int]]] = {}
         """By kind: a block of cells, and how many arrivals each of them has."""
         self._surges: dict[int, Surge] = {}
@@ -172,10 +160,8 @@ class WorkloadDraws:
         room = sum(draft.most for draft in drafts) + sum(count for count, _ in floods)
         if room >= 1 << kinds.ID_INDEX_BITS:
             raise ValueError(f"{room} arrivals in one cell of {GRID_NS} ns: too many")
-        columns, size = room_for(room), 0
-        for draft in drafts:
-            free = part(columns, size, size + draft.most)
-            size += len(self._draw(draft, number, free).time_ns)
+        columns = room_for(room)
+        size = draw_cell(self._crowd, self._arrays(drafts, number), number, columns)
         for count, senders in floods:
             self._flood(senders, number, part(columns, size, size + count))
             size += count
@@ -238,87 +224,98 @@ class WorkloadDraws:
             target[:] = np.where(target == source, (target + 1) % self._agents, target)
         size_bytes[:], kind[:] = flood.size_bytes, flood.kind
 
-    def _draw(self, draft: Draft, number: int, columns: Arrivals) -> Arrivals:
-        """Draw a kind's arrivals of a cell into `columns`; return those that stay."""
-        traffic, key = draft.traffic, draft.key
-        first, senders = self._senders(traffic)
-        draw_times(key, number, columns.time_ns)
-        draw_uniform(key, number, SOURCE, first, senders, columns.source)
-        # In order of senders: the pairs (time, sender) have the same law, memory likes it better.
-        columns.source.sort()
-        if first:
-            columns.source[:] = self._registration.backward(columns.source)
-        if isinstance(traffic.arrivals, Bursts | Diurnal):
-            thin = np.empty(len(columns.time_ns), dtype=np.int64)
-            draw_uniform(key, number, THIN, 0, PPM, thin)
-            rates = self._rates(traffic, number, columns)
-            columns = retain(columns, thin * (self._highest_nhz(traffic, number) / PPM) < rates)
-        columns.kind[:] = traffic.kind
-        columns.size_bytes[:] = traffic.size_bytes
-        if traffic.size_spread_bytes:
-            least, width = traffic.size_bytes, traffic.size_spread_bytes + 1
-            draw_uniform(key, number, SIZE, least, width, columns.size_bytes)
-        self._targets(traffic, number, columns, key)
-        if draft.regions:
-            return retain(columns, np.isin(self._region[columns.source], draft.regions))
-        return columns
+    def _arrays(self, drafts: list[Draft], number: int) -> Drafts:
+        """Return the drafts of a cell as the kernel takes them."""
+        regions = len(self._parameters.placement)
+        arrays = Drafts(
+            keys=np.array([draft.key for draft in drafts], np.uint64),
+            plans=np.array([self._plans[d.traffic.kind] for d in drafts], np.int64, ndmin=2),
+            rates=np.empty((len(drafts), regions + 1)),
+            regions=np.ones((len(drafts), regions), np.bool_),
+            stays=np.empty(sum(draft.most for draft in drafts), np.bool_),
+        )
+        first = 0
+        for row, draft in enumerate(drafts):
+            arrays.plans[row, MOST], arrivals = draft.most, draft.traffic.arrivals
+            if draft.regions:
+                arrays.regions[row] = [region in draft.regions for region in range(regions)]
+            if isinstance(arrivals, Diurnal) and arrivals.clock:
+                arrays.rates[row] = self._local_rates(arrivals, number)
+            elif isinstance(arrivals, Bursts | Diurnal):
+                arrays.stays[first : first + draft.most] = self._stays(draft, number)
+            first += draft.most
+        return arrays
 
     def _highest_nhz(self, traffic: Traffic, number: int) -> float:
         """Return the rate at which a cell is drawn: by the local clock, quiet hours draw less."""
         if isinstance(traffic.arrivals, Diurnal) and traffic.arrivals.clock:
-            return float(self._local_rates(traffic.arrivals, number).max())
+            return float(self._local_rates(traffic.arrivals, number)[-1])
         return _peak_nhz(traffic)
 
-    def _local_rates(self, arrivals: Diurnal, number: int) -> NDArray[np.float64]:
-        """Return the rate (nHz) of each region in the middle of a cell."""
-        return _daily(arrivals, (number + 0.5) * GRID_NS + self._east * arrivals.period_ns)
+    def _local_rates(self, arrivals: Diurnal, number: int) -> Any:
+        """Return the rate (nHz) of each region in the middle of a cell, and last the highest."""
+        block, place = divmod(number, _CELLS_AT_A_TIME)
+        return _local_rates(arrivals, self._parameters.longitudes_udeg, block)[place]
 
-    def _rates(self, traffic: Traffic, number: int, columns: Arrivals) -> NDArray[np.float64]:
-        """Rate (nHz) at each arrival's time, for thinning (Lewis and Shedler 1979)."""
-        arrivals, time_ns = traffic.arrivals, columns.time_ns
+    def _stays(self, draft: Draft, number: int) -> NDArray[np.bool_]:
+        """Thin arrivals by the rate at their times (Lewis and Shedler 1979)."""
+        time_ns, thin = np.empty((2, draft.most), dtype=np.int64)
+        draw_times(draft.key, number, time_ns)
+        draw_uniform(draft.key, number, THIN, 0, PPM, thin)
+        arrivals = draft.traffic.arrivals
         if isinstance(arrivals, Bursts):
-            burst = self._bursts[traffic.kind].burst_at(time_ns)
-            return np.where(burst, float(arrivals.burst_rate_nhz), float(arrivals.rate_nhz))
-        assert isinstance(arrivals, Diurnal)
-        if arrivals.clock:
-            return self._local_rates(arrivals, number).take(self._region.take(columns.source))
-        return _daily(arrivals, time_ns)
+            burst = self._bursts[draft.traffic.kind].burst_at(time_ns)
+            rates = np.where(burst, float(arrivals.burst_rate_nhz), float(arrivals.rate_nhz))
+        else:
+            assert isinstance(arrivals, Diurnal)
+            rates = _daily(arrivals, time_ns)
+        return np.asarray(thin * (_peak_nhz(draft.traffic) / PPM) < rates)
 
-    def _targets(self, traffic: Traffic, number: int, columns: Arrivals, key: np.uint64) -> None:
-        target = columns.target
-        target[:] = -1
-        if traffic.kind == kinds.LOOKUP_CAPABILITY:
-            draw_uniform(key, number, PEER, 0, self._parameters.capabilities, target)
-        elif traffic.kind in (MESSAGE, kinds.LOOKUP_ID):
-            where, popular = self._popularity[traffic.kind]
-            draw_targets(
-                key,
-                number,
-                columns.source,
-                self._starts,
-                where,
-                self._mates,
-                self._ranks,
-                popular,
-                self._room,
-                target,
-            )
 
-    def _destinations(self, traffic: Traffic) -> tuple[I64, I64]:
-        """Return (locality, community, members) and the alias table of popularity, if any."""
-        to = traffic.destinations
-        community = (to.inside_ppm, to.members) if isinstance(to, Community) else (0, 2)
-        where = np.array([to.locality_ppm, *community], dtype=np.int64)
-        exponent_micro = 0 if isinstance(to, Uniform) else to.exponent_micro
-        if traffic.kind not in (MESSAGE, kinds.LOOKUP_ID) or exponent_micro == 0:
-            return where, np.empty(0, dtype=np.int64)
-        table = self._alias.get(exponent_micro)
-        if table is None:
-            ranks = np.arange(1, self._agents + 1, dtype=np.float64)
-            weights = ranks ** -(exponent_micro / PPM)
-            table = alias_table(weights / weights.sum())
-            self._alias[exponent_micro] = table
-        return where, table
+def _exponent_micro(traffic: Traffic) -> int:
+    """Return the exponent of the receivers' popularity; 0 if all are equal, or there are none."""
+    to, addressed = traffic.destinations, traffic.kind in (MESSAGE, kinds.LOOKUP_ID)
+    return to.exponent_micro if addressed and not isinstance(to, Uniform) else 0
+
+
+def _crowd(p: PlaneParameters, keys: dict[str, int], chance: Chance, exponents: list[int]) -> Crowd:
+    popular = zeros((len(exponents), p.agents), np.int64)
+    for row, exponent_micro in enumerate(exponents):
+        weights = np.arange(1, p.agents + 1, dtype=np.float64) ** -(exponent_micro / PPM)
+        popular[row] = alias_table(weights / weights.sum())
+    digit_bits = (p.agents.bit_length() + 1) // 2
+    return Crowd(
+        starts=np.concatenate(([0], np.cumsum(p.placement))).astype(np.int64),
+        registration=_words(registration_order(p, keys)),
+        mates=_words(affine(chance.key("agents/communities"), 0, p.agents)),
+        ranks=_words(affine(chance.key("agents/popularity"), 0, p.agents)),
+        popular=popular,
+        capabilities=p.capabilities,
+        digit_bits=digit_bits,
+        digits=np.empty(1 << digit_bits, np.int32),
+        room=np.empty((2, BLOCK), np.uint64),
+    )
+
+
+def _plan(traffic: Traffic, first: int, exponents: list[int]) -> tuple[int, ...]:
+    """Return a row of `Drafts.plans`, without its number of arrivals."""
+    arrivals, to, exponent = traffic.arrivals, traffic.destinations, _exponent_micro(traffic)
+    thinned = BY_TIME if isinstance(arrivals, Bursts | Diurnal) else ALL_STAY
+    if isinstance(arrivals, Diurnal) and arrivals.clock:
+        thinned = BY_REGION
+    sizes = traffic.size_bytes, traffic.size_spread_bytes + 1
+    community = (to.inside_ppm, to.members) if isinstance(to, Community) else (0, 2)
+    popularity = exponents.index(exponent) if exponent else -1
+    return traffic.kind, 0, first, thinned, *sizes, popularity, to.locality_ppm, *community
+
+
+@lru_cache(maxsize=2 * len(KINDS))
+def _local_rates(arrivals: Diurnal, longitudes_udeg: tuple[int, ...], block: int) -> Any:
+    """Return the rates of a block of cells, [cell, region], and in a last column the highest."""
+    numbers = block * _CELLS_AT_A_TIME + np.arange(_CELLS_AT_A_TIME)[:, None]
+    ahead_ns = np.array(longitudes_udeg) / 360e6 * arrivals.period_ns
+    rates = _daily(arrivals, (numbers + 0.5) * GRID_NS + ahead_ns)
+    return np.column_stack((rates, rates.max(axis=1)))
 
 
 def _daily(arrivals: Diurnal, time_ns: NDArray[Any]) -> NDArray[np.float64]:

@@ -7,7 +7,6 @@ Must not know: agents, kinds of messages, reasons.
 
 from __future__ import annotations
 
-import mmap
 from typing import Any, NamedTuple
 
 import numpy as np
@@ -17,6 +16,7 @@ from numpy.typing import NDArray
 from sim.world.kernels.compiler import cgutils, extending, inner, is_interpreted, kept, types
 from sim.world.kernels.compiler import llvm as ir
 from sim.world.latency_buckets import leading_zeros as leading_zeros
+from sim.world.pages import fresh_bytes
 
 I64 = NDArray[np.int64]
 signature: Any = _templates.signature
@@ -34,6 +34,9 @@ PPM = 1_000_000
 compiled = kept(_nrt=False, nogil=True)
 """Compile what Python calls, without Numba's run time: kernels own no memory, and counting
 references to the arrays that they pass to one another took four fifths of their time."""
+
+brief = kept(_nrt=False)
+"""The same for what is over in microseconds: it keeps its thread's turn to run Python."""
 
 passed = inner(_nrt=False)
 """The same for what only kernels call."""
@@ -194,23 +197,6 @@ def line_dtype(*fields: tuple[str, Any], itemsize: int = LINE_BYTES) -> np.dtype
         "itemsize": itemsize,
     }
     return np.dtype(spec, align=True)  # type: ignore[call-overload]
-
-
-PAGE = 1 << 21
-"""A large page."""
-
-
-def fresh_bytes(size: int) -> NDArray[np.uint8]:
-    """Return zero bytes, on large pages if they are many: of those a processor looks up few."""
-    if size < PAGE // 4 or not hasattr(mmap, "MADV_HUGEPAGE"):
-        return np.zeros(size, dtype=np.uint8)
-    room = mmap.mmap(
-        -1, -(-size // PAGE) * PAGE + PAGE, flags=mmap.MAP_PRIVATE | mmap.MAP_ANONYMOUS
-    )
-    room.madvise(mmap.MADV_HUGEPAGE)
-    raw = np.frombuffer(room, dtype=np.uint8)
-    start = -raw.ctypes.data % PAGE
-    return raw[start : start + size]
 
 
 def zeros(shape: Any, dtype: Any) -> NDArray[Any]:

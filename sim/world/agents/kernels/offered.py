@@ -5,21 +5,69 @@ Owns: uniform, popular, community and regional destinations. Must not know: arri
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, NamedTuple
 
 import numpy as np
 from numpy.typing import NDArray
 
-from sim.world.agents.kinds import GRID_NS, PPM
+from sim.world.agents.kinds import GRID_NS, LOOKUP_CAPABILITY, LOOKUP_ID, MESSAGE, PPM
 from sim.world.chance import I64
-from sim.world.kernels.compiler import kept
-from sim.world.kernels.shared import BLOCK, compiled, inlined, mix64, modulo64, prefetch, scaled64
+from sim.world.kernels.compiler import by_address, kept
+from sim.world.kernels.shared import (
+    BLOCK,
+    compiled,
+    inlined,
+    mix64,
+    modulo64,
+    passed,
+    prefetch,
+    scaled64,
+)
 
 TIME, SOURCE, SIZE, THIN, PLACE, PEER, ALIAS = range(7)
 """What a draw of a message is for; the low digit of the hash's second word."""
 PURPOSES = 8
 LOW = np.uint64(0xFFFFFFFF)
 ALIAS_MASK = (1 << 31) - 1
+
+KIND, MOST, FIRST, THINNED, LEAST_BYTES, SIZES, POPULARITY, WHERE = range(8)
+"""Columns of `Drafts.plans`. FIRST: of those who send, in the order of registration. POPULARITY: a
+row of `Crowd.popular`, or -1. From WHERE on: the three numbers of `draw_targets`."""
+ALL_STAY, BY_TIME, BY_REGION = range(3)
+"""How arrivals are thinned."""
+
+
+@by_address
+class Crowd(NamedTuple):
+    """What all cells are drawn from. Permutations are (factor, inverse, offset)."""
+
+    starts: I64
+    """The first agent of each region, and the number of all."""
+    registration: I64
+    mates: I64
+    ranks: I64
+    popular: I64
+    """[table, agent]: alias tables."""
+    capabilities: int
+    digit_bits: int
+    """Half the bits of an agent's number."""
+    digits: NDArray[np.int32]
+    """Room to count the values of such a half."""
+    room: Any
+    """uint64[2, BLOCK], for a block's draws."""
+
+
+class Drafts(NamedTuple):
+    """What is to be drawn in a cell, a row a kind of arrivals."""
+
+    keys: Any
+    plans: I64
+    rates: NDArray[np.float64]
+    """[draft, region], and last the rate that it is drawn at; where thinned BY_REGION."""
+    regions: NDArray[np.bool_]
+    """[draft, region]: whose senders count."""
+    stays: NDArray[np.bool_]
+    """By arrival of all drafts, where thinned BY_TIME."""
 
 
 @inlined
@@ -44,25 +92,130 @@ def draw_uniform(key: Any, cell: int, purpose: int, first: int, width: int, out:
 
 
 @compiled
+def draw_cell(crowd: Any, drafts: Any, cell: int, columns: Any) -> int:
+    """Draw all drafts into `columns`; return how many arrivals stay.
+
+    One call a cell: after each call a thread waits for its turn to run Python.
+    """
+    size = drawn = 0
+    for draft in range(len(drafts.keys)):
+        key, plan = drafts.keys[draft], drafts.plans[draft]
+        end = size + plan[MOST]
+        if end > size:
+            times, source = columns.time_ns[size:end], columns.source[size:end]
+            draw_times(key, cell, times)
+            draw_senders(crowd, key, cell, plan[FIRST], source, columns.target[size:end])
+            stays = drafts.stays[drawn : drawn + plan[MOST]]
+            if plan[THINNED] == BY_REGION:
+                thin_by_region(crowd.starts, drafts.rates[draft], key, cell, source, stays)
+            if plan[THINNED] != ALL_STAY:
+                end = size + retain(times, source, stays)
+            draw_contents(crowd, plan, key, cell, columns, size, end)
+            size = retain_regions(crowd.starts, drafts.regions[draft], columns, size, end)
+        drawn += plan[MOST]
+    return int(size)
+
+
+@passed
+def draw_senders(crowd: Any, key: Any, cell: int, first: int, source: Any, room: Any) -> None:
+    """Fill `source` in order: pairs (time, sender) have the same law, memory likes it better."""
+    agents = crowd.starts[len(crowd.starts) - 1]
+    draw_uniform(key, cell, SOURCE, first, agents - first, source)
+    order_by_digit(source, 0, crowd.digits, room)
+    order_by_digit(room, crowd.digit_bits, crowd.digits, source)
+    if first:
+        for i in range(len(source)):
+            source[i] = back(crowd.registration, source[i], agents)
+
+
+@passed
+def order_by_digit(values: Any, shift: int, counts: Any, out: Any) -> None:
+    """Make one pass of a radix sort; a digit has as many values as `counts` has places."""
+    mask, place = len(counts) - 1, 0
+    counts[:] = 0
+    for i in range(len(values)):
+        counts[(values[i] >> shift) & mask] += 1
+    for digit in range(len(counts)):
+        counts[digit], place = place, place + counts[digit]
+    for i in range(len(values)):
+        digit = (values[i] >> shift) & mask
+        out[counts[digit]] = values[i]
+        counts[digit] += 1
+
+
+@inlined
+def region_of(starts: Any, agent: int, near: int) -> int:
+    """Return an agent's region, looking from another: most senders come in order."""
+    while agent >= starts[near + 1]:
+        near += 1
+    while agent < starts[near]:
+        near -= 1
+    return near
+
+
+@passed
+def thin_by_region(starts: Any, rates: Any, key: Any, cell: int, source: Any, stays: Any) -> None:
+    """Draw which arrivals stay, by the rate of each sender's region."""
+    region, step = 0, rates[len(rates) - 1] / PPM
+    for i in range(len(source)):
+        region = region_of(starts, source[i], region)
+        stays[i] = scaled64(draw_of(key, cell, i, THIN), PPM) * step < rates[region]
+
+
+@passed
+def retain(times: Any, source: Any, stays: Any) -> int:
+    """Move the arrivals that stay to the front; return how many."""
+    count = 0
+    for i in range(len(stays)):
+        times[count], source[count] = times[i], source[i]
+        count += stays[i]
+    return count
+
+
+@passed
+def retain_regions(starts: Any, regions: Any, columns: Any, low: int, high: int) -> int:
+    """Keep of the arrivals [low, high) those from some regions; return where they end."""
+    chosen = 0
+    for region in range(len(regions)):
+        chosen += regions[region]
+    if chosen == len(regions):
+        return high
+    end, region = low, 0
+    for i in range(low, high):
+        region = region_of(starts, columns.source[i], region)
+        columns.time_ns[end], columns.size_bytes[end] = columns.time_ns[i], columns.size_bytes[i]
+        columns.source[end], columns.target[end] = columns.source[i], columns.target[i]
+        end += regions[region]
+    return end
+
+
+@passed
+def draw_contents(
+    crowd: Any, plan: Any, key: Any, cell: int, columns: Any, low: int, high: int
+) -> None:
+    """Fill in kind, size and target of the arrivals [low, high)."""
+    kind, target = plan[KIND], columns.target[low:high]
+    columns.kind[low:high] = kind
+    draw_uniform(key, cell, SIZE, plan[LEAST_BYTES], plan[SIZES], columns.size_bytes[low:high])
+    if kind == MESSAGE or kind == LOOKUP_ID:
+        popular = crowd.popular[plan[POPULARITY]] if plan[POPULARITY] >= 0 else plan[:0]
+        draw_targets(crowd, key, cell, columns.source[low:high], plan[WHERE:], popular, target)
+    elif kind == LOOKUP_CAPABILITY:
+        draw_uniform(key, cell, PEER, 0, crowd.capabilities, target)
+    else:
+        target[:] = -1
+
+
+@passed
 def draw_targets(
-    key: Any,
-    cell: int,
-    source: Any,
-    starts: Any,
-    where: Any,
-    mates: Any,
-    ranks: Any,
-    popular: Any,
-    room: Any,
-    target: Any,
+    crowd: Any, key: Any, cell: int, source: Any, where: Any, popular: Any, target: Any
 ) -> None:
     """Fill `target` for each `source`; nobody writes to itself: the next agent instead.
 
-    `where`: (locality ppm, community ppm, members). `mates`, `ranks`: (factor, inverse, offset) of
-    the permutations behind communities and popularity. `popular`: the popularity's alias table;
-    empty: uniform. `starts`: first agent of each region and the number of all. `room`: uint64[2,
-    BLOCK], where a block's draws are made before anything depends on them: many at a time.
+    `where`: (locality ppm, community ppm, members). `popular`: the popularity's alias table; empty:
+    uniform. A block's draws are made before anything depends on them: many at a time.
     """
+    starts, mates, ranks, room = crowd.starts, crowd.mates, crowd.ranks, crowd.room
     agents = starts[len(starts) - 1]
     count = len(source)
     bits, far = room[0], room[1]
@@ -75,11 +228,7 @@ def draw_targets(
             bits[j] = draw_of(key, cell, low + j, PEER)
         distant = 0
         for j in range(size):
-            # Agents are ordered by region, and most senders come in order.
-            while source[low + j] >= starts[region + 1]:
-                region += 1
-            while source[low + j] < starts[region]:
-                region -= 1
+            region = region_of(starts, source[low + j], region)
             target[low + j] = starts[region] + scaled64(
                 bits[j], starts[region + 1] - starts[region]
             )

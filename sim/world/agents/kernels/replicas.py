@@ -14,7 +14,7 @@ from sim.world.agents import state
 from sim.world.agents.kernels.requests import leased_at, link_delay
 from sim.world.agents.kinds import GRID_NS, NEVER, PPB, RE_HOME
 from sim.world.agents.parameters import DENY, STALE_LIE
-from sim.world.agents.population import ONLINE, UNSURE
+from sim.world.agents.population import ONLINE, UNSURE, WRITTEN
 from sim.world.agents.tables import LOST_WRITE, RE_HOMED, STALE
 from sim.world.kernels.shared import (
     SLOT,
@@ -45,11 +45,13 @@ def coordinator(plane: Any, shard: int, gateway: int, attempt: int) -> int:
     if registry.hosts.shape[1] == 1:
         return int(registry.hosts[shard, 0])
     median, region = plane.links.median_ns, plane.links.region
-    return int(
-        coordinator_of(
-            registry.hosts[shard], median, region, region[gateway], registry.known_down, attempt
-        )
-    )
+    here = region[gateway]
+    if attempt == 0 and registry.nearest[here, shard] >= 0:
+        return int(registry.nearest[here, shard])
+    host = coordinator_of(registry.hosts[shard], median, region, here, registry.known_down, attempt)
+    if attempt == 0:
+        registry.nearest[here, shard] = host
+    return int(host)
 
 
 @passed
@@ -130,7 +132,8 @@ def has_newest(plane: Any, agent: int, node: int, t: int) -> bool:
 @inlined
 def vouches(plane: Any, agent: int, node: int, t: int) -> bool:
     """Return whether a node has the newest version of a record at `t` and answers truthfully."""
-    return plane.registry.lies[node] == 0 and has_newest(plane, agent, node, t)
+    settled = plane.contacts[agent].marks & WRITTEN == 0
+    return plane.registry.lies[node] == 0 and (settled or has_newest(plane, agent, node, t))
 
 
 @passed
@@ -210,6 +213,7 @@ def publish_pass(plane: Any, boundary_ns: int) -> None:
             record.missed = question.missed
             record.confirmed = question.home
             record.coordinator = question.station
+            contact.marks |= WRITTEN
         if question.kind == RE_HOME:
             left = contact.home
             contact.home = question.gateway

@@ -11,7 +11,7 @@ import numpy as np
 
 from sim.world.agents import kinds, state
 from sim.world.agents.kinds import GRID_NS, MESSAGE, PPB, PPM
-from sim.world.agents.population import LEASED, ONLINE, UNSURE
+from sim.world.agents.population import LEASED, ONLINE, UNSURE, WRITTEN
 from sim.world.agents.state import ATTEMPT, DELAY, IDENT, LOSS
 from sim.world.agents.tables import BUCKETS
 from sim.world.kernels.shared import (
@@ -296,8 +296,11 @@ def take_latencies(
 
 
 @compiled
-def mark(people: Any, contacts: Any, end_ns: int) -> int:
-    """Set the marks that hold until `end_ns`; return how many agents are unsure."""
+def mark(people: Any, contacts: Any, records: Any, copied_ns: int, end_ns: int) -> int:
+    """Set the marks that hold until `end_ns`; return how many agents are unsure.
+
+    `copied_ns`: the copies of what was written before have arrived, if they could leave.
+    """
     unsure = 0
     for agent in range(len(people)):
         session = people[agent].session
@@ -307,6 +310,10 @@ def mark(people: Any, contacts: Any, end_ns: int) -> int:
             unsure += 1
         if people[agent].lease_until_ns > end_ns:
             marks |= LEASED
+        if contacts[agent].marks & WRITTEN and (
+            records[agent].missed or records[agent].written_ns >= copied_ns
+        ):
+            marks |= WRITTEN
         contacts[agent].marks = marks
     return unsure
 

@@ -66,6 +66,9 @@ def foresee(plane: Any, message: Any, gateway: int, place: int) -> None:
     if message.kind == MESSAGE and gateway_of(message) == gateway:
         prefetch(plane.contacts, message.target)
         return
+    if plane.registry.unsettled[0]:
+        prefetch(plane.contacts, message.source)
+        prefetch(plane.contacts, max(message.target, 0))
     key = max(message.target, 0) + (
         constants.agents if message.kind == kinds.LOOKUP_CAPABILITY else 0
     )
@@ -193,7 +196,7 @@ def consider_move(plane: Any, slot: int, gateway: int, t: int) -> None:
     """Move a sender whose home is known to be down to `gateway`, to which it came."""
     message = plane.messages.row[slot]
     agent, record = plane.contacts[message.source], plane.registry.records[message.source]
-    if t < record.moving_until_ns or not plane.registry.known_down[agent.home]:
+    if not plane.registry.known_down[agent.home] or t < record.moving_until_ns:
         return
     if gateway != agent.secondary or gateway == agent.home:
         return
@@ -299,8 +302,8 @@ def release_query(plane: Any, query: int) -> None:
 def shard_pass(plane: Any, t0: int, t1: int) -> None:
     """Serve the queries that reach shards; act on what is served and answer."""
     pending, row, order = plane.pending, plane.queries.row, plane.order
-    hosts, leases = len(plane.down), plane.constants[0].leases
-    agents = plane.constants[0].agents - 1
+    hosts, constants = len(plane.down), plane.constants[0]
+    agents, reads = constants.agents - 1, constants.leases or constants.recorded
     count = take_by_station(pending, state.ASKING, row, t0, t1, hosts, order)
     n = take_due(pending, state.SHARDED, t0, t1, plane.keys)
     for host in range(hosts):
@@ -310,8 +313,10 @@ def shard_pass(plane: Any, t0: int, t1: int) -> None:
             ask_ahead(row, order.keys, i, count)
             query, t = order.keys[i] & SLOT, t0 + (order.keys[i] >> TIME_SHIFT)
             prefetch(plane.cache, max(row[query].entry, 0))
-            if leases:
+            if reads:
                 prefetch(plane.contacts, min(row[query].key, agents))
+            if plane.registry.unsettled[0]:
+                prefetch(plane.messages.row, max(row[query].waiters, 0))
             n = arrive(station, free, row, query, t, plane.down[host], completions, n)
             if n < 0:
                 n = refused(n)
@@ -415,7 +420,7 @@ def reply(plane: Any, query: int, t: int, loss: Any, delay: Any) -> None:
 @inlined
 def wake(plane: Any, query: Any, t: int) -> None:
     """Schedule the messages that wait for an answer at `t`, but none before it asked."""
-    slot, moves = query.waiters, plane.constants[0].re_home
+    slot, moves = query.waiters, plane.registry.unsettled[0]
     if query.waiting == 1 and not moves:
         # Who asked first asked before: its row need not be touched.
         schedule(plane.pending, state.RESOLVED, t, slot, query.gateway, query.found)

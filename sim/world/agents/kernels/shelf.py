@@ -11,7 +11,18 @@ from typing import Any
 from sim.world.agents import kinds, state
 from sim.world.agents.kernels.requests import count_message, finish, lose, new_message
 from sim.world.agents.kinds import GRID_NS, ID_INDEX_BITS, MESSAGE, NEVER
-from sim.world.kernels.shared import compiled, give_back, inlined, passed, schedule, take_free
+from sim.world.kernels.shared import (
+    AHEAD_TOO,
+    ask_ahead,
+    brief,
+    compiled,
+    give_back,
+    inlined,
+    passed,
+    prefetch,
+    schedule,
+    take_free,
+)
 
 
 @inlined
@@ -72,4 +83,20 @@ def release(plane: Any, index: int, t: int) -> None:
 def expire(plane: Any, places: Any, t: int) -> None:
     """Drop the messages at some places of the shelf."""
     for i in range(len(places)):
+        ask_ahead(plane.shelf.row, places, i, len(places))
+        soon = plane.shelf.row[places[min(i + AHEAD_TOO, len(places) - 1)]]
+        prefetch(plane.contacts, soon.source)
+        prefetch(plane.contacts, soon.target)
+        prefetch(plane.people, soon.target)
         finish(plane, take_out(plane, places[i]), t, kinds.EXPIRED)
+
+
+@brief
+def count_toggles(sessions: Any, people: Any, t: int) -> tuple[int, int]:
+    """Return how many sessions toggle by `t`, and how many messages are stored for their agents."""
+    agents = stored = 0
+    for i in range(sessions.size[0]):
+        if sessions.due[0, i].time_ns <= t:
+            agents += 1
+            stored += int(people[sessions.due[0, i].slot].stored)
+    return agents, stored

@@ -250,7 +250,7 @@ def route(plane: Any, slot: int, node: int, t: int, j: int) -> None:
     `j`: its place among the block of `draw_questions`.
     """
     message, constants = plane.messages.row[slot], plane.constants[0]
-    if constants.re_home:
+    if plane.registry.unsettled[0]:
         consider_move(plane, slot, node, t)
         if message.kind == MESSAGE:
             receiver = plane.contacts[message.target]

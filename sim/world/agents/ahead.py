@@ -1,0 +1,87 @@
+"""Work on the plane ahead of its clock: cells solved in a thread, arrivals drawn in idle time.
+
+The thread and its caller wait for each other several times a simulated second. Whoever would wait
+draws the arrivals of later cells, which depend on nothing that either does.
+Must not know: how cells are drawn or solved.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable
+from concurrent.futures import Future, ThreadPoolExecutor
+from threading import Lock
+from typing import Any
+
+from sim.world.agents.kinds import GRID_NS
+from sim.world.agents.workload import Arrivals
+from sim.world.chance import I64
+
+_CELLS_KEPT = 12
+"""Cells that are drawn ahead at most: a little more than a second."""
+
+
+class WorkAhead:
+    """The arrivals that are drawn and the cells that are being solved, but not asked for yet."""
+
+    def __init__(self, draw: Callable[[int], Arrivals]) -> None:
+        self._draw = draw
+        self._drawn: dict[int, Arrivals] = {}
+        self._taken = self._next = 0
+        """The first cell that was not handed out, and the first that was not drawn."""
+        self._drawing = Lock()
+        self._thread = ThreadPoolExecutor(1, "agents")
+        self._solving: deque[Future[I64]] = deque()
+        self._idling: Future[None] | None = None
+        self._round = 0
+        """Rises when the thread is to stop drawing."""
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return type(self), (self._draw,)
+
+    def arrivals(self, number: int) -> Arrivals:
+        """Return the arrivals of a cell; cells are asked for in order."""
+        if number not in self._drawn:
+            with self._drawing:
+                if number not in self._drawn:
+                    self._drawn[number], self._next = self._draw(number), number + 1
+        self._taken = number + 1
+        return self._drawn.pop(number)
+
+    def forget(self) -> None:
+        """Stop drawing and drop what was drawn: what agents send is about to change."""
+        self._round += 1
+        if self._idling is not None:
+            self._idling.result()
+        self._drawn.clear()
+        self._next = self._taken
+
+    def solve(self, step: Callable[[int, int], I64], from_ns: int, to_ns: int) -> None:
+        """Begin to call `step` for each cell between two times, in the thread."""
+        self._round += 1
+        for t0 in range(from_ns, to_ns, GRID_NS):
+            self._solving.append(self._thread.submit(step, t0, t0 + GRID_NS))
+        self._idling = self._thread.submit(self._idle, self._round)
+
+    def solved(self) -> I64:
+        """Wait for the next cell; return what `step` did."""
+        cell = self._solving.popleft()
+        while not cell.done() and self._draw_next():
+            pass
+        return cell.result()
+
+    def _idle(self, number: int) -> None:
+        while self._round == number and self._draw_next():
+            pass
+
+    def _draw_next(self) -> bool:
+        """Draw one more cell; return False if none is wanted."""
+        with self._drawing:
+            if not self._taken or len(self._drawn) >= _CELLS_KEPT:
+                return False
+            try:
+                self._drawn[self._next] = self._draw(self._next)
+            except ValueError:  # Too many arrivals: an error only if the run comes to this cell.
+                return False
+            self._next += 1
+            return True

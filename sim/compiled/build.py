@@ -154,8 +154,44 @@ def _doors() -> str:
 
 _HALL = """#include <Python.h>
 
+#if defined(__linux__) && !defined(Py_GIL_DISABLED)
+#include <sys/mman.h>
+
+/* Python's small objects on large pages, two arenas each. Validators take turns, so their objects
+   are cold, and most of a cold object's cost is the look-up of its page. */
+#define ARENA ((uintptr_t)1 << 20)
+static PyObjectArenaAllocator plain;
+static char *spare;
+
+static void *arena(void *context, size_t size)
+{
+    if (size != ARENA) return plain.alloc(context, size);
+    char *page = __atomic_exchange_n(&spare, NULL, __ATOMIC_SEQ_CST);
+    if (page != NULL) return page;
+    char *room = mmap(NULL, 4 * ARENA, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+    if (room == MAP_FAILED) return NULL;
+    page = room + -(uintptr_t)room % (2 * ARENA);
+    if (page > room) munmap(room, page - room);
+    munmap(page + 2 * ARENA, room + 2 * ARENA - page);
+    madvise(page, 2 * ARENA, MADV_HUGEPAGE);
+    spare = page + ARENA;
+    return page;
+}
+
+static void use_large_pages(void)
+{
+    if (plain.alloc != NULL) return;
+    PyObject_GetArenaAllocator(&plain);
+    PyObjectArenaAllocator large = {plain.ctx, arena, plain.free};  /* which is munmap */
+    PyObject_SetArenaAllocator(&large);
+}
+#else
+static void use_large_pages(void) {}
+#endif
+
 static PyObject *enter(const char *attribute, const char *capsule_name)
 {
+    use_large_pages();
     PyObject *library = PyImport_ImportModule("LIBRARY");
     if (library == NULL) return NULL;
     PyObject *capsule = PyObject_GetAttrString(library, attribute);

@@ -16,6 +16,10 @@ NORMAL: Final = 1
 """Default priority; the value of SimPy's constant."""
 _RANKS: Final = 5
 """Priorities from -1 to 3. Odd, so that keys of round times spread over a hash table."""
+_CROWDED: Final = 1024
+"""Keys in the heap from which on later events wait outside it: more would not fit a CPU's cache."""
+_PAGE_BITS: Final = 20
+"""Low bits of a key that the events of one page may differ in: 0.2 ms."""
 _push: Final[Any] = heappush
 _pop: Final[Any] = heappop
 _LINE: Final[Any] = deque
@@ -49,10 +53,11 @@ class EventQueue:
     """The present in nanoseconds, and the events to come.
 
     The heap holds bare integers, time and priority in one: they compare several times as fast as
-    tuples. Events of one key wait in a line.
+    tuples. Events of one key wait in a line. Where there are many, later ones wait unsorted in the
+    pages of a calendar, so that an event costs the same in a network of any size.
     """
 
-    __slots__ = ("_first", "_keys", "for_simpy", "now_ns")
+    __slots__ = ("_first", "_keys", "_numbers", "_opened", "_pages", "for_simpy", "now_ns")
 
     def __init__(self) -> None:
         self.now_ns = 0
@@ -61,11 +66,45 @@ class EventQueue:
         self._keys: list[Any] = []
         self._first: dict[Any, Any] = {}
         """By key: its event, or the line of them."""
+        self._pages: dict[int, list[Any]] = {}
+        """By number: keys and events in turn, in the order in which they were scheduled."""
+        self._numbers: list[int] = []
+        """Of the pages, as a heap."""
+        self._opened = 0
+        """The page that was moved into the heap last."""
 
     def schedule(self, when_ns: int, event: Any, priority: int = NORMAL) -> None:
         """Add an event, ours or SimPy's, not before now. It must not be waiting already."""
         # Times `_RANKS`: compiled, a product beyond 32 bits would go through Python's integers.
-        key: Any = (when_ns << 2) + when_ns + priority + 1
+        rank = (when_ns << 2) + when_ns + priority + 1
+        if (self._numbers or len(self._keys) > _CROWDED) and self._put_off(rank, event):
+            return
+        key: Any = rank
+        if self._first.setdefault(key, event) is event:
+            _push(self._keys, key)
+        else:
+            self._enter(key, event)
+
+    def _put_off(self, rank: int, event: Any) -> bool:
+        """Add an event to its page, if that is there or called for; return whether it was."""
+        number = rank >> _PAGE_BITS
+        page = self._pages.get(number)
+        if page is None:
+            if len(self._keys) <= _CROWDED or number <= self._opened:
+                return False
+            page = self._pages[number] = []
+            _push(self._numbers, number)
+        page.append(rank)
+        page.append(event)
+        return True
+
+    def _open_page(self) -> None:
+        self._opened = _pop(self._numbers)
+        page = self._pages.pop(self._opened)
+        for place in range(0, len(page), 2):
+            self._enter(page[place], page[place + 1])
+
+    def _enter(self, key: Any, event: Any) -> None:
         first = self._first.setdefault(key, event)
         if first is event:
             _push(self._keys, key)
@@ -86,7 +125,10 @@ class EventQueue:
     def run_until_simpy_event(self) -> None:
         """Run all events before SimPy's next one; time moves with them."""
         keys, first, take = self._keys, self._first, self._first.pop
-        while keys:
+        numbers = self._numbers
+        while keys or numbers:
+            if numbers and (not keys or numbers[0] <= int(keys[0]) >> _PAGE_BITS):
+                self._open_page()
             key = keys[0]
             event = take(key)
             if type(event) is _LINE:

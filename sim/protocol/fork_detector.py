@@ -57,14 +57,17 @@ class Reconciliation(NamedTuple):
     returned: tuple[PayloadRef, ...]
 
 
-class _Node:
-    __slots__ = ("block", "children", "marked", "parent", "qc", "state", "tail")
+NODE_FIELDS = ("block", "children", "marked", "parent", "qc", "state", "tail")
 
-    def __init__(self, block: VerifiedBlock, state: int, parent: _Node | None) -> None:
+
+class TreeNode:
+    __slots__ = NODE_FIELDS
+
+    def __init__(self, block: VerifiedBlock, state: int, parent: TreeNode | None) -> None:
         self.block = block
         self.state = state
         self.parent = parent  # None once it is forgotten
-        self.children: tuple[_Node, ...] = ()
+        self.children: tuple[TreeNode, ...] = ()
         self.qc: VerifiedQC | None = None
         self.marked = False  # it or a descendant is certified
         self.tail = False
@@ -85,7 +88,7 @@ class BlockTree:
         *,
         keep: int = 128,
     ) -> None:
-        node = _Node(root, _FINAL, None)
+        node = TreeNode(root, _FINAL, None)
         node.marked = True
         self._nodes = {root.id: node}
         self._weigh = weigh
@@ -93,7 +96,7 @@ class BlockTree:
         self._chain = deque([node])
         self._by_place = {_place(root): node}
         self._twins: dict[_Place, int] = {}
-        self._unreported: list[_Node] = []
+        self._unreported: list[TreeNode] = []
         self.final = root
         """The last final block."""
 
@@ -155,7 +158,7 @@ class BlockTree:
             return "unknown_parent"
         if block.height != parent.block.height + 1:
             return "wrong_height"
-        if certified or self._twins.get(_place(block), 0) < TWINS:
+        if certified or not self._twins or self._twins.get(_place(block), 0) < TWINS:
             return None
         return "too_many_twins"
 
@@ -173,11 +176,11 @@ class BlockTree:
     def add(self, block: VerifiedBlock) -> list[Forked]:
         """Insert a block that `check_insert` takes."""
         parent = self._nodes[block.parent]
-        node = _Node(block, _LIVE, parent)
+        node = TreeNode(block, _LIVE, parent)
         if parent.state == _DEAD or (parent.state == _FINAL and parent.block is not self.final):
             self._bury(node, parent)
         rivals = [c.block for c in parent.children if c.block.epoch == block.epoch]
-        parent.children = (*parent.children, node)
+        parent.children += (node,)
         self._nodes[block.id] = node
         forks = self.certify(justification(block)) if parent.qc is None else []
         place = _place(block)
@@ -217,7 +220,7 @@ class BlockTree:
             node = parent
         return forks
 
-    def _settle(self, parent: _Node, node: _Node) -> Forked | None:
+    def _settle(self, parent: TreeNode, node: TreeNode) -> Forked | None:
         """Return the fork between a newly certified branch and its latest certified rival."""
         if len(parent.children) == 1:
             return None
@@ -321,15 +324,15 @@ class BlockTree:
 
     # Inside
 
-    def _known(self, block_id: BlockId) -> _Node:
+    def _known(self, block_id: BlockId) -> TreeNode:
         node = self._nodes.get(block_id)
         if node is None:
             raise ValueError(f"block {block_id.hex()[:8]} is unknown")
         return node
 
-    def _common(self, one: _Node, other: _Node) -> _Node | None:
-        a: _Node | None = one
-        b: _Node | None = other
+    def _common(self, one: TreeNode, other: TreeNode) -> TreeNode | None:
+        a: TreeNode | None = one
+        b: TreeNode | None = other
         while a is not None and b is not None and a is not b:
             if a.block.height >= b.block.height:
                 a = a.parent
@@ -337,27 +340,27 @@ class BlockTree:
                 b = b.parent
         return a if a is b else None
 
-    def _down_from(self, base: _Node, node: _Node) -> list[_Node]:
+    def _down_from(self, base: TreeNode, node: TreeNode) -> list[TreeNode]:
         path = []
-        step: _Node | None = node
+        step: TreeNode | None = node
         while step is not None and step is not base:
             path.append(step)
             step = step.parent
         path.reverse()
         return path
 
-    def _best(self, start: _Node, base: _Node) -> _Node:
+    def _best(self, start: TreeNode, base: TreeNode) -> TreeNode:
         """Return the best certified block of `start`'s subtree, `start` itself when none is."""
         certified = [n for n in _subtree(start) if n.qc is not None] or [start]
         longest = max((n.block.epoch, n.block.height) for n in certified)
         tied = [n for n in certified if (n.block.epoch, n.block.height) == longest]
         return min(tied, key=lambda n: _rank(n, self._votes(n, base))) if tied[1:] else tied[0]
 
-    def _votes(self, node: _Node, base: _Node) -> int:
+    def _votes(self, node: TreeNode, base: TreeNode) -> int:
         certificates = (step.qc for step in self._down_from(base, node))
         return sum(self._weigh(qc) for qc in certificates if qc is not None)
 
-    def _extend_chain(self, parent: _Node, node: _Node) -> None:
+    def _extend_chain(self, parent: TreeNode, node: TreeNode) -> None:
         node.state, node.marked = _FINAL, True
         self._chain.append(node)
         self.final = node.block
@@ -370,7 +373,7 @@ class BlockTree:
                     dead.state, dead.tail = _DEAD, closed
                     self._unreported.append(dead)
 
-    def _bury(self, node: _Node, parent: _Node) -> None:
+    def _bury(self, node: TreeNode, parent: TreeNode) -> None:
         """Mark a latecomer on a branch that finality has already passed by."""
         node.state = _DEAD
         successor = next((c for c in parent.children if c.state == _FINAL), None)
@@ -389,7 +392,7 @@ class BlockTree:
                         self._drop(node)
             self._drop(oldest)
 
-    def _drop(self, node: _Node) -> None:
+    def _drop(self, node: TreeNode) -> None:
         for child in node.children:
             child.parent = None
         node.children = ()
@@ -398,19 +401,20 @@ class BlockTree:
         place = _place(block)
         if self._by_place.get(place) is node:
             del self._by_place[place]
-            self._twins.pop(place, None)
+            if self._twins:
+                self._twins.pop(place, None)
 
 
 def _place(block: VerifiedBlock) -> _Place:
     return (block.epoch, block.view, block.proposer)
 
 
-def _rank(node: _Node, votes: int) -> tuple[int, int, int, BlockId]:
+def _rank(node: TreeNode, votes: int) -> tuple[int, int, int, BlockId]:
     """Best first: latest epoch, longest, heaviest, lowest id."""
     return (-node.block.epoch, -node.block.height, -votes, node.block.id)
 
 
-def _subtree(node: _Node) -> list[_Node]:
+def _subtree(node: TreeNode) -> list[TreeNode]:
     """Return `node` and its descendants, every parent before its children."""
     found = [node]
     for each in found:
@@ -418,7 +422,7 @@ def _subtree(node: _Node) -> list[_Node]:
     return found
 
 
-def _forgot(early: _Node, late: VerifiedBlock) -> bool:
+def _forgot(early: TreeNode, late: VerifiedBlock) -> bool:
     """Return whether the later sibling stands on statements that contradict earlier votes."""
     if vote_rule(late) is not None or late.tc is None:
         return True
@@ -433,10 +437,10 @@ def _forgot(early: _Node, late: VerifiedBlock) -> bool:
 
 
 def _reconciliation(
-    winner: _Node,
+    winner: TreeNode,
     depth: int,
-    lost: list[_Node],
-    held: list[_Node],
+    lost: list[TreeNode],
+    held: list[TreeNode],
     adopted: tuple[VerifiedBlock, ...],
 ) -> Reconciliation:
     last: dict[int, int] = {}

@@ -256,18 +256,20 @@ def _credit(state: LedgerState, block: Block) -> tuple[Credit, ...]:
     """Credit the justification's signers and the late votes, then open the block's own account."""
     recent = list(state.tally.recent)
     weights = state.weights.weights
-    everyone = sum(1 << i for i, weight in enumerate(weights) if weight)
+    everyone = (1 << len(weights)) - 1 - sum([1 << i for i, w in enumerate(weights) if not w])
     if recent and block.justify.block == recent[-1].block and block.justify.signers > 0:
         last = recent[-1]
         recent[-1] = last._replace(voters=last.voters | block.justify.signers & everyone)
     place = {credit.block: i for i, credit in enumerate(recent)}
+    voters = [credit.voters for credit in recent]
     for vote in block.attendance:
         i = place.get(vote.block, -1)
         if i < 0 or (vote.epoch, vote.view) != (state.epoch, recent[i].view):
             continue
         if not 0 <= vote.voter < len(weights):
             continue
-        recent[i] = recent[i]._replace(voters=recent[i].voters | 1 << vote.voter & everyone)
+        voters[i] |= 1 << vote.voter & everyone
+    recent = [Credit(each.block, each.view, voters[i]) for i, each in enumerate(recent)]
     return (*recent, Credit(block.id, block.view, 0))
 
 

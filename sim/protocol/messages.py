@@ -180,12 +180,12 @@ def _size(value: Any, sizes: Sizes) -> int:
     kind, sig = type(value), sizes.signature
     if value is None:
         return 1
-    if isinstance(value, (QC, Certificate)):
-        bitmap = (value.signers.bit_length() + 7) // 8
-        return 2 * FIELD_BYTES + ID_BYTES + bitmap + sizes.of_signers(value.signers.bit_count())
     fields = _FIELDS.get(kind)
     if fields is not None:
         return fields * FIELD_BYTES + ID_BYTES + sig
+    if isinstance(value, (QC, Certificate)):
+        bitmap = (value.signers.bit_length() + 7) // 8
+        return 2 * FIELD_BYTES + ID_BYTES + bitmap + sizes.of_signers(value.signers.bit_count())
     if isinstance(value, Word):
         # A block's size has its proposer's signature in it.
         own = 3 * FIELD_BYTES + (0 if isinstance(value.value, Block) else sig)

@@ -27,31 +27,42 @@ _NUMBERS_KEPT = 1 << 16
 
 def canonical(*parts: object) -> bytes:
     """Encode nested tuples of int, bytes, str, None unambiguously (tag, length, content)."""
-    return _encode(parts)
+    out: list[bytes] = []
+    _encode(parts, out)
+    return b"".join(out)
 
 
 new_tuple: Final = tuple.__new__
 """Makes a named tuple of its class and all its fields, in half the time of calling the class."""
 
 
-def _encode(value: object) -> bytes:
-    kind = type(value)
-    if kind is int:
-        known = _NUMBERS.get(value)  # type: ignore[call-overload]
-        return known if known is not None else _encode_number(value)  # type: ignore[arg-type]
-    if kind is bytes:
-        return b"b" + len(value).to_bytes(4, "big") + value  # type: ignore[arg-type, operator]
-    if isinstance(value, tuple):
-        parts = [_encode(v) for v in value]
-        return b"t" + len(value).to_bytes(4, "big") + b"".join(parts)
-    if value is None:
-        return b"n"
-    if kind is str:
-        text = value.encode()  # type: ignore[attr-defined]
-        return b"s" + len(text).to_bytes(4, "big") + text  # type: ignore[no-any-return]
-    if isinstance(value, int):
-        return _encode(int(value))
-    raise TypeError(f"no canonical bytes for {kind.__name__}")
+_SHORT: Final = 64
+_TUPLE_HEADS: Final = [b"t" + size.to_bytes(4, "big") for size in range(_SHORT)]
+_BYTES_HEADS: Final = [b"b" + size.to_bytes(4, "big") for size in range(_SHORT)]
+
+
+def _encode(values: tuple[Any, ...], out: list[bytes]) -> None:
+    size = len(values)
+    out.append(_TUPLE_HEADS[size] if size < _SHORT else b"t" + size.to_bytes(4, "big"))
+    for value in values:
+        kind = type(value)
+        if kind is int:
+            out.append(_NUMBERS.get(value) or _encode_number(value))
+        elif kind is bytes:
+            size = len(value)
+            out.append(_BYTES_HEADS[size] if size < _SHORT else b"b" + size.to_bytes(4, "big"))
+            out.append(value)
+        elif isinstance(value, tuple):
+            _encode(value, out)
+        elif value is None:
+            out.append(b"n")
+        elif kind is str:
+            text = value.encode()
+            out.append(b"s" + len(text).to_bytes(4, "big") + text)
+        elif isinstance(value, int):
+            out.append(_encode_number(int(value)))
+        else:
+            raise TypeError(f"no canonical bytes for {kind.__name__}")
 
 
 def _encode_number(value: int) -> bytes:

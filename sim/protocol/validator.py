@@ -429,7 +429,7 @@ class Validator:
         if reason is not None:
             out.append(NoVote(block.epoch, block.view, block.id, reason))
         elif block.payload:
-            out.append(RequestPayload(block.payload, self._await(block, out)))
+            out.append(_new(RequestPayload, (block.payload, self._await(block, out))))
         else:
             self._vote(block, out)
 

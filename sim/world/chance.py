@@ -9,10 +9,13 @@ from __future__ import annotations
 
 import hashlib
 from dataclasses import dataclass
-from typing import Any, Final, TypeAlias
+from typing import TYPE_CHECKING, Any, Final, TypeAlias
 
 import numpy as np
 from numpy.typing import NDArray
+
+if TYPE_CHECKING:
+    from mypy_extensions import i64
 
 MASK: Final = 0xFFFFFFFFFFFFFFFF
 _GOLDEN: Final = 0x9E3779B97F4A7C15
@@ -59,6 +62,26 @@ def mix(key: int, a: int, b: int = 0) -> int:
     z = ((z ^ (z >> 30)) * _M1) & MASK
     z = ((z ^ (z >> 27)) * _M2) & MASK
     return z ^ (z >> 31)
+
+
+def as_word(bits: int) -> int:
+    """Return 64 bits as a signed integer."""
+    return bits - (bits >> 63 << 64)
+
+
+def mix_word(key: i64, a: i64, b: i64) -> i64:
+    """Return an integer whose low 64 bits are those of `mix`; `key` comes from `as_word`.
+
+    Compiled, these are machine words, which wrap; `mix` makes a Python integer at each step.
+    """
+    golden: i64 = -0x61C8864680B583EB
+    return _scrambled_word(_scrambled_word(key ^ ((a + 1) * golden)) + (b + 1) * golden)
+
+
+def _scrambled_word(z: i64) -> i64:
+    z = (z ^ (z >> 30 & 0x3FFFFFFFF)) * -0x40A7B892E31B1A47
+    z = (z ^ (z >> 27 & 0x1FFFFFFFFF)) * -0x6B2FB644ECCEEE15
+    return z ^ (z >> 31 & 0x1FFFFFFFF)
 
 
 def begin(key: int, a: int) -> int:

@@ -265,7 +265,7 @@ class ChainRows:
         record.quorum_ns = now_ns
         block = record.block
         self.blocks_committed += 1
-        self.transactions_committed += sum(ref.tx_count for ref in block.payload)
+        self.transactions_committed += _transactions(block)
         region, taken_ns = self._regions[block.proposer], now_ns - record.proposed_ns
         self._rows.latency("block", region, region, record.committed_ns, taken_ns)
         for listener in self.first_commits:
@@ -328,7 +328,7 @@ class ChainRows:
             certified_ns=record.certified_ns,
             committed_ns=record.committed_ns,
             quorum_committed_ns=record.quorum_ns,
-            transactions=sum(ref.tx_count for ref in block.payload),
+            transactions=_transactions(block),
             batches=len(block.payload),
             payload_bytes=sum(ref.size_bytes for ref in block.payload),
             size_bytes=record.size_bytes,
@@ -567,6 +567,10 @@ class ChainRows:
             total_weight=sum(weights),
             level=0 if pinned is None else pinned.level,
         )
+
+
+def _transactions(block: Block) -> int:
+    return sum(ref.last - ref.first + 1 for ref in block.payload)
 
 
 def _burned(before: LedgerState, after: LedgerState) -> dict[int, int]:

@@ -99,7 +99,7 @@ class Driver(MessageReceiver):
             Dropped: self._dropped,
             Delayed: self._hold_back,
             Alarm: self._set_alarm,
-            Corrupted: lambda node, effect: self.corrupted(node.id),
+            Corrupted: self._taken_over,
         }
         for kind in get_args(Observation):
             self._actions.setdefault(kind, self._observed)
@@ -141,7 +141,7 @@ class Driver(MessageReceiver):
     def handle(self, node: Node, event: Event) -> None:
         """Hand an event to the core of `node`, and carry out its effects, answers included."""
         now = self.queue.now_ns
-        effects = node.validator.handle(event, now)
+        effects = _handled(node.validator, event, now)
         if effects:
             self.execute(node, effects)
             if self._answers:
@@ -150,7 +150,7 @@ class Driver(MessageReceiver):
     def _answer(self, now_ns: int) -> None:
         while self._answers:
             node, answer = self._answers.popleft()
-            self.execute(node, node.validator.handle(answer, now_ns))
+            self.execute(node, _handled(node.validator, answer, now_ns))
 
     def execute(self, node: Node, effects: list[Any]) -> None:
         """Carry out `effects` in order."""
@@ -196,6 +196,9 @@ class Driver(MessageReceiver):
         if node.attacked is not None and node.up and life == node.life:
             self.execute(node, node.attacked.on_alarm(token, self.queue.now_ns))
             self._answer(self.queue.now_ns)
+
+    def _taken_over(self, node: Node, effect: Corrupted) -> None:
+        self.corrupted(node.id)
 
     def corrupted(self, node: int) -> None:
         """Believe a validator no longer: an adversary has taken it over."""
@@ -326,7 +329,7 @@ class Driver(MessageReceiver):
             self._answers.append((node, PayloadReady(refs, effect.request_id)))
             return
         ready = self.payload.ready_ns(node.id, effect.refs, now)
-        answer = PayloadReady(effect.refs, effect.request_id)
+        answer = new_tuple(PayloadReady, (effect.refs, effect.request_id))
         if ready <= now:
             self._answers.append((node, answer))
         elif ready < NEVER:

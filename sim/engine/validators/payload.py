@@ -71,7 +71,7 @@ class PlanePayload:
             self._version = self._plane.payload_version
             self._held.clear()
         found = self._held.get(id(refs))
-        if found is None:
+        if found is None or found[0] is not refs:
             made = all(map(self._plane.made, refs))
             found = (refs, self._plane.held_by_all(refs).tolist() if made else None)
             self._held[id(refs)] = found

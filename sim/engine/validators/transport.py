@@ -9,7 +9,7 @@ Must not know: what messages mean, beyond their size and the signatures they car
 
 from __future__ import annotations
 
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 import numpy as np
 
@@ -24,13 +24,16 @@ from sim.monitor.base import kind_of
 from sim.protocol.messages import Message, Proposal, TimeoutCertificateMessage, is_statement
 from sim.protocol.words import Again, BlockWord, Word
 from sim.scenario.sections import Dissemination, Mesh, Star, Tree
-from sim.world.chance import Chance
+from sim.world.chance import MASK, Chance, as_word, mix_word
 from sim.world.crypto.costs import CostModel
 from sim.world.network.dissemination import gossip_peers, star_order, tree
 from sim.world.network.links import CORRUPT, DELAY, DROP, DUPLICATE, LinkRules
 from sim.world.network.mesh import UNREACHED, PeerGraph
 from sim.world.network.stations import serialisation_ns
-from sim.world.network.tables import NetworkTables
+from sim.world.network.tables import QUANTILE_MASK, QUANTILE_SHIFT, NetworkTables
+
+if TYPE_CHECKING:
+    from mypy_extensions import i64
 
 _LOSS_BITS: Final = 30
 _LOSS_MASK: Final = (1 << _LOSS_BITS) - 1
@@ -277,6 +280,7 @@ class Transport:
         """Work, flow and risk of messages that are one statement: all of a kind are equal."""
         self._receiver = receiver
         self._order_key = chance.key("validators/broadcast-order")
+        self._delay_key: i64 = as_word(chance.key("validators/delay"))
         self._regions = np.array([node.region for node in nodes], dtype=np.int64)
         self._draws = [SenderDraws(i, self._regions, tables, costs, chance) for i in self._members]
         self._loss = tables.loss_ppb.tolist()
@@ -325,8 +329,10 @@ class Transport:
         """Send one copy to one node, leaving no earlier than `ready_ns`."""
         departed = source.uplink.send(ready_ns, size_bytes, to)
         source.sequence = number = source.sequence + 1
-        bits = self._draws[source.id].bits(to, number) if self._by_chance else 0
-        delay = self.tables.delay_ns(source.region, self.nodes[to].region, bits)
+        word = mix_word(self._delay_key, source.id << 32 | to, number) if self._by_chance else 0
+        quantile = word >> QUANTILE_SHIFT & QUANTILE_MASK
+        delay = self.tables.delay_at_ns(source.region, self.nodes[to].region, quantile)
+        bits = int(word) & MASK if self._ruled else int(word & _LOSS_MASK)
         sent = self._transmission(source.id, message, size_bytes)
         self._launch(source, sent, to, departed, delay, bits)
 

@@ -397,7 +397,7 @@ class Replica:
     def _hear(self, message: Message) -> bool:
         heard, known, new = self.heard, self.electorate.contents, False
         contents: Contents | None = known.get(id(message))
-        if contents is None:
+        if contents is None or contents.message is not message:
             if len(known) >= _CONTENTS_KEPT:
                 known.clear()
             contents = known[id(message)] = Contents(message, heard)

@@ -55,7 +55,7 @@ class Lane:
         if flow_bits_per_s is not None and flow_bits_per_s < 1:
             raise ValueError(f"flow limit {flow_bits_per_s} bit/s: need at least 1")
         self.flow_bits_per_s = flow_bits_per_s
-        self._flow_free_ns: dict[int, int] = {}
+        self._flow_free_ns: list[int] = []
         self.free_ns = 0
         self.served = 0
         self.sent_bytes = 0
@@ -162,8 +162,11 @@ class Lane:
         return service
 
     def _pace(self, now_ns: int, size_bytes: int, flow: int, limit: int) -> int:
-        start = max(now_ns, self._flow_free_ns.get(flow, 0))
-        self._flow_free_ns[flow] = end = start + (size_bytes * 8 * NS + limit - 1) // limit
+        free_ns = self._flow_free_ns
+        while len(free_ns) <= flow:
+            free_ns.append(0)
+        end = max(now_ns, free_ns[flow]) + (size_bytes * 8 * NS + limit - 1) // limit
+        free_ns[flow] = end
         return end
 
 
@@ -371,12 +374,12 @@ class Cpu:
         else:
             start = now_ns
         end = start + service_ns
-        if not self._free_ns:
-            self._free_ns.append(end)
-        elif len(self._free_ns) < self.workers:
-            heappush(self._free_ns, end)
-        else:
+        if len(self._free_ns) == self.workers:
             heapreplace(self._free_ns, end)
+        elif end >= self._last_end_ns:
+            self._free_ns.append(end)
+        else:
+            heappush(self._free_ns, end)
         if end > self._last_end_ns:
             self._last_end_ns = end
         self.busy_ns += service_ns

@@ -22,9 +22,9 @@ from sim.world.network.jitter import FIXED_POINT_BITS, shape_table
 from sim.world.network.regions import Region, region_graph
 
 PPB = 10**9
-_CELL_SHIFT: Final = 64 - TABLE_BITS
 _FRACTION_BITS: Final = 16
-_FRACTION_SHIFT: Final = _CELL_SHIFT - _FRACTION_BITS
+QUANTILE_SHIFT: Final = 64 - TABLE_BITS - _FRACTION_BITS
+QUANTILE_MASK: Final = (1 << TABLE_BITS + _FRACTION_BITS) - 1
 _FRACTION_MASK: Final = (1 << _FRACTION_BITS) - 1
 
 
@@ -72,14 +72,18 @@ class NetworkTables:
 
     def delay_ns(self, src: int, dst: int, bits: int) -> int:
         """Draw the one-way delay from `src` to `dst` at 64 uniform bits. At least 1 ns."""
+        return self.delay_at_ns(src, dst, bits >> QUANTILE_SHIFT)
+
+    def delay_at_ns(self, src: int, dst: int, quantile: int) -> int:
+        """Do the same with the only bits that count, those from `QUANTILE_SHIFT` up."""
         spread = self._spread[src][dst]
         if not spread:
             return self._median[src][dst] or 1
         # chance.interpolate, written out: a call costs as much as the arithmetic.
         shape = self._shape
-        cell = bits >> _CELL_SHIFT
+        cell = quantile >> _FRACTION_BITS
         low = shape[cell]
-        fraction = (bits >> _FRACTION_SHIFT) & _FRACTION_MASK
+        fraction = quantile & _FRACTION_MASK
         drawn = low + (((shape[cell + 1] - low) * fraction) >> _FRACTION_BITS)
         delay = self._median[src][dst] + (spread * drawn >> FIXED_POINT_BITS)
         return delay if delay > 1 else 1

@@ -10,9 +10,11 @@ duration: 24 h
 record: {detail: rounds, step: 5 min}
 
 consensus:
-  epoch_blocks: 1000
-  # About 900 blocks are committed while the region is away: its validators need them all.
-  store_blocks: 1536
+  # A block a second at most (assumption); the main job's validators make six.
+  min_block_interval: 1 s
+  epoch_blocks: 600
+  # The validators of the lost region need all blocks that are committed while it is away.
+  store_blocks: 640
 
 operations: []
 adversaries: []

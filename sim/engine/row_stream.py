@@ -20,7 +20,7 @@ class RowStream:
     """
 
     def __init__(self, recorder: Sink) -> None:
-        self._recorder = recorder
+        self.recorder = recorder
         self.keeps = recorder.keeps
         self.latency = recorder.latency
         self.on_row: Listeners = defaultdict(list)
@@ -34,16 +34,16 @@ class RowStream:
         """Add rows, given as columns."""
         for listener in self.on_columns.get(table, ()):
             listener(columns)
-        self._recorder.append(table, columns)
+        self.recorder.append(table, columns)
 
     def append_row(self, table: str, **values: Any) -> None:
         """Add one row."""
         for listener in self.on_row.get(table, ()):
             listener(values)
-        self._recorder.append_row(table, **values)
+        self.recorder.append_row(table, **values)
 
     def append_rows(self, table: str, names: Sequence[str], rows: Sequence[Sequence[Any]]) -> None:
         """Add rows, each with its values in the order of `names`."""
         for listener in self.on_rows.get(table, ()):
             listener(rows)
-        self._recorder.append_rows(table, names, rows)
+        self.recorder.append_rows(table, names, rows)

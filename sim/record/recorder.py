@@ -7,6 +7,7 @@ or written as a part file. `close` sorts the parts into one file a table and ret
 from __future__ import annotations
 
 import contextlib
+import hashlib
 import shutil
 from collections.abc import Mapping, Sequence
 from functools import lru_cache
@@ -18,10 +19,12 @@ import polars as pl
 
 from sim.record.digests import TableDigest, TableHash, canonical
 from sim.record.histogram import bucket_of
-from sim.record.store import PIECE_ROWS, TablePart, write_frame, write_table
+from sim.record.store import PIECE_ROWS, TablePart, whole_file, write_frame, write_table
 from sim.record.tables import DETAILS, TABLES, Column, Table, table_of
 
 Vocabularies = Mapping[str, Sequence[str]]
+SharedParts = dict[str, list[tuple[TablePart, bytes]]]
+"""By table: its parts, named without a folder, each with the digest of its file."""
 
 
 class RecordError(ValueError):
@@ -282,6 +285,18 @@ class _Buffer:
         return canonical(self.table, frame.lazy()) if self.table.additive else frame
 
 
+def _link(file: Path, folder: Path) -> bytes:
+    """Make a file appear in another folder, by a copy where links fail; return its digest."""
+    twin = folder / file.name
+    twin.unlink(missing_ok=True)
+    try:
+        twin.hardlink_to(file)
+    except OSError:
+        with whole_file(twin) as temporary:
+            shutil.copyfile(file, temporary)
+    return hashlib.sha256(twin.read_bytes()).digest()
+
+
 class Recorder:
     """Records the tables of one replicate in `directory`.
 
@@ -317,6 +332,7 @@ class Recorder:
             for name, table in TABLES.items()
             if name != "runs" and table.kept_at(detail, window and window.detail)
         }
+        self._shared: SharedParts = {}
         self._parts = directory / PARTS
         self._parts.mkdir(parents=True, exist_ok=False)
 
@@ -415,6 +431,27 @@ class Recorder:
         """Write all buffers to part files, where readers find the rows."""
         for buffer in self._buffers.values():
             self._write_part(buffer, merge_only=False)
+
+    def share_parts(self, folder: Path) -> SharedParts:
+        """Write all buffers, and put the parts into a second folder too; return what they are."""
+        self.flush()
+        for name, buffer in self._buffers.items():
+            shared = self._shared.setdefault(name, [])
+            for part in buffer.parts[len(shared) :]:
+                assert isinstance(part.source, Path)
+                digest = _link(part.source, folder)
+                shared.append((part._replace(source=Path(part.source.name)), digest))
+        return self._shared
+
+    def adopt_parts(self, folder: Path, parts: SharedParts) -> None:
+        """Begin with the rows that another recorder shared; RecordError if any are damaged."""
+        for name, shared in parts.items():
+            for part, digest in shared:
+                file = str(part.source)
+                if _link(folder / file, self._parts) != digest:
+                    raise RecordError(f"{file} is damaged")
+                self._buffers[name].parts.append(part._replace(source=self._parts / file))
+        self._shared = parts
 
     def close(self) -> dict[str, TableDigest]:
         """Write every table in canonical order, remove the parts, return rows and digests.

@@ -6,8 +6,7 @@ the table `flows`: no metric, alert or verdict depends on the step.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 import numpy as np
@@ -50,7 +49,7 @@ class _CodedSums:
     def columns(self, second: int) -> dict[str, Any]:
         keys = zip(self._names, np.unravel_index(self._keys[:-1], self._shape), strict=True)
         sums = {name: each[:-1] for name, each in self._sums.items()}
-        return {"second": second, **self._words, **dict(keys), **sums}
+        return {"second": np.full(len(self._keys) - 1, second), **self._words, **dict(keys), **sums}
 
 
 class SteppedRecorder:
@@ -60,6 +59,7 @@ class SteppedRecorder:
         self._recorder, self._step_s = recorder, step_s
         self.keeps = recorder.keeps
         self._open: dict[str, _CodedSums] = {}
+        self._flows: list[dict[str, Any]] = []
         self._first = 0
         """The first second of the step that is open."""
 
@@ -88,7 +88,7 @@ class SteppedRecorder:
         if table == "traffic":
             flows = _CodedSums(table_of("flows"), {})
             flows.add(columns)
-            self._recorder.append("flows", flows.columns(second))
+            self._flows.append(flows.columns(second))
 
     def append_row(self, table: str, **values: Any) -> None:
         if table == "traffic" and values["lane"] == "agents":
@@ -120,13 +120,18 @@ class SteppedRecorder:
         """Hand the open step to the recorder, which merges it with any more that comes of it."""
         for table, sums in self._open.items():
             self._recorder.append(table, sums.columns(self._first))
-        self._open.clear()
+        if flows := self._flows:
+            joined = {name: np.concatenate([each[name] for each in flows]) for name in flows[0]}
+            self._recorder.append("flows", joined)
+        self._open, self._flows = {}, []
 
 
-@contextmanager
-def stepped(recorder: Sink, step_ns: int | None) -> Iterator[Sink]:
-    """Yield what takes the rows of a run; its last step reaches the recorder when that ends."""
-    step_s = (step_ns or _SECOND_NS) // _SECOND_NS
-    steps = SteppedRecorder(recorder, step_s)
-    yield recorder if step_s == 1 else steps
-    steps.flush()
+def stepped(recorder: Sink, step_s: int) -> Sink:
+    """Return what takes the rows of a run."""
+    return recorder if step_s == 1 else SteppedRecorder(recorder, step_s)
+
+
+def end_step(sink: Sink) -> None:
+    """Hand on the open step, if `sink` has steps."""
+    if isinstance(sink, SteppedRecorder):
+        sink.flush()

@@ -36,7 +36,7 @@ def sync_folder(folder: Path) -> None:
 
 
 @contextmanager
-def _whole(path: Path) -> Iterator[Path]:
+def whole_file(path: Path) -> Iterator[Path]:
     """Yield a temporary file to write; it takes the place of `path` if that succeeds."""
     temporary = path.with_name(f".{path.name}.tmp")
     try:
@@ -52,7 +52,7 @@ def _whole(path: Path) -> Iterator[Path]:
 
 def write_text(path: Path, text: str) -> None:
     """Write a text file whole or not at all; replaces what was there."""
-    with _whole(path) as temporary:
+    with whole_file(path) as temporary:
         temporary.write_text(text, encoding="utf-8", newline="\n")
 
 
@@ -63,7 +63,7 @@ def write_json(path: Path, value: Any) -> None:
 
 def write_frame(path: Path, frame: pl.DataFrame) -> None:
     """Write a Parquet file whole or not at all."""
-    with _whole(path) as temporary:
+    with whole_file(path) as temporary:
         frame.write_parquet(temporary, compression="zstd", statistics=True)
 
 

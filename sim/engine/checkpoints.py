@@ -1,0 +1,134 @@
+"""The checkpoint of a replicate: its world at some instant, and the rows recorded until then.
+
+    <run>/checkpoints/<point>-<replicate>/
+        made_by.json       what has to be the same to go on
+        world              replaced whole or not at all; it names the parts that count
+        *.parquet          the recorder's parts, as hard links where there are such
+
+It is no dataset: only the program that wrote it reads it, and it goes when the replicate is whole.
+"""
+
+from __future__ import annotations
+
+import json
+import logging
+import pickle
+import shutil
+import time
+from contextlib import suppress
+from pathlib import Path
+from typing import NamedTuple
+
+from sim.compiled.finder import core
+from sim.engine.build import Replicate
+from sim.engine.image import DamagedImage, read_image, write_image
+from sim.record.machine import cpu_time_ns
+from sim.record.recorder import Recorder
+from sim.record.runs import RunError
+from sim.record.store import write_json
+from sim.scenario.model import Scenario
+from sim.scenario.own import own_parts
+from sim.settings.own import load
+
+log = logging.getLogger("creto-sim")
+
+EVERY_S = 300.0
+"""Wall-clock time between two checkpoints."""
+
+
+class Spent(NamedTuple):
+    """Time that a replicate has taken, in all processes that worked on it."""
+
+    wall_ns: int = 0
+    cpu_ns: int = 0
+
+
+def folder_of(run: Path, point: int, replicate: int) -> Path:
+    return run / "checkpoints" / f"{point}-{replicate}"
+
+
+def obstacle(scenario: Scenario) -> str | None:
+    """Return the setting under which a world holds what cannot be written; None without one."""
+    settings = {
+        "compliance": scenario.compliance is not None,
+        "storage: rocksdb": scenario.storage == "rocksdb",
+        "signatures: real": scenario.crypto.signatures == "real",
+    }
+    return next((f"`{name}` rules it out" for name, on in settings.items() if on), None)
+
+
+class Checkpoint:
+    """Saves and restores one replicate, named by `identity`. Without a folder it does neither."""
+
+    def __init__(self, folder: Path | None, identity: str, recorder: Recorder) -> None:
+        self._folder, self._recorder = folder, recorder
+        self._made_by = {"replicate": identity, "validators": core()}
+        self._began = Spent(time.monotonic_ns(), cpu_time_ns())
+        self._before = Spent()
+        self._saved_s = time.monotonic()
+        self._possible = True
+
+    @property
+    def spent(self) -> Spent:
+        return Spent(
+            self._before.wall_ns + time.monotonic_ns() - self._began.wall_ns,
+            self._before.cpu_ns + cpu_time_ns() - self._began.cpu_ns,
+        )
+
+    @property
+    def is_due(self) -> bool:
+        return time.monotonic() - self._saved_s >= EVERY_S
+
+    def save(self, world: Replicate) -> None:
+        """Replace the checkpoint; where that fails, say so and let the run go on."""
+        if self._folder is not None and self._possible:
+            try:
+                if why := obstacle(world.scenario):
+                    raise pickle.PicklingError(why)
+                self._write(self._folder, world)
+            except OSError as error:
+                log.warning("no checkpoint at %g s: %s", world.now_ns / 1e9, error)
+            except Exception as error:  # A class of a user's own may hold or raise anything.
+                self._possible = False
+                log.warning("no checkpoint, so `resume` will repeat what was run: %s", error)
+        self._saved_s = time.monotonic()
+
+    def _write(self, folder: Path, world: Replicate) -> None:
+        folder.mkdir(parents=True, exist_ok=True)
+        write_json(folder / "made_by.json", self._made_by)
+        parts = self._recorder.share_parts(folder)
+        write_image(folder / "world", (world, parts, self.spent), self._recorder)
+
+    def restore(self, scenario: Scenario) -> Replicate | None:
+        """Return the saved world and give the recorder its rows; None if nothing was saved.
+
+        Raises RunError for a checkpoint that can't be used: only its owner may give it up.
+        """
+        folder = self._folder
+        if folder is None or not (folder / "world").exists():
+            return None
+        for plain in scenario.plain_points():
+            for _, part in own_parts(plain):
+                load(part["kind"])  # A pickle only names its classes.
+        try:
+            self._check(json.loads((folder / "made_by.json").read_bytes()))
+            world, parts, self._before = read_image(folder / "world", self._recorder)
+            self._recorder.adopt_parts(folder, parts)
+        except (DamagedImage, FileNotFoundError, ValueError) as error:
+            name = f"{folder.parent.name}/{folder.name}"
+            raise RunError(f"{name}: {error}; remove that folder to begin anew") from None
+        assert isinstance(world, Replicate)
+        return world
+
+    def _check(self, made_by: dict[str, str]) -> None:
+        if made_by.get("replicate") != self._made_by["replicate"]:
+            raise ValueError("it is of another scenario or replicate")
+        if (then := made_by.get("validators")) != core():
+            how = "set CRETO_SIM_COMPILED=0" if then == "interpreted" else "run `creto-sim compile`"
+            raise ValueError(f"its validators were {then}, these are {core()}: {how} to go on")
+
+    def remove(self) -> None:
+        if self._folder is not None:
+            shutil.rmtree(self._folder, ignore_errors=True)
+            with suppress(OSError):
+                self._folder.parent.rmdir()

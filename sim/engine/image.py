@@ -1,0 +1,133 @@
+"""A running world as one file, and back: a pickle, with large arrays beside it.
+
+Arrays that share memory do so again, and memory that was never written stays untouched.
+Must not know: when or why a world is written.
+"""
+
+from __future__ import annotations
+
+import copyreg
+import hashlib
+import io
+import pickle
+from operator import attrgetter
+from pathlib import Path
+from typing import Any
+
+import cloudpickle
+import numpy as np
+
+from sim.protocol.fork_detector import NODE_FIELDS, TreeNode
+from sim.record.store import whole_file
+from sim.world.pages import fresh_bytes
+
+_CHUNK = 1 << 18
+"""Bytes that are left out together if all are zero. Smaller arrays stay in the pickle."""
+_DIGEST_BYTES = hashlib.sha256().digest_size
+_held = attrgetter(*NODE_FIELDS)
+
+
+class DamagedImage(Exception):
+    """A file is not what was written."""
+
+
+def _outside() -> Any:
+    """Stand in a pickle for the one object that is no part of it."""
+    raise NotImplementedError
+
+
+def _view(kind: type[Any], writeable: bool, *layout: Any) -> Any:
+    array = np.ndarray(*layout).view(kind)
+    array.flags.writeable = writeable
+    return array
+
+
+class _Writer(cloudpickle.Pickler):  # type: ignore[misc]
+    def __init__(self, file: io.BytesIO, outside: object) -> None:
+        self.buffers: list[pickle.PickleBuffer] = []
+        super().__init__(file, pickle.HIGHEST_PROTOCOL, self.buffers.append)
+        self._outside = outside
+        self._memories: dict[int, tuple[Any, _Memory]] = {}
+        self._nodes: list[TreeNode] = []
+
+    def dump_all(self, value: Any) -> None:
+        """Write a value, then what its trees' nodes hold: a chain is deeper than any stack."""
+        self.dump(value)
+        while self._nodes:
+            nodes, self._nodes = self._nodes, []
+            self.dump([(node, *_held(node)) for node in nodes])
+        self.dump([])
+
+    def reducer_override(self, value: Any) -> Any:
+        if type(value) is TreeNode:
+            self._nodes.append(value)
+            return vars(copyreg)["__newobj__"], (TreeNode,)
+        if value is self._outside:
+            return _outside, ()
+        if isinstance(value, memoryview):
+            return memoryview, (value.obj,)
+        if not isinstance(value, np.ndarray) or value.dtype.hasobject:
+            return super().reducer_override(value)
+        root = value
+        while isinstance(root.base, np.ndarray):
+            root = root.base
+        _, memory = self._memories.setdefault(id(root), (root, _Memory(root)))
+        offset = value.ctypes.data - root.ctypes.data if value.size else 0
+        layout = value.shape, value.dtype, memory, offset, value.strides
+        return _view, (type(value), value.flags.writeable, *layout)
+
+
+class _Memory:
+    """The bytes under an array and all its views."""
+
+    def __init__(self, root: Any) -> None:
+        self._bytes = np.asarray(root).ravel("K").view(np.uint8)
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        if len(self._bytes) < _CHUNK or not self._bytes.flags.writeable:
+            return np.frombuffer, (bytearray(self._bytes.data), np.uint8)
+        return np.asarray, (pickle.PickleBuffer(self._bytes.data),)
+
+
+def write_image(path: Path, value: Any, outside: object) -> None:
+    """Write `value` without `outside`, whole or not at all. Raises what pickling raises."""
+    objects, digest = io.BytesIO(), hashlib.sha256()
+    writer = _Writer(objects, outside)
+    writer.dump_all(value)
+    arrays = [np.frombuffer(buffer.raw(), np.uint8) for buffer in writer.buffers]
+    filled = [[at for at in range(0, len(a), _CHUNK) if a[at : at + _CHUNK].max()] for a in arrays]
+    parts: list[Any] = [pickle.dumps(list(zip(map(len, arrays), filled, strict=True)))]
+    parts += [a[at : at + _CHUNK] for a, ats in zip(arrays, filled, strict=True) for at in ats]
+    with whole_file(path) as temporary, temporary.open("wb") as file:
+        file.seek(_DIGEST_BYTES)
+        for part in (*parts, objects.getbuffer()):
+            digest.update(part)
+            file.write(part)
+        file.seek(0)
+        file.write(digest.digest())
+
+
+def read_image(path: Path, outside: object) -> Any:
+    """Return what was written, with a new `outside`. Like any pickle, it may run code."""
+
+    class Reader(pickle.Unpickler):
+        def find_class(self, module: str, name: str) -> Any:
+            found = super().find_class(module, name)
+            return (lambda: outside) if found is _outside else found
+
+    with path.open("rb") as file:
+        if file.read(_DIGEST_BYTES) != hashlib.file_digest(file, "sha256").digest():
+            raise DamagedImage(f"{path.name} is damaged")
+        file.seek(_DIGEST_BYTES)
+        arrays = []
+        for size, filled in pickle.load(file):
+            arrays.append(fresh_bytes(size))
+            for at in filled:
+                file.readinto(arrays[-1][at : at + _CHUNK].data)
+        reader = Reader(file, buffers=arrays)
+        value = reader.load()
+        while nodes := reader.load():
+            for node, *held in nodes:
+                for name, each in zip(NODE_FIELDS, held, strict=True):
+                    setattr(node, name, each)
+        return value

@@ -1,0 +1,162 @@
+"""A run that stops and goes on has the digests of one that never stopped."""
+
+import os
+import signal
+import subprocess
+import sys
+import time
+from types import SimpleNamespace
+
+import numpy as np
+import pytest
+
+import sim
+from sim.engine import checkpoints
+from sim.engine.image import read_image, write_image
+from sim.engine.run import ReplicateIndex, StopRequest, replicate
+from sim.study.sweep import WorkerPool, resume_study
+from sim.world.pages import fresh_bytes
+from tests.release.facts import ROOT, STORED, read
+from tests.release.worlds import WORLDS
+
+S = 10**9
+
+
+def seven_nodes(*overrides):
+    return sim.load_scenario(ROOT / "scenarios" / "seven_nodes.yaml", overrides)
+
+
+def part_of(scenario, folder, saved, stop_ns):
+    """Run until asked to stop; return where it began, and the result."""
+    stop, seen = StopRequest(), []
+
+    def progress(reached):
+        seen.append(reached.simulated_ns)
+        stop.requested = reached.simulated_ns >= stop_ns
+
+    result, _ = replicate(scenario, folder, ReplicateIndex(0, 1, 0, 1), progress, stop, saved=saved)
+    return seen[0], result
+
+
+def interrupted(scenario, out, at_ns):
+    def progress(reached):
+        if reached.simulated_ns == at_ns:
+            os.kill(os.getpid(), signal.SIGINT)
+
+    return sim.run(scenario, out, progress=progress)
+
+
+@pytest.mark.parametrize(
+    "name", [pytest.param(n, marks=[pytest.mark.slow] * bool(i % 4)) for i, n in enumerate(WORLDS)]
+)
+def test_a_world_that_stops_twice_has_its_stored_digests(name, tmp_path, caplog):
+    path = ROOT / "scenarios" / f"{WORLDS[name].scenario}.yaml"
+    scenario = sim.load_scenario(path, WORLDS[name].overrides()).points()[0].scenario
+    why, reached_ns, saved = checkpoints.obstacle(scenario), 0, tmp_path / "c" / "0-0"
+    for third in (1, 2, 4):
+        stop_ns = scenario.duration_ns * third // 3
+        began_ns, result = part_of(scenario, tmp_path / str(third), saved, stop_ns)
+        assert began_ns == (0 if why else reached_ns), caplog.text
+        reached_ns = result.simulated_ns
+        assert reached_ns <= stop_ns + 5 * S // 4
+        if result.state == "complete":
+            break
+    assert (why or "") in caplog.text
+    assert not saved.parent.exists()
+    stored = read(STORED / f"{name}.json")
+    for table, found in result.tables.items():
+        fact = f"{found.rows} rows, {found.digest}"
+        assert stored.get(f"point 0, replicate 0: table {table}", fact) == fact, table
+
+
+def test_ctrl_c_stops_agents_in_their_thread_and_another_process_goes_on(tmp_path, monkeypatch):
+    monkeypatch.setattr("sim.engine.agents.kernel_choice.takes_sources", lambda _: False)
+    scenario = sim.load_scenario(
+        ROOT / "scenarios" / "a_day.yaml", ["agents.count=20000", "duration=6 s", "record.step=4 s"]
+    )
+    first = interrupted(scenario, tmp_path, 9 * S // 4)
+    assert first.results[0].simulated_ns == 3 * S
+    assert (first.path / "checkpoints" / "0-0" / "world").exists()
+    assert resume_study(first.path, workers=1).digest == sim.run(scenario, tmp_path).digest
+
+
+def test_a_chain_longer_than_the_stack_is_saved(tmp_path):
+    scenario = seven_nodes("duration=10 h", "consensus.store_blocks=2000")
+    stop = StopRequest()
+
+    def progress(reached):
+        stop.requested = reached.blocks > 600
+
+    place, saved = ReplicateIndex(0, 1, 0, 1), tmp_path / "saved"
+    first, _ = replicate(scenario, tmp_path / "a", place, progress, stop, saved=saved)
+    assert part_of(scenario, tmp_path / "b", saved, 0)[0] == first.simulated_ns
+
+
+def test_a_killed_run_goes_on_from_its_last_checkpoint(tmp_path):
+    script = f"""
+import os, sim, sim.engine.checkpoints as checkpoints
+def progress(reached):
+    checkpoints.EVERY_S = 0 if reached.simulated_ns in (10**9, 2 * 10**9) else 1000
+    if reached.simulated_ns == 3 * 10**9:
+        os._exit(9)
+scenario = sim.load_scenario("scenarios/seven_nodes.yaml", ["duration=4 s"])
+sim.run(scenario, {str(tmp_path)!r}, progress=progress)
+"""
+    assert subprocess.run([sys.executable, "-c", script], cwd=ROOT, check=False).returncode == 9
+    (path,) = (tmp_path / "seven_nodes").iterdir()
+    scenario = seven_nodes("duration=4 s")
+    assert part_of(scenario, tmp_path / "look", checkpoints.folder_of(path, 0, 0), 0)[0] == 2 * S
+    assert resume_study(path, workers=0).digest == sim.run(scenario, tmp_path).digest
+
+
+def test_time_limits_add_up_to_the_whole_run(tmp_path, monkeypatch):
+    scenario = seven_nodes("duration=4 s")
+    whole, ticks = sim.run(scenario, tmp_path), iter(range(1000))
+    clock = SimpleNamespace(monotonic=lambda: next(ticks), monotonic_ns=time.monotonic_ns)
+    monkeypatch.setattr("sim.study.sweep.time", clock)
+    pool = WorkerPool(count=0, time_limit_s=14)
+    turns = [sim.run_study(scenario, tmp_path, workers=pool)]
+    while turns[-1].state != "complete" and len(turns) < 9:
+        turns.append(resume_study(turns[0].path, workers=pool))
+    assert len(turns) > 1
+    assert turns[-1].digest == whole.digest
+
+
+@pytest.mark.parametrize(
+    ("file", "old", "new", "said"),
+    [
+        ("world", b"Replicate", b"replicate", "world is damaged"),
+        ("traffic-000000.parquet", b"PAR1", b"", "traffic-000000.parquet is damaged"),
+        ("made_by.json", b'"validators": "', b'"validators": "x', "its validators were x"),
+        ("made_by.json", b'"replicate": "', b'"replicate": "0', "another scenario"),
+    ],
+)
+def test_an_unusable_checkpoint_is_named_and_kept(tmp_path, file, old, new, said):
+    first = interrupted(seven_nodes("duration=2 s"), tmp_path, S)
+    path = checkpoints.folder_of(first.path, 0, 0) / file
+    path.write_bytes(path.read_bytes().replace(old, new))
+    assert resume_study(first.path, workers=0).state == "failed"
+    assert said in sim.open_run(first.path).manifest["error"]
+    assert path.exists()
+
+
+def test_a_run_goes_on_when_its_checkpoint_cannot_be_written(tmp_path, monkeypatch, caplog):
+    monkeypatch.setattr(checkpoints, "EVERY_S", 0)
+    (tmp_path / "file").touch()
+    scenario = seven_nodes("duration=1 s")
+    assert part_of(scenario, tmp_path / "a", tmp_path / "file" / "c", S)[1].state == "complete"
+    assert "no checkpoint at 0.25 s" in caplog.text
+
+
+def test_views_share_their_memory_again_and_zeros_take_no_room(tmp_path):
+    large, small, outside = (
+        fresh_bytes(1 << 24).view(np.int64),
+        np.arange(6).reshape(2, 3),
+        object(),
+    )
+    large[-1] = 7
+    write_image(tmp_path / "image", (large, large[::-2], small, small.T, outside), outside)
+    assert (tmp_path / "image").stat().st_size < 1 << 19
+    large, backwards, small, turned, other = read_image(tmp_path / "image", "other")
+    large[-3], small[0, 2] = 8, 9
+    assert (backwards[:3].tolist(), turned[2].tolist(), other) == ([7, 8, 0], [9, 5], "other")

@@ -19,6 +19,7 @@ from sim.cli.exit_codes import (
     INCONCLUSIVE,
     INTERRUPTED,
     MET,
+    UsageError,
     command_line,
     invocation,
     with_exit_code,
@@ -33,6 +34,13 @@ if TYPE_CHECKING:
     from sim.study.explore.search import Exploration
 
 app = typer.Typer()
+
+Paced = Annotated[
+    bool, typer.Option("--paced", help="Leaders wait for a timer before they propose.")
+]
+Monitored = Annotated[
+    bool, typer.Option("--monitors", help="Also run each story under all monitors: far slower.")
+]
 
 
 @app.command(epilog="Example: creto-sim explore pbft --faults 1")
@@ -49,6 +57,8 @@ def explore(
     random: Annotated[
         bool, typer.Option("--random", help="Draw stories instead of trying all.")
     ] = False,
+    paced: Paced = False,
+    monitors: Monitored = False,
     minutes: Annotated[
         float | None, typer.Option(min=0.01, help="Time to spend. Default: 1 with --random.")
     ] = None,
@@ -71,7 +81,10 @@ def explore(
     from sim.study.explore.search import Explorer
 
     screen, parts = console(), parts_of(protocol)
-    network = SmallNetwork(parts["protocol"], nodes, views, seed)
+    try:
+        network = SmallNetwork(parts["protocol"], nodes, views, seed, paced=paced)
+    except ValueError as error:
+        raise UsageError(f"{'--paced: ' * paced}{error}") from None
     screen.print(
         f"{nodes} validators, {network.tolerated} of them may lie or go down. Faults strike in "
         f"rounds 1 to {network.last_fault}; cuts and lies end with round {network.healed - 1}."
@@ -79,15 +92,12 @@ def explore(
     begun_s, cpu_s = time.monotonic(), time.process_time()
     end_s = begun_s + 60 * (minutes or (1 if random else float("inf")))
     with graceful() as stop:
-        explorer = Explorer(network, lambda _: stop.requested or _is_spent(end_s))
+        explorer = Explorer(
+            network, lambda _: stop.requested or _is_spent(end_s), monitors=monitors
+        )
         with live_line(screen, lambda: _line(explorer.found, network)):
             found = explorer.wander(faults) if random else explorer.exhaust(faults)
-    alarms = plural(found.false_alarms, "false alarm") if found.false_alarms else ""
-    taken = f"{time.process_time() - cpu_s:,.1f} s of CPU"
-    counts = join(
-        f"{found.states:,} states, stories ended: {found.healed:,}", alarms, taken, by=", "
-    )
-    screen.out(counts, style="dim")
+    screen.out(_counts(found, time.process_time() - cpu_s), style="dim")
     if found.broke:
         _tell(screen, network, found, out)
         return FAILED
@@ -100,6 +110,12 @@ def explore(
         screen.print(join(_complete(found), f"{found.complete + 1} was not finished{why}", by="; "))
     done = random or found.complete == faults
     return INTERRUPTED if stop.requested else MET if done else INCONCLUSIVE
+
+
+def _counts(found: Exploration, cpu_s: float) -> str:
+    alarms = plural(found.false_alarms, "false alarm") if found.false_alarms else ""
+    states = f"{found.states:,} states, stories ended: {found.healed:,}"
+    return join(states, alarms, f"{cpu_s:,.1f} s of CPU", by=", ")
 
 
 def _is_spent(end_s: float) -> bool:
@@ -148,6 +164,8 @@ def _tell(screen: Console, network: SmallNetwork, found: Exploration, out: Path)
     screen.print(story)
     if told.broke == STANDSTILL:
         screen.print(f"Nothing more becomes final. In the end {told.standing()}.")
+    for breach in told.breaches:
+        screen.print(Text(breach.text))
     name = f"{network.protocol['kind'].rpartition(':')[2].lower()}_{told.broke}"
     names = (name + f"_{number}" * (number > 1) for number in count(1))
     name = next(each for each in names if not (out / f"{each}.yaml").exists())

@@ -10,32 +10,37 @@ import pytest
 
 from sim.study.explore.network import SmallNetwork
 from sim.study.explore.search import Explorer
+from sim.study.explore.telling import Telling
 from sim.study.fuzz.draw import draw
 from sim.study.fuzz.probe import probe
 from tests.fuzz.plants import PLANTS
 
-OF_THE_CORE = (
+PACED = ("stale timer",)
+PLAIN = (
     "quorum off by one",
-    "stale timer",
     "lost persistence",
     "vote after timeout",
     "TC without the high-QC rule",
     "gate that believes what a proposal carries",
     "timeout certificate not persisted",
 )
-"""Those that end in a conflict, a broken promise or a standstill without stakes or floods."""
+"""Those that end in a conflict, a broken promise or a standstill; the rest needs `--monitors`."""
 
 
-def explored(seconds: float) -> str:
+def explored(name: str, seconds: float) -> str:
     """Try all single faults, and then random stories."""
-    end = time.process_time() + seconds
-    explorer = Explorer(SmallNetwork({"kind": "creto"}, 4, 6), lambda _: time.process_time() > end)
+    end, monitors = time.process_time() + seconds, name not in PLAIN + PACED
+    network = SmallNetwork({"kind": "creto"}, 4, 3 if monitors else 6, paced=name in PACED)
+    explorer = Explorer(network, lambda _: time.process_time() > end, monitors=monitors)
     found = explorer.exhaust(1)
     found = found if found.broke else explorer.wander(10)
-    return f"{found.broke} by {[step.kind for step in found.story]}" if found.broke else "nothing"
+    if not found.broke:
+        return "nothing"
+    broke = [each.monitor for each in Telling(network, found.story).breaches] or found.broke
+    return f"{broke} by {[step.kind for step in found.story]}"
 
 
-def fuzzed(seconds: float) -> str:
+def fuzzed(name: str, seconds: float) -> str:
     end, number = time.process_time() + seconds, 0
     while time.process_time() < end:
         drawn = draw(1, number)
@@ -48,10 +53,10 @@ def fuzzed(seconds: float) -> str:
 
 
 if __name__ == "__main__":
-    for name in OF_THE_CORE:
+    for name in sys.argv[2:] or PLANTS:
         with pytest.MonkeyPatch.context() as patch:
             PLANTS[name].plant(patch)
             for search in (explored, fuzzed):
                 begun = time.process_time()
-                said = search(float(sys.argv[1]))
+                said = search(name, float(sys.argv[1]))
                 print(f"{name}, {search.__name__} {time.process_time() - begun:.1f} s: {said}")

@@ -25,6 +25,8 @@ HOLD_ROUNDS = 8
 """Rounds for which cuts and lies outlast the last fault: a timeout, and a commit after it."""
 STILL_ROUNDS = 150
 """Rounds without a commit after which a healed network counts as standing still."""
+BREACH = "breach"
+"""What a story breaks if only a monitor of the engine sees it."""
 NO_GOAL = 1 << 30
 """The length that the chain owes, before the heal."""
 CUTS = ("unheard", "deaf", "apart", "alone_hears", "heal")
@@ -72,11 +74,23 @@ Witness: TypeAlias = Callable[[int, WatchedNode, list[Letter]], None]
 
 
 class SmallNetwork:
-    """`size` validators of a protocol, given as YAML values. Raises ValueError if it can't be."""
+    """`size` validators of a protocol, given as YAML values. Raises ValueError if it can't be.
 
-    def __init__(self, protocol: Mapping[str, Any], size: int, views: int, seed: int = 1) -> None:
+    `paced`: a leader waits for a timer before it proposes.
+    """
+
+    def __init__(
+        self,
+        protocol: Mapping[str, Any],
+        size: int,
+        views: int,
+        seed: int = 1,
+        *,
+        paced: bool = False,
+    ) -> None:
         self.protocol, self.size, self.seed = protocol, size, seed
         self.round_ns, self.last_fault = 100_000_000, 1
+        self._pace: dict[str, str] = {}
         # Rounds follow the protocol's own timers, and the time for faults its pace.
         self._resolve()
         first = self.nodes()[-1]
@@ -84,6 +98,9 @@ class SmallNetwork:
         own = [due for name, (due, _) in first.timers.items() if name != REPAIR]
         if own:
             self.round_ns = max(1, min(own) // TIMER_ROUNDS // 100_000) * 100_000
+            self._resolve()
+        if paced:
+            self._pace = {"min_block_interval": self.time(TIMER_ROUNDS - 0.5)}
             self._resolve()
         rules = getattr(first.core, "rules", None)
         self.tolerated = (size - 1) // getattr(rules, "resilience", 3)
@@ -213,13 +230,20 @@ class SmallNetwork:
             "duration": time(healed + 2 * STILL_ROUNDS),
             "protocol": dict(self.protocol),
             "validators": {"count": self.size, "placement": ["aws:us-gov-west-1"]},
-            "consensus": {"timer_base": time(TIMER_ROUNDS), "leader": "round_robin"},
+            "consensus": {"timer_base": time(TIMER_ROUNDS), "leader": "round_robin", **self._pace},
             "signatures": {"kind": "custom", "size": "0 B", "sign": "0 s", "verify": "0 s"},
             "network": {"bandwidth": "100 Gbit/s", **links},
             "faults": crashes,
             "lockstep": {"round": time(1), "rounds": healed - 1, "deeds": deeds},
             "expect": [{"safety": "held"}, {"liveness": live}],
         }
+
+    def monitored(self, story: Story) -> dict[str, Any]:
+        """Return a story for the engine's monitors, with epochs in which offenders are punished."""
+        plain = self.scenario(story)
+        if self.protocol["kind"] == "creto":
+            plain["consensus"]["epoch_blocks"] = self.healed // 2 + 4
+        return plain | {"duration": self.time(5 * self.healed), "expect": plain["expect"][:1]}
 
     def _rules(self, story: Story, healed: int) -> Iterator[dict[str, Any]]:
         steps = [step for step in story if step.kind in CUTS]

@@ -22,6 +22,7 @@ from sim.engine.run import rare_collections
 from sim.engine.validators.lockstep import Letter
 from sim.protocol.rules import AuthorError
 from sim.study.explore.network import (
+    BREACH,
     CUTS,
     NO_GOAL,
     SmallNetwork,
@@ -98,7 +99,7 @@ class Explorer:
     """Searches one network. `look` is called often, and ends the search by returning True.
 
     `postpone=False` also tries faults that change nothing yet, and `symmetry=False` tells all
-    quorums apart: to measure what each saves.
+    quorums apart: to measure what each saves. `monitors`: the engine runs each story again.
     """
 
     def __init__(
@@ -108,9 +109,10 @@ class Explorer:
         *,
         postpone: bool = True,
         symmetry: bool = True,
+        monitors: bool = False,
     ) -> None:
         self.network, self.found, size = network, Exploration(), network.size
-        self._look, self._postpone = look, postpone
+        self._look, self._postpone, self._monitors = look, postpone, monitors
         self._symmetry = symmetry and network.symmetric
         self._snapshots: Snapshots | SymmetricSnapshots = (
             SymmetricSnapshots(network.nodes()[0]) if self._symmetry else Snapshots()
@@ -142,7 +144,7 @@ class Explorer:
             layer = self._next(layer, partial(self._struck, faults))
         layer = {state: story for state, story in layer.items() if len(story) == faults}
         found.to_heal += len(layer)
-        while self._symmetry and found.round + 1 < network.healed:
+        while self._symmetry and not self._monitors and found.round + 1 < network.healed:
             found.round += 1
             layer = self._next(layer, self._held)
             found.healed = found.to_heal - len(layer)
@@ -190,14 +192,24 @@ class Explorer:
     def _breaks(self, story: Story, broke: str) -> bool:
         """Count a story that has ended, and return whether the search does."""
         self.found.healed += 1
+        broke = broke or self._breach(story)
         if broke and self._is_real(story, broke):
             self.found.broke, self.found.story = broke, story
             return True
         self.found.false_alarms += bool(broke)
         return self._look(self.found)
 
+    def _breach(self, story: Story) -> str:
+        """Return BREACH if monitors are asked and one objects; else nothing."""
+        if not self._monitors:
+            return ""
+        run = probe(self.network.monitored(story))
+        assert not run.refused, run.refused
+        gc.collect(0)
+        return BREACH if run.breaches else ""
+
     def _is_real(self, story: Story, broke: str) -> bool:
-        if self._symmetry and not self.network.play(story)[0]:
+        if self._symmetry and broke != BREACH and not self.network.play(story)[0]:
             raise AuthorError("these rules tell quorums apart: take `symmetric = True` out")
         for jitter in JITTERS if broke == STANDSTILL else ():
             run = probe(self.network.scenario(story, jitter))
@@ -325,7 +337,8 @@ class Explorer:
                     break
         for step in 2 * found.story:
             shorter = tuple(each for each in found.story if each != step)
-            if network.play(shorter)[0] == found.broke and self._is_real(shorter, found.broke):
+            broke = network.play(shorter)[0] or self._breach(shorter)
+            if broke == found.broke and self._is_real(shorter, found.broke):
                 found.story = shorter
         return found
 

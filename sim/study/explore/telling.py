@@ -10,14 +10,16 @@ from sim.engine.validators.lockstep import Letter
 from sim.protocol.messages import TimeoutMessage, VoteMessage, proposed_block
 from sim.protocol.words import NIL, YES, Word
 from sim.scenario.own import seen_from
-from sim.study.explore.network import CUTS, SmallNetwork, Step, Story
+from sim.study.explore.network import BREACH, CUTS, SmallNetwork, Step, Story
 from sim.study.explore.watched import CONFLICT, CONTRADICTION, STANDSTILL, WatchedNode
+from sim.study.fuzz.probe import probe
 from sim.study.fuzz.text import scenario_text
 
 HEADLINES = {
     CONFLICT: "two conflicting blocks become final",
     CONTRADICTION: "an honest validator goes back on what it has signed",
     STANDSTILL: "a healed network stands still",
+    BREACH: "a monitor finds an invariant broken",
 }
 _FAULTS = {
     "unheard": "from now on nobody hears {0}",
@@ -60,6 +62,9 @@ class Telling:
         self._told: set[tuple[int, str]] = set()
         self._nodes: dict[int, WatchedNode] = {}
         self.broke, last = network.play(story, self._see)
+        self.breaches = () if self.broke else probe(network.monitored(story)).breaches
+        if self.breaches:
+            self.broke, last = BREACH, min(last, 1 + self.breaches[0].time_ns // network.round_ns)
         healed = network.heal_of(story)
         self.last = healed + _AFTER_THE_HEAL if self.broke == STANDSTILL else last
         lines = [(step.round, True, fault_text(step, story)) for step in story]
@@ -115,12 +120,13 @@ class Telling:
 
     def save(self, path: Path) -> None:
         """Write the scenario that repeats the story, and keeps each of its messages."""
-        plain, time = seen_from(path.parent, self.network.scenario(self.story)), self.network.time
+        scenario = self.network.monitored if self.breaches else self.network.scenario
+        plain, time = seen_from(path.parent, scenario(self.story)), self.network.time
         del plain["name"]
         plain["record"] = {
             "window": {"from": "0 s", "to": time(self.last + 1), "detail": "messages"}
         }
-        if self.broke != STANDSTILL:
+        if self.broke in (CONFLICT, CONTRADICTION):
             # In rounds to its end: other delays might not lead there.
             rounds = max(self.last, plain["lockstep"]["rounds"])
             plain["lockstep"] |= {"rounds": rounds, "honest_from": self.network.heal_of(self.story)}

@@ -40,7 +40,7 @@ class Hosts:
         if np.array_equal(found, known != 0):
             return
         known[:] = found
-        state.registry.unsettled[0] = self._p.directory.re_home
+        state.registry.deserted[0] = self._p.directory.re_home and found.any()
         state.registry.nearest[:] = -1
         if self._p.directory.replicas > 1:
             self._rebalance(state, boundary_ns)

@@ -160,6 +160,7 @@ def read(plane: Any, query: int, t: int, wait: int) -> None:
         return
     record = plane.registry.records[question.key]
     plane.counts.registry[question.station, STALE, 0] += 1
+    question.stale = 1
     question.found = lies[question.station] != DENY and t < record.before_lease_ns
     question.home, question.secondary = record.before_home, record.before_secondary
 
@@ -215,6 +216,7 @@ def publish_pass(plane: Any, boundary_ns: int) -> None:
             record.coordinator = question.station
             contact.marks |= WRITTEN
         if question.kind == RE_HOME:
+            plane.registry.moved_ns[0] = boundary_ns
             left = contact.home
             contact.home = question.gateway
             contact.secondary = successor(plane, contact.region, question.gateway, left)
@@ -247,13 +249,14 @@ def drop_write(plane: Any, query: int) -> None:
 
 
 @passed
-def roll_back(plane: Any, key: int) -> None:
+def roll_back(plane: Any, key: int, now_ns: int) -> None:
     """Make the version before an agent's newest one the newest, for everyone."""
     record, contact = plane.registry.records[key], plane.contacts[key]
     record.coordinator = state.EVERYONE
     record.missed = 0
     plane.people[key].lease_until_ns = record.before_lease_ns
     contact.marks &= ONLINE | UNSURE
+    plane.registry.moved_ns[0] = now_ns
     contact.home = record.before_home
     contact.secondary = record.before_secondary
 
@@ -282,7 +285,7 @@ def crash_records(plane: Any, node: int, now_ns: int) -> None:
         if record.coordinator == node and alone(
             plane, key, node, record.written_ns, record.missed, now_ns
         ):
-            roll_back(plane, key)
+            roll_back(plane, key, now_ns)
             lost += 1
     plane.counts.registry[node, LOST_WRITE, 0] += lost
 
@@ -317,7 +320,7 @@ def lose_shards(plane: Any, struck: Any, nodes: Any, now_ns: int) -> None:
             node = record.coordinator
             only_here = node != state.EVERYONE and nodes[node] != 0
             if only_here and alone(plane, key, node, record.written_ns, record.missed, now_ns):
-                roll_back(plane, key)
+                roll_back(plane, key, now_ns)
                 plane.counts.registry[node, LOST_WRITE, 0] += 1
 
 

@@ -66,7 +66,7 @@ def foresee(plane: Any, message: Any, gateway: int, place: int) -> None:
     if message.kind == MESSAGE and gateway_of(message) == gateway:
         prefetch(plane.contacts, message.target)
         return
-    if plane.registry.unsettled[0]:
+    if plane.registry.deserted[0]:
         prefetch(plane.contacts, message.source)
         prefetch(plane.contacts, max(message.target, 0))
     key = max(message.target, 0) + (
@@ -255,6 +255,7 @@ def new_query(
     question.waiting = waiter >= 0
     question.found = 1
     question.live = 1
+    question.stale = 0
     return query
 
 
@@ -315,7 +316,7 @@ def shard_pass(plane: Any, t0: int, t1: int) -> None:
             prefetch(plane.cache, max(row[query].entry, 0))
             if reads:
                 prefetch(plane.contacts, min(row[query].key, agents))
-            if plane.registry.unsettled[0]:
+            if plane.registry.deserted[0]:
                 prefetch(plane.messages.row, max(row[query].waiters, 0))
             n = arrive(station, free, row, query, t, plane.down[host], completions, n)
             if n < 0:
@@ -420,8 +421,9 @@ def reply(plane: Any, query: int, t: int, loss: Any, delay: Any) -> None:
 @inlined
 def wake(plane: Any, query: Any, t: int) -> None:
     """Schedule the messages that wait for an answer at `t`, but none before it asked."""
-    slot, moves = query.waiters, plane.registry.unsettled[0]
-    if query.waiting == 1 and not moves:
+    slot, moves = query.waiters, plane.constants[0].re_home
+    news = moves and (query.stale or query.asked_ns <= plane.registry.moved_ns[0])
+    if query.waiting == 1 and not news:
         # Who asked first asked before: its row need not be touched.
         schedule(plane.pending, state.RESOLVED, t, slot, query.gateway, query.found)
         return

@@ -250,11 +250,12 @@ def route(plane: Any, slot: int, node: int, t: int, j: int) -> None:
     `j`: its place among the block of `draw_questions`.
     """
     message, constants = plane.messages.row[slot], plane.constants[0]
-    if plane.registry.unsettled[0]:
+    if plane.registry.deserted[0]:
         consider_move(plane, slot, node, t)
-        if message.kind == MESSAGE:
-            receiver = plane.contacts[message.target]
-            message.home, message.secondary = receiver.home, receiver.secondary
+    dated = message.attempt > 0 or message.created_ns <= plane.registry.moved_ns[0]
+    if dated and constants.re_home and message.kind == MESSAGE:
+        receiver = plane.contacts[message.target]
+        message.home, message.secondary = receiver.home, receiver.secondary
     if message.kind == kinds.TRANSACTION:
         schedule(plane.pending, state.TRANSACTIONS, t, slot, node, 0)
     elif message.kind == kinds.REGISTRATION and constants.limits:

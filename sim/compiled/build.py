@@ -189,6 +189,13 @@ static void use_large_pages(void)
 static void use_large_pages(void) {}
 #endif
 
+PyObject *CPy_SetupObject(PyObject *type);
+
+Py_EXPORTED_SYMBOL PyObject *blank(PyObject *type)
+{
+    return CPy_SetupObject(type);
+}
+
 static PyObject *enter(const char *attribute, const char *capsule_name)
 {
     use_large_pages();

@@ -10,10 +10,12 @@ import logging
 import os
 import sys
 from collections.abc import Sequence
-from ctypes import CDLL
+from ctypes import CDLL, PYFUNCTYPE, py_object
+from functools import lru_cache
 from importlib.machinery import ExtensionFileLoader, ModuleSpec
 from importlib.util import spec_from_file_location
 from types import ModuleType
+from typing import Any
 
 from sim.compiled import cache
 
@@ -84,3 +86,18 @@ def core() -> str:
     if not _FINDER.core:
         _FINDER._decide()
     return _FINDER.core
+
+
+def is_native(kind: type) -> bool:
+    """Return whether a class is machine code whose `__new__` calls its `__init__`."""
+    return "__internal_mypyc_setup" in vars(kind) and not issubclass(kind, BaseException)
+
+
+def blank(kind: type) -> Any:
+    """Return an object without attributes, as `object.__new__` does, of a native class too."""
+    return _blank()(kind) if is_native(kind) else object.__new__(kind)
+
+
+@lru_cache
+def _blank() -> Any:
+    return PYFUNCTYPE(py_object, py_object)(("blank", CDLL(_FINDER._file)))

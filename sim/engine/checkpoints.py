@@ -32,7 +32,7 @@ from sim.settings.own import load
 
 log = logging.getLogger("creto-sim")
 
-EVERY_S = 300.0
+EVERY_S = 600.0
 """Wall-clock time between two checkpoints."""
 
 

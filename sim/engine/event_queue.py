@@ -20,6 +20,8 @@ _CROWDED: Final = 1024
 """Keys in the heap from which on later events wait outside it: more would not fit a CPU's cache."""
 _PAGE_BITS: Final = 20
 """Low bits of a key that the events of one page may differ in: 0.2 ms."""
+_EVENTS_A_TURN: Final = 32
+"""Events between two calls of `give_way`."""
 _push: Final[Any] = heappush
 _pop: Final[Any] = heappop
 _LINE: Final[Any] = deque
@@ -57,9 +59,19 @@ class EventQueue:
     pages of a calendar, so that an event costs the same in a network of any size.
     """
 
-    __slots__ = ("_first", "_keys", "_numbers", "_opened", "_pages", "for_simpy", "now_ns")
+    __slots__ = (
+        "_first",
+        "_give_way",
+        "_keys",
+        "_numbers",
+        "_opened",
+        "_pages",
+        "for_simpy",
+        "now_ns",
+    )
 
-    def __init__(self) -> None:
+    def __init__(self, give_way: Callable[[], object] = tuple) -> None:
+        self._give_way = give_way
         self.now_ns = 0
         self.for_simpy: list[Any] = []
         """SimPy's event once it is the next of all, in the form of SimPy's own heap."""
@@ -126,7 +138,11 @@ class EventQueue:
         """Run all events before SimPy's next one; time moves with them."""
         keys, first, take = self._keys, self._first, self._first.pop
         numbers = self._numbers
+        count = 0
         while keys or numbers:
+            count += 1
+            if not count % _EVENTS_A_TURN:
+                self._give_way()
             if numbers and (not keys or numbers[0] <= int(keys[0]) >> _PAGE_BITS):
                 self._open_page()
             key = keys[0]

@@ -6,7 +6,6 @@ Must not know: when or why a world is written.
 
 from __future__ import annotations
 
-import copyreg
 import hashlib
 import io
 import pickle
@@ -17,7 +16,9 @@ from typing import Any
 import cloudpickle
 import numpy as np
 
+from sim.compiled.finder import blank, is_native
 from sim.protocol.fork_detector import NODE_FIELDS, TreeNode
+from sim.protocol.types import PayloadRef, Vote
 from sim.record.store import whole_file
 from sim.world.pages import fresh_bytes
 
@@ -59,9 +60,14 @@ class _Writer(cloudpickle.Pickler):  # type: ignore[misc]
         self.dump([])
 
     def reducer_override(self, value: Any) -> Any:
-        if type(value) is TreeNode:
+        kind = type(value)
+        if kind is PayloadRef or kind is Vote:  # Most of all objects.
+            return kind, value[:]
+        if kind is TreeNode:
             self._nodes.append(value)
-            return vars(copyreg)["__newobj__"], (TreeNode,)
+            return blank, (TreeNode,)
+        if is_native(kind):
+            return blank, (kind,), value.__getstate__()
         if value is self._outside:
             return _outside, ()
         if isinstance(value, memoryview):

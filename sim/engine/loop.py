@@ -11,6 +11,10 @@ LAST = EventPriority(2)
 """Priority of what comes after everything else of an instant."""
 
 
+def _give_way() -> None:
+    """Let another thread run Python if it has asked to: machine code never looks, this does."""
+
+
 class Loop(simpy.Environment):
     """SimPy's environment; `now` is an integer number of nanoseconds.
 
@@ -18,7 +22,7 @@ class Loop(simpy.Environment):
     """
 
     def __init__(self) -> None:
-        self.queue = EventQueue()
+        self.queue = EventQueue(_give_way)
         self.at = self.queue.at
         super().__init__(initial_time=0)
         self._queue = self.queue.for_simpy

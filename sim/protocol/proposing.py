@@ -12,6 +12,9 @@ from sim.protocol.mempool import Mempool
 from sim.protocol.pacemaker import ConsensusParameters
 from sim.protocol.types import TC, Block, Evidence, Operation, ValidatorId, Vote
 
+_VERDICTS_KEPT = 64
+"""Each keeps its block in memory."""
+
 
 def is_tail(chain: Chain, parent: Block) -> bool:
     """Return whether a block on `parent` only serves to commit the epoch's last block."""
@@ -61,14 +64,16 @@ def refusal(block: Block, chain: Chain, parameters: ConsensusParameters) -> str 
     Whoever shares a ledger shares the verdict: the epoch's parameters are the ledger's own.
     reason: too_large, or what the ledger's `check_content` says.
     """
-    memo = chain.epoch.memo
+    memo = chain.epoch.memo.get("contents")
+    if memo is None:
+        memo = chain.epoch.memo["contents"] = {}
     known = memo.get(block.id)
     if known is not None and known[0] is block and known[1] is parameters:
         return known[2]  # type: ignore[no-any-return]
     reason = chain.ledger.check_content(block)
     if reason is None and _too_large(block, chain, parameters):
         reason = "too_large"
-    if len(memo) > 4096:
+    if len(memo) > _VERDICTS_KEPT:
         memo.clear()
     memo[block.id] = (block, parameters, reason)
     return reason

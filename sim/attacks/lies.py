@@ -2,7 +2,8 @@
 
 two_faced: the victim gets a twin of each block, and is told in its votes what it says itself.
 withhold: the victim gets nothing. stale: blocks pass over their parent. rewrite: they stand on the
-first block. forge: what it sends rests on certificates that it alone has signed.
+first block. forge: what it sends rests on certificates that it alone has signed. invent: each
+vote comes with a history of such certificates. flood: hundreds of twins come with each block.
 """
 
 from __future__ import annotations
@@ -11,19 +12,28 @@ from dataclasses import replace
 from typing import Any
 
 from sim.attacks.any_word import twin_of
-from sim.protocol.messages import Message, Proposal, VoteMessage
-from sim.protocol.types import QC, Operation, digest
+from sim.protocol.messages import BlocksResponse, Message, Proposal, VoteMessage
+from sim.protocol.types import QC, Block, Operation, digest
 from sim.protocol.words import Ballot, BlockWord, Certificate, phases_of
 from sim.world.crypto.signing import MARK
 
 AGAINST_ONE = ("two_faced", "withhold")
 AGAINST_ALL = ("stale", "rewrite", "forge")
+AT_RANDOM = ("invent", "flood")
+"""Lies of the main protocol that only random stories tell: they send many blocks."""
+_TWINS = 520
 
 
 def told(lie: str, core: Any, message: Message) -> list[Message]:
     """Return what a victim is sent in place of a message of the liar's `core`."""
     if lie == "withhold":
         return []
+    if lie == "invent" and isinstance(message, VoteMessage):
+        return [_invented(core, message.vote.view), message]
+    if lie == "flood" and isinstance(message, Proposal):
+        return [*(_twin(message.block, number) for number in range(_TWINS)), message]
+    if lie in AT_RANDOM:
+        return [message]
     if isinstance(message, Proposal):
         return [_proposal(lie, core, message)]
     if isinstance(message, BlockWord):
@@ -43,11 +53,26 @@ def echo(me: int, heard: Message) -> list[Message]:
     return [heard._replace(by=me, proof=(), signature=b"")] if isinstance(heard, Ballot) else []
 
 
+def _twin(block: Block, number: int) -> Proposal:
+    idle = Operation("unjail", block.proposer, 0, (1 << 32) + number, MARK)
+    return Proposal(replace(block, operations=(idle,)))
+
+
+def _invented(core: Any, view: int) -> BlocksResponse:
+    """Return three blocks on the epoch's root, which commit the first if they are believed."""
+    epoch, blocks = core.chain.epoch, []
+    on = QC(epoch.epoch, 0, epoch.root, 0)
+    for step in (1, 2, 3):
+        block = Block(epoch.epoch, view + step, epoch.root_height + step, core.me, on.block, on)
+        on = QC(epoch.epoch, block.view, block.id, 1 << core.me, (MARK,))
+        blocks.append(block)
+    return BlocksResponse(tuple(blocks))
+
+
 def _proposal(lie: str, core: Any, proposal: Proposal) -> Proposal:
     block, epoch = proposal.block, core.chain.epoch
     if lie == "two_faced":
-        idle = Operation("unjail", core.me, 0, 1 << 32, MARK)
-        return Proposal(replace(block, operations=(idle,)))
+        return _twin(block, 0)
     on, height = QC(epoch.epoch, 0, epoch.root, 0), epoch.root_height + 1
     if lie == "forge" and block.view > 1:
         on = QC(epoch.epoch, block.view - 1, epoch.root, 1 << core.me, (MARK,))

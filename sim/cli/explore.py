@@ -82,7 +82,9 @@ def explore(
 
     screen, parts = console(), parts_of(protocol)
     try:
-        network = SmallNetwork(parts["protocol"], nodes, views, seed, paced=paced)
+        network = SmallNetwork(
+            parts["protocol"], nodes, views, seed, paced=paced, monitors=monitors
+        )
     except ValueError as error:
         raise UsageError(f"{'--paced: ' * paced}{error}") from None
     screen.print(
@@ -92,9 +94,7 @@ def explore(
     begun_s, cpu_s = time.monotonic(), time.process_time()
     end_s = begun_s + 60 * (minutes or (1 if random else float("inf")))
     with graceful() as stop:
-        explorer = Explorer(
-            network, lambda _: stop.requested or _is_spent(end_s), monitors=monitors
-        )
+        explorer = Explorer(network, lambda _: stop.requested or _is_spent(end_s))
         with live_line(screen, lambda: _line(explorer.found, network)):
             found = explorer.wander(faults) if random else explorer.exhaust(faults)
     screen.out(_counts(found, time.process_time() - cpu_s), style="dim")

@@ -153,6 +153,8 @@ class MonitorContext:
     """Whether each block has one parent."""
     invariants: tuple[Invariant, ...] = ()
     """Those that the scenario adds."""
+    turncoats: bool = False
+    """Whether some of the honest will lie later, and what they send is shown."""
     accountable: int = 0
     """Bitmap of who has to answer for what it signs: nobody owns it, and it kept its memory."""
     conflict_ns: int | None = None

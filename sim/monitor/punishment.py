@@ -68,7 +68,8 @@ class DoubleVotersConvicted(OffenceMonitor):
 
     @classmethod
     def applies(cls, context: MonitorContext) -> bool:
-        return OffenceMonitor.applies(context) and context.honest != (1 << context.validators) - 1
+        liars = context.turncoats or context.honest != (1 << context.validators) - 1
+        return OffenceMonitor.applies(context) and liars
 
     def restarted(self, node: int) -> None:
         # It has forgotten what it had collected.

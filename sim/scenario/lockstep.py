@@ -18,8 +18,9 @@ class Deed:
     """The round; the first is 1."""
     node: Annotated[int, Count(0, 10**6)]
     """The validator."""
-    does: Literal["early", "two_faced", "withhold", "stale", "rewrite", "forge"]
-    """`early`: its clock jumps to its next timer. The others are lies, which last."""
+    does: Literal["early", "two_faced", "withhold", "stale", "rewrite", "forge", "invent", "flood"]
+    """`early`: its clock jumps to its next timer. The others are lies, which last;
+    `invent` and `flood` act in the main protocol only."""
     victim: Annotated[int, Count(0, 10**6)] | None = None
     """Whom `two_faced` and `withhold` concern."""
 

@@ -1,4 +1,7 @@
-"""How soon `explore` and `fuzz` find planted faults: `python -m tests.explore.plants SECONDS`."""
+"""How soon `explore` and `fuzz` find planted faults: `python -m tests.explore.plants SECONDS`.
+
+Names of plants may follow.
+"""
 
 import os
 import sys
@@ -13,8 +16,14 @@ from sim.study.explore.search import Explorer
 from sim.study.explore.telling import Telling
 from sim.study.fuzz.draw import draw
 from sim.study.fuzz.probe import probe
-from tests.fuzz.plants import PLANTS
+from tests.fuzz.plants import PLANTS as FUZZED
+from tests.fuzz.plants import Plant
+from tests.protocol.schedule_plants import forgetful_restart, unbonded_go_free
 
+PLANTS = FUZZED | {
+    "forgetful restart": Plant(forgetful_restart, ("vote_safety",)),
+    "unbonded go free": Plant(unbonded_go_free, ("penalty",)),
+}
 PACED = ("stale timer",)
 PLAIN = (
     "quorum off by one",
@@ -23,6 +32,9 @@ PLAIN = (
     "TC without the high-QC rule",
     "gate that believes what a proposal carries",
     "timeout certificate not persisted",
+    "sync that accepts an uncertified chain",
+    "tree limited as a whole",
+    "forgetful restart",
 )
 """Those that end in a conflict, a broken promise or a standstill; the rest needs `--monitors`."""
 
@@ -30,8 +42,10 @@ PLAIN = (
 def explored(name: str, seconds: float) -> str:
     """Try all single faults, and then random stories."""
     end, monitors = time.process_time() + seconds, name not in PLAIN + PACED
-    network = SmallNetwork({"kind": "creto"}, 4, 3 if monitors else 6, paced=name in PACED)
-    explorer = Explorer(network, lambda _: time.process_time() > end, monitors=monitors)
+    network = SmallNetwork(
+        {"kind": "creto"}, 4, 3 if monitors else 6, paced=name in PACED, monitors=monitors
+    )
+    explorer = Explorer(network, lambda _: time.process_time() > end)
     found = explorer.exhaust(1)
     found = found if found.broke else explorer.wander(10)
     if not found.broke:

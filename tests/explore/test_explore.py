@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 from typer.testing import CliRunner
 
+import sim
 from sim.cli.main import app
 from sim.cli.scenarios import parts_of
 from sim.engine.build import build
@@ -15,6 +16,7 @@ from sim.study.explore.network import SmallNetwork, Step
 from sim.study.explore.search import Explorer, random_story
 from sim.study.explore.snapshots import Snapshots
 from sim.study.explore.symmetry import SymmetricSnapshots
+from sim.study.explore.telling import Telling
 from sim.study.explore.watched import CONFLICT, CONTRADICTION, STANDSTILL
 from sim.study.fuzz.draw import Die
 from sim.study.fuzz.probe import probe
@@ -171,3 +173,50 @@ def test_a_careless_start_gets_its_story_picture_and_scenario(tmp_path, monkeypa
     assert Path("results/explore/myprotocol_conflict.svg").stat().st_size > 10_000
     again = runner.invoke(app, ["run", "results/explore/myprotocol_conflict.yaml"])
     assert (again.exit_code, "agreement broken" in again.output) == (1, True)
+
+
+def test_a_lost_timer_shows_only_where_blocks_are_paced(monkeypatch):
+    paced = SmallNetwork({"kind": "creto"}, 4, 3, paced=True)
+    assert not Explorer(paced).exhaust(0).broke
+    PLANTS["stale timer"](monkeypatch)
+    assert not Explorer(network("creto")).exhaust(0).broke
+    assert Explorer(paced).exhaust(0).broke == STANDSTILL
+
+
+@pytest.mark.parametrize(
+    ("plant", "monitor"),
+    [("missing equivocation check", "conviction"), ("unbonded go free", "penalty")],
+)
+def test_monitors_find_what_ends_in_no_conflict(plant, monitor, monkeypatch, tmp_path):
+    small = SmallNetwork({"kind": "creto"}, 4, 2, monitors=True)
+    with monkeypatch.context() as patch:
+        PLANTS[plant](patch)
+        found = Explorer(small).exhaust(1)
+        told = Telling(small, found.story)
+        assert monitor in [each.monitor for each in told.breaches]
+        told.save(tmp_path / "story.yaml")
+        assert sim.run(tmp_path / "story.yaml", tmp_path).verdict.outcome == "violated"
+    assert sim.run(tmp_path / "story.yaml", tmp_path).verdict.outcome == "met"
+
+
+def test_monitors_see_the_story_that_is_told():
+    small, commits = SmallNetwork({"kind": "creto"}, 4, 3, monitors=True), []
+    story = (Step(2, "down", (1,)),)
+    for plain in (small.scenario(story), small.monitored(story)):
+        world = build(validate(plain)[0], 0, rows := Commits())
+        world.start()
+        world.advance(30 * small.round_ns)
+        commits.append(sorted((row[0] // small.round_ns, *row[1:5]) for row in rows.rows)[:6])
+    assert commits[0] == commits[1] != []
+
+
+@pytest.mark.parametrize(
+    ("plant", "lie"), [("unproved answers", "invent"), ("shared room", "flood")]
+)
+def test_lies_of_many_blocks_break_only_a_planted_core(plant, lie, monkeypatch):
+    small, story = network("creto"), (Step(1, lie, (1,)), Step(4, "apart", (0, 1)))
+    assert not small.play(story)[0]
+    PLANTS[plant](monkeypatch)
+    told = Telling(small, story)
+    assert told.broke
+    assert len(told.lines) < 100

@@ -6,7 +6,7 @@ everywhere, a timer replaces the older one of its name.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from typing import Any, Final, TypeAlias
 
 from sim.attacks import lies
@@ -16,13 +16,14 @@ from sim.protocol.events import (
     BlocksReceived,
     Event,
     MessageReceived,
+    OperationSubmitted,
     PayloadReady,
     Restarted,
     Started,
     TimerFired,
 )
 from sim.protocol.hosting.replica import REPAIR
-from sim.protocol.messages import BlocksRequest, BlocksResponse, Message
+from sim.protocol.messages import BlocksRequest, BlocksResponse, Message, OperationMessage
 from sim.protocol.types import new_tuple
 from sim.scenario.lockstep import Lockstep
 from sim.world.crypto.signing import Signatures
@@ -145,6 +146,8 @@ class LockstepCore:
         self._node, self._lockstep = RoundNode(core, size, lockstep.round_ns), lockstep
         self._letters: list[Letter] = []
         self._restarted = self._free = False
+        self.received: Callable[[int, int, Message], None] | None = None
+        """Told of each letter that a round is about to take: receiver, time, message."""
 
     @property
     def chain(self) -> Any:
@@ -160,6 +163,9 @@ class LockstepCore:
             if event.verified and event.sender != node.core.me:
                 self._letters.append((event.sender, event[1]))
             return []
+        if isinstance(event, OperationSubmitted):
+            self._letters.append((node.core.me, own := OperationMessage(event.operation)))
+            return [Broadcast(own)]
         if not isinstance(event, TimerFired):
             if isinstance(event, Restarted):
                 self._restarted, node.disk = True, event.persisted
@@ -169,6 +175,9 @@ class LockstepCore:
         self._free = number > self._lockstep.rounds
         if self._free or number >= (self._lockstep.honest_from or number + 1):
             node.lies = ()
+        if self.received is not None and not self._restarted:
+            for _, message in self._letters:
+                self.received(node.core.me, now_ns, message)
         out = node.play(number, self._letters, deeds + [(d.does, d.victim) for d in mine])
         self._letters, self._restarted = [], False
         if not self._free:

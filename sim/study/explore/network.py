@@ -76,7 +76,8 @@ Witness: TypeAlias = Callable[[int, WatchedNode, list[Letter]], None]
 class SmallNetwork:
     """`size` validators of a protocol, given as YAML values. Raises ValueError if it can't be.
 
-    `paced`: a leader waits for a timer before it proposes.
+    `paced`: a leader waits for a timer before it proposes. `monitors`: the engine runs each story
+    again, in the main protocol with stakes and epochs to punish offenders in.
     """
 
     def __init__(
@@ -87,10 +88,17 @@ class SmallNetwork:
         seed: int = 1,
         *,
         paced: bool = False,
+        monitors: bool = False,
     ) -> None:
         self.protocol, self.size, self.seed = protocol, size, seed
         self.round_ns, self.last_fault = 100_000_000, 1
-        self._pace: dict[str, str] = {}
+        self.monitors = monitors
+        self._consensus: dict[str, Any] = {"leader": "round_robin"}
+        self._validators: dict[str, Any] = {"count": size, "placement": ["aws:us-gov-west-1"]}
+        if monitors and protocol["kind"] == "creto":
+            self._consensus["epoch_blocks"] = views + HOLD_ROUNDS
+            if size < 7:  # The cap then makes all weights equal, whatever the stakes.
+                self._validators["stake"] = {"kind": "lognormal", "median": 10**8, "sigma": 1}
         # Rounds follow the protocol's own timers, and the time for faults its pace.
         self._resolve()
         first = self.nodes()[-1]
@@ -100,7 +108,7 @@ class SmallNetwork:
             self.round_ns = max(1, min(own) // TIMER_ROUNDS // 100_000) * 100_000
             self._resolve()
         if paced:
-            self._pace = {"min_block_interval": self.time(TIMER_ROUNDS - 0.5)}
+            self._consensus["min_block_interval"] = self.time(TIMER_ROUNDS - 0.5)
             self._resolve()
         rules = getattr(first.core, "rules", None)
         self.tolerated = (size - 1) // getattr(rules, "resilience", 3)
@@ -229,8 +237,8 @@ class SmallNetwork:
             "seed": self.seed,
             "duration": time(healed + 2 * STILL_ROUNDS),
             "protocol": dict(self.protocol),
-            "validators": {"count": self.size, "placement": ["aws:us-gov-west-1"]},
-            "consensus": {"timer_base": time(TIMER_ROUNDS), "leader": "round_robin", **self._pace},
+            "validators": dict(self._validators),
+            "consensus": {"timer_base": time(TIMER_ROUNDS), **self._consensus},
             "signatures": {"kind": "custom", "size": "0 B", "sign": "0 s", "verify": "0 s"},
             "network": {"bandwidth": "100 Gbit/s", **links},
             "faults": crashes,
@@ -239,10 +247,11 @@ class SmallNetwork:
         }
 
     def monitored(self, story: Story) -> dict[str, Any]:
-        """Return a story for the engine's monitors, with epochs in which offenders are punished."""
+        """Return a story for the engine's monitors; some stake is on its way out."""
         plain = self.scenario(story)
         if self.protocol["kind"] == "creto":
-            plain["consensus"]["epoch_blocks"] = self.healed // 2 + 4
+            unbond = {"kind": "unbond", "amount": 1_000, "at": self.time(0.5)}
+            plain["operations"] = [{**unbond, "validator": me} for me in range(self.size)]
         return plain | {"duration": self.time(5 * self.healed), "expect": plain["expect"][:1]}
 
     def _rules(self, story: Story, healed: int) -> Iterator[dict[str, Any]]:

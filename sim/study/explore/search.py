@@ -15,7 +15,7 @@ from functools import cache, partial
 from operator import mul
 from typing import Any, TypeAlias
 
-from sim.attacks.lies import AGAINST_ALL, AGAINST_ONE
+from sim.attacks.lies import AGAINST_ALL, AGAINST_ONE, AT_RANDOM
 from sim.compiled.cache import SWITCH
 from sim.compiled.finder import core
 from sim.engine.run import rare_collections
@@ -99,7 +99,7 @@ class Explorer:
     """Searches one network. `look` is called often, and ends the search by returning True.
 
     `postpone=False` also tries faults that change nothing yet, and `symmetry=False` tells all
-    quorums apart: to measure what each saves. `monitors`: the engine runs each story again.
+    quorums apart: to measure what each saves.
     """
 
     def __init__(
@@ -109,10 +109,9 @@ class Explorer:
         *,
         postpone: bool = True,
         symmetry: bool = True,
-        monitors: bool = False,
     ) -> None:
         self.network, self.found, size = network, Exploration(), network.size
-        self._look, self._postpone, self._monitors = look, postpone, monitors
+        self._look, self._postpone = look, postpone
         self._symmetry = symmetry and network.symmetric
         self._snapshots: Snapshots | SymmetricSnapshots = (
             SymmetricSnapshots(network.nodes()[0]) if self._symmetry else Snapshots()
@@ -144,7 +143,7 @@ class Explorer:
             layer = self._next(layer, partial(self._struck, faults))
         layer = {state: story for state, story in layer.items() if len(story) == faults}
         found.to_heal += len(layer)
-        while self._symmetry and not self._monitors and found.round + 1 < network.healed:
+        while self._symmetry and not network.monitors and found.round + 1 < network.healed:
             found.round += 1
             layer = self._next(layer, self._held)
             found.healed = found.to_heal - len(layer)
@@ -201,7 +200,7 @@ class Explorer:
 
     def _breach(self, story: Story) -> str:
         """Return BREACH if monitors are asked and one objects; else nothing."""
-        if not self._monitors:
+        if not self.network.monitors:
             return ""
         run = probe(self.network.monitored(story))
         assert not run.refused, run.refused
@@ -367,6 +366,8 @@ def random_story(die: Die, network: SmallNetwork, faults: int) -> Story:
         groups = [cuts(size), cuts(size), harmless, harmless]
         if bad:
             down, _, _, *lies = moves(die.pick(bad), size)
+            if network.protocol["kind"] == "creto" and not die.whole(0, 7):
+                lies += [(lie, down[1]) for lie in AT_RANDOM]
             groups += [[down], lies]
         kind, nodes = die.pick(die.pick(groups))
         steps[number, size if kind in CUTS else nodes[0]] = Step(number, kind, nodes)

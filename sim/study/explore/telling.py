@@ -35,7 +35,10 @@ _FAULTS = {
     "stale": "{0} begins to lie: its blocks pass over their parent",
     "rewrite": "{0} begins to lie: its blocks stand on genesis",
     "forge": "{0} begins to lie: it sends certificates that it alone has signed",
+    "invent": "{0} begins to lie: it sends a history that it alone has certified",
+    "flood": "{0} begins to lie: it sends hundreds of twins of each of its blocks",
 }
+_PROPOSALS_TOLD = 4
 _AFTER_THE_HEAL = 6
 """Rounds of a standstill that are told."""
 
@@ -77,6 +80,9 @@ class Telling:
         me = node.core.me
         self._nodes[me] = node
         acts = [self._words(message) for _, message in sent]
+        proposals = [act for act in dict.fromkeys(acts) if act.startswith("Proposal")]
+        if untold := set(proposals[_PROPOSALS_TOLD:]):
+            acts = [f"{len(untold)} more proposals" if act in untold else act for act in acts]
         acts += [
             f"{self._name(each)} is final at height {h}" for h, each in enumerate(node.chain, 1)
         ]

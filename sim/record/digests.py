@@ -11,6 +11,7 @@ from __future__ import annotations
 import hashlib
 import struct
 from collections.abc import Iterable, Mapping
+from functools import lru_cache
 from typing import NamedTuple
 
 import numpy as np
@@ -139,6 +140,7 @@ class TableHash:
         return TableDigest(self._rows, digest("table", self._table.name, self._rows, content).hex())
 
 
+@lru_cache(maxsize=1 << 14)
 def _run_bytes(word: str, length: int) -> bytes:
     text = word.encode()
     return b"" if length == 0 else struct.pack("<qq", length, len(text)) + text

@@ -151,12 +151,13 @@ def estimate(scenario: Scenario) -> Estimate:
         work = agents.workload
         asking = (work.lookups.by_id, work.lookups.by_capability, work.registrations, work.renewals)
         rate = sum(mean_rate_per_s(flow.arrivals, scenario) for flow in asking if flow)
-        sent = sum(offered(scenario).values()) + rate * agents.count * seconds
+        load = offered(scenario)
+        sent = sum(load.values()) + rate * agents.count * seconds
         each_s = _OFFERED_S if isinstance(agents.directory.routing, OneHop) else _DHT_OFFERED_S
         cpu_s += seconds * _AGENTS_SECOND_S + agents.count * _AGENT_S + sent * each_s
         memory += _KERNELS_BYTES + agents.count * _AGENT_BYTES + sent / seconds * _RATE_BYTES
         kept_s = min(seconds, agents.store.ttl_ns / _NS or seconds)
-        each = offered(scenario).get("messages", 0) / agents.count * kept_s / seconds
+        each = load.get("messages", 0) / agents.count * kept_s / seconds
         away = agents.count * (1 - online_share(agents))
         memory += away * min(each, agents.store.messages_per_agent) * _STORED_BYTES
     return Estimate(_RUN_S + seconds * _SECOND_S + cpu_s, memory)

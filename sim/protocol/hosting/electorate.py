@@ -102,6 +102,8 @@ class Electorate:
         """Return the effect that starts a timer: mostly one object for all."""
         known = self._timers.get(name)
         if known is None or known.delay_ns != after_ns:
+            if len(self._timers) >= _KEPT:
+                self._timers.clear()
             known = self._timers[name] = new_tuple(SetTimer, ((0, 0, name), after_ns))
         return known
 

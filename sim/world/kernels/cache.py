@@ -30,6 +30,7 @@ from sim.world.kernels.helper import Helper
 
 compiler: Any = import_module("numba.core.compiler")
 event: Any = import_module("numba.core.event")
+runtime: Any = import_module("numba.core.runtime")
 serialize: Any = import_module("numba.core.serialize")
 
 log = logging.getLogger("creto-sim")
@@ -66,11 +67,13 @@ class KernelCache:
 
     def load_overload(self, signature: Any, target: Any) -> Any:
         """Return what was compiled for a signature, None if it has to be compiled."""
-        target.refresh()
         name = self._file_name(signature, target)
         data = self._kept(name) or self._helped(name)
         if data is None:
+            target.refresh()
             return None
+        # Not `refresh`: it imports all that Numba can compile, for half a second.
+        runtime.rtsys.initialize(target)
         return compiler.CompileResult._rebuild(target, *pickle.loads(data))
 
     def save_overload(self, signature: Any, compiled: Any) -> None:

@@ -51,8 +51,8 @@ TimeLimit = Annotated[
     str | None,
     typer.Option(
         metavar="TIME",
-        help="Wall-clock limit of one replicate in a study: '10 min'. A replicate that takes "
-        "longer fails.",
+        help="Wall-clock limit of one replicate: '10 min'. One that takes longer saves a "
+        "checkpoint and counts as failed until `resume` finishes it.",
     ),
 ]
 Attempts = Annotated[

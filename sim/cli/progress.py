@@ -230,6 +230,11 @@ def run_line(progress: Progress, pace: Pace) -> str:
     )
 
 
+def _builds_alone(progress: StudyProgress) -> bool:
+    """Return True while the only unit may still leap ahead, to its checkpoint."""
+    return progress.units == 1 and not runs_done(progress)
+
+
 class StudyStatus:
     """The status of a study: its units and their pace."""
 
@@ -252,11 +257,12 @@ class StudyStatus:
     def __call__(self, progress: StudyProgress) -> None:
         """Note how far the study is."""
         self._progress = progress
-        if phase_of(progress) in ("starting", "compiling"):
+        if phase_of(progress) in ("starting", "compiling") or _builds_alone(progress):
             self._pace.restart()
         # A unit that has just ended, and one whose worker died, say nothing for a moment.
         self._reached = max(self._reached, runs_done(progress))
-        self._pace.see(time.monotonic(), self._reached)
+        if not _builds_alone(progress):
+            self._pace.see(time.monotonic(), self._reached)
         if progress.done + progress.failed >= progress.units:
             self.ended(self.line())
 
@@ -304,6 +310,11 @@ def study_line(progress: StudyProgress, pace: Pace) -> str:
     return join(
         phase_of(progress),
         f"{progress.done + progress.failed}/{progress.units} runs",
+        *(
+            f"{each.simulated_ns / 1e9:.0f} of {each.duration_ns / 1e9:g} s"
+            for each in progress.in_hand
+            if progress.units == 1 and each.simulated_ns
+        ),
         f"{points}/{progress.points} points" if progress.points > 1 else "",
         time_left(pace.left_s(progress.units)),
         f"{len(progress.in_hand)}/{progress.workers} workers busy",

@@ -140,7 +140,8 @@ def resume(
 ) -> int:
     """Finish a run or a study that ended early.
 
-    Complete replicates are kept if their tables still have the recorded digests; the others run.
+    Complete replicates are kept if their tables still have the recorded digests; the others go
+    on from their checkpoints. These can run code: resume only runs that you trust.
     """
     from sim.study.sweep import resume_study
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 import hashlib
 import io
 import pickle
+from dataclasses import fields
 from operator import attrgetter
 from pathlib import Path
 from typing import Any
@@ -35,6 +36,11 @@ class DamagedImage(Exception):
 def _outside() -> Any:
     """Stand in a pickle for the one object that is no part of it."""
     raise NotImplementedError
+
+
+def _fill(value: object, held: dict[str, Any]) -> None:
+    for name, each in held.items():
+        object.__setattr__(value, name, each)
 
 
 def _view(kind: type[Any], writeable: bool, *layout: Any) -> Any:
@@ -68,6 +74,11 @@ class _Writer(cloudpickle.Pickler):  # type: ignore[misc]
             return blank, (TreeNode,)
         if is_native(kind):
             return blank, (kind,), value.__getstate__()
+        by_fields = getattr(kind.__getstate__, "__module__", "") == "dataclasses"
+        if by_fields and hasattr(value, "__dict__"):
+            # A user's subclass of one with slots, whose pickle would hold only the base's fields.
+            held = {each.name: getattr(value, each.name) for each in fields(value)} | vars(value)
+            return blank, (kind,), held, None, None, _fill
         if value is self._outside:
             return _outside, ()
         if isinstance(value, memoryview):

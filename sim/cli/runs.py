@@ -186,8 +186,9 @@ def _supervise(
     if len(outcome.results) == 1:
         _print_stored_headlines(screen, run)
     print_verdict(screen, outcome)
-    screen.out(supervision_line(run.summary["supervision"]), style="dim")
-    _print_points(screen, run, (), 0.95)
+    if [result.state for result in outcome.results] != ["failed"]:
+        screen.out(supervision_line(run.summary["supervision"]), style="dim")
+        _print_points(screen, run, (), 0.95)
     if "error" in run.manifest:
         screen.out(f"failed: {run.manifest['error']}")
     _print_end(screen, outcome)
@@ -251,7 +252,7 @@ def print_verdict(screen: Console, outcome: RunOutcome) -> None:
         f"{outcome.wall_ns / 1e9:.1f} s wall clock",
         f"{outcome.cpu_ns / 1e9:.1f} s of CPU",
         f"{peak_bytes / 2**20:,.0f} MiB at most" if peak_bytes else "",
-        f"run digest {outcome.digest[:16]}",
+        f"run digest {outcome.digest[:16]}" if any(r.tables for r in outcome.results) else "",
         by=", ",
     )
     screen.out(taken, style="dim")
@@ -322,6 +323,10 @@ def _show_run(path: Path, metrics: Sequence[str], confidence: float) -> None:
     run = open_run(path)
     screen = console()
     screen.out(f"{run.path}: {run.state}, {run.verdict}")
+    if "error" in run.manifest:
+        screen.out(run.manifest["error"])
+    if saved := len(list(run.path.glob("checkpoints/*/world"))):
+        screen.out(f"{plural(saved, 'checkpoint')} to go on from")
     if len(run.settings) == 1:
         _print_stored_headlines(screen, run)
     _print_points(screen, run, metrics, confidence)

@@ -118,6 +118,7 @@ class Checkpoint:
             name = f"{folder.parent.name}/{folder.name}"
             raise RunError(f"{name}: {error}; remove that folder to begin anew") from None
         assert isinstance(world, Replicate)
+        log.warning("going on from checkpoint %s at %g s", folder.name, world.now_ns / 1e9)
         return world
 
     def _check(self, made_by: dict[str, str]) -> None:

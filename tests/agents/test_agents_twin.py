@@ -90,8 +90,10 @@ def compare(case: Case, seen: Counter[str]) -> None:
             if places:
                 # So few that they are used again and again.
                 patch.setattr(book, "_FIRST_PLACES", places)
+                # Marks are set anew within a case, too.
+                patch.setattr("sim.world.agents.plane._HORIZON_S", 1)
             plane = AgentPlane(case.parameters, case.network, chance)
-        answers = run_script(plane, case, slices_ns, ahead, thread)
+            answers = run_script(plane, case, slices_ns, ahead, thread)
         seen["in_a_thread"] += plane._ahead_ns > 0
         if places:
             assert settled(answers) == settled(expected)

@@ -109,12 +109,13 @@ sim.run(scenario, {str(tmp_path)!r}, progress=progress)
     assert resume_study(path, workers=0).digest == sim.run(scenario, tmp_path).digest
 
 
-def test_time_limits_add_up_to_the_whole_run(tmp_path, monkeypatch):
-    scenario = seven_nodes("duration=4 s")
+@pytest.mark.parametrize("limit_s", [0.5, 8])
+def test_time_limits_add_up_to_the_whole_run(limit_s, tmp_path, monkeypatch):
+    scenario = seven_nodes("duration=1500 ms")
     whole, ticks = sim.run(scenario, tmp_path), iter(range(1000))
     clock = SimpleNamespace(monotonic=lambda: next(ticks), monotonic_ns=time.monotonic_ns)
     monkeypatch.setattr("sim.study.sweep.time", clock)
-    pool = WorkerPool(count=0, time_limit_s=14)
+    pool = WorkerPool(count=0, time_limit_s=limit_s)
     turns = [sim.run_study(scenario, tmp_path, workers=pool)]
     while turns[-1].state != "complete" and len(turns) < 9:
         turns.append(resume_study(turns[0].path, workers=pool))

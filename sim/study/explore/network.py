@@ -108,7 +108,7 @@ class SmallNetwork:
             self.round_ns = max(1, min(own) // TIMER_ROUNDS // 100_000) * 100_000
             self._resolve()
         if paced:
-            self._consensus["min_block_interval"] = self.time(TIMER_ROUNDS - 0.5)
+            self._consensus["min_block_interval"] = self.time(TIMER_ROUNDS / 2)
             self._resolve()
         rules = getattr(first.core, "rules", None)
         self.tolerated = (size - 1) // getattr(rules, "resilience", 3)

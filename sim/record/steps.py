@@ -126,8 +126,9 @@ class SteppedRecorder:
         self._open, self._flows = {}, []
 
 
-def stepped(recorder: Sink, step_s: int) -> Sink:
+def stepped(recorder: Sink, step_ns: int | None) -> Sink:
     """Return what takes the rows of a run."""
+    step_s = (step_ns or _SECOND_NS) // _SECOND_NS
     return recorder if step_s == 1 else SteppedRecorder(recorder, step_s)
 
 

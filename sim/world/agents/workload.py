@@ -105,6 +105,7 @@ class WorkloadDraws:
         chance: Chance,
     ) -> None:
         self._parameters = parameters
+        self._longitudes_udeg = parameters.longitudes_udeg
         self._chance = chance
         self._agents = parameters.agents
         self._open = [t for t in parameters.traffic if not isinstance(t.arrivals, ClosedLoop)]
@@ -255,7 +256,7 @@ class WorkloadDraws:
     def _local_rates(self, arrivals: Diurnal, number: int) -> Any:
         """Return the rate (nHz) of each region in the middle of a cell, and last the highest."""
         block, place = divmod(number, _CELLS_AT_A_TIME)
-        return _local_rates(arrivals, self._parameters.longitudes_udeg, block)[place]
+        return _local_rates(arrivals, self._longitudes_udeg, block)[place]
 
     def _stays(self, draft: Draft, number: int) -> NDArray[np.bool_]:
         """Thin arrivals by the rate at their times (Lewis and Shedler 1979)."""

@@ -177,11 +177,13 @@ def test_a_careless_start_gets_its_story_picture_and_scenario(tmp_path, monkeypa
 
 
 def test_a_lost_timer_shows_only_where_blocks_are_paced(monkeypatch):
-    paced = SmallNetwork({"kind": "creto"}, 4, 3, paced=True)
+    paced = SmallNetwork({"kind": "creto"}, 4, 6, paced=True)
     assert not Explorer(paced).exhaust(0).broke
     PLANTS["stale timer"](monkeypatch)
-    assert not Explorer(network("creto")).exhaust(0).broke
-    assert Explorer(paced).exhaust(0).broke == STANDSTILL
+    assert not Explorer(network("creto", 6)).exhaust(0).broke
+    # It crawls at first, and stands still once its timers have backed off.
+    longer = SmallNetwork({"kind": "creto"}, 4, 6, paced=True)
+    assert Explorer(longer).exhaust(0).broke == STANDSTILL
 
 
 @pytest.mark.parametrize(

@@ -48,7 +48,7 @@ def folder_of(run: Path, point: int, replicate: int) -> Path:
 
 
 def obstacle(scenario: Scenario) -> str | None:
-    """Return the setting under which a world holds what cannot be written; None without one."""
+    """Return why a scenario can have no checkpoints; None if it can."""
     settings = {
         "compliance": scenario.compliance is not None,
         "storage: rocksdb": scenario.storage == "rocksdb",
@@ -57,7 +57,7 @@ def obstacle(scenario: Scenario) -> str | None:
     return next((f"`{name}` rules it out" for name, on in settings.items() if on), None)
 
 
-class Checkpoint:
+class CheckpointKeeper:
     """Saves and restores one replicate, named by `identity`. Without a folder it does neither."""
 
     def __init__(self, folder: Path | None, identity: str, recorder: Recorder) -> None:

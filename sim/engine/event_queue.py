@@ -56,7 +56,7 @@ class EventQueue:
 
     The heap holds bare integers, time and priority in one: they compare several times as fast as
     tuples. Events of one key wait in a line. Where there are many, later ones wait unsorted in the
-    pages of a calendar, so that an event costs the same in a network of any size.
+    pages of a calendar, which keeps the heap small.
     """
 
     __slots__ = (
@@ -70,7 +70,7 @@ class EventQueue:
         "now_ns",
     )
 
-    def __init__(self, give_way: Callable[[], object] = tuple) -> None:
+    def __init__(self, give_way: Callable[[], object]) -> None:
         self._give_way = give_way
         self.now_ns = 0
         self.for_simpy: list[Any] = []
@@ -91,11 +91,7 @@ class EventQueue:
         rank = (when_ns << 2) + when_ns + priority + 1
         if (self._numbers or len(self._keys) > _CROWDED) and self._put_off(rank, event):
             return
-        key: Any = rank
-        if self._first.setdefault(key, event) is event:
-            _push(self._keys, key)
-        else:
-            self._enter(key, event)
+        self._enter(rank, event)
 
     def _put_off(self, rank: int, event: Any) -> bool:
         """Add an event to its page, if that is there or called for; return whether it was."""

@@ -12,7 +12,11 @@ LAST = EventPriority(2)
 
 
 def _give_way() -> None:
-    """Let another thread run Python if it has asked to: machine code never looks, this does."""
+    """Return nothing and change nothing.
+
+    On entering an interpreted function Python hands its lock to a thread that waits for it.
+    Compiled code never does, so the event queue calls this to let the agents' thread run.
+    """
 
 
 class Loop(simpy.Environment):

@@ -570,7 +570,7 @@ class ChainRows:
 
 
 def _transactions(block: Block) -> int:
-    return sum(ref.last - ref.first + 1 for ref in block.payload)
+    return sum(ref.tx_count for ref in block.payload)
 
 
 def _burned(before: LedgerState, after: LedgerState) -> dict[int, int]:

@@ -119,16 +119,14 @@ class TableHash:
     def _update_runs(self, name: str, words: pl.Series) -> None:
         """Hash words as runs, which sorted tables are full of; the last one stays open."""
         runs = words.rle().struct.unnest()
-        closed = bytearray()
+        values, lengths = runs["value"].to_list(), runs["len"].to_list()
         word, length = self._runs.get(name, ("", 0))
-        for count, other in zip(runs["len"].to_list(), runs["value"].to_list(), strict=True):
-            if other == word:
-                length += count
-            else:
-                closed += _run_bytes(word, length)
-                word, length = other, count
-        self._runs[name] = (word, length)
-        self._hashes[name].update(closed)
+        if values[:1] == [word]:
+            lengths[0] += length
+        else:
+            values, lengths = [word, *values], [length, *lengths]
+        self._runs[name] = (values.pop(), lengths.pop())
+        self._hashes[name].update(b"".join(map(_run_bytes, values, lengths)))
 
     def result(self) -> TableDigest:
         """Return rows and digest; the last call."""
@@ -146,12 +144,11 @@ def _run_bytes(word: str, length: int) -> bytes:
     return b"" if length == 0 else struct.pack("<qq", length, len(text)) + text
 
 
-def _bytes(column: Column, values: pl.Series) -> bytes:
+def _bytes(column: Column, values: pl.Series) -> bytes | memoryview:
     if column.dtype == "id":
         return "".join(values.to_list()).encode()  # 64 digits each
-    if column.dtype == "uint":
-        return bytes(values.to_numpy().astype("<u8").tobytes())
-    return bytes(values.to_physical().cast(pl.Int64).to_numpy().astype("<i8").tobytes())
+    words = "<u8" if column.dtype == "uint" else "<i8"
+    return np.ascontiguousarray(values.to_physical().to_numpy(), words).data
 
 
 def digest_rows(table: Table, rows: pl.LazyFrame) -> TableDigest:

@@ -10,6 +10,7 @@ import contextlib
 import hashlib
 import shutil
 from collections.abc import Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from functools import lru_cache
 from pathlib import Path
 from typing import Any, NamedTuple, Protocol
@@ -106,7 +107,7 @@ def _words(table: Table, column: Column, values: Any, vocabularies: Vocabularies
         if values.size and not 0 <= int(values.min()) <= int(values.max()) < len(words):
             problem = f"codes {values.min()} to {values.max()} outside 0 to {len(words) - 1}"
             raise _fail(table, column, problem)
-        return _vocabulary(column, tuple(words)).gather(values.astype(np.uint32))
+        return _vocabulary(column, tuple(words))[values.astype(np.uint32)]
     if set(map(type, values)) == {str} and (not column.values or set(values) <= set(words)):
         return pl.Series(column.name, values, dtype=column.storage)
     out = []
@@ -135,6 +136,10 @@ BUFFER_ROWS = 1 << 16
 """Rows that one table may hold in memory."""
 BUFFER_BYTES = 32 << 20
 """Bytes that all tables together may hold in memory."""
+_MERGED_SHARE = 0.9
+"""Where merging leaves more of a full buffer, as of the agents' rows, it is not tried again."""
+_CLOSED_AT_ONCE = 2
+"""Tables that are sorted and written at a time: one waits for the disk, or for Python, less."""
 _VALUE_BYTES = {"int": 8, "uint": 8, "enum": 4, "label": 24, "id": 80}
 """In a frame. A text takes a view of 16 bytes, which Polars' own estimate leaves out."""
 _SERIES_BYTES = 512
@@ -218,6 +223,8 @@ class _Buffer:
         self._held_row_bytes = sum(_VALUE_BYTES[column.dtype] for column in table.columns)
         self.bytes = 0
         self.parts: list[TablePart] = []
+        self.merges = table.additive
+        """Whether it is worth merging rows of one key before the table is closed."""
 
     def row(self, values: Mapping[str, Any], vocabularies: Vocabularies) -> Sequence[Any]:
         """Return the checked values of a row in stored order, or raise RecordError."""
@@ -253,6 +260,10 @@ class _Buffer:
     def height(self) -> int:
         return len(self.rows) + self.frames_rows
 
+    def size(self) -> int:
+        """Return how many values the table has by now, in memory and in parts."""
+        return (self.height() + sum(part.height for part in self.parts)) * len(self._names)
+
     def wants(self, row: Sequence[Any]) -> bool:
         """Return True if the table keeps a row, given in stored order."""
         if self.window is None:
@@ -274,15 +285,12 @@ class _Buffer:
         self.bytes += frame.height * self._held_row_bytes + frame.width * _SERIES_BYTES
 
     def take(self) -> pl.DataFrame | None:
-        """Empty the buffer; return its rows as one frame, rows of one key merged."""
+        """Empty the buffer; return its rows as one frame."""
         if self.rows:
             self.frames.append(self._frame())
         frames, self.frames, self.rows = self.frames, [], []
         self.frames_rows = self.bytes = 0
-        if not frames:
-            return None
-        frame = pl.concat(frames, rechunk=False)
-        return canonical(self.table, frame.lazy()) if self.table.additive else frame
+        return pl.concat(frames, rechunk=False) if frames else None
 
 
 def _link(file: Path, folder: Path) -> bytes:
@@ -412,19 +420,22 @@ class Recorder:
             for buffer in self._buffers.values():
                 self._write_part(buffer, merge_only=False)
         else:
-            self._write_part(fullest, merge_only=fullest.table.additive)
+            self._write_part(fullest, merge_only=fullest.merges)
 
     def _write_part(self, buffer: _Buffer, *, merge_only: bool) -> None:
         self._held_bytes -= buffer.bytes
         frame = buffer.take()
         if frame is None or frame.is_empty():
             return
+        if buffer.merges:
+            before, frame = frame.height, canonical(buffer.table, frame.lazy())
+            buffer.merges = not merge_only or frame.height < before * _MERGED_SHARE
         if merge_only and frame.height <= self._buffer_rows // 2:
             buffer.hold(frame)
             self._held_bytes += buffer.bytes
             return
         path = self._parts / f"{buffer.table.name}-{len(buffer.parts):06d}.parquet"
-        write_frame(path, frame)
+        write_frame(path, frame, "lz4")
         buffer.parts.append(TablePart.of(buffer.table, frame, path))
 
     def flush(self) -> None:
@@ -461,22 +472,28 @@ class Recorder:
         """
         if self._closed:
             raise RecordError("the recorder is closed")
-        digests = {}
-        for name, buffer in self._buffers.items():
-            held = buffer.take()
-            parts, buffer.parts = buffer.parts, []
-            if held is not None and held.height:
-                parts.append(TablePart.of(buffer.table, held))
-            digest = TableHash(buffer.table).result()
-            if parts:
-                path = self.directory / f"{name}.parquet"
-                digest = write_table(path, buffer.table, parts, self._piece_rows)
-            if digest.rows or not buffer.table.optional:
-                digests[name] = digest
+        # The largest first, so that the threads end together.
+        buffers = sorted(self._buffers.values(), key=_Buffer.size, reverse=True)
+        with ThreadPoolExecutor(_CLOSED_AT_ONCE, "recorder") as threads:
+            written = dict(zip(buffers, threads.map(self._write_table, buffers), strict=True))
+        digests = {
+            name: written[buffer]
+            for name, buffer in self._buffers.items()
+            if written[buffer].rows or not buffer.table.optional
+        }
         self._closed = True
         self._buffers = {}
         shutil.rmtree(self._parts)
         return digests
+
+    def _write_table(self, buffer: _Buffer) -> TableDigest:
+        table, held = buffer.table, buffer.take()
+        parts, buffer.parts = buffer.parts, []
+        if held is not None and held.height:
+            parts.append(TablePart.of(table, held))
+        if not parts:
+            return TableHash(table).result()
+        return write_table(self.directory / f"{table.name}.parquet", table, parts, self._piece_rows)
 
     def __enter__(self) -> Recorder:
         return self

@@ -13,7 +13,7 @@ import sys
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any, Literal, NamedTuple
 
 import polars as pl
 
@@ -61,10 +61,10 @@ def write_json(path: Path, value: Any) -> None:
     write_text(path, json.dumps(value, indent=2, sort_keys=True, ensure_ascii=False) + "\n")
 
 
-def write_frame(path: Path, frame: pl.DataFrame) -> None:
-    """Write a Parquet file whole or not at all."""
+def write_frame(path: Path, frame: pl.DataFrame, codec: Literal["zstd", "lz4"] = "zstd") -> None:
+    """Write a Parquet file whole or not at all. lz4 is quicker, for files that do not stay."""
     with whole_file(path) as temporary:
-        frame.write_parquet(temporary, compression="zstd", statistics=True)
+        frame.write_parquet(temporary, compression=codec, statistics=True)
 
 
 def _lead(table: Table) -> Column:

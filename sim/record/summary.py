@@ -642,6 +642,7 @@ def metrics_of(
     `lost_messages` comes from the plane's counters; None without agents. `routing_ppm`: shares of
     short buckets and of stale contacts; None where nothing was routed.
     """
+    tables = unfinished.with_flows(tables)
     found: Metrics = dict.fromkeys(metric.name for metric in METRICS)
     found["lost_messages"] = lost_messages
     found["routing_short_ppm"], found["routing_stale_ppm"] = routing_ppm or (None, None)

@@ -93,6 +93,14 @@ def flows(tables: Tables) -> pl.LazyFrame:
     return tables("traffic").filter(lane="agents")
 
 
+def with_flows(tables: Tables) -> Tables:
+    """Return the tables with what ages and backlogs follow from in memory: many figures read it."""
+    keys = ("second", "kind", "outcome", "reason")
+    aged = flows(tables).filter(pl.col("kind").is_in(("transaction", "message")))
+    rows = aged.group_by(keys).agg(pl.col("messages").sum()).collect(engine="streaming")
+    return lambda name: rows.lazy() if name == "flows" and rows.height else tables(name)
+
+
 def _by_second(
     tables: Tables, kind: str, *outcomes: str, but: frozenset[str] = frozenset()
 ) -> dict[int, int]:

@@ -25,7 +25,7 @@ class SessionsReference:
     def __init__(self, plane: Reference) -> None:
         self.plane, self.p, self.env, self.people = plane, plane.p, plane.env, plane.people
         self.version = [0] * self.p.agents
-        self.tables = session_tables(self.p.sessions) if self.p.sessions else None
+        self.tables = session_tables(self.p.sessions).whole.tolist() if self.p.sessions else None
         for agent in range(self.p.agents if self.p.sessions else 0):
             self.watch(agent)
 
@@ -44,7 +44,7 @@ class SessionsReference:
         if self.tables is None:
             self.people.session[agent] = (1 << 62) | 1
         else:
-            table = list(self.tables.whole[online])
+            table = self.tables[online]
             length = draws.duration_ns(table, mix(self.plane.keys["session"], agent, number))
             self.people.session[agent] = (self.env.now + length) << 1 | online
             self.watch(agent)

@@ -16,7 +16,7 @@ from typing import Any, NamedTuple
 import numpy as np
 from numpy.typing import NDArray
 
-from sim.world.agents.draws import Table, weibull_mean_ns, weibull_residual_table, weibull_table
+from sim.world.agents.draws import weibull_mean_ns, weibull_residual_table, weibull_table
 from sim.world.agents.kinds import NEVER, PPM
 from sim.world.agents.parameters import PlaneParameters
 from sim.world.agents.settings import WeibullSessions
@@ -28,6 +28,8 @@ ALWAYS_NS = 1 << 61
 """Next toggle of an agent that never leaves."""
 FIRST_TOGGLE = 2
 """Draws 0 and 1 of an agent's session key gave its state and residual life."""
+_DRAWN_AT_ONCE = 1 << 14
+"""Agents whose draws fit a processor's cache: fresh memory for all of them costs four times more."""
 
 
 AGENT_ROW = np.dtype(
@@ -90,8 +92,8 @@ class Population(NamedTuple):
 class SessionTables(NamedTuple):
     """Duration tables by whether the agent is online: [0] absence, [1] session."""
 
-    whole: tuple[Table, Table]
-    residual: tuple[Table, Table]
+    whole: I64
+    residual: I64
     online_ppb: int
 
 
@@ -131,8 +133,8 @@ def session_tables(sessions: WeibullSessions) -> SessionTables:
     off = (sessions.off_shape_micro / PPM, float(sessions.off_scale_ns))
     mean_on, mean_off = weibull_mean_ns(*on), weibull_mean_ns(*off)
     return SessionTables(
-        (weibull_table(*off), weibull_table(*on)),
-        (weibull_residual_table(*off), weibull_residual_table(*on)),
+        np.array([weibull_table(*off), weibull_table(*on)], dtype=np.int64),
+        np.array([weibull_residual_table(*off), weibull_residual_table(*on)], dtype=np.int64),
         round(1e9 * mean_on / (mean_on + mean_off)),
     )
 
@@ -142,33 +144,35 @@ def draw_population(
 ) -> Population:
     """Draw all rows. Same parameters and keys, same columns."""
     count = parameters.agents
-    index = np.arange(count, dtype=np.int64)
-    home, secondary, region = _placement(parameters, network)
-    key = keys["population"]
-    bits = mix_array(key, index, 1)
-    shares = np.cumsum([c.share_ppm for c in parameters.access])
-    access = np.searchsorted(shares, _below(bits, PPM), side="right")
-    capability = _below(mix_array(key, index, 2), parameters.capabilities)
-    lease_ns = parameters.directory.lease_ns
-    if lease_ns:
-        residual = 1 + (mix_array(key, index, 3) % np.uint64(lease_ns)).astype(np.int64)
-    else:
-        residual = np.full(count, NEVER, dtype=np.int64)
-    order = registration_order(parameters, keys)
-    lease = np.where(order.forward(index) < registered_count(parameters), residual, 0)
-    row = aligned_rows(AGENT_ROW, count)
-    row["ident"] = mix_array(key, index, 0)
-    row["capability"] = capability
-    contacts = aligned_rows(CONTACT_ROW, count)
-    contacts["region"], contacts["home"], contacts["secondary"] = region, home, secondary
-    contacts["access"] = access
-    row["session"] = _sessions(parameters.sessions, keys["session"], index)
-    row["toggles"], row["lease_until_ns"], row["stored_head"] = FIRST_TOGGLE, lease, -1
+    row, contacts = aligned_rows(AGENT_ROW, count), aligned_rows(CONTACT_ROW, count)
+    _place(contacts, parameters, network)
+    for first in range(0, count, _DRAWN_AT_ONCE):
+        end = min(count, first + _DRAWN_AT_ONCE)
+        index = np.arange(first, end, dtype=np.int64)
+        _draw(row[first:end], contacts[first:end], index, parameters, keys)
     columns = (
         (contacts if name in (CONTACT_ROW.names or ()) else row)[name]
         for name in Population._fields[2:]
     )
     return Population(row, contacts, *columns)
+
+
+def _draw(
+    row: NDArray[Any], contacts: NDArray[Any], index: I64, p: PlaneParameters, keys: dict[str, int]
+) -> None:
+    """Fill in what chance decides about the agents `index`."""
+    key, lease_ns = keys["population"], p.directory.lease_ns
+    shares = np.cumsum([c.share_ppm for c in p.access])
+    contacts["access"] = shares.searchsorted(_below(mix_array(key, index, 1), PPM), side="right")
+    row["ident"] = mix_array(key, index, 0)
+    row["capability"] = _below(mix_array(key, index, 2), p.capabilities)
+    row["session"] = _sessions(p.sessions, keys["session"], index)
+    row["toggles"], row["lease_until_ns"], row["stored_head"] = FIRST_TOGGLE, NEVER, -1
+    if lease_ns:
+        row["lease_until_ns"] = 1 + mix_array(key, index, 3) % np.uint64(lease_ns)
+    if registered_count(p) < p.agents:
+        late = registration_order(p, keys).forward(index) >= registered_count(p)
+        row["lease_until_ns"][late] = 0
 
 
 class Neighbours:
@@ -212,27 +216,23 @@ def registered_count(parameters: PlaneParameters) -> int:
     return parameters.agents * parameters.directory.registered_ppm // PPM
 
 
-def _placement(
-    parameters: PlaneParameters, network: NetworkTables
-) -> tuple[NDArray[np.int32], NDArray[np.int32], NDArray[np.uint8]]:
+def _place(contacts: NDArray[Any], parameters: PlaneParameters, network: NetworkTables) -> None:
     """Spread each region's agents evenly over its gateways, in order.
 
     The secondary is the next gateway of the region, else one of the nearest other region.
     """
-    near = Neighbours(parameters, network.median_ns.tolist())
-    homes, seconds, regions = [], [], []
+    near, first = Neighbours(parameters, network.median_ns.tolist()), 0
     for region, agents in enumerate(parameters.placement):
-        order, own = np.array(near.order[region], dtype=np.int32), near.own[region]
-        place = np.arange(agents, dtype=np.int64) * own // max(agents, 1)
-        homes.append(order[place])
+        here, first = contacts[first : first + agents], first + agents
+        order, own = np.array(near.order[region], dtype=np.uint16), near.own[region]
+        served = np.diff(-(-np.arange(own + 1) * agents // own))
+        here["region"], here["home"] = region, order[:own].repeat(served)
         if own > 1:
-            seconds.append(order[(place + 1) % own])
+            here["secondary"] = np.roll(order[:own], -1).repeat(served)
         else:
             site = np.array(parameters.node_region)[order]
             other = order[site == site[min(1, len(order) - 1)]]
-            seconds.append(other[np.arange(agents) % len(other)])
-        regions.append(np.full(agents, region, dtype=np.uint8))
-    return np.concatenate(homes), np.concatenate(seconds), np.concatenate(regions)
+            here["secondary"] = other[np.arange(agents) % len(other)]
 
 
 def _sessions(sessions: WeibullSessions | None, key: int, index: I64) -> I64:
@@ -242,7 +242,7 @@ def _sessions(sessions: WeibullSessions | None, key: int, index: I64) -> I64:
     draw = ((mix_array(key, index, 0) >> np.uint64(32)) * np.uint64(10**9)) >> np.uint64(32)
     online = draw.astype(np.int64) < tables.online_ppb
     bits = mix_array(key, index, 1)
-    lives = [interpolate_array(np.array(t, dtype=np.int64), bits) for t in tables.residual]
+    lives = [interpolate_array(table, bits) for table in tables.residual]
     # A residual life may be shorter than the grid: it is the end of a session that is not.
     until = np.maximum(np.where(online, lives[1], lives[0]) * 1_000, 1)
     return np.asarray((until << 1) | online, dtype=np.int64)
@@ -259,9 +259,9 @@ def past_sessions(
     tables, key = session_tables(sessions), keys["session_past"]
     index = np.arange(len(online), dtype=np.int64)
 
-    def drawn(pair: tuple[Table, Table], state: NDArray[Any], number: int) -> I64:
+    def drawn(pair: I64, state: NDArray[Any], number: int) -> I64:
         bits = mix_array(key, index, number)
-        off, on = (interpolate_array(np.array(table, dtype=np.int64), bits) for table in pair)
+        off, on = (interpolate_array(table, bits) for table in pair)
         return np.asarray(np.maximum(np.where(state, on, off) * 1_000, 1), dtype=np.int64)
 
     since = -drawn(tables.residual, online == 1, 0)

@@ -8,6 +8,7 @@ the installation or the library. Must not know: the terminal, or what the module
 from __future__ import annotations
 
 import os
+import re
 import shlex
 import shutil
 import subprocess
@@ -114,8 +115,31 @@ def _generate(scratch: Path) -> list[Path]:
     )
     if ended.returncode != 0:
         raise BuildError(f"mypyc refused the sources:\n{ended.stdout}{ended.stderr}")
+    for module in (scratch / "c").glob("__native_sim*.c"):
+        module.write_text(with_shortcuts(module.read_text(encoding="utf-8")), encoding="utf-8")
     (scratch / _DOORS).write_text(_doors(), encoding="utf-8")
     return [*sorted((scratch / "c").glob("*.c")), scratch / _DOORS]
+
+
+_HEADERS = re.compile(r"\A(?:#include .*\n)+")
+_TOP_LEVEL = re.compile(r"^char CPyDef_\w+__top_level__\(void\) \{$", re.MULTILINE)
+_GLOBAL = re.compile(
+    r"((\w+) = CPyStatic_\w+___globals;\s+(\w+) = CPyStatics\[\d+\];.*\s+\w+ = )"
+    r"CPyDict_GetItem(?=\(\2, \3\);)"
+)
+
+
+def with_shortcuts(module: str) -> str:
+    """Return the C of a module with `shortcuts.h`, through which its functions read global names.
+
+    What another mypyc writes differently stays as it is, and only time is lost.
+    """
+    headers, top_level = _HEADERS.match(module), _TOP_LEVEL.search(module)
+    if headers is None or top_level is None:
+        return module
+    functions = _GLOBAL.sub(r"\1module_global", module[headers.end() : top_level.start()])
+    shortcuts = Path(__file__).with_name("shortcuts.h").read_text(encoding="utf-8")
+    return headers[0] + shortcuts + functions + module[top_level.start() :]
 
 
 _SETTINGS = "settings.ini"

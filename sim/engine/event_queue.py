@@ -12,26 +12,29 @@ from collections.abc import Callable
 from heapq import heappop, heappush
 from typing import Any, Final
 
+from sim.compiled.finder import is_native
+
 NORMAL: Final = 1
 """Default priority; the value of SimPy's constant."""
 _RANKS: Final = 5
-"""Priorities from -1 to 3. Odd, so that keys of round times spread over a hash table."""
+"""Priorities from -1 to 3. Odd, so that ranks of round times spread over a hash table."""
 _CROWDED: Final = 1024
-"""Keys in the heap from which on later events wait outside it: more would not fit a CPU's cache."""
+"""Size of the heap from which on later events wait outside it: more would not fit a CPU's cache."""
 _PAGE_BITS: Final = 20
-"""Low bits of a key that the events of one page may differ in: 0.2 ms."""
+"""Low bits of a rank that the events of one page may differ in: 0.2 ms."""
 _EVENTS_A_TURN: Final = 32
 """Events between two calls of `give_way`."""
-_push: Final[Any] = heappush
-_pop: Final[Any] = heappop
-_LINE: Final[Any] = deque
-"""Compiled code looks up a name at each use, unless it is final."""
 
 
 class QueuedEvent:
-    """Something that runs once for each time it is scheduled."""
+    """Something that runs once for each time it is scheduled.
 
-    __slots__ = ()
+    While it waits, `rank` is its time and priority in one, and `turn` orders those of one rank.
+    """
+
+    __slots__ = ("rank", "turn")
+    rank: int
+    turn: int
 
     def run(self) -> None:
         """Do what is due now."""
@@ -51,75 +54,140 @@ class QueuedCall(QueuedEvent):
         self._act(self._value)
 
 
+class SimPyEvent(QueuedEvent):
+    """Holds the place of one of SimPy's own events."""
+
+    __slots__ = ("event",)
+
+    def __init__(self, event: Any) -> None:
+        self.event = event
+
+
+class EventHeap:
+    """Events by rank, then in the order in which they came. `keys` has the lowest rank first.
+
+    For the interpreter: `heapq` on bare integers, which compare several times as fast as tuples.
+    Events of one rank wait in a line.
+    """
+
+    __slots__ = ("_first", "keys")
+
+    def __init__(self) -> None:
+        self.keys: list[Any] = []
+        self._first: dict[int, Any] = {}
+        """By rank: its event, or the line of them."""
+
+    def lowest(self) -> int:
+        rank: int = self.keys[0]
+        return rank
+
+    def push(self, event: QueuedEvent) -> None:
+        first = self._first.setdefault(event.rank, event)
+        if first is event:
+            heappush(self.keys, event.rank)
+        elif type(first) is deque:
+            first.append(event)
+        else:
+            self._first[event.rank] = deque((first, event))
+
+    def pop(self) -> QueuedEvent:
+        rank = self.keys[0]
+        first = self._first.pop(rank)
+        event: QueuedEvent = first.popleft() if type(first) is deque else first
+        if first is not event and first:
+            self._first[rank] = first
+        else:
+            heappop(self.keys)
+        return event
+
+
+class CompiledHeap(EventHeap):
+    """The same for machine code, which compares two fields far sooner than `heapq` two integers."""
+
+    __slots__ = ("_turns",)
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._turns = 0
+
+    def lowest(self) -> int:
+        first: QueuedEvent = self.keys[0]
+        return first.rank
+
+    def push(self, event: QueuedEvent) -> None:
+        self._turns = event.turn = self._turns + 1
+        self.keys.append(event)
+        _rise(self.keys, len(self.keys) - 1, event)
+
+    def pop(self) -> QueuedEvent:
+        """Move the gap down to a leaf, as `heapq` does: the last event mostly belongs there."""
+        events: list[QueuedEvent] = self.keys
+        first, last = events[0], events.pop()
+        size, place, child = len(events), 0, 1
+        while child < size:
+            if child + 1 < size and _precedes(events[child + 1], events[child]):
+                child += 1
+            events[place] = events[child]
+            place, child = child, child + child + 1
+        if size:
+            _rise(events, place, last)
+        return first
+
+
+def _rise(events: list[QueuedEvent], place: int, event: QueuedEvent) -> None:
+    """Put an event into a heap's gap at `place`, or as far above it as it belongs."""
+    while place and _precedes(event, above := events[(place - 1) >> 1]):
+        events[place] = above
+        place = (place - 1) >> 1
+    events[place] = event
+
+
+def _precedes(one: QueuedEvent, other: QueuedEvent) -> bool:
+    return one.rank < other.rank or (one.rank == other.rank and one.turn < other.turn)
+
+
 class EventQueue:
     """The present in nanoseconds, and the events to come.
 
-    The heap holds bare integers, time and priority in one: they compare several times as fast as
-    tuples. Events of one key wait in a line. Where there are many, later ones wait unsorted in the
-    pages of a calendar, which keeps the heap small.
+    Where there are many, later ones wait unsorted in the pages of a calendar, which keeps the heap
+    small.
     """
 
-    __slots__ = (
-        "_first",
-        "_give_way",
-        "_keys",
-        "_numbers",
-        "_opened",
-        "_pages",
-        "for_simpy",
-        "now_ns",
-    )
+    __slots__ = ("_give_way", "_heap", "_numbers", "_opened", "_pages", "for_simpy", "now_ns")
 
     def __init__(self, give_way: Callable[[], object]) -> None:
         self._give_way = give_way
         self.now_ns = 0
         self.for_simpy: list[Any] = []
         """SimPy's event once it is the next of all, in the form of SimPy's own heap."""
-        self._keys: list[Any] = []
-        self._first: dict[Any, Any] = {}
-        """By key: its event, or the line of them."""
-        self._pages: dict[int, list[Any]] = {}
-        """By number: keys and events in turn, in the order in which they were scheduled."""
+        self._heap = CompiledHeap() if is_native(EventHeap) else EventHeap()
+        self._pages: dict[int, list[QueuedEvent]] = {}
+        """By number: events in the order in which they were scheduled."""
         self._numbers: list[int] = []
         """Of the pages, as a heap."""
         self._opened = 0
         """The page that was moved into the heap last."""
 
-    def schedule(self, when_ns: int, event: Any, priority: int = NORMAL) -> None:
-        """Add an event, ours or SimPy's, not before now. It must not be waiting already."""
+    def schedule(self, when_ns: int, event: QueuedEvent, priority: int = NORMAL) -> None:
+        """Add an event, not before now. It must not be waiting already."""
         # Times `_RANKS`: compiled, a product beyond 32 bits would go through Python's integers.
-        rank = (when_ns << 2) + when_ns + priority + 1
-        if (self._numbers or len(self._keys) > _CROWDED) and self._put_off(rank, event):
-            return
-        self._enter(rank, event)
+        event.rank = (when_ns << 2) + when_ns + priority + 1
+        if not ((self._numbers or len(self._heap.keys) > _CROWDED) and self._put_off(event)):
+            self._heap.push(event)
 
-    def _put_off(self, rank: int, event: Any) -> bool:
+    def _put_off(self, event: QueuedEvent) -> bool:
         """Add an event to its page, if that is there or called for; return whether it was."""
-        number = rank >> _PAGE_BITS
+        number = event.rank >> _PAGE_BITS
+        if number <= self._opened:
+            return False
         page = self._pages.get(number)
         if page is None:
-            if len(self._keys) <= _CROWDED or number <= self._opened:
+            if len(self._heap.keys) <= _CROWDED:
                 return False
             page = self._pages[number] = []
-            _push(self._numbers, number)
-        page.append(rank)
+            heappush(self._numbers, number)
         page.append(event)
         return True
-
-    def _open_page(self) -> None:
-        self._opened = _pop(self._numbers)
-        page = self._pages.pop(self._opened)
-        for place in range(0, len(page), 2):
-            self._enter(page[place], page[place + 1])
-
-    def _enter(self, key: Any, event: Any) -> None:
-        first = self._first.setdefault(key, event)
-        if first is event:
-            _push(self._keys, key)
-        elif type(first) is _LINE:
-            first.append(event)
-        else:
-            self._first[key] = deque((first, event))
 
     def at(
         self, when_ns: int, act: Callable[[Any], None], value: Any = None, priority: int = NORMAL
@@ -132,28 +200,18 @@ class EventQueue:
 
     def run_until_simpy_event(self) -> None:
         """Run all events before SimPy's next one; time moves with them."""
-        keys, first, take = self._keys, self._first, self._first.pop
-        numbers = self._numbers
-        count = 0
-        while keys or numbers:
+        heap, numbers, count = self._heap, self._numbers, 0
+        while heap.keys or numbers:
             count += 1
             if not count % _EVENTS_A_TURN:
                 self._give_way()
-            if numbers and (not keys or numbers[0] <= int(keys[0]) >> _PAGE_BITS):
-                self._open_page()
-            key = keys[0]
-            event = take(key)
-            if type(event) is _LINE:
-                line, event = event, event.popleft()
-                if line:
-                    first[key] = line
-                else:
-                    _pop(keys)
-            else:
-                _pop(keys)
-            rank: int = key
-            self.now_ns = rank // _RANKS
-            if not isinstance(event, QueuedEvent):
-                self.for_simpy.append((self.now_ns, NORMAL, 0, event))
+            if numbers and (not heap.keys or numbers[0] <= heap.lowest() >> _PAGE_BITS):
+                self._opened = heappop(numbers)
+                for event in self._pages.pop(self._opened):
+                    heap.push(event)
+            event = heap.pop()
+            self.now_ns = event.rank // _RANKS
+            if isinstance(event, SimPyEvent):
+                self.for_simpy.append((self.now_ns, NORMAL, 0, event.event))
                 return
             event.run()

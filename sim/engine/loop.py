@@ -5,7 +5,7 @@ from __future__ import annotations
 import simpy
 from simpy.events import NORMAL, URGENT, Event, EventPriority
 
-from sim.engine.event_queue import EventQueue
+from sim.engine.event_queue import EventQueue, SimPyEvent
 
 LAST = EventPriority(2)
 """Priority of what comes after everything else of an instant."""
@@ -45,7 +45,7 @@ class Loop(simpy.Environment):
 
     def schedule(self, event: Event, priority: EventPriority = NORMAL, delay: float = 0) -> None:
         """Schedule an event of SimPy's; `delay` is an integer number of nanoseconds."""
-        self.queue.schedule(self.queue.now_ns + int(delay), event, priority)
+        self.queue.schedule(self.queue.now_ns + int(delay), SimPyEvent(event), priority)
 
     def run_before(self, when_ns: int) -> None:
         """Run all events before `when_ns`, as `run(until=...)` does, without its exception."""
@@ -53,7 +53,7 @@ class Loop(simpy.Environment):
             raise ValueError(f"{when_ns} ns is not after the present, {self.queue.now_ns} ns")
         end = Event(self)
         end._ok, end._value = True, None
-        self.queue.schedule(when_ns, end, URGENT)
+        self.queue.schedule(when_ns, SimPyEvent(end), URGENT)
         while not end.processed:
             self.step()
 

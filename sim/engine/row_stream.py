@@ -24,7 +24,7 @@ class RowStream:
         self.keeps = recorder.keeps
         self.latency = recorder.latency
         self.on_row: Listeners = defaultdict(list)
-        """Called with each single row, by column."""
+        """Called with each row, by column, unless rows come as columns."""
         self.on_columns: Listeners = defaultdict(list)
         """Called with rows as columns. Those of the agent plane are arrays of codes."""
         self.on_rows: Listeners = defaultdict(list)
@@ -46,4 +46,7 @@ class RowStream:
         """Add rows, each with its values in the order of `names`."""
         for listener in self.on_rows.get(table, ()):
             listener(rows)
+        for listener in self.on_row.get(table, ()):
+            for row in rows:
+                listener(dict(zip(names, row, strict=True)))
         self.recorder.append_rows(table, names, rows)

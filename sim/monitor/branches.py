@@ -118,7 +118,9 @@ class ConflictNoticed(Monitor):
         """Compare final chains, but for those more than `NEAR` heights behind the first."""
         if not chains or self._context.conflict_ns is not None:
             return
-        trees = [(node, chain.tree) for node, chain in chains.items()]
+        # Of those that end in one block, the first stands for all.
+        ends = {chains[node].tree.final.id: node for node in sorted(chains, reverse=True)}
+        trees = [(node, chains[node].tree) for node in ends.values()]
         ranked = sorted(trees, key=lambda each: (-each[1].final.height, each[0]))
         best, longest = ranked[0]
         for node, tree in ranked[1:]:

@@ -230,7 +230,8 @@ class Chain:
         return ours, theirs
 
     def _report(self, blocks: tuple[VerifiedBlock, ...], out: list[Effect]) -> None:
-        out.extend([self.ledger.committed(block) for block in blocks])
+        for block in blocks:
+            out.append(self.ledger.committed(block))  # noqa: PERF401 (mostly one)
 
     def _close(self, proof: VerifiedProof) -> None:
         self.proofs[self.epoch.epoch] = proof

@@ -19,19 +19,19 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable
-from typing import NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from sim.protocol.effects import Forked
 from sim.protocol.evidence import vote_rule
 from sim.protocol.gate import VerifiedBlock, VerifiedQC, justification
-from sim.protocol.types import BlockId, PayloadRef, ValidatorId
+from sim.protocol.types import BlockId, PayloadRef
 
 TWINS = 4
 """Blocks of one proposer and view that are held, certified ones apart. Two convict him, and only a
 certified one can count; so nobody crowds out anybody else's blocks."""
-_LIVE, _FINAL, _DEAD = 0, 1, 2
-_Place: TypeAlias = tuple[int, int, ValidatorId]
-"""Epoch, view and proposer of a block."""
+_LIVE: Final = 0
+_FINAL: Final = 1
+_DEAD: Final = 2
 
 
 class Finalized(NamedTuple):
@@ -94,8 +94,8 @@ class BlockTree:
         self._weigh = weigh
         self._keep = keep
         self._chain = deque([node])
-        self._by_place = {_place(root): node}
-        self._twins: dict[_Place, int] = {}
+        self._by_place = {root.place: node}
+        self._twins: dict[bytes, int] = {}
         self._unreported: list[TreeNode] = []
         self.final = root
         """The last final block."""
@@ -158,7 +158,7 @@ class BlockTree:
             return "unknown_parent"
         if block.height != parent.block.height + 1:
             return "wrong_height"
-        if certified or not self._twins or self._twins.get(_place(block), 0) < TWINS:
+        if certified or not self._twins or self._twins.get(block.place, 0) < TWINS:
             return None
         return "too_many_twins"
 
@@ -179,11 +179,11 @@ class BlockTree:
         node = TreeNode(block, _LIVE, parent)
         if parent.state == _DEAD or (parent.state == _FINAL and parent.block is not self.final):
             self._bury(node, parent)
-        rivals = [c.block for c in parent.children if c.block.epoch == block.epoch]
-        parent.children += (node,)
+        siblings = parent.children
+        parent.children = (*siblings, node) if siblings else (node,)
         self._nodes[block.id] = node
         forks = self.certify(justification(block)) if parent.qc is None else []
-        place = _place(block)
+        place = block.place
         twin = self._by_place.setdefault(place, node)
         if twin is not node:
             self._twins[place] = self._twins.get(place, 1) + 1
@@ -191,7 +191,7 @@ class BlockTree:
             if base is not None:
                 pair = (twin.block.id, block.id)
                 forks.append(Forked("equivocation", base.block.id, pair))
-        elif rivals:
+        elif siblings and (rivals := [c.block for c in siblings if c.block.epoch == block.epoch]):
             rival = max(rivals, key=lambda b: b.view)
             forks.append(Forked("view_change", block.parent, (rival.id, block.id)))
         return forks
@@ -351,10 +351,19 @@ class BlockTree:
 
     def _best(self, start: TreeNode, base: TreeNode) -> TreeNode:
         """Return the best certified block of `start`'s subtree, `start` itself when none is."""
-        certified = [n for n in _subtree(start) if n.qc is not None] or [start]
-        longest = max((n.block.epoch, n.block.height) for n in certified)
-        tied = [n for n in certified if (n.block.epoch, n.block.height) == longest]
-        return min(tied, key=lambda n: _rank(n, self._votes(n, base))) if tied[1:] else tied[0]
+        best = start
+        for node in _subtree(start):
+            if node.qc is None or node is start:
+                continue
+            if best.qc is None or self._outranks(node, best, base):
+                best = node
+        return best
+
+    def _outranks(self, one: TreeNode, other: TreeNode, base: TreeNode) -> bool:
+        a, b = one.block, other.block
+        if a.epoch != b.epoch or a.height != b.height:  # Votes need not be counted.
+            return a.epoch > b.epoch or (a.epoch == b.epoch and a.height > b.height)
+        return _rank(one, self._votes(one, base)) < _rank(other, self._votes(other, base))
 
     def _votes(self, node: TreeNode, base: TreeNode) -> int:
         certificates = (step.qc for step in self._down_from(base, node))
@@ -398,15 +407,11 @@ class BlockTree:
         node.children = ()
         block = node.block
         del self._nodes[block.id]
-        place = _place(block)
+        place = block.place
         if self._by_place.get(place) is node:
             del self._by_place[place]
             if self._twins:
                 self._twins.pop(place, None)
-
-
-def _place(block: VerifiedBlock) -> _Place:
-    return (block.epoch, block.view, block.proposer)
 
 
 def _rank(node: TreeNode, votes: int) -> tuple[int, int, int, BlockId]:

@@ -27,6 +27,7 @@ from sim.protocol.ledger_state import (
     LedgerState,
     OffenceKey,
 )
+from sim.protocol.multi_signature import members
 from sim.protocol.reputation_tracker import Activity
 from sim.protocol.stake_manager import StakeState
 from sim.protocol.types import (
@@ -234,8 +235,10 @@ def _step(state: LedgerState, block: Block, parameters: LedgerParameters) -> Led
     recent, expected, attended = _credit(state, block), tally.expected, tally.attended
     if len(recent) > parameters.late_blocks + 1:
         voters, recent = recent[0].voters, recent[1:]
-        attended = tuple(a + (voters >> i & 1) for i, a in enumerate(attended))
-        expected += 1
+        counts = list(attended)
+        for voter in members(voters):
+            counts[voter] += 1
+        attended, expected = tuple(counts), expected + 1
     proposals = tally.proposals
     if 0 <= block.proposer < len(proposals):
         proposals = _add(proposals, block.proposer)

@@ -205,7 +205,7 @@ def _size(value: Any, sizes: Sizes) -> int:
     if isinstance(value, (int, bytes)):
         return FIELD_BYTES if isinstance(value, int) else max(ID_BYTES, len(value))
     if isinstance(value, tuple):
-        return sum(_size(item, sizes) for item in value) + FIELD_BYTES * (kind is tuple)
+        return sum([_size(item, sizes) for item in value]) + FIELD_BYTES * (kind is tuple)
     raise TypeError(f"no wire size for {kind.__name__}")
 
 

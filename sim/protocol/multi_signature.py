@@ -105,16 +105,14 @@ class VoteCollector:
 
     def _certify(self, block: bytes) -> QC:
         """Every counted vote for `block` goes in: the last of them reached the quorum."""
-        votes = sorted((v for v in self._first.values() if v.block == block), key=_voter)
-        signers = 0
-        for vote in votes:
-            signers |= 1 << vote.voter
-        signatures = tuple(vote.signature for vote in votes)
-        return QC(self._epoch, self._view, block, signers, signatures)
-
-
-def _voter(vote: Vote) -> int:
-    return vote.voter
+        octets, signatures = [0] * (len(self._weights) // 8 + 1), []
+        for voter in sorted(self._first):
+            vote = self._first[voter]
+            if vote.block == block:
+                octets[voter >> 3] = octets[voter >> 3] | 1 << (voter & 7)
+                signatures.append(vote.signature)
+        signers = int.from_bytes(bytes(octets), "little")
+        return QC(self._epoch, self._view, block, signers, tuple(signatures))
 
 
 class TimeoutCollector:

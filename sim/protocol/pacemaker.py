@@ -132,6 +132,12 @@ Views: TypeAlias = dict[int, View]
 """Of one epoch, by number: all validators share them."""
 
 
+def views_of(epoch: EpochParameters, parameters: ConsensusParameters) -> Views:
+    """Return the views that the validators of an epoch share, as far as their settings are one."""
+    shared: tuple[ConsensusParameters, Views] = epoch.memo.setdefault("views", (parameters, {}))
+    return shared[1] if shared[0] is parameters or shared[0] == parameters else {}
+
+
 def look_at(
     known: Views, number: int, epoch: EpochParameters, parameters: ConsensusParameters
 ) -> View:

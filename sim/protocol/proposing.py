@@ -6,6 +6,7 @@ Owns what a block holds and in which order. Must not know timers, votes' countin
 from __future__ import annotations
 
 from itertools import islice
+from typing import Any
 
 from sim.protocol.chain import Chain
 from sim.protocol.mempool import Mempool
@@ -64,7 +65,7 @@ def refusal(block: Block, chain: Chain, parameters: ConsensusParameters) -> str 
     Whoever shares a ledger shares the verdict: the epoch's parameters are the ledger's own.
     reason: too_large, or what the ledger's `check_content` says.
     """
-    memo = chain.epoch.memo.get("contents")
+    memo: dict[bytes, tuple[Any, ...]] | None = chain.epoch.memo.get("contents")
     if memo is None:
         memo = chain.epoch.memo["contents"] = {}
     known = memo.get(block.id)
@@ -126,11 +127,12 @@ def _attendance(chain: Chain, pool: Mempool, parent: Block, limit: int) -> tuple
     credited = {credit.block: credit.voters for credit in recent}
     credited[parent.id] = chain.high_qc.signers
     oldest = recent[0].view
-    new = []
-    for voter, votes in pool.votes.items():
-        for view in [view for view in votes if view < oldest]:
-            del votes[view]
-        held = votes.values()
-        new += [v for v in held if v.block in credited and not credited[v.block] >> voter & 1]
-    new.sort(key=lambda vote: (vote.view, vote.voter))
-    return tuple(new[:limit])
+    new: dict[int, list[Vote]] = {}
+    for voter in sorted(pool.votes):
+        votes = pool.votes[voter]
+        for vote in list(votes.values()):
+            if vote.view < oldest:
+                del votes[vote.view]
+            elif not credited.get(vote.block, -1) >> voter & 1:
+                new.setdefault(vote.view, []).append(vote)
+    return tuple([vote for view in sorted(new) for vote in new[view]][:limit])

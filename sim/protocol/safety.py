@@ -14,8 +14,6 @@ from sim.protocol.evidence import vote_rule
 from sim.protocol.gate import VerifiedBlock, VerifiedQC, VerifiedTC
 from sim.protocol.types import PayloadRef, Timeout, ValidatorId, Vote
 
-_new = tuple.__new__
-
 
 class SafetyRules:
     """Sign votes, timeouts and proposals of one epoch, each view at most once."""
@@ -55,8 +53,7 @@ class SafetyRules:
 
     def state(self, high_qc: VerifiedQC, high_tc: VerifiedTC | None) -> PersistentState:
         """Return what has to be on disk before anything leaves that was signed up to now."""
-        # Without the constructor of a named tuple: a vote is cast n times a view.
-        record = (
+        return PersistentState(
             self._epoch,
             self.last_voted_view,
             self.last_proposed_view,
@@ -65,7 +62,6 @@ class SafetyRules:
             self.last_timeout,
             self.voted_payload,
         )
-        return _new(PersistentState, record)
 
     def _highest(self, high_qc: VerifiedQC) -> VerifiedQC:
         """Return the highest certificate known: after a restart the disk's, whose block may lack.
@@ -93,7 +89,7 @@ class SafetyRules:
             raise ValueError(f"no vote in view {block.view}: {reason}")
         self.last_voted_view = block.view
         self.voted_payload = block.payload
-        return _new(Vote, (block.epoch, block.view, block.id, self._me, b""))
+        return Vote(block.epoch, block.view, block.id, self._me, b"")
 
     def timeout(self, view: int, high_qc: VerifiedQC) -> Timeout:
         """Return the timeout of `view`; nothing at or below it gets a vote any more. Idempotent."""

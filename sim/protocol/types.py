@@ -47,7 +47,11 @@ def _encode(values: tuple[Any, ...], out: list[bytes]) -> None:
     for value in values:
         kind = type(value)
         if kind is int:
-            out.append(_NUMBERS.get(value) or _encode_number(value))
+            number: int = value
+            if 0 <= number < len(_SMALL):
+                out.append(_SMALL[number])
+            else:
+                out.append(_NUMBERS.get(value) or _encode_number(number))
         elif kind is bytes:
             size = len(value)
             out.append(_BYTES_HEADS[size] if size < _SHORT else b"b" + size.to_bytes(4, "big"))
@@ -71,6 +75,9 @@ def _encode_number(value: int) -> bytes:
     if len(_NUMBERS) < _NUMBERS_KEPT:
         _NUMBERS[value] = encoded
     return encoded
+
+
+_SMALL: Final = [_encode_number(number) for number in range(256)]
 
 
 def digest(*parts: object) -> bytes:
@@ -229,6 +236,8 @@ class Block:
     others: tuple[BlockId, ...] = ()
     """Further parents, in protocols whose blocks are a graph."""
     id: BlockId = field(init=False)
+    place: bytes = field(init=False, compare=False, repr=False)
+    """Epoch, view and proposer as one key: two blocks of one place are twins."""
 
     def __post_init__(self) -> None:
         content = (
@@ -245,6 +254,7 @@ class Block:
             tuple(e.key() for e in self.evidence),
         )
         object.__setattr__(self, "id", digest("block", content, *self.others))
+        object.__setattr__(self, "place", canonical(self.epoch, self.view, self.proposer))
 
     @property
     def parents(self) -> tuple[BlockId, ...]:

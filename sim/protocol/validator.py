@@ -77,10 +77,10 @@ from sim.protocol.pacemaker import (
     ConsensusParameters,
     Pacemaker,
     View,
-    Views,
     leader,
     look_at,
     members,
+    views_of,
 )
 from sim.protocol.proposing import assemble, refusal
 from sim.protocol.safety import SafetyRules
@@ -109,7 +109,6 @@ CERTIFICATES_COMPARED = 64
 """Views whose certificate is kept at least, to convict who signs another one."""
 EARLY_MESSAGES = 8
 """Messages of the next epoch kept of each sender until its proof is here."""
-_new = tuple.__new__
 _METHODS: dict[type, str] = {
     MessageReceived: "_on_unverified",
     TimerFired: "_on_timer",
@@ -185,8 +184,7 @@ class Validator:
     def _join_epoch(self) -> None:
         self.epoch = self.chain.epoch.epoch
         self.is_member = self.chain.epoch.weights.weights[self.me] > 0
-        memo = self.chain.epoch.memo
-        self._views: Views = memo.setdefault(("views", self.parameters), {})
+        self._views = views_of(self.chain.epoch, self.parameters)
         self._by_view: dict[int, VerifiedQC] = {}
 
     def leader(self, view: int) -> ValidatorId:
@@ -206,7 +204,8 @@ class Validator:
         self._held: dict[ValidatorId, tuple[ValidatorId, Timeout]] = {}
         self._last_tc: VerifiedTC | None = None
         self._waiting_tc: tuple[ValidatorId, VerifiedTC] | None = None
-        self._parent_seen: tuple[BlockId, int] | None = None
+        self._seen, self._seen_ns = b"", 0
+        """The block that was proposed last, and when it came."""
 
     # Life
 
@@ -256,7 +255,7 @@ class Validator:
 
     def _persist(self, out: list[Effect]) -> None:
         """Write down what binds this validator, before what it has signed leaves."""
-        out.append(_new(Persist, (self._safety.state(self.chain.high_qc, self._last_tc),)))
+        out.append(Persist(self._safety.state(self.chain.high_qc, self._last_tc)))
 
     def _on_submitted(self, event: OperationSubmitted, out: list[Effect]) -> None:
         message = OperationMessage(event.operation)
@@ -382,7 +381,7 @@ class Validator:
         if reason is not None:
             out.append(Rejected(sender, "proposal", reason))
             return
-        self._parent_seen = (block.id, self._now_ns)
+        self._seen, self._seen_ns = block.id, self._now_ns
         self._consider(verified, out)
         self._complete(sender, verified, out)
 
@@ -429,7 +428,7 @@ class Validator:
         if reason is not None:
             out.append(NoVote(block.epoch, block.view, block.id, reason))
         elif block.payload:
-            out.append(_new(RequestPayload, (block.payload, self._await(block, out))))
+            out.append(RequestPayload(block.payload, self._await(block, out)))
         else:
             self._vote(block, out)
 
@@ -454,7 +453,7 @@ class Validator:
     def _vote(self, block: VerifiedBlock, out: list[Effect]) -> None:
         vote = self._safety.vote(block)
         self._persist(out)
-        out.append(_new(Send, (self.leader(block.view + 1), _new(VoteMessage, (vote,)))))
+        out.append(Send(self.leader(block.view + 1), VoteMessage(vote)))
 
     def _on_vote(self, sender: ValidatorId, message: VoteMessage, out: list[Effect]) -> None:
         vote = message.vote
@@ -573,9 +572,8 @@ class Validator:
             return
         if not self.is_member or self._ticket() is False:
             return
-        seen = self._parent_seen
-        if seen is not None and seen[0] == chain.high_qc.block:
-            wait_ns = seen[1] + self.parameters.min_block_interval_ns - self._now_ns
+        if self._seen == chain.high_qc.block:
+            wait_ns = self._seen_ns + self.parameters.min_block_interval_ns - self._now_ns
             if wait_ns > 0:
                 out.append(SetTimer((self.epoch, view, "propose"), wait_ns))
                 return

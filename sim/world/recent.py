@@ -38,3 +38,61 @@ class Recent:
 
     def clear(self) -> None:
         self._keys, self._ring, self._oldest = {}, [], 0
+
+
+class Holders:
+    """Who holds a key."""
+
+    __slots__ = ("count", "holds", "key")
+
+    def __init__(self, key: object, owners: int) -> None:
+        self.key, self.count = key, 0
+        self.holds = [False] * owners
+
+
+class RecentOfEach:
+    """A `Recent` for each of many owners that add much the same keys, at much the same time.
+
+    One table for all: it stays in a processor's cache, where one for each does not.
+    """
+
+    __slots__ = ("_holders", "_most", "_oldest", "_rings")
+
+    def __init__(self, owners: int, most: int) -> None:
+        self._most = most
+        self._holders: dict[object, Holders] = {}
+        self._rings: list[list[Holders]] = [[] for _ in range(owners)]
+        self._oldest = [0] * owners
+        """By owner: the place of the oldest key in a full ring."""
+
+    def has(self, owner: int, key: object) -> bool:
+        holders = self._holders.get(key)
+        return holders is not None and holders.holds[owner]
+
+    def add(self, owner: int, key: object) -> None:
+        """Add a key; a known one keeps its age."""
+        holders = self._holders.get(key)
+        if holders is None:
+            holders = self._holders[key] = Holders(key, len(self._rings))
+        elif holders.holds[owner]:
+            return
+        holders.holds[owner] = True
+        holders.count += 1
+        ring = self._rings[owner]
+        if len(ring) < self._most:
+            ring.append(holders)
+            return
+        oldest = self._oldest[owner]
+        self._release(owner, ring[oldest])
+        ring[oldest], self._oldest[owner] = holders, (oldest + 1) % self._most
+
+    def clear(self, owner: int) -> None:
+        for holders in self._rings[owner]:
+            self._release(owner, holders)
+        self._rings[owner], self._oldest[owner] = [], 0
+
+    def _release(self, owner: int, holders: Holders) -> None:
+        holders.holds[owner] = False
+        holders.count -= 1
+        if not holders.count:
+            del self._holders[holders.key]

@@ -231,3 +231,20 @@ def test_a_process_decides_by_what_is_there(tmp_path: Path) -> None:
         [sys.executable, "-c", STATE], env=environment, capture_output=True, text=True, check=False
     )
     assert ended.stdout.strip() == "interpreted", ended.stderr
+
+
+def test_no_compiled_module_binds_a_global_name_anew() -> None:
+    """Machine code reads each global name once: see `shortcuts.h`."""
+    for module in cache.MODULES:
+        tree = ast.parse(cache.source_of(module).read_text(encoding="utf-8"))
+        assert not any(isinstance(node, ast.Global) for node in ast.walk(tree)), module
+
+
+def test_functions_take_shortcuts_to_global_names_and_the_top_level_does_not() -> None:
+    read = "a = CPyStatic_m___globals;\nb = CPyStatics[7]; /* x */\nc = CPyDict_GetItem(a, b);\n"
+    other = "c = CPyDict_GetItem(d, b);\n"
+    top = "char CPyDef_m_____top_level__(void) {\n" + read
+    written = build.with_shortcuts('#include "a.h"\n' + read + other + top)
+    assert written.endswith(read.replace("CPyDict_GetItem", "module_global") + other + top)
+    assert written.startswith('#include "a.h"\n/* ')
+    assert build.with_shortcuts(read) == read

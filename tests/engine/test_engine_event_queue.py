@@ -2,17 +2,24 @@
 
 import random
 
+import numpy as np
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from sim.engine.event_queue import CompiledHeap, EventHeap
 from sim.engine.loop import Loop
-from sim.world.chance import MASK, as_word, mix, mix_word
+from sim.engine.validators import draws
+from sim.world.chance import MASK, Chance, as_word, mix, mix_word
+from sim.world.crypto.costs import known_costs
+from sim.world.network.tables import uniform_tables
 
 
+@pytest.mark.parametrize("heap", [EventHeap, CompiledHeap])
 @pytest.mark.parametrize("step_ns", [1, 700, 100_000])
-def test_a_crowded_queue_keeps_time_priority_and_turn(step_ns):
+def test_a_crowded_queue_keeps_time_priority_and_turn(step_ns, heap):
     loop, chance, planned, ran = Loop(), random.Random(step_ns), [], []
+    loop.queue._heap = heap()
 
     def plan():
         event = loop.now + step_ns * chance.randint(1, 3000), chance.randint(0, 2), len(planned)
@@ -26,7 +33,7 @@ def test_a_crowded_queue_keeps_time_priority_and_turn(step_ns):
 
     for _ in range(5_000):
         plan()
-    assert step_ns == 1 or len(loop.queue._keys) < 1_500
+    assert step_ns == 1 or len(loop.queue._heap.keys) < 1_500
     loop.run_before(10**12)
     assert ran == sorted(planned)
 
@@ -34,3 +41,22 @@ def test_a_crowded_queue_keeps_time_priority_and_turn(step_ns):
 @given(st.integers(0, MASK), st.integers(0, 1 << 62), st.integers(0, 1 << 62))
 def test_a_hash_in_machine_words_has_the_same_bits(key, a, b):
     assert mix_word(as_word(key), a, b) & MASK == mix(key, a, b)
+
+
+def sender():
+    tables = uniform_tables(["here", "there"], delay_ns=10**7, deviation_ns=10**6)
+    costs = known_costs()["pycryptodome"]
+    return draws.SenderDraws(3, np.arange(30) % 2, tables, costs, Chance(5, 0)), costs
+
+
+@pytest.mark.parametrize("compiled", [False, True])
+def test_signing_takes_what_the_cost_model_draws(monkeypatch, compiled):
+    monkeypatch.setattr(draws, "IS_COMPILED", compiled)
+    (drawn, costs), key = sender(), Chance(5, 0).key("validators/sign")
+    assert all(drawn.signing_ns(n) == costs.sign_ns(mix(key, 3, n)) for n in range(2000))
+
+
+def test_copies_are_drawn_alike_one_by_one_and_together():
+    drawn, _ = sender()
+    together = list(zip(*drawn.copies(list(range(30)), 7), strict=True))
+    assert together == [drawn.copy(to, 1, to % 2, 7, True) for to in range(30)]

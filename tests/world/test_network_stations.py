@@ -152,13 +152,11 @@ def test_copies_at_once_equal_copies_one_by_one(
         assert getattr(at_once, name) == getattr(singly, name), name
 
 
-def test_serialisation_times_are_remembered_within_bounds() -> None:
+def test_serialisation_times_follow_size_and_rate() -> None:
     lane = Lane(10**9)
-    for size in range(5_000):
-        lane.send(10**9 * size, size)
-    assert len(lane._service_ns) <= 1_024
-    lane.set_rate(10**8)
-    assert lane.send(10**13, 125) - 10**13 == 10_000
+    assert [lane.service_ns(size) for size in (0, 5, 5, 1 << 40, 5)] == [0, 40, 40, 8 << 40, 40]
+    lane.set_rate(3 * 10**9)
+    assert lane.service_ns(5) == 14
 
 
 def test_a_flow_limit_slows_its_flow_and_no_other() -> None:

@@ -3,7 +3,7 @@
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from sim.world.recent import Recent
+from sim.world.recent import Recent, RecentOfEach
 
 
 @settings(derandomize=True, deadline=None, database=None)
@@ -20,3 +20,16 @@ def test_it_holds_the_last_distinct_keys(most, keys):
             held, forgot = held[-most:], forgot or len(held) > most
         assert list(filter(recent.has, range(8))) == sorted(held)
         assert recent.forgot == forgot
+
+
+@given(st.lists(st.tuples(st.integers(0, 2), st.integers(-1, 6)), max_size=60))
+def test_one_table_for_all_is_a_set_for_each(steps):
+    shared, own = RecentOfEach(3, 3), [Recent(3) for _ in range(3)]
+    for owner, key in steps:
+        if key < 0:
+            shared.clear(owner), own[owner].clear()
+        else:
+            shared.add(owner, key), own[owner].add(key)
+        held = {(who, k) for who in range(3) for k in range(7) if own[who].has(k)}
+        assert {(who, k) for who in range(3) for k in range(7) if shared.has(who, k)} == held
+        assert set(shared._holders) == {k for _, k in held}

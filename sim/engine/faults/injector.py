@@ -193,8 +193,8 @@ class FaultInjector:
         victim.life += 1
         victim.timers.clear()
         victim.relayed.clear()
-        victim.verified.clear()
         now = self.env.now
+        self._driver.transport.forget(victim)
         self._driver.transport.revoke(victim)
         victim.cpu.clear(now)
         victim.links[0].consensus.clear(now)

@@ -380,21 +380,21 @@ class ChainRows:
 
     def _accounts(self, state: LedgerState, parameters: EpochParameters) -> None:
         books, weights = state.books, parameters.weights.weights
-        for validator in range(len(weights)):
-            bonded, unbonding = held(state, validator)
-            self._row(
-                "validators",
-                epoch=parameters.epoch,
-                validator=validator,
-                region=self._regions[validator],
-                member=int(weights[validator] > 0),
-                weight=weights[validator],
-                stake=bonded,
-                unbonding=unbonding,
-                reputation=books.reputation.scores[validator],
-                uptime=books.uptimes[validator],
-                jailed=int(books.stake.jailed_until[validator] > parameters.epoch),
+        rows: list[tuple[object, ...]] = [
+            (
+                parameters.epoch,
+                validator,
+                self._regions[validator],
+                int(weight > 0),
+                weight,
+                *held(state, validator),
+                books.reputation.scores[validator],
+                books.uptimes[validator],
+                int(books.stake.jailed_until[validator] > parameters.epoch),
             )
+            for validator, weight in enumerate(weights)
+        ]
+        self._rows.append_rows("validators", table_of("validators").names, rows)
 
     def _level_changed(self, node: int, now_ns: int, seen: LevelChanged) -> None:
         if self._new("level", seen.epoch):

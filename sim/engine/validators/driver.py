@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable
-from typing import Any, Final, get_args
+from typing import Any, get_args
 
 from sim.attacks.base import Alarm, Corrupted, Delayed
 from sim.engine.loop import Loop
@@ -41,19 +41,12 @@ from sim.protocol.messages import (
     is_statement,
     wire_size_bytes,
 )
-from sim.protocol.types import Block, new_tuple
+from sim.protocol.types import Block
 from sim.protocol.validator import Validator
 from sim.protocol.words import FARTHEST, Again, Certificate, Word, parts
 from sim.world.agents.kinds import NEVER
 from sim.world.crypto.signing import Signatures
 from sim.world.payload import Payload
-
-# Compiled code looks up a name at each use, unless it is final.
-_SEND: Final[Any] = Send
-_COMMITTED: Final[Any] = Committed
-_VIEW_CHANGED: Final[Any] = ViewChanged
-_SET_TIMER: Final[Any] = SetTimer
-_PERSIST: Final[Any] = Persist
 
 
 def _handled(core: Core, event: Event, now_ns: int) -> list[Effect]:
@@ -133,7 +126,7 @@ class Driver(MessageReceiver):
         if type(message) is BlocksResponse:
             event = BlocksReceived(sender, message, verified)
         else:
-            event = new_tuple(MessageReceived, (sender, message, verified))
+            event = MessageReceived(sender, message, verified)
         if not doubted:
             sent.event = event
         return event
@@ -156,13 +149,13 @@ class Driver(MessageReceiver):
         """Carry out `effects` in order."""
         for effect in effects:
             kind = type(effect)  # An `isinstance` that fails costs several times as much.
-            if kind is _SEND:
+            if kind is Send:
                 self._send(node, effect)
-            elif kind is _COMMITTED or kind is _VIEW_CHANGED:
+            elif kind is Committed or kind is ViewChanged:
                 self._monitors.observe(node.id, self.queue.now_ns, effect)
-            elif kind is _SET_TIMER:
+            elif kind is SetTimer:
                 self._set_timer(node, effect)
-            elif kind is _PERSIST:
+            elif kind is Persist:
                 node.persisted = effect.state
             else:
                 self._actions[kind](node, effect)
@@ -288,7 +281,8 @@ class Driver(MessageReceiver):
 
         One call a purpose counts at a time: when it comes early it is put in again.
         """
-        timer_id: Any = effect.timer_id
+        fields: tuple[Any, ...] = effect  # Compiled, a typed id would be taken apart and made anew.
+        timer_id = fields[0]
         purpose = timer_id[2]
         due = self.queue.now_ns + effect.delay_ns
         pending = node.timers.get(purpose)
@@ -329,7 +323,7 @@ class Driver(MessageReceiver):
             self._answers.append((node, PayloadReady(refs, effect.request_id)))
             return
         ready = self.payload.ready_ns(node.id, effect.refs, now)
-        answer = new_tuple(PayloadReady, (effect.refs, effect.request_id))
+        answer = PayloadReady(effect.refs, effect.request_id)
         if ready <= now:
             self._answers.append((node, answer))
         elif ready < NEVER:

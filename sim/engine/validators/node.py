@@ -12,8 +12,6 @@ from sim.protocol.validator import Validator
 from sim.world.network.stations import AccessLink, Cpu, Lane
 from sim.world.recent import Recent
 
-_VERIFIED_KEPT = 256
-"""Certificates that a node remembers as verified; an older one is verified again."""
 _RELAYED_KEPT = 1024
 
 
@@ -57,7 +55,6 @@ class Node:
         "attacked",
         "copies",
         "cpu",
-        "delivered",
         "downlink",
         "id",
         "keys_elsewhere",
@@ -72,7 +69,6 @@ class Node:
         "up",
         "uplink",
         "validator",
-        "verified",
     )
 
     def __init__(
@@ -91,10 +87,8 @@ class Node:
         """Whether a key service signs for it, so that its own processors don't."""
         self.life = 0
         self.sequence = 0
-        self.delivered = 0
         self.persisted: PersistentState | None = None
         self.timers: dict[str, ArmedTimer] = {}
-        self.verified = Recent(_VERIFIED_KEPT)
         self.relayed = Recent(_RELAYED_KEPT)
         self.leaving: deque[tuple[int, Any]] = deque()
         """(when its last bit leaves, delivery) of what may still wait in the uplink."""

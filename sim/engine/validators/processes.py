@@ -84,7 +84,7 @@ class ProcessTransport(Transport):
 
     def send(self, source: Node, to: int, message: Message, size_bytes: int, ready_ns: int) -> None:
         sent = self._transmission(source.id, message, size_bytes)
-        self._launch_all(source, sent, [to], ready_ns, [], [])
+        self._launch_copies(source, sent, [to], ready_ns)
 
     def broadcast(self, source: Node, message: Message, size_bytes: int, ready_ns: int) -> None:
         if proposed_block(message):
@@ -100,6 +100,11 @@ class ProcessTransport(Transport):
         ready_ns: int,
         bits: list[int],
         delays: list[int],
+    ) -> None:
+        self._launch_copies(source, sent, targets, ready_ns)
+
+    def _launch_copies(
+        self, source: Node, sent: Transmission, targets: list[int], ready_ns: int
     ) -> None:
         draws, send_ns = self._threads[source.id].draws, self._process.send_ns
         for to in targets:

@@ -7,8 +7,19 @@ from sim.engine.validators.node import Node
 from sim.record.tables import table_of
 from sim.scenario.model import Scenario
 from sim.world.agents.settings import EntryGateway
+from sim.world.network.stations import Cpu, Lane
 
 _SECOND = 1_000_000_000
+
+
+class StationSums:
+    """A station of a validator, and how much of its running sums is written."""
+
+    __slots__ = ("busy_ns", "name", "node", "served", "servers", "station", "wait_ns")
+
+    def __init__(self, name: str, node: int, station: Lane | Cpu, servers: int) -> None:
+        self.name, self.node, self.station, self.servers = name, node, station, servers
+        self.served = self.busy_ns = self.wait_ns = 0
 
 
 class StationRows:
@@ -19,16 +30,15 @@ class StationRows:
 
     def __init__(self, rows: RowStream, nodes: list[Node]) -> None:
         self._rows = rows
-        self._stations = [
-            (name, node.id, station, servers)
+        self._sums = [
+            sums
             for node in nodes
-            for name, station, servers in (
-                ("uplink", node.uplink, 1),
-                ("downlink", node.downlink, 1),
-                ("cpu", node.cpu, node.cpu.workers),
+            for sums in (
+                StationSums("uplink", node.id, node.uplink, 1),
+                StationSums("downlink", node.id, node.downlink, 1),
+                StationSums("cpu", node.id, node.cpu, node.cpu.workers),
             )
         ]
-        self._before = [(0, 0, 0)] * len(self._stations)
         self._closed_ns = 0
 
     def close_second(self, now_ns: int) -> None:
@@ -36,15 +46,17 @@ class StationRows:
         second, span_ns = (now_ns - 1) // _SECOND, now_ns - self._closed_ns
         self._closed_ns = now_ns
         rows: list[tuple[object, ...]] = []
-        for place, (name, node, station, servers) in enumerate(self._stations):
-            served, busy, waited = self._before[place]
-            done = station.busy_ns - servers * station.backlog_ns(now_ns) - busy
-            done = min(max(0, done), servers * span_ns)
-            if station.served == served and not done:
-                continue
-            sums = self._before[place] = (station.served, busy + done, station.wait_ns)
-            more = (sums[0] - served, done, sums[2] - waited)
-            rows.append((second, name, "consensus", node, *more, -1, 0))
+        for sums in self._sums:
+            station = sums.station
+            done = station.busy_ns - sums.servers * station.backlog_ns(now_ns) - sums.busy_ns
+            done = min(max(0, done), sums.servers * span_ns)
+            served, waited = station.served - sums.served, station.wait_ns - sums.wait_ns
+            if served or done:
+                rows.append(
+                    (second, sums.name, "consensus", sums.node, served, done, waited, -1, 0)
+                )
+                sums.served, sums.wait_ns = station.served, station.wait_ns
+                sums.busy_ns += done
         self._rows.append_rows("stations", table_of("stations").names, rows)
 
 

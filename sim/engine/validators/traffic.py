@@ -10,26 +10,37 @@ from sim.record.tables import table_of
 _SECOND = 1_000_000_000
 
 
+class PairCounts:
+    """Messages of one kind between two regions in the running second, and their bytes."""
+
+    __slots__ = ("delivered", "delivered_bytes", "offered", "offered_bytes")
+
+    def __init__(self) -> None:
+        self.clear()
+
+    def clear(self) -> None:
+        self.offered = self.offered_bytes = self.delivered = self.delivered_bytes = 0
+
+
 class Flow:
     """One kind of message in the running second, by region pair (source * regions + target)."""
 
-    __slots__ = ("delivered", "delivered_bytes", "name", "offered", "offered_bytes")
+    __slots__ = ("is_busy", "name", "pairs")
 
     def __init__(self, name: str, pairs: int) -> None:
         self.name = name
-        self.offered = [0] * pairs
-        self.offered_bytes = [0] * pairs
-        self.delivered = [0] * pairs
-        self.delivered_bytes = [0] * pairs
+        self.pairs = [PairCounts() for _ in range(pairs)]
+        self.is_busy = False
 
-    # Not `+=`: on an item of a list, compiled code leaves that to Python's integers.
     def offer(self, pair: int, size_bytes: int) -> None:
-        self.offered[pair] = self.offered[pair] + 1
-        self.offered_bytes[pair] = self.offered_bytes[pair] + size_bytes
+        counts, self.is_busy = self.pairs[pair], True
+        counts.offered += 1
+        counts.offered_bytes += size_bytes
 
     def deliver(self, pair: int, size_bytes: int) -> None:
-        self.delivered[pair] = self.delivered[pair] + 1
-        self.delivered_bytes[pair] = self.delivered_bytes[pair] + size_bytes
+        counts, self.is_busy = self.pairs[pair], True
+        counts.delivered += 1
+        counts.delivered_bytes += size_bytes
 
 
 class ConsensusTraffic:
@@ -54,8 +65,9 @@ class ConsensusTraffic:
         """Return how many messages, and bytes, have been sent in the whole run until now."""
         messages, size = self._closed
         for flow in self._flows.values():
-            messages += sum(flow.offered)
-            size += sum(flow.offered_bytes)
+            for counts in flow.pairs if flow.is_busy else []:
+                messages += counts.offered
+                size += counts.offered_bytes
         return messages, size
 
     def flow(self, message: Message) -> Flow:
@@ -75,38 +87,24 @@ class ConsensusTraffic:
 
     def close_second(self, now_ns: int) -> None:
         """Write the second that ends with `now_ns`, that instant included."""
-        counted: list[tuple[str, int, str, str, int, int]] = []
-        busy = [flow for flow in self._flows.values() if any(flow.offered) or any(flow.delivered)]
-        for flow in busy:
-            self.delivered += sum(flow.delivered)
-            for outcome, messages, sizes in (
-                ("offered", flow.offered, flow.offered_bytes),
-                ("delivered", flow.delivered, flow.delivered_bytes),
-            ):
-                for pair, count in enumerate(messages):
-                    if count:
-                        counted.append((flow.name, pair, outcome, "", count, sizes[pair]))
-        for (reason, kind, pair), (count, size) in self._lost.items():
-            counted.append((kind_of(kind), pair, "dropped", reason, count, size))
         second, names, regions = (now_ns - 1) // _SECOND, self._names, self.regions
-        rows = [
-            (
-                second,
-                "consensus",
-                name,
-                names[pair // regions],
-                names[pair % regions],
-                end,
-                why,
-                n,
-                size,
-            )
-            for name, pair, end, why, n, size in counted
-        ]
-        self._rows.append_rows("traffic", table_of("traffic").names, rows)
+        rows: list[tuple[object, ...]] = []
+
+        def add(kind: str, pair: int, outcome: str, reason: str, count: int, size: int) -> None:
+            source, target = names[pair // regions], names[pair % regions]
+            rows.append((second, "consensus", kind, source, target, outcome, reason, count, size))
+
         self._closed = self.offered()
-        for flow in busy:
-            for counts in (flow.offered, flow.offered_bytes, flow.delivered, flow.delivered_bytes):
-                # In place: messages on their way hold the flow.
-                counts[:] = [0] * len(counts)
+        for flow in self._flows.values():
+            for pair, counts in enumerate(flow.pairs if flow.is_busy else []):
+                if counts.offered:
+                    add(flow.name, pair, "offered", "", counts.offered, counts.offered_bytes)
+                if counts.delivered:
+                    add(flow.name, pair, "delivered", "", counts.delivered, counts.delivered_bytes)
+                self.delivered += counts.delivered
+                counts.clear()
+            flow.is_busy = False
+        for (reason, kind, pair), (count, size) in self._lost.items():
+            add(kind_of(kind), pair, "dropped", reason, count, size)
         self._lost.clear()
+        self._rows.append_rows("traffic", table_of("traffic").names, rows)

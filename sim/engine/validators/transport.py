@@ -9,14 +9,14 @@ Must not know: what messages mean, beyond their size and the signatures they car
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import numpy as np
 
 from sim.engine.event_queue import QueuedEvent
 from sim.engine.loop import Loop
 from sim.engine.row_stream import RowStream
-from sim.engine.validators.draws import FEW, SenderDraws
+from sim.engine.validators.draws import FEW, IS_COMPILED, LOSS_BITS, LOSS_MASK, SenderDraws
 from sim.engine.validators.node import Node
 from sim.engine.validators.traffic import ConsensusTraffic, Flow
 from sim.engine.validators.verification_cost import NO_LOAD, Load, load_of
@@ -24,20 +24,18 @@ from sim.monitor.base import kind_of
 from sim.protocol.messages import Message, Proposal, TimeoutCertificateMessage, is_statement
 from sim.protocol.words import Again, BlockWord, Word
 from sim.scenario.sections import Dissemination, Mesh, Star, Tree
-from sim.world.chance import MASK, Chance, as_word, mix_word
+from sim.world.chance import Chance
 from sim.world.crypto.costs import CostModel
 from sim.world.network.dissemination import gossip_peers, star_order, tree
 from sim.world.network.links import CORRUPT, DELAY, DROP, DUPLICATE, LinkRules
 from sim.world.network.mesh import UNREACHED, PeerGraph
 from sim.world.network.stations import serialisation_ns
-from sim.world.network.tables import QUANTILE_MASK, QUANTILE_SHIFT, NetworkTables
+from sim.world.network.tables import NetworkTables
+from sim.world.recent import RecentOfEach
 
-if TYPE_CHECKING:
-    from mypy_extensions import i64
-
-_LOSS_BITS: Final = 30
-_LOSS_MASK: Final = (1 << _LOSS_BITS) - 1
 _PACKET_BYTES: Final = 1460
+_VERIFIED_KEPT: Final = 256
+"""Certificates that a node remembers as verified; an older one is verified again."""
 
 
 ARRIVING: Final = 0
@@ -225,7 +223,7 @@ def repair_ns(loss_ppb: int, size_bytes: int, delay_ns: int, bits: int) -> int:
     by fast retransmission.
     """
     loss = loss_ppb * -(-size_bytes // _PACKET_BYTES)
-    return 2 * delay_ns if (bits & _LOSS_MASK) * 1_000_000_000 < loss << _LOSS_BITS else 0
+    return 2 * delay_ns if (bits & LOSS_MASK) * 1_000_000_000 < loss << LOSS_BITS else 0
 
 
 class MessageReceiver:
@@ -280,7 +278,6 @@ class Transport:
         """Work, flow and risk of messages that are one statement: all of a kind are equal."""
         self._receiver = receiver
         self._order_key = chance.key("validators/broadcast-order")
-        self._delay_key: i64 = as_word(chance.key("validators/delay"))
         self._regions = np.array([node.region for node in nodes], dtype=np.int64)
         self._draws = [SenderDraws(i, self._regions, tables, costs, chance) for i in self._members]
         self._loss = tables.loss_ppb.tolist()
@@ -289,6 +286,8 @@ class Transport:
         self._by_chance = self._ruled or self._worst_loss > 0 or bool(tables.spread_ns.any())
         """Whether any draw decides what becomes of a copy."""
         self._revocable = revocable
+        self._verified = RecentOfEach(len(nodes), _VERIFIED_KEPT)
+        """Certificates that each node has verified."""
         self.trace: MessageTrace | None = None
         """Records single messages; None if nothing does."""
         self._region_count = traffic.regions
@@ -315,7 +314,7 @@ class Transport:
         work = load.loose * costs.verify_ns + costs.decode_ns(size_bytes)
         flow = self._traffic.flow(message)
         risk_ppb = self._worst_loss * -(-size_bytes // _PACKET_BYTES)
-        risk = -(-(risk_ppb << _LOSS_BITS) // 1_000_000_000)
+        risk = -(-(risk_ppb << LOSS_BITS) // 1_000_000_000)
         if is_statement(message):
             self._statements[type(message)] = (work, flow, risk)
         return Transmission(sender, message, size_bytes, load, work, flow, relay, risk)
@@ -328,12 +327,17 @@ class Transport:
     def send(self, source: Node, to: int, message: Message, size_bytes: int, ready_ns: int) -> None:
         """Send one copy to one node, leaving no earlier than `ready_ns`."""
         departed = source.uplink.send(ready_ns, size_bytes, to)
-        source.sequence = number = source.sequence + 1
-        word = mix_word(self._delay_key, source.id << 32 | to, number) if self._by_chance else 0
-        quantile = word >> QUANTILE_SHIFT & QUANTILE_MASK
-        delay = self.tables.delay_at_ns(source.region, self.nodes[to].region, quantile)
-        bits = int(word) & MASK if self._ruled else int(word & _LOSS_MASK)
-        sent = self._transmission(source.id, message, size_bytes)
+        source.sequence += 1
+        self._draw_and_launch(
+            source, self._transmission(source.id, message, size_bytes), to, departed
+        )
+
+    def _draw_and_launch(self, source: Node, sent: Transmission, to: int, departed: int) -> None:
+        here, there = source.region, self.nodes[to].region
+        if self._by_chance:
+            bits, delay = self._draws[source.id].copy(to, here, there, source.sequence, self._ruled)
+        else:
+            bits, delay = 0, self.tables.delay_at_ns(here, there, 0)
         self._launch(source, sent, to, departed, delay, bits)
 
     def broadcast(self, source: Node, message: Message, size_bytes: int, ready_ns: int) -> None:
@@ -383,11 +387,17 @@ class Transport:
     def fan_out(self, source: Node, sent: Transmission, targets: list[int], ready_ns: int) -> None:
         """Send one copy to each of `targets`, one after the other on the uplink."""
         source.sequence += 1
-        if self._by_chance:
-            bits, delays = self._draws[source.id].copies(targets, source.sequence)
-        else:
-            here, bits = source.region, [0] * len(targets)
-            delays = [self.tables.delay_ns(here, self.nodes[to].region, 0) for to in targets]
+        self._launch_copies(source, sent, targets, ready_ns)
+
+    def _launch_copies(
+        self, source: Node, sent: Transmission, targets: list[int], ready_ns: int
+    ) -> None:
+        if IS_COMPILED or len(targets) < FEW:
+            for to in targets:
+                departed = source.uplink.send(ready_ns, sent.size_bytes, to)
+                self._draw_and_launch(source, sent, to, departed)
+            return
+        bits, delays = self._draws[source.id].copies(targets, source.sequence)
         self._launch_all(source, sent, targets, ready_ns, bits, delays)
 
     def _launch_all(
@@ -414,7 +424,7 @@ class Transport:
         event = QueuedCopy(self, target, pair, sent, ARRIVING)
         if self.trace is not None:
             self.trace.sent(event, source, self.queue.now_ns, departed)
-        if sent.risk and bits & _LOSS_MASK < sent.risk:
+        if sent.risk and bits & LOSS_MASK < sent.risk:
             delay += self.retransmission(source.region, target.region, size, delay, bits)
         if self._ruled:
             judged = self._judged(event, source, departed, delay, bits)
@@ -512,9 +522,8 @@ class Transport:
         now = queue.now_ns
         work, fresh = sent.work_ns, 0
         if sent.certificates:
-            known = node.verified
             for key, signatures in sent.certificates:
-                if known.has(key):
+                if self._verified.has(node.id, key):
                     continue
                 if self._aggregate_ns is None:
                     fresh += signatures
@@ -559,7 +568,11 @@ class Transport:
     def remember(self, node: Node, certificates: tuple[tuple[bytes, int], ...]) -> None:
         """Note certificates that `node` has verified or made: it will not verify them again."""
         for certificate in certificates:
-            node.verified.add(certificate[0])
+            self._verified.add(node.id, certificate[0])
+
+    def forget(self, node: Node) -> None:
+        """Forget what a node that crashes has verified."""
+        self._verified.clear(node.id)
 
 
 _ONE = Load(1)

@@ -29,7 +29,7 @@ ALWAYS_NS = 1 << 61
 FIRST_TOGGLE = 2
 """Draws 0 and 1 of an agent's session key gave its state and residual life."""
 _DRAWN_AT_ONCE = 1 << 14
-"""Agents whose draws fit a processor's cache: fresh memory for all of them costs four times more."""
+"""Agents whose draws fit a processor's cache: fresh memory for all costs several times more."""
 
 
 AGENT_ROW = np.dtype(

@@ -9,24 +9,25 @@ past alone.
 from __future__ import annotations
 
 from heapq import heapify, heappush, heapreplace
-from typing import Final
+from typing import TYPE_CHECKING, Final
+
+if TYPE_CHECKING:
+    from mypy_extensions import i64
 
 NS: Final = 1_000_000_000
 PPM: Final = 1_000_000
 GRID_NS: Final = 100_000_000
 """Cell of the simulated grid on which the lanes of a shared link measure each other."""
-SIZES_REMEMBERED = 1024
-RATES_REMEMBERED = 64
 MEMORY_CELLS = 64
 """Cells of the past a lane remembers: its sibling's clock may lag by this much, not more."""
 
 
 def serialisation_ns(size_bytes: int, bits_per_s: int) -> int:
     """Return ceil(8e9 x size / rate): the time to put `size_bytes` on the wire."""
-    return -(-size_bytes * 8 * NS // bits_per_s)
-
-
-_MEASURED: dict[int, dict[int, int]] = {}
+    if size_bytes >> 29 or bits_per_s >> 60:
+        return -(-size_bytes * 8 * NS // bits_per_s)
+    size: i64 = size_bytes  # Compiled, a machine word: all this fits into one.
+    return (size * 8 * NS + bits_per_s - 1) // bits_per_s
 
 
 class Lane:
@@ -39,7 +40,8 @@ class Lane:
 
     __slots__ = (
         "_flow_free_ns",
-        "_service_ns",
+        "_last_bytes",
+        "_last_ns",
         "bits_per_s",
         "busy_ns",
         "flow_bits_per_s",
@@ -71,9 +73,7 @@ class Lane:
 
     def send(self, now_ns: int, size_bytes: int, flow: int = 0) -> int:
         """Hand in a transmission at `now_ns`; return when its last bit has left."""
-        service = self._service_ns.get(size_bytes)
-        if service is None:
-            service = self._measure(size_bytes)
+        service = self._last_ns if size_bytes == self._last_bytes else self.service_ns(size_bytes)
         start = self.free_ns
         if start > now_ns:
             wait = start - now_ns
@@ -96,9 +96,7 @@ class Lane:
 
         Like `send` one service time before `last_ns`; a receiving lane limits no flow.
         """
-        service = self._service_ns.get(size_bytes)
-        if service is None:
-            service = self._measure(size_bytes)
+        service = self._last_ns if size_bytes == self._last_bytes else self.service_ns(size_bytes)
         self.busy_ns += service
         self.served += 1
         self.sent_bytes += size_bytes
@@ -114,15 +112,17 @@ class Lane:
 
     def service_ns(self, size_bytes: int) -> int:
         """Return how long a transmission of this size takes at the present rate."""
-        service = self._service_ns.get(size_bytes)
-        return self._measure(size_bytes) if service is None else service
+        if size_bytes != self._last_bytes:
+            self._last_bytes = size_bytes
+            self._last_ns = serialisation_ns(size_bytes, self.bits_per_s)
+        return self._last_ns
 
     def send_copies(self, now_ns: int, size_bytes: int, flows: list[int]) -> list[int]:
         """Hand in one transmission of equal size for each flow, in that order; return all ends."""
         if self.flow_bits_per_s is not None or not flows:
             return [self.send(now_ns, size_bytes, flow) for flow in flows]
         first = self.send(now_ns, size_bytes)
-        service, more = self._service_ns[size_bytes], len(flows) - 1
+        service, more = self.service_ns(size_bytes), len(flows) - 1
         ends = [first + service * i for i in range(len(flows))]
         wait = first - service - now_ns
         self.wait_ns += wait * more + service * (more * (more + 1) // 2)
@@ -145,27 +145,15 @@ class Lane:
         self._flow_free_ns.clear()
 
     def _use_rate(self, bits_per_s: int) -> None:
-        # Lanes of one rate share what they remember: most lanes of a run are alike.
         self.bits_per_s = bits_per_s
-        known = _MEASURED.get(bits_per_s)
-        if known is None:
-            if len(_MEASURED) >= RATES_REMEMBERED:
-                _MEASURED.clear()
-            known = _MEASURED[bits_per_s] = {}
-        self._service_ns: dict[int, int] = known
-
-    def _measure(self, size_bytes: int) -> int:
-        """Remember the serialisation time of a size: the division costs as much as the rest."""
-        if len(self._service_ns) >= SIZES_REMEMBERED:
-            self._service_ns.clear()
-        service = self._service_ns[size_bytes] = serialisation_ns(size_bytes, self.bits_per_s)
-        return service
+        self._last_bytes = self._last_ns = 0
+        """The size that was asked about last, and its time: most follow one of their own size."""
 
     def _pace(self, now_ns: int, size_bytes: int, flow: int, limit: int) -> int:
         free_ns = self._flow_free_ns
         while len(free_ns) <= flow:
             free_ns.append(0)
-        end = max(now_ns, free_ns[flow]) + (size_bytes * 8 * NS + limit - 1) // limit
+        end = max(now_ns, free_ns[flow]) + serialisation_ns(size_bytes, limit)
         free_ns[flow] = end
         return end
 
@@ -203,7 +191,7 @@ class SharedLane(Lane):
             self._enter(cell)
         end = super().send(now_ns, size_bytes, flow)
         free = self.free_ns
-        self.charge(free - self._service_ns[size_bytes], free, size_bytes)
+        self.charge(free - self.service_ns(size_bytes), free, size_bytes)
         return end
 
     def receive(self, last_ns: int, size_bytes: int) -> int:
@@ -336,6 +324,7 @@ class Cpu:
 
     __slots__ = (
         "_free_ns",
+        "_is_alone",
         "_last_end_ns",
         "_rest_ns",
         "busy_ns",
@@ -355,6 +344,8 @@ class Cpu:
         self._rest_ns = 0
         self._last_end_ns = 0
         """When the last of the workers is free."""
+        self._is_alone = False
+        """Whether the last job found all workers idle: `_free_ns` then lacks its end, as yet."""
         self.slowdown_ppm = PPM
         self.served = 0
         self.busy_ns = 0
@@ -365,6 +356,10 @@ class Cpu:
         """Hand in a job of `service_ns` at `now_ns`; return when it is done."""
         if self.slowdown_ppm != PPM:
             service_ns = -(-service_ns * self.slowdown_ppm // PPM)
+        self.busy_ns += service_ns
+        self.served += 1
+        if self._last_end_ns <= now_ns:
+            return self._start_idle(now_ns, now_ns + service_ns, is_alone=True)
         start = self._first_free_ns()
         if start > now_ns:
             wait = start - now_ns
@@ -382,23 +377,28 @@ class Cpu:
             heappush(self._free_ns, end)
         if end > self._last_end_ns:
             self._last_end_ns = end
-        self.busy_ns += service_ns
-        self.served += 1
         return end
 
+    def _start_idle(self, rest_ns: int, end_ns: int, *, is_alone: bool) -> int:
+        """Start a job while all workers are idle, as most jobs do, without a heap."""
+        if self._free_ns:
+            self._free_ns.clear()
+        self._rest_ns, self._last_end_ns, self._is_alone = rest_ns, end_ns, is_alone
+        return end_ns
+
     def _first_free_ns(self) -> int:
+        if self._is_alone:
+            self._is_alone = False
+            self._free_ns.append(self._last_end_ns)
         return self._free_ns[0] if len(self._free_ns) == self.workers else self._rest_ns
 
     def serve_split(self, now_ns: int, service_ns: int) -> int:
         """Hand in a job that all workers share in equal parts; return when the last is done."""
         part = -(-service_ns // self.workers)
         if self.slowdown_ppm == PPM and self._last_end_ns <= now_ns:
-            # All are idle, so all start now.
-            self._last_end_ns = self._rest_ns = end = now_ns + part
-            self._free_ns.clear()
             self.busy_ns += part * self.workers
             self.served += self.workers
-            return end
+            return self._start_idle(now_ns + part, now_ns + part, is_alone=False)
         return max([self.serve(now_ns, part) for _ in range(self.workers)])
 
     def set_slowdown(self, slowdown_ppm: int) -> None:
@@ -409,10 +409,11 @@ class Cpu:
 
     def backlog_ns(self, now_ns: int) -> int:
         """Return how long a job handed in now would wait."""
-        return max(0, self._first_free_ns() - now_ns)
+        return 0 if self._last_end_ns <= now_ns else max(0, self._first_free_ns() - now_ns)
 
     def clear(self, now_ns: int) -> None:
         """Lose waiting and running jobs (a crash)."""
+        self._first_free_ns()
         self._free_ns += [self._rest_ns] * (self.workers - len(self._free_ns))
         self.busy_ns -= sum(max(0, free - now_ns) for free in self._free_ns)
         self._free_ns = [min(free, now_ns) for free in self._free_ns]

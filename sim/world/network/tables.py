@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 import numpy as np
 from numpy.typing import NDArray
@@ -20,6 +20,9 @@ from numpy.typing import NDArray
 from sim.world.chance import I64, TABLE_BITS, U64, interpolate_array
 from sim.world.network.jitter import FIXED_POINT_BITS, shape_table
 from sim.world.network.regions import Region, region_graph
+
+if TYPE_CHECKING:
+    from mypy_extensions import i64
 
 PPB = 10**9
 _FRACTION_BITS: Final = 16
@@ -76,13 +79,13 @@ class NetworkTables:
 
     def delay_at_ns(self, src: int, dst: int, quantile: int) -> int:
         """Do the same with the only bits that count, those from `QUANTILE_SHIFT` up."""
-        spread = self._spread[src][dst]
+        spread: i64 = self._spread[src][dst]
         if not spread:
             return self._median[src][dst] or 1
         # chance.interpolate, written out: a call costs as much as the arithmetic.
         shape = self._shape
         cell = quantile >> _FRACTION_BITS
-        low = shape[cell]
+        low: i64 = shape[cell]
         fraction = quantile & _FRACTION_MASK
         drawn = low + (((shape[cell + 1] - low) * fraction) >> _FRACTION_BITS)
         delay = self._median[src][dst] + (spread * drawn >> FIXED_POINT_BITS)

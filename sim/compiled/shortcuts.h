@@ -1,0 +1,106 @@
+/* What mypyc's code asks of Python most often, answered in place. It stands behind mypyc's headers
+   in the C file of each module, and uses Python's public interface only.
+
+   Each place in the code remembers what it has met. That holds because compiled modules never bind
+   a global name anew once they are imported, and nobody changes the class of a named tuple. */
+
+#ifdef Py_GIL_DISABLED
+#define module_global(globals, name) CPyDict_GetItem(globals, name)
+#else
+
+#define module_global(globals, name) ({ \
+    static PyObject *known; \
+    if (unlikely(known == NULL)) known = CPyDict_GetItem(globals, name); \
+    Py_XNewRef(known); \
+})
+
+/* The fields of a class that NamedTuple has made, borrowed; NULL for all else, subclasses too. */
+static __attribute__((noinline, unused)) PyObject *fields_of(PyTypeObject *type)
+{
+    if (type->tp_base != &PyTuple_Type || !PyType_HasFeature(type, Py_TPFLAGS_HEAPTYPE)) return NULL;
+    if (PyDict_GetItemString(type->tp_dict, "_field_defaults") == NULL) return NULL;
+    PyObject *fields = PyDict_GetItemString(type->tp_dict, "_fields");
+    return fields != NULL && PyTuple_CheckExact(fields) ? fields : NULL;
+}
+
+typedef struct {
+    PyTypeObject *type;
+    Py_ssize_t number;  /* of the field that is read, or of all fields; -1: no such named tuple */
+} Met;
+
+/* Only the first class is remembered: finding out costs more than the long way. */
+static __attribute__((noinline, unused)) void meet(Met *met, PyTypeObject *type, PyObject *name)
+{
+    PyObject *fields = fields_of(type);
+    met->type = (PyTypeObject *)Py_NewRef(type);
+    met->number = fields != NULL && name == NULL ? PyTuple_GET_SIZE(fields) : -1;
+    for (Py_ssize_t i = 0; fields != NULL && name != NULL && i < PyTuple_GET_SIZE(fields); i++) {
+        if (PyUnicode_Compare(PyTuple_GET_ITEM(fields, i), name) == 0) met->number = i;
+    }
+}
+
+static inline PyObject *field(Met *met, PyObject *value, PyObject *name)
+{
+    if (unlikely(met->type == NULL)) meet(met, Py_TYPE(value), name);
+    if (Py_TYPE(value) == met->type && met->number >= 0 && met->number < Py_SIZE(value)) {
+        return Py_NewRef(PyTuple_GET_ITEM(value, met->number));
+    }
+    return PyObject_GetAttr(value, name);
+}
+
+static __attribute__((noinline, unused)) PyObject *
+named_tuple(PyTypeObject *type, PyObject *const *items, Py_ssize_t count)
+{
+    PyObject *made = type->tp_alloc(type, count);
+    for (Py_ssize_t i = 0; made != NULL && i < count; i++) {
+        PyTuple_SET_ITEM(made, i, Py_NewRef(items[i]));
+    }
+    return made;
+}
+
+/* A named tuple is made without its `__new__`, which is interpreted. */
+static __attribute__((noinline, unused)) PyObject *
+call(Met *met, PyObject *callable, PyObject *const *arguments, size_t count, PyObject *keywords)
+{
+    if (met->type == NULL && PyType_Check(callable)) meet(met, (PyTypeObject *)callable, NULL);
+    if (callable == (PyObject *)met->type && count == (size_t)met->number && keywords == NULL) {
+        return named_tuple(met->type, arguments, met->number);
+    }
+    return PyObject_Vectorcall(callable, arguments, count, keywords);
+}
+
+static inline PyObject *list_item(PyObject *list, CPyTagged index)
+{
+    size_t place = index >> 1;
+    if (unlikely(index & 1 || place >= (size_t)Py_SIZE(list))) return CPyList_GetItem(list, index);
+    return Py_NewRef(PyList_GET_ITEM(list, place));
+}
+
+static inline bool set_list_item(PyObject *list, CPyTagged index, PyObject *value)
+{
+    size_t place = index >> 1;
+    if (unlikely(index & 1 || place >= (size_t)Py_SIZE(list))) {
+        return CPyList_SetItem(list, index, value);
+    }
+    PyObject *old = PyList_GET_ITEM(list, place);
+    PyList_SET_ITEM(list, place, value);
+    Py_DECREF(old);
+    return true;
+}
+
+static inline int is_instance(PyObject *value, PyTypeObject *type)
+{
+    PyTypeObject *own = Py_TYPE(value);
+    return own == type || own->tp_base == type || PyType_IsSubtype(own, type);
+}
+
+#undef PyObject_TypeCheck
+#define PyObject_TypeCheck is_instance
+#undef CPyObject_GetAttr
+#define CPyObject_GetAttr(value, name) ({ static Met met; field(&met, value, name); })
+#define PyObject_Vectorcall(...) ({ static Met met; call(&met, __VA_ARGS__); })
+#define CPyList_GetItem list_item
+#define CPyList_GetItemShort list_item
+#define CPyList_SetItem set_list_item
+
+#endif

@@ -53,6 +53,8 @@ class Lane:
     )
 
     def __init__(self, bits_per_s: int, flow_bits_per_s: int | None = None) -> None:
+        self._last_bytes = self._last_ns = 0
+        """The size that was asked about last, and its time: most follow one of their own size."""
         self.set_rate(bits_per_s)
         if flow_bits_per_s is not None and flow_bits_per_s < 1:
             raise ValueError(f"flow limit {flow_bits_per_s} bit/s: need at least 1")
@@ -147,7 +149,6 @@ class Lane:
     def _use_rate(self, bits_per_s: int) -> None:
         self.bits_per_s = bits_per_s
         self._last_bytes = self._last_ns = 0
-        """The size that was asked about last, and its time: most follow one of their own size."""
 
     def _pace(self, now_ns: int, size_bytes: int, flow: int, limit: int) -> int:
         free_ns = self._flow_free_ns

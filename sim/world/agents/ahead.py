@@ -11,11 +11,15 @@ from collections import deque
 from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor
 from threading import Lock
-from typing import Any
+from typing import Any, TypeAlias, TypeVar
 
 from sim.world.agents.kinds import GRID_NS
 from sim.world.agents.workload import Arrivals
 from sim.world.chance import I64
+
+T = TypeVar("T")
+Halves: TypeAlias = tuple[Callable[[int, int], I64], Callable[[int, int], None]]
+"""What solves a slice: the part that its caller waits for, and the rest."""
 
 _CELLS_KEPT = 12
 """Cells that are drawn ahead at most: a little more than a second."""
@@ -31,7 +35,8 @@ class WorkAhead:
         """The first cell that was not handed out, and the first that was not drawn."""
         self._drawing = Lock()
         self._thread = ThreadPoolExecutor(1, "agents")
-        self._solving: deque[Future[I64]] = deque()
+        self._submitted: deque[Future[I64]] = deque()
+        self._solving: list[Future[None]] = []
         self._idling: Future[None] | None = None
         self._round = 0
         """Rises when the thread is to stop drawing."""
@@ -56,19 +61,32 @@ class WorkAhead:
         self._drawn.clear()
         self._next = self._taken
 
-    def solve(self, step: Callable[[int, int], I64], from_ns: int, to_ns: int) -> None:
-        """Begin to call `step` for each cell between two times, in the thread."""
+    def solve(self, halves: Halves, from_ns: int, to_ns: int) -> None:
+        """Begin to solve each cell between two times, in the thread."""
         self._round += 1
         for t0 in range(from_ns, to_ns, GRID_NS):
-            self._solving.append(self._thread.submit(step, t0, t0 + GRID_NS))
+            self._submitted.append(Future())
+            self._solving.append(self._thread.submit(_solve, halves, t0, self._submitted[-1]))
         self._idling = self._thread.submit(self._idle, self._round)
 
-    def solved(self) -> I64:
-        """Wait for the next cell; return what `step` did."""
-        cell = self._solving.popleft()
-        while not cell.done() and self._draw_next():
+    def submitted(self) -> I64:
+        """Wait for the first half of the next cell; return what that did."""
+        return self._result(self._submitted.popleft())
+
+    @property
+    def is_solving(self) -> bool:
+        """Whether the thread was given cells, and nobody has waited for their end."""
+        return bool(self._solving)
+
+    def join(self) -> None:
+        """Wait until all cells are solved."""
+        while self._solving:
+            self._result(self._solving.pop(0))
+
+    def _result(self, work: Future[T]) -> T:
+        while not work.done() and self._draw_next():
             pass
-        return cell.result()
+        return work.result()
 
     def _idle(self, number: int) -> None:
         while self._round == number and self._draw_next():
@@ -85,3 +103,13 @@ class WorkAhead:
                 return False
             self._next += 1
             return True
+
+
+def _solve(halves: Halves, t0: int, submitted: Future[I64]) -> None:
+    first, second = halves
+    try:
+        submitted.set_result(first(t0, t0 + GRID_NS))
+    except BaseException as error:
+        submitted.set_exception(error)
+    else:
+        second(t0, t0 + GRID_NS)

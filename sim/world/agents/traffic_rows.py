@@ -53,9 +53,9 @@ class TrafficRows:
             return
         counts = state.counts
         traffic, latency, stations, samples, lookups, answered, events, batches = self._rows
-        delivered = np.ascontiguousarray(counts.traffic[:, :, :, DELIVERED_COLUMN, 0])
+        delivered = np.ascontiguousarray(counts.traffic[DELIVERED_COLUMN, ..., 0])
         latency.append(self._met(counts, 0, delivered, second))
-        (kind, source, target, column), sums = _taken(counts.traffic)
+        (column, kind, source, target), sums = _taken(counts.traffic)
         np.add.at(self._totals, (kind, column), sums[0])
         outcome, reason = _OUTCOME[column], _REASON[column]
         traffic.append(_rows(second, kind, source, target, outcome, reason, *sums))
@@ -99,7 +99,7 @@ class TrafficRows:
         return Drained(*map(_table, tables.COLUMNS, rows))
 
     def counters(self, state: PlaneState) -> Counters:
-        sums = self._totals + state.counts.traffic[..., 0].sum(axis=(1, 2))
+        sums = self._totals + state.counts.traffic[..., 0].sum(axis=(2, 3)).T
         offered, delivered = sums[:, OFFERED_COLUMN], sums[:, DELIVERED_COLUMN]
         dropped = sums[:, DROPPED_COLUMN + 1 :].sum(axis=1)
         stored = state.counts.kept

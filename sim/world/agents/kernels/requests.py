@@ -59,11 +59,9 @@ def gateway_of(message: Any) -> int:
 @inlined
 def count_message(plane: Any, message: Any, column: int) -> None:
     """Count a message in the running second."""
-    traffic = plane.counts.traffic
-    traffic[message.kind, message.source_region, message.target_region, column, 0] += 1
-    traffic[message.kind, message.source_region, message.target_region, column, 1] += (
-        message.size_bytes
-    )
+    sums = plane.counts.traffic[column, message.kind, message.source_region, message.target_region]
+    sums[0] += 1
+    sums[1] += message.size_bytes
 
 
 @inlined
@@ -87,7 +85,7 @@ def count_latency(
     counts: Any, table: int, histogram: Any, kind: int, source: int, target: int, bucket: int
 ) -> None:
     """Queue one latency. Its histogram cell is prefetched now and counted later, in batches."""
-    regions = counts.traffic.shape[1]
+    regions = counts.traffic.shape[2]
     way = np.int64(source) * regions + np.int64(target)
     pair = np.int64(kind) * regions * regions + way
     # Octave by octave: of few octaves is there anything, and what is met lies on few pages.

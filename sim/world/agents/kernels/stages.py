@@ -80,22 +80,22 @@ from sim.world.kernels.shared import (
 
 
 @compiled
-def submit(plane: Any, cell: Any, t0: int, t1: int) -> None:
+def submit(plane: Any, cell: Any, open_batches: Any, closed: Any, t0: int, t1: int) -> int:
     """Solve the first stages of the slice (t0, t1]: what agents send, up to their questions to the
-    directory.
+    directory and their transactions' batches. Returns how many of those closed, as `collect` does.
 
-    `deliver` is the rest. One call each, because to hand the plane to a kernel takes as long as 200
-    messages; two, because two processes then compile them at the same time.
+    `deliver` is the rest, of which validators need nothing. One call each, because to hand the
+    plane to a kernel takes as long as 200 messages.
     """
     offer_pass(plane, cell, t0, t1)
     again_pass(plane, t0, t1)
     gateway_pass(plane, t0, t1)
+    return int(collect(plane, open_batches, closed, t1))
 
 
 @compiled
-def deliver(plane: Any, open_batches: Any, closed: Any, t0: int, t1: int) -> int:
-    """Solve the other stages: answers, ways, receivers, then sessions, what was lost, what was
-    published, and transactions, as `payload.kernels.collect` does; return its answer."""
+def deliver(plane: Any, t0: int, t1: int) -> None:
+    """Solve the other stages: answers, ways, receivers, sessions, what was lost or published."""
     shard_pass(plane, t0, t1)
     fail_pass(plane, t0, t1)
     locate_pass(plane, t0, t1)
@@ -107,7 +107,6 @@ def deliver(plane: Any, open_batches: Any, closed: Any, t0: int, t1: int) -> int
     settle_pass(plane)
     if t1 % GRID_NS == 0:
         publish_pass(plane, t1)
-    return int(collect(plane, open_batches, closed, t1))
 
 
 @passed

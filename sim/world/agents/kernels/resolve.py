@@ -40,8 +40,10 @@ from sim.world.agents.tables import FAILED_QUORUM, LIMITED, READ, WRITE
 from sim.world.kernels.shared import (
     BLOCK,
     SLOT,
+    SOON,
     TIME_SHIFT,
     ask_ahead,
+    ask_for_free,
     give_back,
     inlined,
     mix64,
@@ -50,6 +52,7 @@ from sim.world.kernels.shared import (
     prefetch,
     scaled64,
     schedule,
+    slot_soon,
     spread64,
     take_by_station,
     take_due,
@@ -75,7 +78,15 @@ def foresee(plane: Any, message: Any, gateway: int, place: int) -> None:
     if constants.cache_slots > 0 and plane.cache_first[gateway] >= 0:
         bits = mix64(plane.draw[0].cache, key, 0)
         prefetch(plane.cache, plane.cache_first[gateway] + scaled64(bits, constants.cache_slots))
-    prefetch(plane.queries.row, plane.queries.free[max(plane.queries.left[0] - 1 - place, 0)])
+    ask_for_free(plane.queries, place)
+
+
+@inlined
+def foresee_again(plane: Any, gateway: int, j: int) -> None:
+    """Ask once more for what the j-th message of the block of `draw_questions` will need."""
+    place = scaled64(plane.drawn[PLACE, j], plane.constants[0].cache_slots)
+    prefetch(plane.cache, max(plane.cache_first[gateway], 0) + place)
+    ask_for_free(plane.queries, SOON)
 
 
 @passed
@@ -342,6 +353,7 @@ def act_on(plane: Any, n: int, t0: int) -> None:
         count = min(BLOCK, n - low)
         draw_ways(plane, row, keys, low, count, draw.answer_loss, draw.answer_delay)
         for j in range(count):
+            prefetch(plane.cache, max(row[slot_soon(keys, low + j, n)].entry, 0))
             key = keys[low + j]
             t = t0 + (key >> TIME_SHIFT)
             act(plane, key & SLOT, t, drawn[LOSS, j], drawn[DELAY, j])

@@ -31,6 +31,7 @@ from sim.world.agents.kernels.resolve import (
     draw_questions,
     fail_pass,
     foresee,
+    foresee_again,
     limited,
     shard_pass,
 )
@@ -60,8 +61,10 @@ from sim.world.kernels.shared import (
     NOTE_SHIFT,
     NOTES,
     SLOT,
+    SOON,
     TIME_SHIFT,
     ask_ahead,
+    ask_for_free,
     below64,
     compiled,
     give_back,
@@ -74,6 +77,7 @@ from sim.world.kernels.shared import (
     passed,
     prefetch,
     schedule,
+    slot_soon,
     take_by_station,
     take_due,
 )
@@ -120,19 +124,24 @@ def offer_pass(plane: Any, cell: Any, t0: int, t1: int) -> None:
             drawn[0, i - low] = mix64(key, first + i, 0)
         for i in range(low, high):
             if i + AHEAD < count:
-                prefetch(plane.contacts, cell.source[i + AHEAD])
-                prefetch(plane.contacts, max(cell.target[i + AHEAD], 0))
+                ask_for_ends(plane, cell, i + AHEAD)
+                ask_for_ends(plane, cell, i + SOON)
             t = cell.time_ns[i]
             source = cell.source[i]
             if t0 < t <= t1 and online_at(plane, source, t):
                 kind, target, size = cell.kind[i], cell.target[i], cell.size_bytes[i]
-                prefetch(
-                    plane.messages.row,
-                    plane.messages.free[max(plane.messages.left[0] - AHEAD_TOO, 0)],
-                )
+                ask_for_free(plane.messages, AHEAD)
+                ask_for_free(plane.messages, SOON)
                 slot = new_message(plane, first + i, kind, source, target, size, t)
                 count_message(plane, plane.messages.row[slot], state.OFFERED_COLUMN)
                 send_at(plane, slot, t, drawn[0, i - low])
+
+
+@inlined
+def ask_for_ends(plane: Any, cell: Any, i: int) -> None:
+    """Prefetch sender and receiver of an arrival."""
+    prefetch(plane.contacts, cell.source[i])
+    prefetch(plane.contacts, max(cell.target[i], 0))
 
 
 @passed
@@ -210,6 +219,7 @@ def gateway_pass(plane: Any, t0: int, t1: int) -> None:
             high = min(low + BLOCK, n)
             draw_questions(plane, plane.keys, low, high, node)
             for j in range(low, high):
+                foresee_again(plane, node, min(j + SOON, high - 1) - low)
                 t = t0 + (plane.keys[j] >> TIME_SHIFT)
                 route(plane, plane.keys[j] & SLOT, node, t, j - low)
     if constants.limits:
@@ -330,6 +340,7 @@ def arrival_pass(plane: Any, t0: int, t1: int) -> None:
         completions = Completions(plane.opened, pending, state.EGRESSED, node, t0, t1)
         n = 0
         for i in range(many):
+            prefetch(row, slot_soon(plane.keys, i, many))
             slot, t = plane.keys[i] & SLOT, t0 + (plane.keys[i] >> TIME_SHIFT)
             message = row[slot]
             prefetch(plane.contacts, message.target if message.kind == MESSAGE else message.source)
@@ -353,6 +364,7 @@ def leave_all(plane: Any, n: int, t0: int, t1: int) -> None:
         count = min(BLOCK, n - low)
         draw_ways(plane, row, keys, low, count, draw.last_loss, draw.last_delay)
         for j in range(count):
+            prefetch(plane.contacts, max(row[slot_soon(keys, low + j, n)].target, 0))
             leave(plane, keys[low + j] & SLOT, t0 + (keys[low + j] >> TIME_SHIFT), t1, j)
 
 
@@ -383,8 +395,8 @@ def store_pass(plane: Any, t0: int, t1: int) -> None:
     count = take_by_station(plane.pending, state.STORING, plane.messages.row, t0, t1, 1, order)
     for i in range(count):
         ask_ahead(plane.messages.row, order.keys, i, count)
-        if i + AHEAD_TOO < count:
-            prefetch(plane.people, plane.messages.row[order.keys[i + AHEAD_TOO] & SLOT].target)
+        prefetch(plane.messages.row, order.keys[min(i + 2 * SOON, count - 1)] & SLOT)
+        prefetch(plane.people, plane.messages.row[slot_soon(order.keys, i, count)].target)
         store(plane, order.keys[i] & SLOT, t0 + (order.keys[i] >> TIME_SHIFT))
 
 

@@ -32,6 +32,7 @@ from sim.world.kernels.shared import (
     prefetch,
     scaled64,
     schedule,
+    slot_soon,
     take_by_station,
     take_due,
     take_free,
@@ -77,6 +78,14 @@ def ask_for_batch(plane: Any, gateway: int, slot: int) -> None:
     if batch < 0:
         batch = plane.batches.free[max(plane.batches.left[0] - AHEAD_TOO, 0)]
     prefetch(plane.batches.row, batch)
+
+
+@inlined
+def ask_for_members(plane: Any, batch: int) -> None:
+    """Prefetch the messages that a batch's row names."""
+    batch_row = plane.batches.row[batch]
+    for k in range(min(batch_row.count, state.MEMBERS)):
+        prefetch(plane.messages.row, batch_row.members[k])
 
 
 @inlined
@@ -229,9 +238,9 @@ def over_downlink(plane: Any, leg: int, node: int, count: int, t0: int, t1: int)
     n = 0
     for i in range(order.first[node], order.first[node + 1]):
         ask_ahead(row, order.keys, i, count)
+        prefetch(row[slot_soon(order.keys, i, count)].members, state.MEMBERS - 1)
         batch, t = order.keys[i] & SLOT, t0 + (order.keys[i] >> TIME_SHIFT)
-        for k in range(min(row[batch].count, state.MEMBERS)):
-            prefetch(plane.messages.row, row[batch].members[k])
+        ask_for_members(plane, batch)
         n = arrive(station, free, row, batch, t, down, completions, n)
         if n < 0:
             n = refused(n)
@@ -283,6 +292,7 @@ def unpack_all(plane: Any, node: int, n: int) -> int:
         prefetch(rows, others[i] & SLOT)
     arrived = 0
     for j in range(n):
+        ask_for_members(plane, slot_soon(plane.opened, j, n))
         batch, at = plane.opened[j] & SLOT, plane.opened[j] >> TIME_SHIFT
         while other < last and others[other] >> TIME_SHIFT < at:
             keys[arrived] = others[other]

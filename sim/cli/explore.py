@@ -7,7 +7,7 @@ import time
 from functools import lru_cache
 from itertools import count
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 from rich.console import Console
@@ -41,6 +41,12 @@ Paced = Annotated[
 Monitored = Annotated[
     bool, typer.Option("--monitors", help="Also run each story under all monitors: far slower.")
 ]
+EpochBlocks = Annotated[
+    int | None,
+    typer.Option(
+        min=3, max=100, help="Epochs of so many blocks, so that faults strike at their ends."
+    ),
+]
 
 
 @app.command(epilog="Example: creto-sim explore pbft --faults 1")
@@ -59,6 +65,7 @@ def explore(
     ] = False,
     paced: Paced = False,
     monitors: Monitored = False,
+    epoch_blocks: EpochBlocks = None,
     minutes: Annotated[
         float | None, typer.Option(min=0.01, help="Time to spend. Default: 1 with --random.")
     ] = None,
@@ -81,10 +88,9 @@ def explore(
     from sim.study.explore.search import Explorer
 
     screen, parts = console(), parts_of(protocol)
+    options: dict[str, Any] = {"paced": paced, "monitors": monitors, "epoch_blocks": epoch_blocks}
     try:
-        network = SmallNetwork(
-            parts["protocol"], nodes, views, seed, paced=paced, monitors=monitors
-        )
+        network = SmallNetwork(parts["protocol"], nodes, views, seed, **options)
     except ValueError as error:
         raise UsageError(f"{'--paced: ' * paced}{error}") from None
     screen.print(

@@ -25,6 +25,7 @@ PLANTS = FUZZED | {
     "unbonded go free": Plant(unbonded_go_free, ("penalty",)),
 }
 PACED = ("stale timer",)
+ACROSS_EPOCHS = ("penalty that forgets unbonded stake",)
 PLAIN = (
     "quorum off by one",
     "lost persistence",
@@ -42,8 +43,9 @@ PLAIN = (
 def explored(name: str, seconds: float) -> str:
     """Try all single faults, and then random stories."""
     end, monitors = time.process_time() + seconds, name not in PLAIN + PACED
+    views, blocks = (4, 3) if name in ACROSS_EPOCHS else (3 if monitors else 6, None)
     network = SmallNetwork(
-        {"kind": "creto"}, 4, 3 if monitors else 6, paced=name in PACED, monitors=monitors
+        {"kind": "creto"}, 4, views, paced=name in PACED, monitors=monitors, epoch_blocks=blocks
     )
     explorer = Explorer(network, lambda _: time.process_time() > end)
     found = explorer.exhaust(1)

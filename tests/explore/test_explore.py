@@ -21,6 +21,7 @@ from sim.study.explore.watched import CONFLICT, CONTRADICTION, STANDSTILL
 from sim.study.fuzz.draw import Die
 from sim.study.fuzz.probe import probe
 from sim.world.chance import Chance
+from tests.fuzz.plants import forgetful_penalty
 from tests.protocol.schedule_plants import PLANTS
 
 KINDS = ("creto", "hotstuff", "pbft", "simplex", "streamlet", "tendermint")
@@ -223,3 +224,19 @@ def test_lies_of_many_blocks_break_only_a_planted_core(plant, lie, monkeypatch):
     told = Telling(small, story)
     assert told.broke
     assert len(told.lines) < 100
+
+
+def test_faults_strike_at_the_end_of_an_epoch(monkeypatch):
+    small = SmallNetwork({"kind": "creto"}, 4, 4, monitors=True, epoch_blocks=3)
+    assert not small.play((Step(11, "down", (3,)),))[0], "the quorum stays within reach"
+    too_late = small.monitored((Step(8, "two_faced", (3, 2)),))
+    assert not probe(too_late).breaches, "votes of an epoch that has ended convict nobody"
+    punished_an_epoch_later = small.monitored((Step(6, "two_faced", (2, 1)),))
+    assert not probe(punished_an_epoch_later).breaches
+    forgetful_penalty(monkeypatch)
+    assert probe(punished_an_epoch_later).monitors == ("penalty",)
+
+
+def test_only_the_main_protocol_has_epochs():
+    refused = CliRunner().invoke(app, ["explore", "pbft", "--epoch-blocks", "3"])
+    assert (refused.exit_code, "only the main protocol" in refused.output) == (2, True)

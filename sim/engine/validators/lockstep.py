@@ -147,7 +147,7 @@ class LockstepCore:
         self._letters: list[Letter] = []
         self._restarted = self._free = False
         self.received: Callable[[int, int, Message], None] | None = None
-        """Told of each letter that a round is about to take: receiver, time, message."""
+        """Told of each letter that a round has taken: receiver, time, message."""
 
     @property
     def chain(self) -> Any:
@@ -175,10 +175,12 @@ class LockstepCore:
         self._free = number > self._lockstep.rounds
         if self._free or number >= (self._lockstep.honest_from or number + 1):
             node.lies = ()
-        if self.received is not None and not self._restarted:
+        epoch = getattr(node.core, "epoch", 0)
+        out = node.play(number, self._letters, deeds + [(d.does, d.victim) for d in mine])
+        # Monitors see a round's effects after all its letters: not which came after an epoch's end.
+        if self.received and not self._restarted and epoch == getattr(node.core, "epoch", 0):
             for _, message in self._letters:
                 self.received(node.core.me, now_ns, message)
-        out = node.play(number, self._letters, deeds + [(d.does, d.victim) for d in mine])
         self._letters, self._restarted = [], False
         if not self._free:
             return [*out, tick]

@@ -7,6 +7,7 @@ during the first views. Cuts and lies stay for a while after that, and then all 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from decimal import Decimal
 from functools import cache
 from itertools import combinations, product
 from typing import Any, NamedTuple, TypeAlias
@@ -29,6 +30,12 @@ BREACH = "breach"
 """What a story breaks if only a monitor of the engine sees it."""
 NO_GOAL = 1 << 30
 """The length that the chain owes, before the heal."""
+_BELOW_THE_TOP_LEVEL = {
+    "byzantine": ["1 %", "100 %"],
+    "timeouts_per_block": [Decimal("0.2"), 1000],
+    "missed": ["10 %", "100 %"],
+}
+"""A quorum of 82 % needs all of four: one that is down would halt the chain in each search."""
 CUTS = ("unheard", "deaf", "apart", "alone_hears", "heal")
 
 
@@ -77,7 +84,8 @@ class SmallNetwork:
     """`size` validators of a protocol, given as YAML values. Raises ValueError if it can't be.
 
     `paced`: a leader waits for a timer before it proposes. `monitors`: the engine runs each story
-    again, in the main protocol with stakes and epochs to punish offenders in.
+    again, in the main protocol with stakes and epochs to punish offenders in. `epoch_blocks`: of
+    the main protocol; by default no epoch ends while faults strike.
     """
 
     def __init__(
@@ -89,16 +97,24 @@ class SmallNetwork:
         *,
         paced: bool = False,
         monitors: bool = False,
+        epoch_blocks: int | None = None,
     ) -> None:
         self.protocol, self.size, self.seed = protocol, size, seed
         self.round_ns, self.last_fault = 100_000_000, 1
         self.monitors = monitors
         self._consensus: dict[str, Any] = {"leader": "round_robin"}
         self._validators: dict[str, Any] = {"count": size, "placement": ["aws:us-gov-west-1"]}
+        self._sections: dict[str, Any] = {}
         if monitors and protocol["kind"] == "creto":
             self._consensus["epoch_blocks"] = views + HOLD_ROUNDS
             if size < 7:  # The cap then makes all weights equal, whatever the stakes.
                 self._validators["stake"] = {"kind": "lognormal", "median": 10**8, "sigma": 1}
+        if epoch_blocks is not None:
+            if protocol["kind"] != "creto":
+                raise ValueError("only the main protocol has epochs whose blocks could be stated")
+            late = min(3, epoch_blocks - 3)  # The default, or as many as fit.
+            self._consensus |= {"epoch_blocks": epoch_blocks, "late_vote_leaders": late}
+            self._sections["quorum"] = _BELOW_THE_TOP_LEVEL
         # Rounds follow the protocol's own timers, and the time for faults its pace.
         self._resolve()
         first = self.nodes()[-1]
@@ -241,6 +257,7 @@ class SmallNetwork:
             "consensus": {"timer_base": time(TIMER_ROUNDS), **self._consensus},
             "signatures": {"kind": "custom", "size": "0 B", "sign": "0 s", "verify": "0 s"},
             "network": {"bandwidth": "100 Gbit/s", **links},
+            **self._sections,
             "faults": crashes,
             "lockstep": {"round": time(1), "rounds": healed - 1, "deeds": deeds},
             "expect": [{"safety": "held"}, {"liveness": live}],

@@ -8,9 +8,10 @@ Figures are drawn without pyplot, so nothing global is touched.
 from __future__ import annotations
 
 import io
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
+from functools import lru_cache
 from math import isnan
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -263,8 +264,13 @@ def stretches(rows: pl.DataFrame, end_ns: int) -> list[tuple[int, int]]:
             for event in ("begin", "end")
         )
         apart += [(at, next((end for end in ends if end > at), end_ns)) for at in begins]
+    return _joined(apart)
+
+
+def _joined(spans: Iterable[tuple[int, int]]) -> list[tuple[int, int]]:
+    """Return stretches of time in order, those that overlap as one."""
     found: list[tuple[int, int]] = []
-    for at, until in sorted(apart):
+    for at, until in sorted(spans):
         if found and at < found[-1][1]:
             found[-1] = (found[-1][0], max(until, found[-1][1]))
         else:
@@ -369,13 +375,20 @@ def _draw_spread(axis: Axes, edges: F64, x: F64, y: F64, colour: str, label: str
     axis.stairs(median, edges, baseline=None, color=colour, lw=1.2, label=label)
 
 
+@lru_cache(maxsize=1)
+def _latencies(data: RunData) -> pl.DataFrame:
+    """Return the table `latency` summed over time: a long run's is read once for three figures."""
+    rows = data.table("latency").group_by("kind", "source_region", "destination_region", "bucket")
+    return rows.agg(pl.col("count").sum()).collect(engine="streaming")
+
+
 @style()
 def latency(data: RunData) -> Figure | None:
     """Draw the distribution of latency by kind of message."""
     if not data.has("latency"):
         return None
-    by_bucket = data.table("latency").group_by("kind", "bucket").agg(pl.col("count").sum())
-    rows = by_bucket.collect(engine="streaming").sort("kind", "bucket")
+    by_bucket = _latencies(data).group_by("kind", "bucket").agg(pl.col("count").sum())
+    rows = by_bucket.sort("kind", "bucket")
     ends: list[float] = []
     lone: list[float] = []
     figure, (axis,) = new_figure(data.caption)
@@ -539,11 +552,8 @@ def pair_quantiles(data: RunData, percent: int) -> pl.DataFrame:
     """Return source, destination and a quantile: the upper end of its bucket, 32 an octave."""
     pair = ("source_region", "destination_region")
     return (
-        data.table("latency")
+        _latencies(data)
         .filter(kind="message")
-        .group_by(*pair, "bucket")
-        .agg(pl.col("count").sum())
-        .collect(engine="streaming")
         .sort("bucket")
         .with_columns(
             below=pl.col("count").cum_sum().over(*pair), whole=pl.col("count").sum().over(*pair)
@@ -642,9 +652,10 @@ def events(data: RunData) -> Figure | None:
     shown = [lane for lane in found if lane in first]
     rest = len(found) - len(shown)
     figure, (axis,) = new_figure(data.caption, size=(4.7, max(1.6, 0.75 + 0.17 * len(shown))))
-    least = data.seconds * _SHORTEST_BAR
+    least_ns = round(data.seconds * _SHORTEST_BAR * _NS)
     for place, lane in enumerate(shown):
-        bars = [(at / _NS, max(least, (to - at) / _NS)) for at, to in lane.spans]
+        spans = _joined((at, max(at + least_ns, to)) for at, to in lane.spans)
+        bars = [(at / _NS, (to - at) / _NS) for at, to in spans]
         axis.broken_barh(bars, (place - 0.36, 0.72), color=lane.colour, linewidth=0)
         if place and lane.group != shown[place - 1].group:
             axis.axhline(place - 0.5, color=COLOURS[6], linewidth=0.6)

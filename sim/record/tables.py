@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import tomllib
 from dataclasses import dataclass
+from functools import cache
 from pathlib import Path
 from typing import Any
 
@@ -34,9 +35,11 @@ class Column:
     @property
     def storage(self) -> Any:
         """The Polars dtype that is stored."""
-        if self.dtype == "enum":
-            return pl.Enum(self.values)
-        return {"int": pl.Int64, "uint": pl.UInt64, "id": pl.String, "label": pl.String}[self.dtype]
+        return _enum(self.values) if self.dtype == "enum" else _STORAGE[self.dtype]
+
+
+_STORAGE = {"int": pl.Int64, "uint": pl.UInt64, "id": pl.String, "label": pl.String}
+_enum = cache(pl.Enum)
 
 
 @dataclass(frozen=True, slots=True)

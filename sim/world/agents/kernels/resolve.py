@@ -314,8 +314,7 @@ def release_query(plane: Any, query: int) -> None:
 def shard_pass(plane: Any, t0: int, t1: int) -> None:
     """Serve the queries that reach shards; act on what is served and answer."""
     pending, row, order = plane.pending, plane.queries.row, plane.order
-    hosts, constants = len(plane.down), plane.constants[0]
-    agents, reads = constants.agents - 1, constants.leases or constants.recorded
+    hosts = len(plane.down)
     count = take_by_station(pending, state.ASKING, row, t0, t1, hosts, order)
     n = take_due(pending, state.SHARDED, t0, t1, plane.keys)
     for host in range(hosts):
@@ -324,9 +323,7 @@ def shard_pass(plane: Any, t0: int, t1: int) -> None:
         for i in range(order.first[host], order.first[host + 1]):
             ask_ahead(row, order.keys, i, count)
             query, t = order.keys[i] & SLOT, t0 + (order.keys[i] >> TIME_SHIFT)
-            prefetch(plane.cache, max(row[query].entry, 0))
-            if reads:
-                prefetch(plane.contacts, min(row[query].key, agents))
+            foresee_answer(plane, query)
             if plane.registry.deserted[0]:
                 prefetch(plane.messages.row, max(row[query].waiters, 0))
             n = arrive(station, free, row, query, t, plane.down[host], completions, n)
@@ -345,6 +342,15 @@ def shard_pass(plane: Any, t0: int, t1: int) -> None:
             reply(plane, query, t, loss, delay)
 
 
+@inlined
+def foresee_answer(plane: Any, query: int) -> None:
+    """Prefetch what the answer to a question will need."""
+    question, constants = plane.queries.row[query], plane.constants[0]
+    prefetch(plane.cache, max(question.entry, 0))
+    if constants.leases or constants.recorded:
+        prefetch(plane.contacts, min(question.key, constants.agents - 1))
+
+
 @passed
 def act_on(plane: Any, n: int, t0: int) -> None:
     """Act on the first `n` of `ends`, whose services end, in that order."""
@@ -353,7 +359,7 @@ def act_on(plane: Any, n: int, t0: int) -> None:
         count = min(BLOCK, n - low)
         draw_ways(plane, row, keys, low, count, draw.answer_loss, draw.answer_delay)
         for j in range(count):
-            prefetch(plane.cache, max(row[slot_soon(keys, low + j, n)].entry, 0))
+            foresee_answer(plane, slot_soon(keys, low + j, n))
             key = keys[low + j]
             t = t0 + (key >> TIME_SHIFT)
             act(plane, key & SLOT, t, drawn[LOSS, j], drawn[DELAY, j])

@@ -1,10 +1,12 @@
-"""The table of sim/live/README.md: `python -m tests.live.agreement [SECONDS [N...]]`.
+"""The table of sim/live/README.md: `python -m tests.live.agreement [emulated | none]`.
 
 It needs a machine on which nothing else runs.
 """
 
 import sys
+from operator import truediv
 from pathlib import Path
+from statistics import median
 
 from sim import load_scenario
 from sim.live.comparison import compare, without_links
@@ -24,23 +26,24 @@ def plan(count, down, delays, seconds, *more):
     return LivePlan(scenario if delays else without_links(scenario), holds_back=delays)
 
 
-def row(count, down, delays, seconds):
-    both = compare(plan(count, down, delays, seconds))
-    assert both.blocks
-    assert both.conflict is None
+def row(count, down, delays, seconds, pairs):
+    runs = [compare(plan(count, down, delays, seconds)) for _ in range(pairs)]
+    assert all(each.blocks and each.conflict is None for each in runs)
     cells = [str(count), str(down), "emulated" if delays else "none"]
-    for figure, unit in zip(both.real, (1, 1e6, 1e6), strict=False):
-        real, models = both.real[figure], (both.simulated[figure], both.paced[figure])
-        ratios = [round(real / each, 2) for each in models]
-        bound = "> " * any(isinstance(each, AtLeast) for each in (real, *models))
-        cells.append(f"{bound}{float(f'{real / unit:.3g}'):,g}")
+    for figure, unit in zip(runs[0].real, (1, 1e6, 1e6), strict=False):
+        found = [(each.real[figure], each.simulated[figure], each.paced[figure]) for each in runs]
+        reals, *models = zip(*found, strict=True)
+        ratios = [round(median(map(truediv, reals, each)), 2) for each in models]
+        bound = "> " * any(isinstance(each, AtLeast) for three in found for each in three)
+        cells.append(f"{bound}{float(f'{median(reals) / unit:.3g}'):,g}")
         cells.append(" / ".join(f"{r:.2f}" if 0.9 <= r <= 1.1 else f"**{r:.2f}**" for r in ratios))
     return "| " + " | ".join(cells) + " |"
 
 
 if __name__ == "__main__":
-    seconds, *counts = [int(each) for each in sys.argv[1:]] or [20]
-    for delays in (True, False):
-        for count in counts or (4, 7, 10, 16):
+    for links in sys.argv[1:] or ("emulated", "none"):
+        # Without link delays only the cores count, and a shared machine changes their speed.
+        seconds, pairs = (12, 1) if links == "emulated" else (8, 5)
+        for count in (4, 7, 10, 16):
             for down in sorted({0, 1, (count - 1) // 3}):
-                print(row(count, down, delays, seconds), flush=True)
+                print(row(count, down, links == "emulated", seconds, pairs), flush=True)

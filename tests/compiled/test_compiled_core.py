@@ -40,6 +40,11 @@ SUITES = ("protocol", "traces", "paper", "live", "engine", "monitor")
 INTERPRETED_ONLY = (
     # They change the core from outside, stand in the place of its parts, or look into its modules.
     "tests/protocol/test_planted_bugs.py",
+    "tests/protocol/test_schedules.py::test_two_who_lack_one_block",
+    "tests/protocol/test_schedules.py::test_a_known_fault_is_found_quickly",
+    "tests/protocol/test_schedules.py::test_what_fails_is_shrunk",
+    "tests/monitor/test_agreement.py::test_in_what_is_held_final",
+    "tests/monitor/test_agreement.py::test_in_a_run_whose_validators_believe",
     "tests/monitor/test_vote_safety.py",
     "tests/live/test_live_parity.py",
     "tests/engine/test_engine_crypto.py",

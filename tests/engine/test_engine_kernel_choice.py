@@ -27,13 +27,13 @@ def test_a_run_that_goes_over_to_machine_code_gives_the_same(
     if is_interpreted():
         pytest.skip("nothing is compiled here")
     from_sources, compiled = [], []
-    solve = AgentPlane._solve
+    solve = AgentPlane._submit
 
     def watched(plane, t0, t1):
         (from_sources if is_interpreted() else compiled).append(t0)
         return solve(plane, t0, t1)
 
-    monkeypatch.setattr(AgentPlane, "_solve", watched)
+    monkeypatch.setattr(AgentPlane, "_submit", watched)
     digests = []
     for sources, spent_s in ((False, 0.0), (True, COMPILING_S - 0.05)):
         monkeypatch.setattr(kernel_choice, "takes_sources", lambda _, now=sources: now)

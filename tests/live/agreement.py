@@ -43,7 +43,9 @@ def row(count, down, delays, seconds, pairs):
 if __name__ == "__main__":
     for links in sys.argv[1:] or ("emulated", "none"):
         # Without link delays only the cores count, and a shared machine changes their speed.
-        seconds, pairs = (12, 1) if links == "emulated" else (8, 5)
+        pairs = 1 if links == "emulated" else 5
         for count in (4, 7, 10, 16):
             for down in sorted({0, 1, (count - 1) // 3}):
+                # Five leaders that are down take 10 s before the first commit.
+                seconds = 12 if links == "emulated" or down == 5 else 8
                 print(row(count, down, links == "emulated", seconds, pairs), flush=True)

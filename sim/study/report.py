@@ -142,13 +142,21 @@ def content(run: Run) -> dict[str, Any]:
         "metrics": _metrics(restored_metrics(summary["replicates"][0])),
         "biases": biases(),
         "facts": [*(whole(_headlines) or ()), *_facts(scenario, run)],
-        "command": shlex.join(manifest["command"]),
+        "command": shlex.join(without_time_limit(manifest["command"])),
         "verify": shlex.join(["creto-sim", "verify", str(run.path)]),
         "digest": run.digest or "none: the run did not end",
         "seed": scenario.seed,
         "versions": sorted(manifest["versions"].items()),
         "scenario": run.scenario_text,
     }
+
+
+def without_time_limit(command: Sequence[str]) -> list[str]:
+    """Return a command that runs to its end: the run may have got there by `resume`."""
+    pairs = zip(["", *command], command, strict=False)
+    return [
+        word for before, word in pairs if "--time-limit" not in (before, word.partition("=")[0])
+    ]
 
 
 def fork_rows(data: figures.RunData) -> list[dict[str, Any]]:
@@ -287,7 +295,8 @@ def biases() -> tuple[list[str], list[list[str]]]:
     section = text[text.index(_BIASES) :].split("\n## ")[0]
     lines = [line for line in section.splitlines() if line.startswith("|")]
     rows = [[cell.strip() for cell in line.strip("|").split("|")] for line in lines]
-    plain = [[re.sub(r"`([^`]*)`", r"\1", cell) for cell in row] for row in rows]
+    marked = re.compile(r"`([^`]*)`|\[([^]]*)\]\([^)]*\)")
+    plain = [[marked.sub(r"\1\2", cell) for cell in row] for row in rows]
     return plain[0], plain[2:]
 
 

@@ -27,6 +27,7 @@ from sim.study.report import (
     fork_rows,
     quantity,
     render,
+    without_time_limit,
     write_report,
 )
 from tests.study.browsers import problems_in
@@ -280,3 +281,8 @@ def test_the_report_of_a_million_agents_is_small_and_opens(tmp_path: Path) -> No
             f"\n{len(page.encode()) / 1e6:.2f} MB, open after {seen['opened_ms']:.0f} ms at "
             f"{width} px (load {os.getloadavg()[0]:.1f})"
         )
+
+
+@pytest.mark.parametrize("limit", [["--time-limit", "4 s"], ["--time-limit=4 s"], []])
+def test_the_command_to_repeat_a_resumed_run_runs_to_its_end(limit: list[str]) -> None:
+    assert without_time_limit(["run", "x", *limit, "--seed", "2"]) == ["run", "x", "--seed", "2"]

@@ -43,9 +43,7 @@ Monitored = Annotated[
 ]
 EpochBlocks = Annotated[
     int | None,
-    typer.Option(
-        min=3, max=100, help="Epochs of so many blocks, so that faults strike at their ends."
-    ),
+    typer.Option(min=3, max=11, help="For core: epochs so short that they end within --views."),
 ]
 
 
@@ -88,6 +86,8 @@ def explore(
     from sim.study.explore.search import Explorer
 
     screen, parts = console(), parts_of(protocol)
+    if epoch_blocks is not None:
+        _check_epochs(parts["protocol"]["kind"], epoch_blocks, views)
     options: dict[str, Any] = {"paced": paced, "monitors": monitors, "epoch_blocks": epoch_blocks}
     try:
         network = SmallNetwork(parts["protocol"], nodes, views, seed, **options)
@@ -116,6 +116,17 @@ def explore(
         screen.print(join(_complete(found), f"{found.complete + 1} was not finished{why}", by="; "))
     done = random or found.complete == faults
     return INTERRUPTED if stop.requested else MET if done else INCONCLUSIVE
+
+
+def _check_epochs(kind: str, blocks: int, views: int) -> None:
+    """Raise UsageError unless an epoch of so many blocks ends while faults strike."""
+    if kind != "creto":
+        raise UsageError(f"--epoch-blocks is for core only: {kind} has no epochs")
+    if views <= blocks:
+        raise UsageError(
+            f"--epoch-blocks {blocks} needs --views {blocks + 1} or more: "
+            "else no epoch ends while faults strike"
+        )
 
 
 def _counts(found: Exploration, cpu_s: float) -> str:
@@ -180,12 +191,17 @@ def _tell(screen: Console, network: SmallNetwork, found: Exploration, out: Path)
     screen.out(f"{command_line('run', file)} repeats it: {outcome.verdict.outcome}")
     stretch = Stretch(0, 0, 0, (2 * told.last + 1) * network.round_ns // 2)
     try:
-        figure = draw(scene(open_run(outcome.path), stretch), network.seed)
+        figure = draw(scene(open_run(outcome.path), stretch), network.seed, range(network.size))
     except ModuleNotFoundError as error:
         screen.out(f"no picture: {error}")
         return
     axis, rounds = figure.axes[0], range(1, told.last + 1, 1 + told.last // 30)
     axis.set_xticks([at * network.round_ns / 1e6 for at in rounds], list(map(str, rounds)))
     axis.set_xlabel("round")
+    for at, node, text in told.deeds():
+        place = (at * network.round_ns / 1e6, node)
+        axis.annotate(
+            f"! {text}", place, (0, 7), textcoords="offset points", fontsize=7, weight=700
+        )
     for picture in save_figure(figure, out, name, png=True):
         screen.out(f"wrote {picture}")

@@ -171,8 +171,9 @@ def _marks(axis: Axes, seen: Sequence[ReplayEvent], rank: dict[int, int], start:
             colour, line = _RULED[h.kind]
             x0 = (h.time_ns - start) / _MS
             axis.axvline(x0, color=colour, lw=0.9, ls=line, zorder=1)
+            text = f"{h.note} broken" if h.kind == "violated" else h.note
             axis.annotate(
-                h.note, (x0, 1.0), xycoords=("data", "axes fraction"), xytext=(2, -7),
+                text, (x0, 1.0), xycoords=("data", "axes fraction"), xytext=(2, -7),
                 textcoords="offset points", fontsize=6, color=colour, clip_on=True,
             )  # fmt: skip
 

@@ -173,6 +173,7 @@ def test_a_careless_start_gets_its_story_picture_and_scenario(tmp_path, monkeypa
     assert told.exit_code == 1
     assert "its blocks pass over their parent" in told.output
     assert Path("results/explore/myprotocol_conflict.svg").stat().st_size > 10_000
+    assert "begins to lie" in Path("results/explore/myprotocol_conflict.svg").read_text()
     again = runner.invoke(app, ["run", "results/explore/myprotocol_conflict.yaml"])
     assert (again.exit_code, "agreement broken" in again.output) == (1, True)
 
@@ -237,6 +238,7 @@ def test_faults_strike_at_the_end_of_an_epoch(monkeypatch):
     assert probe(punished_an_epoch_later).monitors == ("penalty",)
 
 
-def test_only_the_main_protocol_has_epochs():
-    refused = CliRunner().invoke(app, ["explore", "pbft", "--epoch-blocks", "3"])
-    assert (refused.exit_code, "only the main protocol" in refused.output) == (2, True)
+@pytest.mark.parametrize(("protocol", "why"), [("pbft", "core only"), ("core", "--views 4")])
+def test_epochs_that_cannot_end_are_refused(protocol, why):
+    refused = CliRunner().invoke(app, ["explore", protocol, "--epoch-blocks", "3"])
+    assert (refused.exit_code, why in refused.output) == (2, True)

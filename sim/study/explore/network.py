@@ -110,8 +110,6 @@ class SmallNetwork:
             if size < 7:  # The cap then makes all weights equal, whatever the stakes.
                 self._validators["stake"] = {"kind": "lognormal", "median": 10**8, "sigma": 1}
         if epoch_blocks is not None:
-            if protocol["kind"] != "creto":
-                raise ValueError("only the main protocol has epochs whose blocks could be stated")
             late = min(3, epoch_blocks - 3)  # The default, or as many as fit.
             self._consensus |= {"epoch_blocks": epoch_blocks, "late_vote_leaders": late}
             self._sections["quorum"] = _BELOW_THE_TOP_LEVEL

@@ -98,7 +98,7 @@ class Telling:
                 self._acts.setdefault((number, act), []).append(me)
 
     def _name(self, block: bytes) -> str:
-        return self._names.get(block, "nil" if block == NIL else "a block that was never sent")
+        return self._names.get(block, "nil" if block == NIL else "a block that it shows to nobody")
 
     def _words(self, message: Any) -> str:
         """Return what a message says; nothing for requests and their answers."""
@@ -117,6 +117,14 @@ class Telling:
         subject = f" for {self._name(message.value)}" if named else ""
         height = f" of height {message.height}" if message.height else ""
         return f"{phase}{subject} in view {message.view}{height}"
+
+    def deeds(self) -> list[tuple[int, int, str]]:
+        """Return round, validator and a few words for the faults that a run's picture lacks."""
+        return [
+            (at, nodes[0], "its timer runs out early" if kind == "early" else "begins to lie")
+            for at, kind, nodes in self.story
+            if kind not in (*CUTS, "down", "restart")
+        ]
 
     def standing(self) -> str:
         """Return where those who are up stand in the end."""

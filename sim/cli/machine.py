@@ -37,7 +37,7 @@ def bench(
 @app.command("compile", epilog="Example: creto-sim compile")
 @with_exit_code
 def compile_() -> int:
-    """Compile the validators' hot path to machine code, once: they run more than twice as fast.
+    """Compile the validators' hot path to machine code, once: they run about four times as fast.
 
     Results stay the same. Needs a C compiler and pip install 'creto-sim[compile]'; takes about a
     minute. Old machine code never runs for a changed source: that is interpreted until it is

@@ -39,8 +39,8 @@ def bench(
 def compile_() -> int:
     """Compile the validators' hot path to machine code, once: they run about four times as fast.
 
-    Results stay the same. Needs a C compiler and pip install 'creto-sim[compile]'; takes about a
-    minute. Old machine code never runs for a changed source: that is interpreted until it is
+    Results stay the same. Needs a C compiler and pip install 'creto-sim[compile]'; takes about two
+    minutes. Old machine code never runs for a changed source: that is interpreted until it is
     compiled again.
     """
     from sim.compiled import build, cache

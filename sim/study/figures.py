@@ -410,13 +410,13 @@ def latency(data: RunData) -> Figure | None:
     if max(ends) < 10 * min(ends):
         axis.set_xscale("linear")  # Within a decade the numbers of minor ticks run together.
     axis.xaxis.set_major_formatter(thousands)
-    axis.legend(loc="upper left", fontsize=6.5)
+    axis.legend(loc="best", fontsize=6.5)
     return figure
 
 
 def _short(count: int) -> str:
-    for limit, unit in ((1_000_000, "M"), (1_000, "k")):
-        if count >= limit:
+    for limit, unit in ((10**9, "G"), (10**6, "M"), (1_000, "k")):
+        if count >= 0.9995 * limit:
             return f"{count / limit:.3g} {unit}"
     return str(count)
 
@@ -540,12 +540,12 @@ MOST_REGIONS = 24
 
 def region_medians(data: RunData) -> Figure | None:
     """Draw the median latency of direct messages for each pair of regions."""
-    return _region_pairs(data, 50, "Median latency of messages (ms)")
+    return _region_pairs(data, 50, "Median latency of messages")
 
 
 def region_tails(data: RunData) -> Figure | None:
     """Draw the latency that 99 % of direct messages keep, for each pair of regions."""
-    return _region_pairs(data, 99, "Latency of messages, 99th percentile (ms)")
+    return _region_pairs(data, 99, "Latency of messages, 99th percentile")
 
 
 def pair_quantiles(data: RunData, percent: int) -> pl.DataFrame:
@@ -583,11 +583,13 @@ def _region_pairs(data: RunData, percent: int, title: str) -> Figure | None:
     for source, destination, latency_ns in rows.iter_rows():
         grid[regions.index(source), regions.index(destination)] = latency_ns / 1e6
     figure, (axis,) = new_figure(data.caption, size=(4.7, 4.2))
-    draw_heat_map(figure, axis, grid, ".0f")
+    # A cell has room for three digits.
+    unit, in_ms, form = ("ms", 1, ".0f") if np.nanmax(grid) < 1_000 else ("s", 1_000, ".2f")
+    draw_heat_map(figure, axis, grid / in_ms, ".1f" if np.nanmax(grid) >= 10_000 else form)
     names = [region.split(":")[-1] for region in regions]
     axis.set_xticks(range(len(regions)), names, rotation=90, fontsize=6)
     axis.set_yticks(range(len(regions)), names, fontsize=6)
-    axis.set(xlabel="receiver's region", ylabel="sender's region", title=title)
+    axis.set(xlabel="receiver's region", ylabel="sender's region", title=f"{title} ({unit})")
     return figure
 
 

@@ -18,7 +18,7 @@ from sim.cli.main import main
 from sim.record.histogram import bucket_edges
 from sim.record.runs import Run, open_run
 from sim.study.directory_figures import registry
-from sim.study.figures import RunData, lanes, pair_quantiles, stretches, svg, utilisation
+from sim.study.figures import RunData, _short, lanes, pair_quantiles, stretches, svg, utilisation
 from sim.study.report import (
     FIGURES,
     alert_rows,
@@ -286,3 +286,8 @@ def test_the_report_of_a_million_agents_is_small_and_opens(tmp_path: Path) -> No
 @pytest.mark.parametrize("limit", [["--time-limit", "4 s"], ["--time-limit=4 s"], []])
 def test_the_command_to_repeat_a_resumed_run_runs_to_its_end(limit: list[str]) -> None:
     assert without_time_limit(["run", "x", *limit, "--seed", "2"]) == ["run", "x", "--seed", "2"]
+
+
+def test_counts_in_legends_have_no_exponent() -> None:
+    counts = (999, 999_600, 12_100_000_000)
+    assert [_short(count) for count in counts] == ["999", "1 M", "12.1 G"]

@@ -7,7 +7,7 @@ import time
 from functools import lru_cache
 from itertools import count
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 from rich.console import Console
@@ -85,12 +85,13 @@ def explore(
     from sim.study.explore.network import SmallNetwork
     from sim.study.explore.search import Explorer
 
-    screen, parts = console(), parts_of(protocol)
+    screen, chosen = console(), parts_of(protocol)["protocol"]
     if epoch_blocks is not None:
-        _check_epochs(parts["protocol"]["kind"], epoch_blocks, views)
-    options: dict[str, Any] = {"paced": paced, "monitors": monitors, "epoch_blocks": epoch_blocks}
+        _check_epochs(chosen["kind"], epoch_blocks, views)
     try:
-        network = SmallNetwork(parts["protocol"], nodes, views, seed, **options)
+        network = SmallNetwork(
+            chosen, nodes, views, seed, paced=paced, monitors=monitors, epoch_blocks=epoch_blocks
+        )
     except ValueError as error:
         raise UsageError(f"{'--paced: ' * paced}{error}") from None
     screen.print(

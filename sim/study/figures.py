@@ -536,6 +536,8 @@ def traffic(data: RunData) -> Figure | None:
 
 MOST_REGIONS = 24
 """Rows and columns that can still be read."""
+_CELL_UNITS = ((10_000, "s", 1_000, ".1f"), (1_000, "s", 1_000, ".2f"), (0, "ms", 1, ".0f"))
+"""From so many ms on: the unit, its ms, and a format. A cell has room for three digits."""
 
 
 def region_medians(data: RunData) -> Figure | None:
@@ -583,9 +585,8 @@ def _region_pairs(data: RunData, percent: int, title: str) -> Figure | None:
     for source, destination, latency_ns in rows.iter_rows():
         grid[regions.index(source), regions.index(destination)] = latency_ns / 1e6
     figure, (axis,) = new_figure(data.caption, size=(4.7, 4.2))
-    # A cell has room for three digits.
-    unit, in_ms, form = ("ms", 1, ".0f") if np.nanmax(grid) < 1_000 else ("s", 1_000, ".2f")
-    draw_heat_map(figure, axis, grid / in_ms, ".1f" if np.nanmax(grid) >= 10_000 else form)
+    unit, in_ms, form = next(each[1:] for each in _CELL_UNITS if np.nanmax(grid) >= each[0])
+    draw_heat_map(figure, axis, grid / in_ms, form)
     names = [region.split(":")[-1] for region in regions]
     axis.set_xticks(range(len(regions)), names, rotation=90, fontsize=6)
     axis.set_yticks(range(len(regions)), names, fontsize=6)

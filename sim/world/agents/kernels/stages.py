@@ -395,7 +395,6 @@ def store_pass(plane: Any, t0: int, t1: int) -> None:
     count = take_by_station(plane.pending, state.STORING, plane.messages.row, t0, t1, 1, order)
     for i in range(count):
         ask_ahead(plane.messages.row, order.keys, i, count)
-        prefetch(plane.messages.row, order.keys[min(i + 2 * SOON, count - 1)] & SLOT)
         prefetch(plane.people, plane.messages.row[slot_soon(order.keys, i, count)].target)
         store(plane, order.keys[i] & SLOT, t0 + (order.keys[i] >> TIME_SHIFT))
 

@@ -19,7 +19,7 @@ from sim.record import histogram
 from sim.world.agents import changes, kinds
 from sim.world.agents import parameters as p
 from sim.world.agents import settings as s
-from sim.world.agents.kernels.requests import bucket64
+from sim.world.agents.kernels.outcomes import bucket64
 from sim.world.agents.plane import AgentPlane
 from sim.world.agents.population import AGENT_ROW, CONTACT_ROW
 from sim.world.agents.tables import BUCKETS, Drained, capped_bucket

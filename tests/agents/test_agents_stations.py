@@ -13,59 +13,57 @@ from hypothesis import strategies as st
 
 from sim.study.theory import wait_m_d_1, wait_m_m_c
 from sim.world.agents.kernels.offered import alias_table
-from sim.world.agents.kernels.requests import bucket64
-from sim.world.agents.kernels.stations import (
-    Completions,
-    Stations,
-    arrive,
-    idle_stations,
-    refused,
-    start_waiting,
-)
-from sim.world.agents.state import MESSAGE_ROW, empty_pending, orders
+from sim.world.agents.kernels.outcomes import bucket64
+from sim.world.agents.kernels.stations import Completions, Stations, idle_stations
+from sim.world.agents.kernels.stations import serve as serve_slice
+from sim.world.agents.state import MESSAGE_ROW
 from sim.world.agents.tables import capped_bucket
 from sim.world.chance import interpolate, mix
+from sim.world.kernels import events
 from sim.world.kernels import shared as kernels
 from sim.world.kernels.compiler import whole
+from sim.world.kernels.events import empty_pending, orders
 from sim.world.network.jitter import shape_table
 
-ENDS = 0
+ENDS, REFUSED = range(2)
 compiled = whole(_nrt=False)
 
 
 @compiled
 def solve_station(
-    keys: Any, t0: int, t1: int, stations: Any, row: Any, pending: Any, room: Any
+    keys: Any, t0: int, t1: int, stations: Any, row: Any, pending: Any, ends: Any, room: Any
 ) -> int:
-    """Run one slice of one station; return how many completions of services `room` holds."""
-    station, free = stations.state[0], stations.free_ns[0]
-    completions = Completions(room, pending, ENDS, 0, t0, t1)
-    n = kernels.take_due(pending, ENDS, t0, t1, room)
-    for i in range(len(keys)):
-        slot, t = keys[i] & kernels.SLOT, t0 + (keys[i] >> kernels.TIME_SHIFT)
-        n = arrive(station, free, row, slot, t, 0, completions, n)
-        if n < 0:
-            n = refused(n)
-    return int(start_waiting(station, free, row, t1, completions, n))
+    """Run one slice of one station; return how many completions of services `ends` holds."""
+    completions = Completions(ends, room, pending, ENDS, REFUSED, 0, t0, t1)
+    n = events.take_due(pending, ENDS, t0, t1, ends)
+    return int(serve_slice(stations.state[0], stations.free_ns[0], row, keys, 0, completions, n))
 
 
 def serve(
-    arrivals: list[int], works: list[int], servers: int, limit: int, cut_ns: tuple[int, ...]
+    arrivals: list[int],
+    works: list[int],
+    servers: int,
+    limit: int,
+    cut_ns: tuple[int, ...],
+    same_work: bool = False,
 ) -> tuple[list[int | None], Stations]:
-    """Run jobs through one station in slices that end at `cut_ns`; return each job's end."""
+    """Run jobs through one station in slices that end at `cut_ns`; return each job's end.
+
+    Those of one instant are handed over youngest first.
+    """
     count = len(arrivals)
     row = np.zeros(count, dtype=MESSAGE_ROW)
     row["ident"], row["work_ns"] = np.arange(count), works
-    stations = idle_stations(1, servers, limit)
-    pending, room = empty_pending(1, count + 1), np.zeros(count + 1, dtype=np.int64)
-    shift, slots = kernels.TIME_SHIFT, kernels.SLOT
-    order = sorted(range(count), key=lambda i: (arrivals[i], i))
+    stations = idle_stations(1, servers, limit, works[0] if same_work else 0)
+    pending, (ends, room) = empty_pending(2, count + 1), np.zeros((2, count + 1), dtype=np.int64)
+    shift, slots = events.TIME_SHIFT, events.SLOT
+    order = sorted(range(count), key=lambda i: (arrivals[i], -i))
     completions: list[int | None] = [None] * count
     t0 = 0
     for t1 in cut_ns:
         keys = [(arrivals[i] - t0) << shift | i for i in order if t0 < arrivals[i] <= t1]
-        n = solve_station(np.array(keys, np.int64), t0, t1, stations, row, pending, room)
-        for key in room[:n].tolist():
+        n = solve_station(np.array(keys, np.int64), t0, t1, stations, row, pending, ends, room)
+        for key in ends[:n].tolist():
             completions[key & slots] = t0 + (key >> shift)
         t0 = t1
     return completions, stations
@@ -90,24 +88,31 @@ def simple_station(
     return completions
 
 
-@settings(max_examples=150, derandomize=True, deadline=None, database=None)
+@settings(max_examples=300, derandomize=True, deadline=None, database=None)
 @given(
-    st.lists(st.tuples(st.integers(1, 900), st.integers(1, 120)), min_size=1, max_size=40),
+    st.lists(
+        st.tuples(st.integers(1, 900), st.integers(1, 120), st.sampled_from([1, 1, 2, 7])),
+        min_size=1,
+        max_size=20,
+    ),
     st.integers(1, 5),
-    st.integers(0, 6),
-    st.sets(st.integers(1, 9_999), max_size=4),
+    st.integers(0, 8),
+    st.sets(st.integers(1, 1_500), max_size=4),
+    st.booleans(),
 )
 def test_station_equals_its_simple_twin(
-    jobs: list[tuple[int, int]], servers: int, limit: int, cuts: set[int]
+    bursts: list[tuple[int, int, int]], servers: int, limit: int, cuts: set[int], same_work: bool
 ) -> None:
-    jobs = sorted(jobs, key=lambda job: job[0])
-    arrivals, works = [j[0] for j in jobs], [j[1] for j in jobs]
-    completions, state = serve(arrivals, works, servers, limit, (*sorted(cuts), 10_000))
+    jobs = [(at, work + i) for at, work, count in sorted(bursts) for i in range(count)]
+    arrivals, works = [j[0] for j in jobs], [jobs[0][1] if same_work else j[1] for j in jobs]
+    completions, state = serve(arrivals, works, servers, limit, (*sorted(cuts), 99_000), same_work)
     expected = simple_station(arrivals, works, servers, limit)
     assert completions == expected
-    served = [e for e in expected if e is not None]
-    assert int(state.state["served"][0]) == len(served)
-    assert int(state.state["dropped"][0]) == len(expected) - len(served)
+    served = [job for job in zip(arrivals, works, expected, strict=True) if job[2] is not None]
+    sums = state.state[0]
+    assert (sums["served"], sums["dropped"]) == (len(served), len(expected) - len(served))
+    assert sums["busy_ns"] == sum(work for _, work, _ in served)
+    assert sums["waited_ns"] == sum(end - work - at for at, work, end in served)
 
 
 @pytest.mark.parametrize(("servers", "rho"), [(1, 0.6), (2, 0.7), (4, 0.8)])
@@ -145,7 +150,7 @@ def _cuts(arrivals: np.ndarray) -> tuple[int, ...]:
 
 @compiled
 def ordered(pending: Any, row: Any, t0: int, t1: int, stations: int, order: Any) -> int:
-    return int(kernels.take_by_station(pending, 0, row, t0, t1, stations, order))
+    return int(events.take_by_station(pending, 0, row, t0, t1, stations, order))
 
 
 ENTRY = st.tuples(
@@ -173,18 +178,18 @@ def test_what_is_due_comes_by_station_time_ident_and_attempt(
         entry["note"], entry["station"] = slot % 3, station
     pending.size[0] = len(jobs)
     t0, t1 = 5, 10**8
-    order, _ = orders(3, len(jobs) + 1)
+    (order,) = orders(3, len(jobs) + 1, 1)
     count = ordered(pending, row, t0, t1, 3, order)
     found = [(job, job[0] <= t1) for job in jobs]
     for station in range(3):
         keys = order.keys[order.first[station] : order.first[station + 1]].tolist()
-        slots = [key & kernels.SLOT for key in keys]
+        slots = [key & events.SLOT for key in keys]
         assert [jobs[slot] for slot in slots] == sorted(
             job for job, due in found if due and job[1] == station
         )
         for key, slot in zip(keys, slots, strict=True):
-            assert t0 + (key >> kernels.TIME_SHIFT) == jobs[slot][0]
-            assert (key >> kernels.NOTE_SHIFT) & kernels.NOTES == slot % 3
+            assert t0 + (key >> events.TIME_SHIFT) == jobs[slot][0]
+            assert (key >> events.NOTE_SHIFT) & events.NOTES == slot % 3
     assert order.first[3] == count == sum(due for _, due in found)
     left = [int(entry["slot"]) for entry in pending.due[0, : pending.size[0]]]
     assert [jobs[slot] for slot in left] == [job for job, due in found if not due]
@@ -228,15 +233,15 @@ def test_alias_table_holds_the_distribution(weights: list[int]) -> None:
 @compiled
 def pushed(pending: Any, keys: Any) -> int:
     for time_ns, slot in ((50, 1), (10, 2), (99, 3), (30, 4)):
-        kernels.schedule(pending, 1, time_ns, slot, 7, slot)
-    return int(kernels.take_due(pending, 1, 5, 50, keys))
+        events.schedule(pending, 1, time_ns, slot, 7, slot)
+    return int(events.take_due(pending, 1, 5, 50, keys))
 
 
 def test_pending_that_are_due_leave_in_place_what_is_not() -> None:
     pending = empty_pending(2, 8)
     keys = np.zeros(8, dtype=np.int64)
     assert pushed(pending, keys) == 3
-    found = [(k >> kernels.TIME_SHIFT, k & kernels.SLOT) for k in keys[:3].tolist()]
+    found = [(k >> events.TIME_SHIFT, k & events.SLOT) for k in keys[:3].tolist()]
     assert found == [(45, 1), (5, 2), (25, 4)]
     assert pending.size.tolist() == [0, 1]
     left = pending.due[1, 0]

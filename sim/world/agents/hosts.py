@@ -24,16 +24,20 @@ class Hosts:
         self._base = self._current = base_hosts(parameters)
         self._record_bytes = parameters.directory.record_bytes
         self._down_since_ns = np.zeros(len(parameters.node_region), dtype=np.int64)
+        self._troubled = False
+        """Whether a node may be down, or known to be."""
 
     def crashed(self, state: PlaneState, node: int, now_ns: int) -> None:
         """Note since when a node is down; call it before the node counts as down."""
+        self._troubled = True
         if not state.down[node]:
             self._down_since_ns[node] = now_ns
 
     def look(self, state: PlaneState, boundary_ns: int) -> None:
         """Update at a grid boundary who is known to be down, and replace those hosts."""
         known = state.registry.known_down
-        if not (state.down.any() or known.any()):
+        self._troubled = self._troubled and bool(state.down.any() or known.any())
+        if not self._troubled:
             return
         waited = boundary_ns - self._down_since_ns >= self._p.directory.timeout_ns
         found = (state.down != 0) & waited

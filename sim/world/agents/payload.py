@@ -19,7 +19,6 @@ from sim.world.agents.kernels.payload import (
     COUNT,
     FIRST,
     GATEWAY,
-    SIZE,
     at_rate,
     checking_ns,
     copy_all,
@@ -30,7 +29,7 @@ from sim.world.agents.kernels.payload import (
 )
 from sim.world.agents.kinds import GRID_NS, NEVER, PPB, PPM
 from sim.world.agents.parameters import Dissemination
-from sim.world.agents.state import DOWN, UP, Links, PlaneState, Use
+from sim.world.agents.state import DOWN, UP, Links, PlaneState
 from sim.world.chance import I64, U64, mix
 from sim.world.kernels.compiler import by_address
 
@@ -71,6 +70,8 @@ class Lanes(NamedTuple):
     service_ppm: I64
     drawn: U64
     """[order, loss, delay; validator]: room for the draws of a batch."""
+    order: I64
+    """Room for the order of its receivers."""
     uplink_bps: int
     downlink_bps: int
     verify_ns: int
@@ -79,16 +80,27 @@ class Lanes(NamedTuple):
 
 
 @by_address
-class Ways(NamedTuple):
-    """What copies need of the `PlaneState`: to hand all of it to a kernel takes 60 us."""
+class Book(NamedTuple):
+    """The columns of the closed batches: up to `place` a row a batch, up to `sender` a place."""
 
-    constants: Any
-    draw: U64
-    links: Links
-    use: Use
-    down: NDArray[np.uint8]
-    order: I64
-    """Room for the order of the receivers."""
+    batch: I64
+    handed: NDArray[np.bool_]
+    committed: I64
+    before: I64
+    """Number of the same gateway's batch before, -1: none."""
+    place: NDArray[np.int32]
+    """Where the next three tell of a row, -1 since all validators have held it for a while."""
+    held: I64
+    """When each validator holds the batch."""
+    depart: I64
+    """When each validator's copy leaves its sender."""
+    sender: NDArray[np.int32]
+    newest: I64
+    """By gateway: the number of its newest batch, or -1."""
+    ends: I64
+    """By gateway: the number after the last transaction of its closed batches."""
+    nevers: I64
+    """NEVER for each validator."""
 
 
 class PayloadBook:
@@ -104,6 +116,7 @@ class PayloadBook:
         self._lanes = Lanes(
             *(zeros(), zeros(), zeros(), zeros() + PPM, zeros() + PPM, zeros() + PPM),
             np.zeros((3, nodes), dtype=np.uint64),
+            order=zeros(),
             uplink_bps=parameters.uplink_bps,
             downlink_bps=parameters.downlink_bps,
             verify_ns=parameters.verify_ns,
@@ -117,24 +130,23 @@ class PayloadBook:
         self._retain_ns = parameters.retain_ns
         self._size = 0
         self._base = 0
-        self._batch = np.zeros((_FIRST_ROWS, 6), dtype=np.int64)
-        self._handed = np.zeros((_FIRST_ROWS, nodes), dtype=np.bool_)
-        self._committed = np.zeros(_FIRST_ROWS, dtype=np.int64)
-        self._before = np.zeros(_FIRST_ROWS, dtype=np.int64)
-        """Number of the same gateway's batch before, -1: none."""
-        self._place = np.zeros(_FIRST_ROWS, dtype=np.int32)
-        """Where the next three tell of a row, -1 since all validators have held it for a while."""
-        self._held = np.zeros((_FIRST_PLACES, nodes), dtype=np.int64)
-        """When each validator holds the batch."""
-        self._depart = np.zeros((_FIRST_PLACES, nodes), dtype=np.int64)
-        """When each validator's copy leaves its sender."""
-        self._sender = np.zeros((_FIRST_PLACES, nodes), dtype=np.int32)
+        self._book = Book(
+            batch=np.zeros((_FIRST_ROWS, 6), dtype=np.int64),
+            handed=np.zeros((_FIRST_ROWS, nodes), dtype=np.bool_),
+            committed=np.zeros(_FIRST_ROWS, dtype=np.int64),
+            before=np.zeros(_FIRST_ROWS, dtype=np.int64),
+            place=np.zeros(_FIRST_ROWS, dtype=np.int32),
+            held=np.zeros((_FIRST_PLACES, nodes), dtype=np.int64),
+            depart=np.zeros((_FIRST_PLACES, nodes), dtype=np.int64),
+            sender=np.zeros((_FIRST_PLACES, nodes), dtype=np.int32),
+            newest=zeros() - 1,
+            ends=zeros(),
+            nevers=zeros() + NEVER,
+        )
         self._free = np.arange(_FIRST_PLACES, dtype=np.int32)
         """Places that tell of no row."""
         self.closed = np.zeros((_FEW_ROWS, 6), dtype=np.int64)
         """Room for the batches that close in a slice."""
-        self._newest = np.full(nodes, -1, dtype=np.int64)
-        self._nevers = np.full(nodes, NEVER, dtype=np.int64)
         self._long_since = np.zeros(nodes, dtype=np.int64)
         self._numbers: dict[PayloadRef, int] = {}
         self._refs: list[PayloadRef] = []
@@ -143,18 +155,10 @@ class PayloadBook:
         """Rises whenever a time at which somebody holds a batch has changed after its close."""
         self._done = [0] * nodes
         """No batch with a number below this is left to hand to the validator."""
-        self._final = 0
-        """Transactions committed."""
-        self._ends = zeros()
-        """By gateway: the number after the last transaction of its closed batches."""
-        self._order = zeros()
+        self.awaiting = 0
+        """Transactions in the batches that were collected, and not committed."""
 
     # -- slices -------------------------------------------------------------------------------
-
-    @property
-    def awaiting(self) -> int:
-        """Transactions in open or closed batches, not committed."""
-        return int(self.open.numbers.sum() + self.open.items.sum()) - self._final
 
     def fit(self, transactions: int) -> None:
         """Make room in `closed` for what so many transactions may close in a slice."""
@@ -168,59 +172,50 @@ class PayloadBook:
         if not count:
             return
         closed = closed[np.lexsort((closed[:, FIRST], closed[:, GATEWAY], closed[:, CLOSED]))]
-        np.maximum.at(self._ends, closed[:, GATEWAY], closed[:, FIRST] + closed[:, COUNT])
         self._make_room(count, t1)
-        self._place[self._size : self._size + count] = self._free[:count]
-        self._free = self._free[count:]
-        rows = (self._batch, self._before, self._place)
-        placed = (self._held, self._depart, self._sender)
-        ways = Ways(
-            state.constants, state.draw, state.links, state.use, state.down, order=self._order
-        )
-        numbers = (self._newest, self._base, self._size)
-        copy_all(ways, self._lanes, closed, rows, placed, self._nevers, *numbers)
+        free, self._free = self._free[:count], self._free[count:]
+        copy_all(state, self._lanes, self._book, closed, free, self._base, self._size)
         number = self._base + self._size
-        columns = closed[:, [GATEWAY, FIRST, COUNT, SIZE]].tolist()
-        for place, (gateway, first, items, size) in enumerate(columns):
+        for _, gateway, first, items, size, _ in closed.tolist():
             ref = new_tuple(PayloadRef, (gateway, first, first + items - 1, size))
-            self._numbers[ref] = number + place
+            self._numbers[ref] = number
             self._refs.append(ref)
-        self._committed[self._size : self._size + count] = NEVER
-        self._handed[self._size : self._size + count] = False
+            self.awaiting += items
+            number += 1
         self._size += count
 
     def _make_room(self, count: int, now_ns: int) -> None:
-        if self._size + count > len(self._batch):
+        if self._size + count > len(self._book.batch):
             self._widen(_COLUMNS, self._size, (self._size + count) * 2)
         if len(self._free) >= count:
             return
         self._release(now_ns - GRID_NS)
-        places = len(self._held)
+        places = len(self._book.held)
         if len(self._free) < max(count, places // 2):
             self._widen(_PLACED, places, places * 2 + count)
-            fresh = np.arange(places, len(self._held), dtype=np.int32)
+            fresh = np.arange(places, len(self._book.held), dtype=np.int32)
             self._free = np.concatenate((self._free, fresh))
 
     def _widen(self, names: tuple[str, ...], used: int, rows: int) -> None:
         for name in names:
-            old: NDArray[Any] = getattr(self, f"_{name}")
+            old: NDArray[Any] = getattr(self._book, name)
             fresh = np.zeros((rows, *old.shape[1:]), dtype=old.dtype)
             fresh[:used] = old[:used]
-            setattr(self, f"_{name}", fresh)
+            self._book = self._book._replace(**{name: fresh})
 
     def _release(self, before_ns: int) -> None:
         """Free the places of batches that all validators hold since `before_ns`, earlier than which
         nobody asks any more: no crash takes them back, and the times say nothing new."""
-        rows = np.flatnonzero(self._place[: self._size] >= 0)
-        last_ns = self._held.max(axis=1)
-        known = rows[last_ns[self._place[rows]] <= before_ns]
-        self._free = np.concatenate((self._free, self._place[known]))
-        self._place[known] = -1
+        rows = np.flatnonzero(self._book.place[: self._size] >= 0)
+        last_ns = self._book.held.max(axis=1)
+        known = rows[last_ns[self._book.place[rows]] <= before_ns]
+        self._free = np.concatenate((self._free, self._book.place[known]))
+        self._book.place[known] = -1
 
     def _times(self, row: int) -> I64:
         """Return when each validator holds a batch, NEVER where it does not come; 0: long since."""
-        place = int(self._place[row])
-        return self._long_since if place < 0 else self._held[place]
+        place = int(self._book.place[row])
+        return self._long_since if place < 0 else self._book.held[place]
 
     # -- faults -------------------------------------------------------------------------------
 
@@ -239,14 +234,14 @@ class PayloadBook:
         Its validator has lost what it was handed: that is handed to it again.
         """
         self.version += 1
-        self._handed[: self._size, node] = False
+        self._book.handed[: self._size, node] = False
         self._done[node] = self._base
         lose_open(state, self.open, node, now_ns)
-        for row in np.flatnonzero(self._place[: self._size] >= 0).tolist():
-            place = self._place[row]
-            held, root = self._held[place], int(self._batch[row, GATEWAY])
+        for row in np.flatnonzero(self._book.place[: self._size] >= 0).tolist():
+            place = self._book.place[row]
+            held, root = self._book.held[place], int(self._book.batch[row, GATEWAY])
             if held.max() > now_ns:
-                revoke(root, node, now_ns, held, self._depart[place], self._sender[place])
+                revoke(root, node, now_ns, held, self._book.depart[place], self._book.sender[place])
         for lane in (self._lanes.up_free_ns, self._lanes.down_free_ns, self._lanes.verify_free_ns):
             lane[node] = 0
 
@@ -259,23 +254,23 @@ class PayloadBook:
         end = self._size
         if start == end:
             return ()
-        handed = self._handed[start:end, validator]
-        settled = handed | (self._committed[start:end] != NEVER)
-        places = self._place[start:end]
-        held = (places < 0) | (self._held[places, validator] <= now_ns)
+        handed = self._book.handed[start:end, validator]
+        settled = handed | (self._book.committed[start:end] != NEVER)
+        places = self._book.place[start:end]
+        held = (places < 0) | (self._book.held[places, validator] <= now_ns)
         fresh = start + np.flatnonzero(held & ~settled)
-        before = self._before[fresh] - self._base
+        before = self._book.before[fresh] - self._base
         earlier = np.maximum(before, 0)
-        known = self._handed[earlier, validator] | (self._committed[earlier] != NEVER)
+        known = self._book.handed[earlier, validator] | (self._book.committed[earlier] != NEVER)
         known |= before < 0
         taken: dict[int, None] = {}
         for row, one, follows in zip(fresh.tolist(), before.tolist(), known.tolist(), strict=True):
             if follows or one in taken:
                 taken[row] = None
         rows = list(taken)
-        self._handed[rows, validator] = True
+        self._book.handed[rows, validator] = True
         refs = [self._refs[row] for row in rows]
-        left = np.flatnonzero(~(settled | self._handed[start:end, validator]))
+        left = np.flatnonzero(~(settled | self._book.handed[start:end, validator]))
         self._done[validator] = self._base + (start + int(left[0]) if len(left) else end)
         return tuple(refs)
 
@@ -292,10 +287,10 @@ class PayloadBook:
         found = [self._row(ref) for ref in refs]
         rows = [row for row in found if row is not None]
         if len(rows) < len(found):
-            return self._nevers
-        places = self._place[rows]
+            return self._book.nevers
+        places = self._book.place[rows]
         places = places[places >= 0]
-        return np.asarray(self._held[places].max(axis=0, initial=0), np.int64)
+        return np.asarray(self._book.held[places].max(axis=0, initial=0), np.int64)
 
     def pull(self, state: PlaneState, validator: int, ref: PayloadRef, now_ns: int) -> int | None:
         """Fetch a batch from the nearest validator that holds it; return when it is held.
@@ -340,10 +335,10 @@ class PayloadBook:
         held = at + at_rate(checking, int(lanes.service_ppm[validator]))
         self.version += 1
         if row is not None:
-            place = self._place[row]
-            self._held[place, validator] = held
-            self._depart[place, validator] = 0
-            self._sender[place, validator] = -1
+            place = self._book.place[row]
+            self._book.held[place, validator] = held
+            self._book.depart[place, validator] = 0
+            self._book.sender[place, validator] = -1
         return held
 
     def commit(self, refs: tuple[PayloadRef, ...], now_ns: int) -> I64:
@@ -353,11 +348,11 @@ class PayloadBook:
         """
         found = [self._row(ref) for ref in refs]
         rows = [row for row in found if row is not None]
-        if len(set(rows)) < len(refs) or (self._committed[rows] != NEVER).any():
+        if len(set(rows)) < len(refs) or (self._book.committed[rows] != NEVER).any():
             raise ValueError(f"{self._second(refs, found)} was committed before")
-        self._committed[rows] = now_ns
-        batches = self._batch[rows]
-        self._final += int(batches[:, COUNT].sum())
+        self._book.committed[rows] = now_ns
+        batches = self._book.batch[rows]
+        self.awaiting -= int(batches[:, COUNT].sum())
         if self._size > _FEW_ROWS:
             self._forget(now_ns - self._retain_ns)
         return batches
@@ -365,7 +360,7 @@ class PayloadBook:
     def _second(self, refs: tuple[PayloadRef, ...], found: list[int | None]) -> PayloadRef:
         """Return the first reference that was committed before, or stands twice."""
         for place, (ref, row) in enumerate(zip(refs, found, strict=True)):
-            if row is None or self._committed[row] != NEVER or row in found[:place]:
+            if row is None or self._book.committed[row] != NEVER or row in found[:place]:
                 return ref
         raise AssertionError("none of them")
 
@@ -374,13 +369,13 @@ class PayloadBook:
 
         One that never commits (its gateway is gone for good) stays and holds up no other.
         """
-        stays = self._committed[: self._size] >= before_ns
+        stays = self._book.committed[: self._size] >= before_ns
         kept = int(np.count_nonzero(stays))
         if 2 * kept > self._size:
             return
         base = self._base + self._size - kept
         ranks = np.cumsum(stays)
-        left = self._place[: self._size][~stays]
+        left = self._book.place[: self._size][~stays]
         self._free = np.concatenate((self._free, left[left >= 0]))
 
         def renumbered(numbers: I64) -> I64:
@@ -388,12 +383,12 @@ class PayloadBook:
             known = np.maximum(rows, 0)
             return np.where((rows >= 0) & stays[known], base + ranks[known] - 1, -1)
 
-        self._before[: self._size] = renumbered(self._before[: self._size])
-        self._newest[:] = renumbered(self._newest)
+        self._book.before[: self._size] = renumbered(self._book.before[: self._size])
+        self._book.newest[:] = renumbered(self._book.newest)
         starts = [number - self._base for number in self._done]
         self._done = [base + (int(ranks[row - 1]) if row > 0 else 0) for row in starts]
         for name in _COLUMNS:
-            column: NDArray[Any] = getattr(self, f"_{name}")
+            column: NDArray[Any] = getattr(self._book, name)
             keep(column.reshape(len(column), -1), stays)
         self._refs = list(compress(self._refs, stays.tolist()))
         self._numbers = dict(zip(self._refs, range(base, base + kept), strict=True))
@@ -415,15 +410,15 @@ class PayloadBook:
             return number - self._base
         if 0 <= ref.gateway < self._nodes and 0 <= ref.first <= ref.last:
             oldest = next((r.first for r in self._refs if r.gateway == ref.gateway), None)
-            ceiling = int(self._ends[ref.gateway]) if oldest is None else oldest
+            ceiling = int(self._book.ends[ref.gateway]) if oldest is None else oldest
             if ref.last < ceiling:
                 return None
         raise ValueError(f"{ref} is no batch of this run")
 
     def memory_bytes(self) -> int:
-        columns = [getattr(self, f"_{name}") for name in _COLUMNS]
+        columns = [getattr(self._book, name) for name in _COLUMNS]
         used = sum(column[: self._size].nbytes for column in columns)
-        return int(used + sum(getattr(self, f"_{name}").nbytes for name in _PLACED))
+        return int(used + sum(getattr(self._book, name).nbytes for name in _PLACED))
 
 
 def _delay_ns(links: Links, a: int, b: int, bits: int) -> int:

@@ -34,18 +34,18 @@ _DRAWN_AT_ONCE = 1 << 14
 
 AGENT_ROW = np.dtype(
     [
-        ("ident", np.uint64),
         ("session", np.int64),
+        ("stored_head", np.int32),
+        ("stored", np.int32),
+        ("ident", np.uint64),
         ("lease_until_ns", np.int64),
         ("toggles", np.int32),
         ("sequence", np.int32),
-        ("stored_head", np.int32),
-        ("stored", np.int32),
         ("capability", np.uint16),
     ],
     align=True,
 )
-"""What few messages need of an agent."""
+"""What few messages need of an agent; the most needed first, in the cache line of its start."""
 
 CONTACT_ROW = line_dtype(
     ("home", np.uint16),

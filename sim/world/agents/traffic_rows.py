@@ -11,7 +11,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from sim.world.agents import tables
-from sim.world.agents.kernels.requests import take_latencies
+from sim.world.agents.kernels.outcomes import OCTAVES, SUBS, count_waiting, take_latencies
 from sim.world.agents.kernels.stations import sums_of
 from sim.world.agents.kinds import KINDS, REASONS, STATIONS
 from sim.world.agents.state import (
@@ -21,12 +21,13 @@ from sim.world.agents.state import (
     RETRIED_COLUMN,
     RETURNS,
     TRAFFIC_COLUMNS,
+    Histogram,
     PlaneState,
     TrafficCounts,
 )
-from sim.world.agents.tables import BUCKETS, Counters, Drained
+from sim.world.agents.tables import Counters, Drained
 from sim.world.chance import I64
-from sim.world.latency_buckets import SUB_BITS
+from sim.world.kernels.slots import in_use
 
 _REASONS = np.arange(1, len(REASONS) + 1)
 _OUTCOME = np.repeat(np.arange(len(tables.OUTCOMES)), [1, 1, 1, len(REASONS), len(REASONS)])
@@ -43,7 +44,6 @@ class TrafficRows:
         self.lost_writes = np.zeros(len(state.down), dtype=np.int64)
         """Acknowledged writes lost by node, up to the last second that was closed."""
         self._totals = np.zeros((len(KINDS), TRAFFIC_COLUMNS), dtype=np.int64)
-        self._scratch = np.empty((len(tables.LATENCY), 0), dtype=np.int64)
         self._rows: tuple[list[I64], ...] = tuple([] for _ in Drained._fields)
         """By table: int64[columns, rows] of each second."""
 
@@ -53,9 +53,9 @@ class TrafficRows:
             return
         counts = state.counts
         traffic, latency, stations, samples, lookups, answered, events, batches = self._rows
-        delivered = np.ascontiguousarray(counts.traffic[DELIVERED_COLUMN, ..., 0])
-        latency.append(self._met(counts, 0, delivered, second))
-        (column, kind, source, target), sums = _taken(counts.traffic)
+        regions = counts.lookups.shape[1]
+        latency.append(self._met(counts.latency, regions, second))
+        (column, kind, source, target), sums = _taken(_by_flow(counts.traffic, regions))
         np.add.at(self._totals, (kind, column), sums[0])
         outcome, reason = _OUTCOME[column], _REASON[column]
         traffic.append(_rows(second, kind, source, target, outcome, reason, *sums))
@@ -63,14 +63,13 @@ class TrafficRows:
             served = sums_of(getattr(state, name))
             busy, sums = _taken(served, np.any(served, axis=1))
             stations.append(_rows(second, place, *busy, *sums))
-        count = int(counts.tally[0])
+        count = int(counts.sampled[0])
         samples.append(counts.samples[:count].T.copy())
-        counts.tally[0] = 0
+        counts.sampled[0] = 0
         _sum_lookups(counts, int(state.constants[0]["query_bytes"]))
         asked, sums = _taken(counts.lookups)
         lookups.append(_rows(second, *asked, *sums))
-        answered.append(self._met(counts, 1, counts.answered, second))
-        counts.answered[:] = 0
+        answered.append(self._met(counts.answers, regions, second))
         self.lost_writes += counts.registry[:, tables.LOST_WRITE, 0]
         event, sums = _taken(counts.registry)
         events.append(_rows(second, *event, *sums))
@@ -78,20 +77,14 @@ class TrafficRows:
         batches.append(_rows(second, *sent, *sums))
         self.second = second + 1
 
-    def _met(self, counts: TrafficCounts, table: int, totals: I64, second: int) -> I64:
-        """Take the latencies of a second out of a table; `totals` by kind and pair of regions."""
-        room = min(int(totals.sum()), int(np.count_nonzero(totals)) * BUCKETS)
-        if self._scratch.shape[1] < room:
-            self._scratch = np.empty((len(tables.LATENCY), room * 3 // 2), dtype=np.int64)
-        kinds, regions, _ = totals.shape
-        shape = (kinds, BUCKETS >> SUB_BITS, regions, regions, 1 << SUB_BITS)
-        latency = (counts.latency, counts.answers)[table].reshape(shape)
-        octaves = counts.octaves[table, : totals.size].reshape(totals.shape)
-        uncounted, places = int(counts.uncounted[table]), counts.deferred[table]
-        count = take_latencies(latency, totals, octaves, places, uncounted, self._scratch)
-        counts.uncounted[table] = 0
-        self._scratch[0, :count] = second
-        return self._scratch[:, :count].copy()
+    def _met(self, histogram: Histogram, regions: int, second: int) -> I64:
+        """Take the latencies of a second out of a histogram."""
+        count_waiting(histogram)
+        met = np.flatnonzero(histogram.met.view(np.bool_).reshape(OCTAVES, -1).T)
+        rows = np.empty((len(tables.LATENCY), len(met) * SUBS), dtype=np.int64)
+        rows = rows[:, : take_latencies(histogram, regions, met, rows)]
+        rows[0] = second
+        return rows
 
     def drain(self) -> Drained:
         """Hand out the rows of closed seconds and forget them."""
@@ -99,18 +92,18 @@ class TrafficRows:
         return Drained(*map(_table, tables.COLUMNS, rows))
 
     def counters(self, state: PlaneState) -> Counters:
-        sums = self._totals + state.counts.traffic[..., 0].sum(axis=(2, 3)).T
+        running = state.counts.traffic["messages"].reshape(TRAFFIC_COLUMNS, len(KINDS), -1)
+        sums = self._totals + running.sum(axis=2).T
         offered, delivered = sums[:, OFFERED_COLUMN], sums[:, DELIVERED_COLUMN]
         dropped = sums[:, DROPPED_COLUMN + 1 :].sum(axis=1)
         stored = state.counts.kept
         messages = state.messages
-        left, fresh = messages.left.tolist()
-        under_way = np.ones(fresh, dtype=np.bool_)
-        under_way[messages.free[:left]] = False
+        under_way = in_use(messages)
         pending = state.pending
         not_offered = pending.due[RETURNS, : int(pending.size[RETURNS])]["slot"]
         under_way[not_offered] = False
-        live = np.bincount(messages.row["kind"][:fresh][under_way], minlength=len(KINDS))
+        kinds = messages.row["kind"][: len(under_way)]
+        live = np.bincount(kinds[under_way], minlength=len(KINDS))
         return Counters(
             _ints(offered),
             _ints(delivered),
@@ -129,14 +122,20 @@ def _sum_lookups(counts: TrafficCounts, query_bytes: int) -> None:
     """Enter what was asked without a DHT: a hop, a round, a call and a message for each question,
     but none where a gateway's own host answers."""
     sums = counts.lookups[..., tables.ROUTE_FOUND, :]
-    sent = counts.asked[..., 0] - counts.asked[..., 1]
-    sums[..., tables.LOOKUP_SUMS.index("lookups")] += counts.asked[..., 0]
+    asked = _by_flow(counts.asked, sums.shape[1])
+    sent = asked[..., 0] - asked[..., 1]
+    sums[..., tables.LOOKUP_SUMS.index("lookups")] += asked[..., 0]
     for column in ("depth", "rounds", "rpcs", "messages"):
         sums[..., tables.LOOKUP_SUMS.index(column)] += sent
     sums[..., tables.LOOKUP_SUMS.index("bytes")] += sent * query_bytes
     between = ~np.eye(sent.shape[1], dtype=np.bool_)
     sums[..., tables.LOOKUP_SUMS.index("crossings")] += sent * between
-    counts.asked[:] = 0
+    asked[:] = 0
+
+
+def _by_flow(sums: NDArray[Any], regions: int) -> I64:
+    """Return a view of rows of two sums, int64[.., kind, source region, target region, sum]."""
+    return np.asarray(sums).view(np.int64).reshape(*sums.shape[:-1], -1, regions, regions, 2)
 
 
 def _taken(table: I64, met: NDArray[Any] | None = None) -> tuple[tuple[NDArray[np.intp], ...], I64]:

@@ -123,6 +123,8 @@ class WorkloadDraws:
         self._counts: dict[int, tuple[int, list[int]]] = {}
         """By kind: a block of cells, and how many arrivals each of them has."""
         self._surges: dict[int, Surge] = {}
+        self._arrays: Drafts | None = None
+        """The drafts as the kernel takes them, while the same surges are on."""
         self._attacks: dict[int, Senders] = {}
         self._floods = {
             place: _senders(parameters, population, keys["shard"], chance, place, assault)
@@ -132,6 +134,7 @@ class WorkloadDraws:
 
     def surge(self, change: Surge) -> None:
         """Begin or end a surge with the next cell that is drawn."""
+        self._arrays = None
         self._surges.pop(change.place, None)
         if change.factor_ppm > PPM:
             self._surges[change.place] = change
@@ -162,11 +165,12 @@ class WorkloadDraws:
         if room >= 1 << kinds.ID_INDEX_BITS:
             raise ValueError(f"{room} arrivals in one cell of {GRID_NS} ns: too many")
         columns = room_for(room)
-        size = draw_cell(self._crowd, self._arrays(drafts, number), number, columns)
+        arrays = self._arrays = self._arrays or self._arrays_for(drafts)
+        size = draw_cell(self._crowd, arrays, self._fill(arrays, drafts, number), number, columns)
         for count, senders in floods:
             self._flood(senders, number, part(columns, size, size + count))
             size += count
-        return part(columns, 0, size)
+        return columns if size == room else part(columns, 0, size)
 
     def _count(self, traffic: Traffic, number: int) -> int:
         """Draw how many arrivals of a kind a cell has, for many cells at a time: a stream made
@@ -225,27 +229,28 @@ class WorkloadDraws:
             target[:] = np.where(target == source, (target + 1) % self._agents, target)
         size_bytes[:], kind[:] = flood.size_bytes, flood.kind
 
-    def _arrays(self, drafts: list[Draft], number: int) -> Drafts:
-        """Return the drafts of a cell as the kernel takes them."""
-        regions = len(self._parameters.placement)
-        arrays = Drafts(
+    def _arrays_for(self, drafts: list[Draft]) -> Drafts:
+        """Return what is the same of the drafts in each cell."""
+        regions = range(len(self._parameters.placement))
+        sending = [[not d.regions or region in d.regions for region in regions] for d in drafts]
+        return Drafts(
             keys=np.array([draft.key for draft in drafts], np.uint64),
             plans=np.array([self._plans[d.traffic.kind] for d in drafts], np.int64, ndmin=2),
-            rates=np.empty((len(drafts), regions + 1)),
-            regions=np.ones((len(drafts), regions), np.bool_),
-            stays=np.empty(sum(draft.most for draft in drafts), np.bool_),
+            rates=np.empty((len(drafts), len(regions) + 1)),
+            regions=np.array(sending, np.bool_, ndmin=2),
         )
-        first = 0
+
+    def _fill(self, arrays: Drafts, drafts: list[Draft], number: int) -> NDArray[np.bool_]:
+        """Enter the rest, of one cell; return which arrivals stay where their time decides it."""
+        stays, first = np.empty(sum(draft.most for draft in drafts), np.bool_), 0
         for row, draft in enumerate(drafts):
             arrays.plans[row, MOST], arrivals = draft.most, draft.traffic.arrivals
-            if draft.regions:
-                arrays.regions[row] = [region in draft.regions for region in range(regions)]
             if isinstance(arrivals, Diurnal) and arrivals.clock:
                 arrays.rates[row] = self._local_rates(arrivals, number)
             elif isinstance(arrivals, Bursts | Diurnal):
-                arrays.stays[first : first + draft.most] = self._stays(draft, number)
+                stays[first : first + draft.most] = self._stays(draft, number)
             first += draft.most
-        return arrays
+        return stays
 
     def _highest_nhz(self, traffic: Traffic, number: int) -> float:
         """Return the rate at which a cell is drawn: by the local clock, quiet hours draw less."""

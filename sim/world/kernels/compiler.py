@@ -19,6 +19,7 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
+from functools import cached_property
 from importlib import import_module
 from typing import Any, TypeVar
 
@@ -107,7 +108,7 @@ class Kernel(registry.CPUDispatcher):  # type: ignore[misc]
         """Call the machine code, or the source inside `interpreted`."""
         if _INTERPRETED.get():
             return self.py_func(*arguments)
-        return super().__call__(*arguments)
+        return super().__call__(*[getattr(each, "laid_out", each) for each in arguments])
 
     def prepare(self, *arguments: Any) -> None:
         """Start compiling this for such arguments in another process.
@@ -178,10 +179,14 @@ def whole(**options: Any) -> Callable[[Callable[..., Any]], Any]:
     return decorate
 
 
-def inner(**options: Any) -> Callable[[Callable[..., Any]], Any]:
-    """Return a decorator for functions that only kernels call, which become part of those."""
+def inner(*attributes: str, **options: Any) -> Callable[[Callable[..., Any]], Any]:
+    """Return a decorator for functions that only kernels call, which become part of those.
+
+    `attributes` are LLVM's, of a function.
+    """
 
     def decorate(function: Callable[..., Any]) -> Any:
+        vars(function)["attributes"] = attributes
         unwrapped = {"no_cpython_wrapper": True, "no_cfunc_wrapper": True}
         flags = {"nopython": True, "boundscheck": None, **unwrapped, **options}
         return InnerKernel(function, {}, flags, PartPipeline)
@@ -236,19 +241,43 @@ class Pointed(types.NamedTuple):  # type: ignore[misc]
     """The type of a named tuple that kernels know by its address."""
 
 
+class LaidOut:
+    """The words of a tuple as kernels read them, written down once: none of its parts ever moves.
+
+    Numba would look at the type and the place of each array at each call, for as long as a thousand
+    messages take.
+    """
+
+    def __init__(self, value: Any) -> None:
+        self._numba_type_ = Pointed([typeof.typeof(part) for part in value], type(value))
+        self._words = np.array([word for part in value for word in _words(part)], dtype=np.int64)
+        self.address = self._words.ctypes.data
+
+
+def _words(part: Any) -> tuple[int, ...]:
+    """Return a part of a tuple in the layout of Numba's data model."""
+    if isinstance(part, np.ndarray):
+        return 0, 0, part.size, part.itemsize, part.ctypes.data, *part.shape, *part.strides
+    if hasattr(part, "laid_out"):
+        return (part.laid_out.address,)
+    if isinstance(part, tuple):
+        return tuple(word for inner_part in part for word in _words(inner_part))
+    return (part,)
+
+
 def by_address(kind: type[T]) -> type[T]:
-    """Class decorator: pass a named tuple to kernels as one pointer.
+    """Class decorator: pass a named tuple of arrays, ints and tuples to kernels as one pointer.
 
     Numba has a tuple as one value and passes each of its parts as an argument of its own: five or
     more for each array, hundreds for the whole state of the plane, at each call. Only for kernels
     without Numba's run time (`_nrt=False`), for nothing here counts references.
     """
-
-    @typeof.typeof_impl.register(kind)
-    def type_of(value: Any, context: Any) -> Any:
-        return Pointed([typeof.typeof_impl(part, context) for part in value], kind)
-
-    return kind
+    members = {name: getattr(kind, name) for name in ("__module__", "__qualname__", "__doc__")}
+    # Addresses are not to be copied or pickled.
+    members |= {"laid_out": cached_property(LaidOut), "__getstate__": lambda self: None}
+    pointed = type(kind.__name__, (kind,), members)
+    typeof.typeof_impl.register(pointed, lambda value, context: value.laid_out._numba_type_)
+    return pointed
 
 
 @extending.register_model(Pointed)
@@ -264,18 +293,14 @@ _WORD = llvm.IntType(32)
 
 
 @extending.unbox(Pointed)
-def _lay_out(kind: Any, value: Any, c: Any) -> Any:
-    """Write the parts of a tuple that Python passes to the stack; return where."""
+def _address(kind: Any, value: Any, c: Any) -> Any:
+    """Return where the `LaidOut` that Python passes has its words."""
     assert not c.context.enable_nrt, "a tuple by its address needs _nrt=False"
-    builder = c.builder
-    room = cgutils.alloca_once(builder, c.context.data_model_manager[kind].whole)
-    failed = cgutils.alloca_once_value(builder, cgutils.false_bit)
-    for i, part in enumerate(kind):
-        native = c.unbox(part, c.pyapi.tuple_getitem(value, i))
-        builder.store(native.value, builder.gep(room, [_WORD(0), _WORD(i)], inbounds=True))
-        with builder.if_then(native.is_error, likely=False):
-            builder.store(cgutils.true_bit, failed)
-    return extending.NativeValue(room, is_error=builder.load(failed))
+    number = c.pyapi.object_getattr_string(value, "address")
+    address = c.pyapi.long_as_voidptr(number)
+    c.pyapi.decref(number)
+    pointer = c.builder.bitcast(address, c.context.get_value_type(kind))
+    return extending.NativeValue(pointer, is_error=c.pyapi.c_api_error())
 
 
 @extending.lower_getattr_generic(Pointed)
@@ -374,6 +399,9 @@ class LowerPart(LowerWhole):
         super().run_pass(state)
         lowered, library = state["cr"], state.library
         description = lowered.fndesc
+        function = library._final_module.get_function(description.llvm_func_name)
+        for attribute in vars(state.func_id.func)["attributes"]:
+            function.add_function_attribute(attribute)
         name = description.qualname.split(".")[-1]
         # Numba finds a callee's library by this function, which nobody calls.
         module = description.lookup_module()

@@ -12,12 +12,14 @@ import numpy as np
 
 from sim.world.agents.state import CACHE_ROW, MESSAGE_ROW
 from sim.world.chance import Chance
-from sim.world.kernels.shared import AHEAD, DUE, aligned_rows, compiled, mix64, prefetch, scaled64
+from sim.world.kernels.events import DUE
+from sim.world.kernels.shared import aligned_rows, compiled, mix64, prefetch_near, scaled64
 
 AGENTS = 1_000_000
 MESSAGES = 20_100
 """Of one grid cell."""
 _CACHED, _BUCKETS = 150 * 8_192, 1 << 20
+AHEAD = 20
 _KEY = np.uint64(1)
 _TIME, _TARGET, _DELAY, _ENTRY, _BUCKET, _REST = range(6)
 
@@ -58,10 +60,10 @@ def bare_cell(state: Any, cell: int) -> None:
             into[i] = scaled64(mix64(_KEY, cell, 16 * i + purpose), below)
     targets = drawn[_TARGET]
     for i in range(MESSAGES):  # popularity
-        prefetch(alias, targets[i + AHEAD])
+        prefetch_near(alias, targets[i + AHEAD])
         targets[i] = alias[targets[i]]
     for i in range(MESSAGES):  # offered, by senders in order
-        prefetch(contacts, targets[i + AHEAD])
+        prefetch_near(contacts, targets[i + AHEAD])
         row, event, source = rows[free[i]], due[0, i], i * AGENTS // MESSAGES
         row.created_ns, row.source, row.target = drawn[_TIME, i], source, targets[i]
         row.home, row.size_bytes = contacts[targets[i]] & 63, drawn[_REST, i]
@@ -70,16 +72,16 @@ def bare_cell(state: Any, cell: int) -> None:
     for stage in range(3):  # the gateway with its cache, a batch, egress
         events, following = due[stage & 1], due[1 - (stage & 1)]
         for i in range(MESSAGES):
-            prefetch(rows, events[i + AHEAD].slot)
+            prefetch_near(rows, events[i + AHEAD].slot)
             if stage == 0:
-                prefetch(cache, drawn[_ENTRY, i + AHEAD])
+                prefetch_near(cache, drawn[_ENTRY, i + AHEAD])
                 cache[drawn[_ENTRY, i]].asked_ns += 1
             event, then = events[i], following[i]
             row = rows[event.slot]
             row.arrival_ns = event.time_ns
             then.time_ns, then.slot, then.station = event.time_ns + 1, event.slot, row.home
     for i in range(MESSAGES):  # delivered
-        prefetch(contacts, targets[i + AHEAD])
-        prefetch(latencies, drawn[_BUCKET, i + AHEAD])
+        prefetch_near(contacts, targets[i + AHEAD])
+        prefetch_near(latencies, drawn[_BUCKET, i + AHEAD])
         free[i] = due[1, i].slot
         latencies[drawn[_BUCKET, i]] += contacts[rows[free[i]].target] >= 0

@@ -9,10 +9,11 @@ from __future__ import annotations
 from typing import Any
 
 from sim.world.agents import state
-from sim.world.agents.kernels.requests import link_delay, lost_on_link
 from sim.world.agents.kernels.resolve import fail
+from sim.world.agents.kernels.ways import link_delay, lost_on_link
 from sim.world.agents.kinds import LOOKUP_CAPABILITY, RE_HOME, REGISTRATION, RENEWAL
-from sim.world.kernels.shared import compiled, inlined, mix64, prefetch, schedule
+from sim.world.kernels.events import schedule
+from sim.world.kernels.shared import compiled, inlined, mix64, prefetch
 from sim.world.routing.kernels.lookups import agent_key, capability_key, route
 from sim.world.routing.parameters import FOUND
 
@@ -89,7 +90,6 @@ def look_up(plane: Any, bundle: Any, askers: Any, query: int, t: int) -> None:
         fail(plane, query, t + found.delay_ns)
         return
     question.station = host
-    question.work_ns = constants.query_work_ns
     arrival = t + found.delay_ns
     if host != gateway:
         if (

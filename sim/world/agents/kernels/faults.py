@@ -17,7 +17,8 @@ from sim.world.agents.kernels.stations import empty_station
 from sim.world.agents.kernels.transit import lose_batch
 from sim.world.agents.kinds import CRASH, ID_INDEX_BITS, RECONNECT_ID_BIT, REGISTRATION
 from sim.world.agents.population import ONLINE, UNSURE
-from sim.world.kernels.shared import compiled, copy_entry, passed, schedule
+from sim.world.kernels.events import copy_entry, schedule
+from sim.world.kernels.shared import compiled, passed
 
 
 @compiled
@@ -90,9 +91,6 @@ def crash_batches(plane: Any, leg: int, node: int, now_ns: int) -> None:
     """Lose the batches of a leg that are open, wait or are served at a node's links."""
     pending, rows = plane.pending, plane.batches.row
     take_located(pending, state.OPEN + leg * state.LEG, node, now_ns, state.UNLINKED)
-    for i in range(pending.size[state.UNLINKED]):
-        batch = rows[pending.due[state.UNLINKED, i].slot]
-        plane.pairs[leg, batch.gateway, batch.host] = -1
     uplink = plane.relay_uplink if leg else plane.uplink
     downlink = plane.relay_downlink if leg else plane.downlink
     up, down = uplink.state[node], downlink.state[node]

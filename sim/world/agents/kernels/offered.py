@@ -15,6 +15,7 @@ from sim.world.chance import I64
 from sim.world.kernels.compiler import by_address, kept
 from sim.world.kernels.shared import (
     BLOCK,
+    choose,
     compiled,
     inlined,
     mix64,
@@ -57,6 +58,7 @@ class Crowd(NamedTuple):
     """uint64[2, BLOCK], for a block's draws."""
 
 
+@by_address
 class Drafts(NamedTuple):
     """What is to be drawn in a cell, a row a kind of arrivals."""
 
@@ -66,8 +68,6 @@ class Drafts(NamedTuple):
     """[draft, region], and last the rate that it is drawn at; where thinned BY_REGION."""
     regions: NDArray[np.bool_]
     """[draft, region]: whose senders count."""
-    stays: NDArray[np.bool_]
-    """By arrival of all drafts, where thinned BY_TIME."""
 
 
 @inlined
@@ -92,9 +92,10 @@ def draw_uniform(key: Any, cell: int, purpose: int, first: int, width: int, out:
 
 
 @compiled
-def draw_cell(crowd: Any, drafts: Any, cell: int, columns: Any) -> int:
+def draw_cell(crowd: Any, drafts: Any, staying: Any, cell: int, columns: Any) -> int:
     """Draw all drafts into `columns`; return how many arrivals stay.
 
+    `staying`: by arrival of all drafts; given where thinned BY_TIME.
     One call a cell: after each call a thread waits for its turn to run Python.
     """
     size = drawn = 0
@@ -105,7 +106,7 @@ def draw_cell(crowd: Any, drafts: Any, cell: int, columns: Any) -> int:
             times, source = columns.time_ns[size:end], columns.source[size:end]
             draw_times(key, cell, times)
             draw_senders(crowd, key, cell, plan[FIRST], source, columns.target[size:end])
-            stays = drafts.stays[drawn : drawn + plan[MOST]]
+            stays = staying[drawn : drawn + plan[MOST]]
             if plan[THINNED] == BY_REGION:
                 thin_by_region(crowd.starts, drafts.rates[draft], key, cell, source, stays)
             if plan[THINNED] != ALL_STAY:
@@ -138,9 +139,10 @@ def order_by_digit(values: Any, shift: int, counts: Any, out: Any) -> None:
     for digit in range(len(counts)):
         counts[digit], place = place, place + counts[digit]
     for i in range(len(values)):
-        digit = (values[i] >> shift) & mask
-        out[counts[digit]] = values[i]
-        counts[digit] += 1
+        value = values[i]
+        digit = (value >> shift) & mask
+        place = counts[digit]
+        out[place], counts[digit] = value, place + 1
 
 
 @inlined
@@ -226,15 +228,20 @@ def draw_targets(
             far[j] = draw_of(key, cell, low + j, PLACE)
         for j in range(size):
             bits[j] = draw_of(key, cell, low + j, PEER)
-        distant = 0
+        first = low
+        while first < low + size:
+            region, end = region_of(starts, source[first], region), first
+            start, width = starts[region], starts[region + 1] - starts[region]
+            while end < low + size and start <= source[end] < start + width:
+                end += 1
+            for i in range(first, end):
+                target[i] = start + scaled64(bits[i - low], width)
+            first = end
+        distant, local_ppm = 0, where[0]
         for j in range(size):
-            region = region_of(starts, source[low + j], region)
-            target[low + j] = starts[region] + scaled64(
-                bits[j], starts[region + 1] - starts[region]
-            )
             place = scaled64(far[j], PPM)
             far[distant] = np.uint64(j)
-            distant += place >= where[0]
+            distant += place >= local_ppm
         if len(popular) > 0:
             for k in range(distant):
                 prefetch(popular, scaled64(bits[np.int64(far[k])], agents))
@@ -245,8 +252,8 @@ def draw_targets(
                 key, cell, i, source[i], bits[at], agents, where, mates, ranks, popular
             )
         for i in range(low, low + size):
-            if target[i] == source[i]:
-                target[i] = (source[i] + 1) % agents
+            other = target[i] + (target[i] == source[i])
+            target[i] = choose(other == agents, 0, other)
 
 
 @inlined

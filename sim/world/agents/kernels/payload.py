@@ -11,9 +11,11 @@ import numpy as np
 
 from sim.world.agents import state
 from sim.world.agents.kernels.lanes import book_ahead
-from sim.world.agents.kernels.requests import finish, link_delay, lose, verdict
+from sim.world.agents.kernels.outcomes import deliver_all
+from sim.world.agents.kernels.requests import lose
 from sim.world.agents.kernels.transit import NS_BITS, wire_bytes
-from sim.world.agents.kinds import CRASH, DELIVERED, GRID_NS, NEVER, PPM
+from sim.world.agents.kernels.ways import link_delay, verdict
+from sim.world.agents.kinds import CRASH, GRID_NS, NEVER, PPM
 from sim.world.kernels.compiler import kept
 from sim.world.kernels.shared import compiled, inlined, mix64, passed, prefetch, scaled64
 
@@ -82,7 +84,7 @@ def checking_ns(verify_ns: int, workers: int, count: int) -> int:
 
 def at_rate(whole_ns: int, ppm: int) -> int:
     """Time of a piece of work at `ppm` / 10**6 of its length."""
-    return max(1, whole_ns * ppm // PPM)
+    return max(1, whole_ns if ppm == PPM else whole_ns * ppm // PPM)
 
 
 _wire_ns, _checking_ns, _at_rate = inlined(wire_ns), inlined(checking_ns), inlined(at_rate)
@@ -108,22 +110,22 @@ def shuffle(drawn: Any, root: int, order: Any, nodes: int) -> None:
 
 @passed
 def copy(
-    ways: Any, lanes: Any, batch: Any, held: Any, depart: Any, sender: Any, before: Any
+    plane: Any, lanes: Any, batch: Any, held: Any, depart: Any, sender: Any, before: Any
 ) -> None:
     """Fix when each validator holds a closed batch; reserve the stations of its lane.
 
     `held`, `depart` (ns) and `sender` (node), by validator, are filled; NEVER where no copy comes,
     sender -1 where none is sent. `before`: `held` of the gateway's batch before, or NEVERs.
     """
-    nodes, order = len(held), ways.order
+    nodes, order = len(held), lanes.order
     root, size = batch[GATEWAY], batch[SIZE]
     uid = (root << 40) | batch[FIRST]
-    metered, cell = ways.constants[0].metered, (batch[CLOSED] - 1) // GRID_NS
+    metered, cell = plane.constants[0].metered, (batch[CLOSED] - 1) // GRID_NS
     up_ns, down_ns = _wire_ns(lanes.uplink_bps, size), _wire_ns(lanes.downlink_bps, size)
     check_ns = _checking_ns(lanes.verify_ns, lanes.workers, batch[COUNT])
     # All draws at once, before anything depends on them: several at a time.
     keys, drawn = (
-        (ways.draw[0].copy_order, ways.draw[0].copy_loss, ways.draw[0].copy_delay),
+        (plane.draw[0].copy_order, plane.draw[0].copy_loss, plane.draw[0].copy_delay),
         lanes.drawn,
     )
     for validator in range(nodes):
@@ -151,18 +153,23 @@ def copy(
         begin = max(held[parent], lanes.up_free_ns[parent])
         leave = begin + _at_rate(up_ns, lanes.uplink_ppm[parent])
         if metered:
-            book_ahead(ways.use.bits, state.UP, parent, begin, leave, size * 8, cell)
+            book_ahead(plane.use.bits, state.UP, parent, begin, leave, size * 8, cell)
         lanes.up_free_ns[parent] = leave
         depart[validator] = leave
         sender[validator] = parent
-        if verdict(ways.links, parent, validator, drawn[1, validator]) != 0 or ways.down[validator]:
+        if (
+            verdict(plane.links, parent, validator, drawn[1, validator]) != 0
+            or plane.down[validator]
+        ):
             continue
-        arrive = leave + link_delay(ways.links, parent, validator, drawn[2, validator])
+        arrive = leave + link_delay(plane.links, parent, validator, drawn[2, validator])
         begin = max(arrive, lanes.down_free_ns[validator])
         held[validator] = begin + _at_rate(down_ns, lanes.downlink_ppm[validator])
         lanes.down_free_ns[validator] = held[validator]
         if metered:
-            book_ahead(ways.use.bits, state.DOWN, validator, begin, held[validator], size * 8, cell)
+            book_ahead(
+                plane.use.bits, state.DOWN, validator, begin, held[validator], size * 8, cell
+            )
     for validator in range(nodes):
         if held[validator] != NEVER:
             done = max(held[validator], lanes.verify_free_ns[validator])
@@ -174,34 +181,25 @@ def copy(
 
 
 @compiled
-def copy_all(
-    ways: Any,
-    lanes: Any,
-    closed: Any,
-    rows: Any,
-    placed: Any,
-    nevers: Any,
-    newest: Any,
-    base: int,
-    n: int,
-) -> None:
-    """Send out closed batches in the order given, into the book's `rows` from the n-th on.
+def copy_all(plane: Any, lanes: Any, book: Any, closed: Any, free: Any, base: int, n: int) -> None:
+    """Send out closed batches in the order given, into the book's rows from the n-th on.
 
-    `rows`: (batch, before, place). `placed`: (held, depart, sender), at the place of a row.
-    `nevers`: NEVER for each validator. `newest`: by gateway, the number of its newest batch or -1;
-    numbers are rows plus `base`.
+    `free`: a place for each. Numbers are rows plus `base`.
     """
     for i in range(len(closed)):
+        row, gateway, place = n + i, closed[i, GATEWAY], free[i]
         for column in range(closed.shape[1]):
-            rows[0][n + i, column] = closed[i, column]
-        gateway, place = closed[i, GATEWAY], rows[2][n + i]
-        before = newest[gateway]
+            book.batch[row, column] = closed[i, column]
+        before = book.newest[gateway]
+        book.place[row], book.before[row], book.committed[row] = place, before, NEVER
+        book.handed[row, :] = False
+        book.newest[gateway] = base + row
+        book.ends[gateway] = max(book.ends[gateway], closed[i, FIRST] + closed[i, COUNT])
         # Whoever has held the one before for long does not wait for it.
-        known = before >= base and rows[2][before - base] >= 0
-        earlier = placed[0][rows[2][before - base]] if known else nevers
-        copy(ways, lanes, closed[i], placed[0][place], placed[1][place], placed[2][place], earlier)
-        rows[1][n + i] = before
-        newest[gateway] = base + n + i
+        known = before >= base and book.place[before - base] >= 0
+        earlier = book.held[book.place[before - base]] if known else book.nevers
+        held, depart, sender = book.held[place], book.depart[place], book.sender[place]
+        copy(plane, lanes, closed[i], held, depart, sender, earlier)
 
 
 @kept()
@@ -269,5 +267,4 @@ def commit_batches(plane: Any, batches: Any, order: Any, now_ns: int) -> None:
                 order[first + step] = slot
                 prefetch(plane.messages.row, slot)
             first += batches[i, COUNT]
-    for i in range(len(order)):
-        finish(plane, order[i], now_ns, DELIVERED)
+    deliver_all(plane, order, now_ns)

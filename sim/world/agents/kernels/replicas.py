@@ -11,24 +11,15 @@ from typing import Any
 import numpy as np
 
 from sim.world.agents import state
-from sim.world.agents.kernels.requests import leased_at, link_delay
+from sim.world.agents.kernels.requests import leased_at
+from sim.world.agents.kernels.ways import link_delay
 from sim.world.agents.kinds import GRID_NS, NEVER, PPB, RE_HOME
 from sim.world.agents.parameters import DENY, STALE_LIE
 from sim.world.agents.population import ONLINE, UNSURE, WRITTEN
 from sim.world.agents.tables import LOST_WRITE, RE_HOMED, STALE
-from sim.world.kernels.shared import (
-    SLOT,
-    TIME_SHIFT,
-    compiled,
-    copy_entry,
-    give_back,
-    inlined,
-    jittered64,
-    mix64,
-    passed,
-    scaled64,
-    take_by_station,
-)
+from sim.world.kernels.events import SLOT, TIME_SHIFT, copy_entry, take_by_station
+from sim.world.kernels.shared import compiled, inlined, jittered64, mix64, passed, scaled64
+from sim.world.kernels.slots import give_back
 from sim.world.registry.kernels.reads import coordinator_of, quorum_wait
 
 

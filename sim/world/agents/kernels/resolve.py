@@ -2,19 +2,22 @@
 
 Owns: cache entries and queries. Must not know: batches, egress, what messages are for.
 
-The seam between gateways and the registry. Messages come in through `ask`, each located at its
+The seam between gateways and the registry. Messages come in through `ask_all`, each located at its
 gateway, in order of time at each gateway but not between gateways; they leave through
 stage `RESOLVED`, under their gateway, at the time they know, with `note` 1 or 0 for found or not,
 or through `LOST`. Queries pass the stages `ASKING` (on the way to a shard's station) and
 `SHARDED` (services that end after the slice). A directory of another shape, a DHT say, replaces
-what lies between `ask` and `shard_pass`.
+what lies between `ask_all` and `shard_pass`.
 """
 
 from __future__ import annotations
 
 from typing import Any
 
+import numpy as np
+
 from sim.world.agents import kinds, state
+from sim.world.agents.kernels.outcomes import count_latencies, flow_of
 from sim.world.agents.kernels.replicas import (
     confirming,
     coordinator,
@@ -23,186 +26,157 @@ from sim.world.agents.kernels.replicas import (
     row_of,
     wait_for_quorum,
 )
-from sim.world.agents.kernels.requests import (
-    bucket64,
-    count_latency,
-    draw_ways,
-    gateway_of,
-    leased_at,
-    link_delay,
-    lose,
-    verdict,
-)
-from sim.world.agents.kernels.stations import Completions, arrive, refused, start_waiting
+from sim.world.agents.kernels.requests import leased_at, lose
+from sim.world.agents.kernels.stations import Completions, serve
+from sim.world.agents.kernels.ways import draw, enter, link_delay, lost_on_link, over_links
 from sim.world.agents.kinds import GRID_NS, MESSAGE, NEVER
-from sim.world.agents.state import DELAY, KEY, LOSS, PLACE
 from sim.world.agents.tables import FAILED_QUORUM, LIMITED, READ, WRITE
-from sim.world.kernels.shared import (
-    BLOCK,
+from sim.world.kernels.events import (
     SLOT,
-    SOON,
     TIME_SHIFT,
-    ask_ahead,
-    ask_for_free,
-    give_back,
-    inlined,
-    mix64,
-    mix_spread,
-    passed,
-    prefetch,
-    scaled64,
+    ask_for_next,
+    ask_near,
+    copy_due,
+    due_at,
     schedule,
-    slot_soon,
-    spread64,
     take_by_station,
     take_due,
-    take_free,
 )
+from sim.world.kernels.shared import (
+    BLOCK,
+    NEAR,
+    apart,
+    inlined,
+    mix64,
+    passed,
+    prefetch,
+    prefetch_near,
+    scaled64,
+    seldom,
+)
+from sim.world.kernels.slots import give_back, list_free, take_free, take_listed
 from sim.world.registry.kernels.reads import admit_registration
 
 
 @inlined
-def foresee(plane: Any, message: Any, gateway: int, place: int) -> None:
-    """Prefetch what a message will need when it leaves ingress: one message at a time, amid other
-    work, for memory serves about a dozen requests at once. `place`: how many came before it."""
-    constants = plane.constants[0]
-    if message.kind == MESSAGE and gateway_of(message) == gateway:
-        prefetch(plane.contacts, message.target)
-        return
-    if plane.registry.deserted[0]:
-        prefetch(plane.contacts, message.source)
-        prefetch(plane.contacts, max(message.target, 0))
-    key = max(message.target, 0) + (
-        constants.agents if message.kind == kinds.LOOKUP_CAPABILITY else 0
-    )
-    if constants.cache_slots > 0 and plane.cache_first[gateway] >= 0:
-        bits = mix64(plane.draw[0].cache, key, 0)
-        prefetch(plane.cache, plane.cache_first[gateway] + scaled64(bits, constants.cache_slots))
-    ask_for_free(plane.queries, place)
+def enter_asker(plane: Any, j: int, key: int) -> None:
+    """Make the message of a key the j-th of the block that `ask_all` takes."""
+    block, message = plane.block, plane.messages.row[key & SLOT]
+    asks = np.int64(message.target)
+    if message.kind > kinds.LOOKUP_ID:
+        asks = asks + plane.constants[0].agents if is_cached(message.kind) else message.source
+    block.key[j], block.asks[j] = key, asks
+    block.ident[j], block.attempt[j] = message.ident, message.attempt
 
 
 @inlined
-def foresee_again(plane: Any, gateway: int, j: int) -> None:
-    """Ask once more for what the j-th message of the block of `draw_questions` will need."""
-    place = scaled64(plane.drawn[PLACE, j], plane.constants[0].cache_slots)
-    prefetch(plane.cache, max(plane.cache_first[gateway], 0) + place)
-    ask_for_free(plane.queries, SOON)
+def is_cached(kind: int) -> bool:
+    """Return whether a question only reads, so that its answer may be kept."""
+    return kind <= kinds.LOOKUP_CAPABILITY
 
 
-@passed
-def draw_questions(plane: Any, keys: Any, low: int, high: int, gateway: int) -> None:
-    """Make the draws of what `keys` [low, high), a block, may ask at a gateway, many at a time."""
-    constants, draw, drawn = plane.constants[0], plane.draw[0], plane.drawn
-    count = high - low
+@apart
+def ask_all(plane: Any, gateway: int, count: int, t0: int) -> None:
+    """Answer the block's messages from the cache, add them to questions under way, or ask anew."""
+    block, constants, draws = plane.block, plane.constants[0], plane.draw[0]
+    first, slots = plane.cache_first[gateway], constants.cache_slots
+    shards, cache_key, shard_key = len(plane.registry.hosts), draws.cache, draws.shard
     for j in range(count):
-        message = plane.messages.row[keys[low + j] & SLOT]
-        writes = message.kind == kinds.REGISTRATION or message.kind == kinds.RENEWAL
-        key = message.source if writes else max(message.target, 0)
-        drawn[KEY, j] = spread64(
-            key + (constants.agents if message.kind == kinds.LOOKUP_CAPABILITY else 0)
-        )
-    zero = spread64(0)
+        asks = block.asks[j]
+        block.entry[j] = first + scaled64(mix64(cache_key, asks, 0), slots)
+        block.to[j] = scaled64(mix64(shard_key, asks, 0), shards)
     for j in range(count):
-        drawn[PLACE, j] = mix_spread(draw.cache, drawn[KEY, j], zero)
-        drawn[KEY, j] = mix_spread(draw.shard, drawn[KEY, j], zero)
-    draw_ways(plane, plane.messages.row, keys, low, count, draw.query_loss, draw.query_delay)
+        prefetch(plane.cache, block.entry[j])
+    list_free(plane.queries, count, block.slot)
+    if not constants.dht:
+        for j in range(count):
+            block.to[j] = coordinator(plane, block.to[j], gateway, block.attempt[j])
+        draw(block, count, draws.query_loss, draws.query_delay)
+        over_links(plane.links, block, gateway, count)
+    asked = ask_block(plane, gateway, count, t0)
+    take_listed(plane.queries, block.slot[max(asked - 1, 0)], asked)
+    for j in range(asked):
+        count_question(plane, block.slot[j])
+
+
+@apart
+def ask_block(plane: Any, gateway: int, count: int, t0: int) -> int:
+    """Do so where entries, hosts and ways are drawn; return how many questions that makes."""
+    block, caches, asked = plane.block, plane.constants[0].cache_slots > 0, 0
+    for j in range(count):
+        prefetch_near(plane.cache, block.entry[min(j + NEAR, count - 1)])
+        slot, t, key = block.key[j] & SLOT, t0 + (block.key[j] >> TIME_SHIFT), block.asks[j]
+        message, entry = plane.messages.row[slot], block.entry[j]
+        cached = caches and is_cached(message.kind)
+        if cached and plane.cache[entry].key == key and joins(plane, slot, gateway, t, entry):
+            continue
+        query = block.slot[asked]
+        asked += 1
+        write_query(plane, query, message, gateway, t, key, entry if cached else -1, slot)
+        if cached:
+            known = plane.cache[entry]
+            known.key = key
+            known.asked_ns = t
+            known.known_ns = NEVER
+            known.state = state.PENDING
+            known.query = query
+        send_query(plane, query, gateway, t, block.to[j], block.delay[j])
+    return asked
+
+
+@seldom
+def joins(plane: Any, slot: int, gateway: int, t: int, entry: int) -> bool:
+    """Answer a message from the entry of its key, or let it wait there; False if it has to ask."""
+    message, known, constants = plane.messages.row[slot], plane.cache[entry], plane.constants[0]
+    # Who was told that its receiver has moved does not trust the cache.
+    if message.reason == kinds.MOVED or t >= known.asked_ns + constants.cache_ttl_ns:
+        return False
+    if known.state == state.PENDING:
+        if t >= known.known_ns:
+            return False
+        wait_for(plane, message, known.query, slot, t)
+        return True
+    if constants.re_home:
+        tell(message, known)
+    schedule(plane.pending, state.RESOLVED, max(t, known.known_ns), slot, gateway, known.state)
+    return True
 
 
 @inlined
-def ask(plane: Any, slot: int, gateway: int, t: int, j: int) -> None:
-    """Answer a message at `gateway` from the cache, add it to a question under way, or ask anew.
-
-    `j`: its place among the block of `draw_questions`.
-    """
-    message, constants = plane.messages.row[slot], plane.constants[0]
-    cached = message.kind != kinds.REGISTRATION and message.kind != kinds.RENEWAL
-    key = message.target if cached else message.source
-    if message.kind == kinds.LOOKUP_CAPABILITY:
-        key += constants.agents
-    entry = -1
-    tally = plane.counts.tally
-    tally[1] += 1
-    if cached and constants.cache_slots > 0:
-        entry = plane.cache_first[gateway] + scaled64(plane.drawn[PLACE, j], constants.cache_slots)
-        known = plane.cache[entry]
-        # Who was told that its receiver has moved does not trust the cache.
-        if known.key == key and message.reason != kinds.MOVED:
-            unanswered = known.state == state.PENDING
-            fresh = t < known.asked_ns + constants.cache_ttl_ns
-            if fresh and (not unanswered or t < known.known_ns):
-                tally[2] += 1
-                if unanswered:
-                    wait_for(plane, message, known.query, slot, t)
-                else:
-                    if constants.re_home:
-                        message.home, message.secondary = known.home, known.secondary
-                    due = max(t, known.known_ns)
-                    schedule(plane.pending, state.RESOLVED, due, slot, gateway, known.state)
-                return
-            tally[3] += 1
-    query = new_query(plane, message, gateway, t, key, entry, slot)
-    message.arrival_ns = t
-    message.following = -1
-    if entry >= 0:
-        known = plane.cache[entry]
-        known.key = key
-        known.asked_ns = t
-        known.known_ns = NEVER
-        known.state = state.PENDING
-        known.query = query
-    shard = scaled64(plane.drawn[KEY, j], len(plane.registry.hosts))
-    send_query(
-        plane,
-        query,
-        message.kind,
-        gateway,
-        message.attempt,
-        t,
-        shard,
-        plane.drawn[LOSS, j],
-        plane.drawn[DELAY, j],
-    )
+def tell(message: Any, answer: Any) -> None:
+    """Send a message where an answer says that its receiver is, which may be untrue."""
+    if message.home != answer.home or message.secondary != answer.secondary:
+        message.home, message.secondary = answer.home, answer.secondary
+        message.receiver = state.UNKNOWN
 
 
 @inlined
-def send_query(
-    plane: Any,
-    query: int,
-    kind: int,
-    gateway: int,
-    attempt: int,
-    t: int,
-    shard: int,
-    loss: Any,
-    delay: Any,
-) -> None:
-    """Send a question to its coordinator at `t`, or let the DHT find it.
-
-    `loss`, `delay`: the draws of its way.
-    """
-    question, constants, links = plane.queries.row[query], plane.constants[0], plane.links
-    if constants.dht:
+def send_query(plane: Any, query: int, gateway: int, t: int, host: int, delay: int) -> None:
+    """Send a question to its coordinator at `t`, or let the DHT find it."""
+    if plane.constants[0].dht:
         schedule(plane.pending, state.ROUTING, t, query, gateway, 0)
         return
-    host = coordinator(plane, shard, gateway, attempt)
-    question.station = host
-    question.work_ns = constants.query_work_ns
-    here, there = links.region[gateway], links.region[host]
-    asked = plane.counts.asked[kind, here, there]
-    asked[0] += 1
-    if host == gateway:
-        asked[1] += 1
-        schedule(plane.pending, state.ASKING, t, query, host, 0)
-        return
-    if verdict(links, gateway, host, loss) != 0:
+    plane.queries.row[query].station = host
+    if delay < 0:
         fail(plane, query, t)
     else:
-        schedule(
-            plane.pending, state.ASKING, t + link_delay(links, gateway, host, delay), query, host, 0
-        )
+        schedule(plane.pending, state.ASKING, t + delay, query, host, 0)
 
 
-@passed
+@inlined
+def count_question(plane: Any, query: int) -> None:
+    """Count a question that was sent to its coordinator; the DHT counts its own."""
+    question, region = plane.queries.row[query], plane.links.region
+    if not plane.constants[0].dht:
+        host, gateway = question.station, question.gateway
+        sums = plane.counts.asked[
+            flow_of(plane.counts, question.kind, region[gateway], region[host])
+        ]
+        sums.questions += 1
+        sums.own += host == gateway
+
+
+@apart
 def consider_move(plane: Any, slot: int, gateway: int, t: int) -> None:
     """Move a sender whose home is known to be down to `gateway`, to which it came."""
     message = plane.messages.row[slot]
@@ -214,23 +188,19 @@ def consider_move(plane: Any, slot: int, gateway: int, t: int) -> None:
     if not leased_at(plane, message.source, t):
         return
     record.moving_until_ns = NEVER
-    query = new_query(plane, message, gateway, t, message.source, -1, -1)
+    query = take_free(plane.queries)
+    write_query(plane, query, message, gateway, t, message.source, -1, -1)
     plane.queries.row[query].kind = kinds.RE_HOME
     ident = message.ident | kinds.RE_HOME_ID_BIT
     plane.queries.row[query].ident = ident
-    loss = mix64(plane.draw[0].query_loss, ident, message.attempt)
-    delay = mix64(plane.draw[0].query_delay, ident, message.attempt)
-    send_query(
-        plane,
-        query,
-        kinds.RE_HOME,
-        gateway,
-        message.attempt,
-        t,
-        row_of(plane, message.source),
-        loss,
-        delay,
-    )
+    host = coordinator(plane, row_of(plane, message.source), gateway, message.attempt)
+    draws, delay = plane.draw[0], 0
+    if host != gateway:
+        bits = mix64(draws.query_delay, ident, message.attempt)
+        lost = lost_on_link(plane.links, gateway, host, draws.query_loss, ident, message.attempt)
+        delay = state.LOST_ON_LINK if lost else link_delay(plane.links, gateway, host, bits)
+    send_query(plane, query, gateway, t, host, delay)
+    count_question(plane, query)
 
 
 @passed
@@ -248,11 +218,10 @@ def limited(plane: Any, slot: int, gateway: int, t: int) -> bool:
 
 
 @inlined
-def new_query(
-    plane: Any, leader: Any, gateway: int, t: int, key: int, entry: int, waiter: int
-) -> int:
-    """Take a free query for a message, its leader; `waiter`: who waits for it, or -1."""
-    query = take_free(plane.queries)
+def write_query(
+    plane: Any, query: int, leader: Any, gateway: int, t: int, key: int, entry: int, waiter: int
+) -> None:
+    """Fill the row of a question that a message raises; `waiter`: who waits for it, or -1."""
     question = plane.queries.row[query]
     question.ident = leader.ident
     question.attempt = leader.attempt
@@ -267,7 +236,6 @@ def new_query(
     question.found = 1
     question.live = 1
     question.stale = 0
-    return query
 
 
 @inlined
@@ -282,16 +250,12 @@ def wait_for(plane: Any, message: Any, query: int, slot: int, t: int) -> None:
 
 @inlined
 def owns_entry(plane: Any, query: int) -> bool:
-    """Return whether the query's cache entry is still its own and open."""
-    question = plane.queries.row[query]
-    if question.entry < 0:
-        return False
-    known = plane.cache[question.entry]
-    mine = known.query == query and known.key == question.key
-    return mine and known.state == state.PENDING and known.asked_ns == question.asked_ns
+    """Return whether the query's cache entry is still its own: no other has taken it since."""
+    entry = plane.queries.row[query].entry
+    return bool(entry >= 0 and plane.cache[entry].query == query)
 
 
-@passed
+@seldom
 def fail(plane: Any, query: int, t: int) -> None:
     """Note a query's loss at `t`; its gateway notices later."""
     question = plane.queries.row[query]
@@ -303,153 +267,168 @@ def fail(plane: Any, query: int, t: int) -> None:
     schedule(plane.pending, state.FAILING, notice, query, 0, 0)
 
 
-@passed
+@inlined
 def release_query(plane: Any, query: int) -> None:
     """Free a query's row."""
     plane.queries.row[query].live = 0
     give_back(plane.queries, query)
 
 
-@passed
+@apart
 def shard_pass(plane: Any, t0: int, t1: int) -> None:
     """Serve the queries that reach shards; act on what is served and answer."""
-    pending, row, order = plane.pending, plane.queries.row, plane.order
+    pending, row, keys = plane.pending, plane.queries.row, plane.keys
     hosts = len(plane.down)
-    count = take_by_station(pending, state.ASKING, row, t0, t1, hosts, order)
-    n = take_due(pending, state.SHARDED, t0, t1, plane.keys)
+    take_by_station(pending, state.ASKING, row, t0, t1, hosts, plane.order)
+    take_by_station(pending, state.SHARDED, row, t0, t1, hosts, plane.carried)
     for host in range(hosts):
-        station, free = plane.shard.state[host], plane.shard.free_ns[host]
-        completions = Completions(plane.keys, pending, state.SHARDED, host, t0, t1)
-        for i in range(order.first[host], order.first[host + 1]):
-            ask_ahead(row, order.keys, i, count)
-            query, t = order.keys[i] & SLOT, t0 + (order.keys[i] >> TIME_SHIFT)
-            foresee_answer(plane, query)
-            if plane.registry.deserted[0]:
-                prefetch(plane.messages.row, max(row[query].waiters, 0))
-            n = arrive(station, free, row, query, t, plane.down[host], completions, n)
-            if n < 0:
-                n = refused(n)
-                fail(plane, query, t)
-        act_on(plane, start_waiting(station, free, row, t1, completions, n), t0)
-        n = 0
-    if plane.registry.hosts.shape[1] > 1:
-        n = take_due(pending, state.CONFIRMING, t0, t1, plane.keys)
-        for j in range(n):
-            query, t = plane.keys[j] & SLOT, t0 + (plane.keys[j] >> TIME_SHIFT)
-            question = row[query]
-            loss = mix64(plane.draw[0].answer_loss, question.ident, question.attempt)
-            delay = mix64(plane.draw[0].answer_delay, question.ident, question.attempt)
-            reply(plane, query, t, loss, delay)
+        ask_for_next(row, plane.order, host)
+        n = copy_due(plane.carried, host, keys)
+        station, free, down = plane.shard.state[host], plane.shard.free_ns[host], plane.down[host]
+        ends = Completions(
+            keys, plane.block.slot, pending, state.SHARDED, state.REFUSED, host, t0, t1
+        )
+        n = serve(station, free, row, plane.order.keys[due_at(plane.order, host)], down, ends, n)
+        for event in pending.due[state.REFUSED, : pending.size[state.REFUSED]]:
+            fail(plane, event.slot, event.time_ns)
+        pending.size[state.REFUSED] = 0
+        for low in range(0, n, BLOCK):
+            reply_all(plane, host, act_on(plane, host, keys[low : min(low + BLOCK, n)], t0), t0)
+    if pending.size[state.CONFIRMING] > 0:
+        take_by_station(pending, state.CONFIRMING, row, t0, t1, hosts, plane.order)
+        for host in range(hosts):
+            confirmed = plane.order.keys[due_at(plane.order, host)]
+            for low in range(0, len(confirmed), BLOCK):
+                count = min(BLOCK, len(confirmed) - low)
+                for j in range(count):
+                    enter_answer(plane, j, confirmed[low + j])
+                reply_all(plane, host, count, t0)
 
 
-@inlined
-def foresee_answer(plane: Any, query: int) -> None:
-    """Prefetch what the answer to a question will need."""
+@apart
+def act_on(plane: Any, host: int, keys: Any, t0: int) -> int:
+    """Act on questions whose services end. Those that are answered at once make up the block;
+    returns how many they are."""
+    constants, row, count, reads = plane.constants[0], plane.queries.row, 0, len(keys)
+    looks = constants.leases or constants.recorded or constants.lies
+    quorum = constants.quorum_reads
+    if looks:
+        for key in keys:
+            prefetch(plane.contacts, row[key & SLOT].key)
+    for j in range(len(keys)):
+        query, t = keys[j] & SLOT, t0 + (keys[j] >> TIME_SHIFT)
+        ask_near(row, keys, j)
+        kind = row[query].kind
+        if quorum or not is_cached(kind):
+            reads -= not is_cached(kind)
+            if not act(plane, query, t):
+                continue
+        elif looks and kind != kinds.LOOKUP_CAPABILITY:
+            read(plane, query, t, 0)
+        enter_answer(plane, count, keys[j])
+        count += 1
+    plane.counts.registry[host, READ, 0] += reads
+    plane.counts.registry[host, WRITE, 0] += len(keys) - reads
+    return count
+
+
+@apart
+def act(plane: Any, query: int, t: int) -> bool:
+    """Write, or read by quorum, at the coordinator; return whether the answer leaves at once."""
     question, constants = plane.queries.row[query], plane.constants[0]
-    prefetch(plane.cache, max(question.entry, 0))
-    if constants.leases or constants.recorded:
-        prefetch(plane.contacts, min(question.key, constants.agents - 1))
-
-
-@passed
-def act_on(plane: Any, n: int, t0: int) -> None:
-    """Act on the first `n` of `ends`, whose services end, in that order."""
-    keys, drawn, row, draw = plane.keys, plane.drawn, plane.queries.row, plane.draw[0]
-    for low in range(0, n, BLOCK):
-        count = min(BLOCK, n - low)
-        draw_ways(plane, row, keys, low, count, draw.answer_loss, draw.answer_delay)
-        for j in range(count):
-            foresee_answer(plane, slot_soon(keys, low + j, n))
-            key = keys[low + j]
-            t = t0 + (key >> TIME_SHIFT)
-            act(plane, key & SLOT, t, drawn[LOSS, j], drawn[DELAY, j])
-
-
-@inlined
-def is_write(kind: int) -> bool:
-    """Return whether a question changes the registry. No `in`: the compiler makes a loop of it."""
-    return kind == kinds.REGISTRATION or kind == kinds.RENEWAL or kind == kinds.RE_HOME
-
-
-@inlined
-def act(plane: Any, query: int, t: int, loss: Any, delay: Any) -> None:
-    """Read or write at the coordinator, whose service ends at `t`, and wait for its quorum.
-
-    `loss`, `delay`: the draws of the answer's way.
-    """
-    question, constants = plane.queries.row[query], plane.constants[0]
-    writes = is_write(question.kind)
-    plane.counts.registry[question.station, WRITE if writes else READ, 0] += 1
-    wait = 0
-    if constants.quorum_writes if writes else constants.quorum_reads:
+    writes, wait = not is_cached(question.kind), 0
+    if constants.quorum_writes or not writes:
         wait = wait_for_quorum(plane, query)
         if wait < 0:
             plane.counts.registry[question.station, FAILED_QUORUM, 0] += 1
             fail(plane, query, t)
-            return
+            return False
+    looks = constants.leases or constants.recorded or constants.lies
     if writes:
         question.home = confirming(plane, wait) if constants.quorum_writes else 0
-    if (
-        not writes
-        and question.kind != kinds.LOOKUP_CAPABILITY
-        and (constants.leases or constants.recorded or constants.lies)
-    ):
+    elif looks and question.kind != kinds.LOOKUP_CAPABILITY:
         read(plane, query, t, wait)
     if wait > 0:
         schedule(plane.pending, state.CONFIRMING, t + wait, query, question.station, 0)
-    else:
-        reply(plane, query, t, loss, delay)
+    return wait == 0
 
 
 @inlined
-def reply(plane: Any, query: int, t: int, loss: Any, delay: Any) -> None:
-    """Send an answer at `t`; a write is acknowledged by it."""
-    question, pending = plane.queries.row[query], plane.pending
-    writes = is_write(question.kind)
-    if writes:
-        question.missed = 0
-        if plane.constants[0].recorded:
-            question.missed = missed_copies(plane, question.key, question.station)
-        schedule(pending, state.WRITES, t, query, 0, 0)
-    back = t
-    if question.station != question.gateway:
-        if verdict(plane.links, question.station, question.gateway, loss) != 0:
+def enter_answer(plane: Any, j: int, key: int) -> None:
+    """Make the question of a key the j-th of the block that `reply_all` takes."""
+    question = plane.queries.row[key & SLOT]
+    plane.block.key[j], plane.block.entry[j] = key, question.entry
+    enter(plane.block, j, question, question.gateway)
+
+
+@apart
+def reply_all(plane: Any, host: int, count: int, t0: int) -> None:
+    """Send the block's answers; a write is acknowledged by its own."""
+    block, region, answered = plane.block, plane.links.region, 0
+    there = region[host]
+    for j in range(count):
+        prefetch(plane.cache, block.entry[j])
+    draw(block, count, plane.draw[0].answer_loss, plane.draw[0].answer_delay)
+    over_links(plane.links, block, host, count)
+    for j in range(count):
+        prefetch_near(plane.cache, block.entry[min(j + NEAR, count - 1)])
+        query, t = block.key[j] & SLOT, t0 + (block.key[j] >> TIME_SHIFT)
+        question, back = plane.queries.row[query], t + block.delay[j]
+        kind = question.kind
+        if not is_cached(kind):
+            acknowledge(plane, query, t)
+        if back < t:
             fail(plane, query, t)
-            return
-        back += link_delay(plane.links, question.station, question.gateway, delay)
-    region = plane.links.region
-    took = bucket64(back - question.asked_ns)
-    here, there = region[question.gateway], region[question.station]
-    count_latency(plane.counts, 1, plane.counts.answers, question.kind, here, there, took)
-    plane.counts.answered[question.kind, here, there] += 1
-    if owns_entry(plane, query):
-        known = plane.cache[question.entry]
-        known.known_ns = back
-        known.state = question.found
-        known.home, known.secondary = question.home, question.secondary
-    wake(plane, question, back)
-    if writes:
-        question.waiters = -1
-        question.waiting = 0
-        question.live = state.UNPUBLISHED
-    else:
-        release_query(plane, query)
+            continue
+        block.flow[answered] = flow_of(plane.counts, kind, region[block.to[j]], there)
+        block.took_ns[answered] = back - question.asked_ns
+        answered += 1
+        if owns_entry(plane, query):
+            known = plane.cache[question.entry]
+            known.known_ns = back
+            known.state = question.found
+            known.home, known.secondary = question.home, question.secondary
+        wake(plane, question, back)
+        if is_cached(kind):
+            release_query(plane, query)
+        else:
+            question.waiters = -1
+            question.waiting = 0
+            question.live = state.UNPUBLISHED
+    count_latencies(plane.counts.answers, block, answered)
+
+
+@seldom
+def acknowledge(plane: Any, query: int, t: int) -> None:
+    """Note a write for the next grid boundary, with the copies that cannot leave."""
+    question = plane.queries.row[query]
+    question.missed = 0
+    if plane.constants[0].recorded:
+        question.missed = missed_copies(plane, question.key, question.station)
+    schedule(plane.pending, state.WRITES, t, query, 0, 0)
 
 
 @inlined
 def wake(plane: Any, query: Any, t: int) -> None:
     """Schedule the messages that wait for an answer at `t`, but none before it asked."""
-    slot, moves = query.waiters, plane.constants[0].re_home
+    moves = plane.constants[0].re_home
     news = moves and (query.stale or query.asked_ns <= plane.registry.moved_ns[0])
     if query.waiting == 1 and not news:
         # Who asked first asked before: its row need not be touched.
-        schedule(plane.pending, state.RESOLVED, t, slot, query.gateway, query.found)
-        return
-    while slot >= 0:
+        schedule(plane.pending, state.RESOLVED, t, query.waiters, query.gateway, query.found)
+    else:
+        wake_each(plane, query, t)
+
+
+@seldom
+def wake_each(plane: Any, query: Any, t: int) -> None:
+    """Do so for any number of them, and tell them the answer."""
+    slot = query.waiters
+    for left in range(query.waiting, 0, -1):
         waiter = plane.messages.row[slot]
-        if moves and waiter.kind == MESSAGE:
-            waiter.home, waiter.secondary = query.home, query.secondary
-        woken_ns = max(t, waiter.arrival_ns)
+        if plane.constants[0].re_home and waiter.kind == MESSAGE:
+            tell(waiter, query)
+        woken_ns = max(t, waiter.arrival_ns) if left > 1 else t
         schedule(plane.pending, state.RESOLVED, woken_ns, slot, query.gateway, query.found)
         slot = waiter.following
 
@@ -469,7 +448,7 @@ def lose_waiters(plane: Any, query: int, t: int, reason: int) -> None:
     """Lose all messages that wait for a query."""
     question = plane.queries.row[query]
     slot = question.waiters
-    while slot >= 0:
+    for _ in range(question.waiting):
         following = plane.messages.row[slot].following
         lose(plane, slot, t, reason)
         slot = following

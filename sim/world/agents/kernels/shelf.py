@@ -9,34 +9,25 @@ from __future__ import annotations
 from typing import Any
 
 from sim.world.agents import kinds, state
-from sim.world.agents.kernels.requests import count_message, finish, lose, new_message
-from sim.world.agents.kinds import GRID_NS, ID_INDEX_BITS, MESSAGE, NEVER
-from sim.world.kernels.shared import (
-    AHEAD_TOO,
-    ask_ahead,
-    brief,
-    compiled,
-    give_back,
-    inlined,
-    passed,
-    prefetch,
-    schedule,
-    take_free,
-)
+from sim.world.agents.kernels.outcomes import count_message, drop
+from sim.world.agents.kernels.requests import lose, new_message
+from sim.world.agents.kinds import GRID_NS, ID_INDEX_BITS, MESSAGE
+from sim.world.kernels.events import AHEAD, ask_ahead, schedule
+from sim.world.kernels.shared import brief, compiled, inlined, passed, prefetch
+from sim.world.kernels.slots import give_back
 
 
 @inlined
-def store(plane: Any, slot: int, t: int) -> None:
-    """Keep a message for its offline receiver, if there is room for it."""
+def store(plane: Any, slot: int, t: int, place: int) -> bool:
+    """Keep a message for its offline receiver at a free place; return whether it had room."""
     message = plane.messages.row[slot]
     agent = plane.people[message.target]
     if agent.stored >= plane.constants[0].store_limit:
         lose(plane, slot, t, kinds.STORE_FULL)
-        return
+        return False
     agent.stored += 1
     plane.counts.kept[MESSAGE] += 1
     count_message(plane, message, state.STORED_COLUMN)
-    place = take_free(plane.shelf)
     kept = plane.shelf.row[place]
     kept.ident, kept.stored_ns, kept.sent_ns = message.ident, t, message.sent_ns
     kept.in_cell_ns = message.created_ns - (message.ident >> ID_INDEX_BITS) * GRID_NS
@@ -45,6 +36,7 @@ def store(plane: Any, slot: int, t: int) -> None:
     kept.following = agent.stored_head
     agent.stored_head = place
     give_back(plane.messages, slot)
+    return True
 
 
 @passed
@@ -59,7 +51,6 @@ def take_out(plane: Any, place: int) -> int:
     message.sent_ns, message.station, message.attempt = kept.sent_ns, kept.station, kept.attempt
     plane.people[kept.target].stored -= 1
     plane.counts.kept[MESSAGE] -= 1
-    kept.stored_ns = NEVER
     give_back(plane.shelf, place)
     return slot
 
@@ -84,16 +75,17 @@ def expire(plane: Any, places: Any, t: int) -> None:
     """Drop the messages at some places of the shelf."""
     for i in range(len(places)):
         ask_ahead(plane.shelf.row, places, i, len(places))
-        soon = plane.shelf.row[places[min(i + AHEAD_TOO, len(places) - 1)]]
+        soon = plane.shelf.row[places[min(i + AHEAD // 2, len(places) - 1)]]
         prefetch(plane.contacts, soon.source)
         prefetch(plane.contacts, soon.target)
         prefetch(plane.people, soon.target)
-        finish(plane, take_out(plane, places[i]), t, kinds.EXPIRED)
+        drop(plane, take_out(plane, places[i]), t, kinds.EXPIRED)
 
 
 @brief
-def count_toggles(sessions: Any, people: Any, t: int) -> tuple[int, int]:
+def count_toggles(plane: Any, t: int) -> tuple[int, int]:
     """Return how many sessions toggle by `t`, and how many messages are stored for their agents."""
+    sessions, people = plane.sessions, plane.people
     agents = stored = 0
     for i in range(sessions.size[0]):
         if sessions.due[0, i].time_ns <= t:

@@ -1,8 +1,9 @@
 """c-server FIFO stations: jobs arrive in order, start, wait or are refused, and end.
 
-Owns: queues, servers and sums. A job is a row with arrival_ns, work_ns and following; what
-ends within the slice is handed to the caller at once, so that it can be taken further while its row
-is in the processor's cache. Must not know: what jobs are, what follows a service.
+Owns: queues, servers and sums. A job is a row with work_ns and, for while it waits, arrival_ns and
+following. What ends within the slice is handed to the caller at once, so that it can be taken
+further while its row is in the processor's cache.
+Must not know: what jobs are, what follows a service.
 """
 
 from __future__ import annotations
@@ -12,7 +13,18 @@ from typing import Any, NamedTuple
 import numpy as np
 
 from sim.world.chance import I64
-from sim.world.kernels.shared import PPM, TIME_SHIFT, inlined, passed, records, schedule
+from sim.world.kernels.events import SLOT, TIME_SHIFT, order_keys, schedule
+from sim.world.kernels.shared import (
+    PPM,
+    apart,
+    choose,
+    inlined,
+    passed,
+    records,
+)
+
+_RANKED = 64
+"""Up to so many jobs, to compare each with all costs less than to sort them."""
 
 STATION = np.dtype(
     [
@@ -27,16 +39,18 @@ STATION = np.dtype(
         ("dropped", np.int64),
         ("head", np.int32),
         ("tail", np.int32),
-        ("idle_ns", np.int64),
+        ("first", np.int64),
+        ("work_ns", np.int64),
     ],
     align=True,
 )
 """One c-server FIFO station; its queue is linked through the jobs' `following`, oldest at `head`.
-From `idle_ns` on all servers are free, unless another job starts."""
+`first`: the server that is free first; the others follow in a ring. `work_ns`: that of
+every job, whose row is then left alone; 0 if each has its own."""
 
 
 class Stations(NamedTuple):
-    """Stations of one class: state[S], and their servers' free times int64[S, c], each a heap."""
+    """Stations of one class: state[S], and their servers' free times int64[S, c]."""
 
     state: Any
     free_ns: I64
@@ -50,111 +64,145 @@ def sums_of(stations: Stations) -> I64:
 
 
 class Completions(NamedTuple):
-    """Where completions go: to `keys` if they lie in the slice, else to the events of `stage`."""
+    """Where completions go: to `keys` if they lie in the slice, else to the events of `stage`.
+
+    Jobs that are not taken become events of `refused`.
+    """
 
     keys: I64
+    room: I64
+    """For `_RANKED` numbers."""
     pending: Any
     stage: int
+    refused: int
     station: int
     t0: int
     t1: int
 
 
-def idle_stations(count: int, servers: int, limit: int) -> Stations:
+def idle_stations(count: int, servers: int, limit: int, work_ns: int = 0) -> Stations:
     """Return `count` idle stations."""
     state = records(np.zeros(count, dtype=STATION))
     state["servers"], state["limit"], state["factor_ppm"] = servers, limit, PPM
+    state["work_ns"] = work_ns
     state["head"] = state["tail"] = -1
     return Stations(state, np.zeros((count, servers), dtype=np.int64))
 
 
-@passed
-def replace_first(free: Any, end: int) -> None:
-    """Put `end` into a heap, in place of its least."""
-    size = len(free)
-    i = 0
-    while True:
-        child = 2 * i + 1
-        if child >= size:
-            break
-        if child + 1 < size and free[child + 1] < free[child]:
-            child += 1
-        if free[child] >= end:
-            break
-        free[i] = free[child]
-        i = child
-    free[i] = end
+@apart
+def weigh(row: Any, jobs: Any, work_ns: int, per_kib_ns: int) -> None:
+    """Give jobs their work, where it depends on their size."""
+    if per_kib_ns > 0:
+        for key in jobs:
+            row[key & SLOT].work_ns = work_ns + (per_kib_ns * row[key & SLOT].size_bytes >> 10)
 
 
-@inlined
-def begin(
-    station: Any,
-    free: Any,
-    job: Any,
-    slot: int,
-    start_ns: int,
-    waited_ns: int,
-    completions: Any,
-    n: int,
-) -> int:
-    """Start a job on the server that is free first; return how many ends the slice has by now."""
-    service = job.work_ns
-    if station.factor_ppm != PPM:
-        service = service * station.factor_ppm // PPM
-    service = max(1, service)
-    end = start_ns + service
-    if station.idle_ns <= start_ns:
-        # Which of the idle ones takes it does not matter; the last leaf keeps the heap a heap.
-        free[len(free) - 1] = end
-        station.idle_ns = end
-    else:
-        replace_first(free, end)
-        station.idle_ns = max(station.idle_ns, end)
-    station.served += 1
-    station.busy_ns += service
-    station.waited_ns += waited_ns
-    if end <= completions.t1:
-        completions.keys[n] = ((end - completions.t0) << TIME_SHIFT) | slot
-        return n + 1
-    schedule(completions.pending, completions.stage, end, slot, completions.station, 0)
-    return n
+@apart
+def serve(station: Any, free: Any, row: Any, jobs: Any, down: int, completions: Any, n: int) -> int:
+    """Take a station through a slice. `jobs`: keys of who arrives, in order of time.
 
-
-@passed
-def start_waiting(station: Any, free: Any, row: Any, upto_ns: int, completions: Any, n: int) -> int:
-    """Start the waiting jobs whose turn comes by `upto_ns`; return how many ends there are."""
-    while station.waiting > 0 and free[0] <= upto_ns:
-        slot = station.head
-        job = row[slot]
-        station.head = job.following
-        station.waiting -= 1
-        start_ns = max(free[0], job.arrival_ns)
-        n = begin(station, free, job, slot, start_ns, start_ns - job.arrival_ns, completions, n)
-    return n
-
-
-@inlined
-def arrive(
-    station: Any, free: Any, row: Any, slot: int, t: int, down: int, completions: Any, n: int
-) -> int:
-    """Start, queue or refuse a job that arrives at `t`; full queues and dead nodes refuse it.
-
-    Returns how many ends the slice has by now, `refused(of that)` if the job was not taken.
+    `completions.keys` has `n` ends already; returns how many it has then. The order of those who
+    arrive together is settled only where one of them cannot start at once: else it changes nothing.
     """
-    if down:
-        station.dropped += 1
-        return -1 - n
+    i = 0
+    while i < len(jobs):
+        if not down and station.waiting == 0 and station.factor_ppm == PPM:
+            started = start_at_once(station, free, row, jobs[i:], completions, n)
+            i, n = i + started, n + started
+        last = i
+        while last < len(jobs) and jobs[last] >> TIME_SHIFT == jobs[i] >> TIME_SHIFT:
+            last += 1
+        until = jobs[last] >> TIME_SHIFT if last < len(jobs) else completions.t1 - completions.t0
+        if not down and start_in_turns(station, free, row, jobs[i:last], until, completions, n):
+            n += last - i
+        else:
+            order_keys(jobs, i, last, row)
+            for key in jobs[i:last]:
+                n = arrive(station, free, row, key, down, completions, n)
+        i = last
     if station.waiting > 0:
+        n = start_waiting(station, free, row, completions.t1, completions, n)
+    return n
+
+
+@inlined
+def start_at_once(station: Any, free: Any, row: Any, jobs: Any, completions: Any, n: int) -> int:
+    """Start jobs, instant by instant, as long as each finds a server and ends in the slice, after
+    all before it. Returns how many."""
+    ends, first, servers = completions.keys[n:], station.first, len(free)
+    latest = free[(first if first > 0 else servers) - 1]
+    fixed, busy, i = station.work_ns, 0, 0
+    while i < len(jobs):
+        key = jobs[i]
+        t = completions.t0 + (key >> TIME_SHIFT)
+        work: Any = fixed if fixed > 0 else max(1, np.int64(row[key & SLOT].work_ns))
+        if free[first] > t or t + work < latest or t + work > completions.t1:
+            break
+        free[first] = latest = t + work
+        first = choose(first + 1 < servers, first + 1, 0)
+        busy += work
+        ends[i] = key + (work << TIME_SHIFT)
+        i += 1
+    while 0 < i < len(jobs) and jobs[i - 1] >> TIME_SHIFT == jobs[i] >> TIME_SHIFT:
+        i -= 1
+        busy -= (ends[i] - jobs[i]) >> TIME_SHIFT
+        first = (first if first > 0 else servers) - 1
+        free[first] = 0
+    station.first = first
+    station.served += i
+    station.busy_ns += busy
+    return i
+
+
+@inlined
+def start_in_turns(
+    station: Any, free: Any, row: Any, jobs: Any, until: int, completions: Any, n: int
+) -> bool:
+    """Serve a batch's worth of equal jobs that arrive together at an idle station, and leave it
+    idle by `until`, a time of the slice. Returns False, with nothing done, for any others."""
+    count, servers, work = len(jobs), len(free), station.work_ns
+    if not servers < count <= min(_RANKED, station.limit) or station.factor_ppm != PPM:
+        return False
+    t, latest = jobs[0] >> TIME_SHIFT, free[(station.first if station.first > 0 else servers) - 1]
+    if work == 0 or station.waiting > 0 or latest > completions.t0 + t:
+        return False
+    if t + (count + servers - 1) // servers * work > until:
+        return False
+    idents, ends, ranks, turns = completions.room, completions.keys[n:], 0, 0
+    for i in range(count):
+        idents[i] = row[jobs[i] & SLOT].ident
+    for i in range(count):
+        rank = 0
+        for other in range(count):
+            rank += idents[other] < idents[i]
+        turn = int(np.uint32(rank) // np.uint32(servers))
+        ends[i] = jobs[i] + ((turn + 1) * work << TIME_SHIFT)
+        ranks, turns = ranks + rank, turns + turn
+    if ranks != count * (count - 1) // 2:  # Two attempts of one id.
+        return False
+    station.served += count
+    station.busy_ns += count * work
+    station.waited_ns += turns * work
+    station.queue_max = max(station.queue_max, count - servers - 1)
+    return True
+
+
+@inlined
+def arrive(station: Any, free: Any, row: Any, key: int, down: int, completions: Any, n: int) -> int:
+    """Start, queue or refuse a job; full queues and dead nodes refuse it. Returns as `serve`."""
+    slot, t = key & SLOT, completions.t0 + (key >> TIME_SHIFT)
+    if station.waiting > 0 and not down:
         n = start_waiting(station, free, row, t, completions, n)
-    job = row[slot]
-    job.arrival_ns = t
-    waiting = station.waiting
-    if waiting == 0 and free[0] <= t:
-        return int(begin(station, free, job, slot, t, 0, completions, n))
-    station.queue_max = max(station.queue_max, waiting)
-    if waiting >= station.limit:
+    job, waiting = row[slot], station.waiting
+    if not down:
+        job.arrival_ns = t
+        if waiting == 0 and free[station.first] <= t:
+            return int(begin(station, free, job, slot, t, completions, n))
+        station.queue_max = max(station.queue_max, waiting)
+    if down or waiting >= station.limit:
         station.dropped += 1
-        return -1 - n
+        schedule(completions.pending, completions.refused, t, slot, 0, 0)
+        return n
     job.following = -1
     if waiting == 0:
         station.head = slot
@@ -166,9 +214,51 @@ def arrive(
 
 
 @inlined
-def refused(n: int) -> int:
-    """Return the number of completions from the answer of an `arrive` that refused its job."""
-    return -1 - n
+def start_waiting(station: Any, free: Any, row: Any, upto_ns: int, completions: Any, n: int) -> int:
+    """Start the waiting jobs whose turn comes by `upto_ns`. Returns as `serve`."""
+    while station.waiting > 0 and free[station.first] <= upto_ns:
+        slot = station.head
+        job = row[slot]
+        station.head = job.following
+        station.waiting -= 1
+        start_ns = max(free[station.first], job.arrival_ns)
+        n = begin(station, free, job, slot, start_ns, completions, n)
+    return n
+
+
+@inlined
+def begin(
+    station: Any, free: Any, job: Any, slot: int, start_ns: int, completions: Any, n: int
+) -> int:
+    """Start a job on the server that is free first. Returns as `serve`."""
+    service = station.work_ns if station.work_ns > 0 else np.int64(job.work_ns)
+    if station.factor_ppm != PPM:
+        service = service * station.factor_ppm // PPM
+    service = max(1, service)
+    end = start_ns + service
+    occupy(station, free, end)
+    station.served += 1
+    station.busy_ns += service
+    station.waited_ns += start_ns - job.arrival_ns
+    if end <= completions.t1:
+        completions.keys[n] = ((end - completions.t0) << TIME_SHIFT) | slot
+        return n + 1
+    schedule(completions.pending, completions.stage, end, slot, completions.station, 0)
+    return n
+
+
+@passed
+def occupy(station: Any, free: Any, end: int) -> None:
+    """Make the server that is free first busy until `end`; it takes its place from the back."""
+    place = station.first
+    station.first = place + 1 if place + 1 < len(free) else 0
+    while place != station.first:
+        before = (place if place > 0 else len(free)) - 1
+        if free[before] <= end:
+            break
+        free[place] = free[before]
+        place = before
+    free[place] = end
 
 
 @passed

@@ -14,29 +14,38 @@ import numpy as np
 
 from sim.world.agents import kinds, state
 from sim.world.agents.kernels.lanes import book_through
-from sim.world.agents.kernels.requests import draw_ways, gateway_of, link_delay, lose, verdict
-from sim.world.agents.kernels.stations import Completions, arrive, refused, start_waiting
-from sim.world.agents.kinds import NEVER, PPM
-from sim.world.agents.state import DELAY, LOSS
-from sim.world.kernels.shared import (
-    AHEAD_TOO,
-    BLOCK,
+from sim.world.agents.kernels.requests import gateway_of, lose, lose_refused
+from sim.world.agents.kernels.stations import Completions, serve, weigh
+from sim.world.agents.kernels.ways import draw, enter, over_links
+from sim.world.agents.kinds import MESSAGE, PPM
+from sim.world.kernels.events import (
+    AHEAD,
+    KEY_END,
+    NOTE_SHIFT,
+    NOTES,
     SLOT,
     TIME_SHIFT,
-    ask_ahead,
-    give_back,
-    inlined,
-    mix64,
+    ask_for_next,
+    copy_due,
+    due_at,
     order_keys,
-    passed,
-    prefetch,
-    scaled64,
     schedule,
-    slot_soon,
     take_by_station,
     take_due,
-    take_free,
 )
+from sim.world.kernels.shared import (
+    BLOCK,
+    NEAR,
+    apart,
+    choose,
+    inlined,
+    mix64,
+    prefetch,
+    prefetch_near,
+    scaled64,
+    seldom,
+)
+from sim.world.kernels.slots import give_back, list_free, take_listed
 
 NS_BITS = 8_000_000_000
 """Nanoseconds in a second times bits in a byte."""
@@ -50,7 +59,7 @@ def wire_bytes(message: Any, kind_rows: Any) -> int:
     return (body + PPM - 1) // PPM + kind.signature_bytes
 
 
-@passed
+@apart
 def entry_of(plane: Any, gateway: int, host: int, attempt: int) -> int:
     """Return where a message from `gateway` enters the region of its receiver's gateway, `host`.
 
@@ -70,182 +79,218 @@ def entry_of(plane: Any, gateway: int, host: int, attempt: int) -> int:
     return int(near[first % own])
 
 
-@inlined
-def ask_for_batch(plane: Any, gateway: int, slot: int) -> None:
-    """Prefetch the batch that a message will soon join, or the row of a new one."""
-    message = plane.messages.row[slot]
-    batch = plane.pairs[0, gateway, gateway_of(message)]
-    if batch < 0:
-        batch = plane.batches.free[max(plane.batches.left[0] - AHEAD_TOO, 0)]
-    prefetch(plane.batches.row, batch)
+@apart
+def locate_pass(plane: Any, t0: int, t1: int) -> None:
+    """Move on messages whose question is answered: to the egress of their gateway, or into a batch
+    and over the uplink."""
+    nodes, first = len(plane.down), 0
+    take_by_station(plane.pending, state.RESOLVED, plane.messages.row, t0, t1, nodes, plane.order)
+    size = resume(plane, 0, t0, t1)
+    for node in range(nodes):
+        old = take_open(plane, node, first, size)
+        first += old
+        list_free(
+            plane.batches, plane.order.first[node + 1] - plane.order.first[node], plane.opened[old:]
+        )
+        send_off(plane, 0, node, old, locate(plane, node, old, t0), t0, t1)
 
 
-@inlined
-def ask_for_members(plane: Any, batch: int) -> None:
-    """Prefetch the messages that a batch's row names."""
-    batch_row = plane.batches.row[batch]
-    for k in range(min(batch_row.count, state.MEMBERS)):
-        prefetch(plane.messages.row, batch_row.members[k])
-
-
-@inlined
-def join_batch(plane: Any, slot: int, gateway: int, t: int, n: int) -> int:
-    """Add a message at `gateway` to the open batch for its next hop; see `put_in_batch`."""
-    message = plane.messages.row[slot]
-    host = gateway_of(message)
-    if plane.constants[0].relays:
-        host = entry_of(plane, gateway, host, message.attempt)
-    return put_in_batch(plane, 0, slot, gateway, host, t, n)
-
-
-@inlined
-def put_in_batch(plane: Any, leg: int, slot: int, gateway: int, host: int, t: int, n: int) -> int:
-    """Add a message to the open batch from `gateway` to `host`, opening or closing as due.
-
-    A batch that opens becomes the last of the first `n` of `opened`; returns how many there are.
-    One whose age is up stays there: `send_off` closes it.
-    """
-    message, constants = plane.messages.row[slot], plane.constants[0]
-    batch = plane.pairs[leg, gateway, host]
-    if batch < 0 or plane.batches.row[batch].opened_ns + constants.batch_age_ns < t:
-        batch = take_free(plane.batches)
-        plane.pairs[leg, gateway, host] = batch
-        batch_row = plane.batches.row[batch]
-        batch_row.ident = message.ident
-        batch_row.attempt = message.attempt
-        batch_row.opened_ns = t
-        batch_row.arrival_ns = NEVER
-        batch_row.gateway = gateway
-        batch_row.host = host
-        batch_row.leg = leg
-        plane.opened[n] = batch
-        n += 1
-        # Not read back from the row: a processor waits for what was just written in other widths.
-        count, size, others = np.int64(0), constants.batch_header_bytes, np.int64(-1)
-    else:
-        batch_row = plane.batches.row[batch]
-        count, size = np.int64(batch_row.count), np.int64(batch_row.size_bytes)
-        others = np.int64(batch_row.others)
-    if count < state.MEMBERS:
-        batch_row.members[count] = slot
-    else:
-        message.following = others
-        others = np.int64(slot)
-    count += 1
-    size += wire_bytes(message, plane.kinds)
-    batch_row.count = count
-    batch_row.size_bytes = size
-    batch_row.others = others
-    if count >= constants.batch_count or size >= constants.batch_bytes:
-        batch_row.arrival_ns = t
-        plane.pairs[leg, gateway, host] = -1
+@apart
+def locate(plane: Any, node: int, n: int, t0: int) -> int:
+    """Do so at one gateway, up to the batches; `n` and the result as in `put_in_batch`."""
+    row, order, relays = plane.messages.row, plane.order, plane.constants[0].relays
+    low, high = order.first[node], order.first[node + 1]
+    ask_for_next(row, order, node)
+    for i in range(low, high):
+        prefetch_near(row, order.keys[min(i + NEAR, high - 1)] & SLOT)
+        key = order.keys[i]
+        slot, t = key & SLOT, t0 + (key >> TIME_SHIFT)
+        message = row[slot]
+        host = np.int64(gateway_of(message))
+        if message.kind != MESSAGE:
+            schedule(plane.pending, state.EGRESS, t, slot, node, 0)
+        elif (key >> NOTE_SHIFT) & NOTES == 0:
+            lose(plane, slot, t, kinds.UNKNOWN_TARGET)
+        elif host == node:
+            # A stale answer: this very gateway was the agent's, and knows that it moved.
+            lose(plane, slot, t, kinds.MOVED)
+        else:
+            if relays:
+                host = entry_of(plane, node, host, message.attempt)
+            n = put_in_batch(plane, slot, host, t, n)
     return n
 
 
-@passed
-def keep_open(pending: Any, stage: int, places: Any) -> int:
-    """Take a leg's open batches out of their stage, into `places`; return how many.
+@inlined
+def put_in_batch(plane: Any, slot: int, host: int, t: int, n: int) -> int:
+    """Add a message to the open batch of the gateway in hand for `host`; open or close as due.
 
-    They lie there gateway by gateway, oldest first, as `send_off` put them.
+    `opened` has `n` batches, and free rows behind them; returns how many batches it has then.
+    About every second message opens one, so no branch depends on that.
     """
+    message, constants, filling = plane.messages.row[slot], plane.constants[0], plane.filling[host]
+    fresh = filling.closes_ns < t
+    batch, count = choose(fresh, plane.opened[n], filling.batch), choose(fresh, 0, filling.count)
+    closes_ns = choose(fresh, t + constants.batch_age_ns, filling.closes_ns)
+    size = choose(fresh, constants.batch_header_bytes, filling.size_bytes)
+    size += wire_bytes(message, plane.kinds)
+    filling.closes_ns, filling.batch = closes_ns, batch
+    filling.count, filling.size_bytes = count + 1, size
+    if count + 1 >= constants.batch_count or size >= constants.batch_bytes:
+        filling.closes_ns, closes_ns = 0, t
+    batch_row = plane.batches.row[batch]
+    batch_row.arrival_ns, batch_row.host = closes_ns, host
+    batch_row.count, batch_row.size_bytes = count + 1, size
+    if count < state.MEMBERS:
+        batch_row.members[count] = slot
+    else:
+        message.following = batch_row.others
+        batch_row.others = slot
+    return int(n + fresh)
+
+
+@apart
+def resume(plane: Any, leg: int, t0: int, t1: int) -> int:
+    """Send the batches of a leg whose way over an uplink began before this slice; move the open
+    ones to `order.places`, and return how many those are.
+
+    They lie gateway by gateway, oldest first, as `send_off` put them.
+    """
+    pending, keys, stage = plane.pending, plane.keys, state.OPEN + leg * state.LEG
+    for i in range(take_due(pending, state.UPLINKED + leg * state.LEG, t0, t1, keys)):
+        depart_all(plane, leg, plane.batches.row[keys[i] & SLOT].gateway, keys[i : i + 1], t0)
     size = pending.size[stage]
     for i in range(size):
-        places[i] = pending.due[stage, i].slot
+        plane.order.places[i] = pending.due[stage, i].slot
     pending.size[stage] = 0
     return int(size)
 
 
-@inlined
-def take_open(row: Any, opened: Any, places: Any, node: int, first: int, size: int) -> int:
-    """Begin `opened` with a gateway's open batches, the next of `keep_open`; return how many."""
-    n = 0
+@apart
+def take_open(plane: Any, node: int, first: int, size: int) -> int:
+    """Begin `opened` with a gateway's open batches, the next of `resume`; return how many."""
+    row, places, n = plane.batches.row, plane.order.places, 0
     while first + n < size and row[places[first + n]].gateway == node:
-        opened[n] = places[first + n]
+        prefetch(row, places[min(first + n + 2 * AHEAD, size - 1)])
+        batch = plane.opened[n] = places[first + n]
+        filling = plane.filling[row[batch].host]
+        filling.closes_ns, filling.batch = row[batch].arrival_ns, batch
+        filling.count, filling.size_bytes = row[batch].count, row[batch].size_bytes
         n += 1
     return n
 
 
-@passed
-def send_off(plane: Any, leg: int, node: int, n: int, t0: int, t1: int) -> None:
-    """Close those of a gateway's first `n` batches in `opened` that are full or of age; take them
-    over its uplink and put them on the wire."""
-    pending, row, keys = plane.pending, plane.batches.row, plane.opened
-    constants = plane.constants[0]
-    bps = constants.relay_uplink_bps if leg else constants.uplink_bps
-    # A division takes as long as all else here: most rates need none.
-    whole = NS_BITS // bps if NS_BITS % bps == 0 else 0
-    closed = 0
-    for i in range(n):
-        batch = keys[i]
-        batch_row = row[batch]
-        t = min(batch_row.arrival_ns, batch_row.opened_ns + constants.batch_age_ns)
-        if t > t1:
-            schedule(pending, state.OPEN + leg * state.LEG, t, batch, node, 0)
-            continue
-        if plane.pairs[leg, node, batch_row.host] == batch:
-            plane.pairs[leg, node, batch_row.host] = -1
-        if whole:
-            batch_row.work_ns = np.int64(batch_row.size_bytes) * whole
-        else:
-            batch_row.work_ns = (np.int64(batch_row.size_bytes) * NS_BITS + bps - 1) // bps
-        keys[closed] = ((t - t0) << TIME_SHIFT) | batch
-        closed += 1
-    order_keys(keys, 0, closed, row)
-    uplink, stage = plane.relay_uplink if leg else plane.uplink, state.UPLINKED + leg * state.LEG
-    station, free, down = uplink.state[node], uplink.free_ns[node], plane.down[node]
-    completions = Completions(plane.keys, pending, stage, node, t0, t1)
-    n = 0
-    for i in range(closed):
-        batch, t = keys[i] & SLOT, t0 + (keys[i] >> TIME_SHIFT)
-        n = arrive(station, free, row, batch, t, down, completions, n)
-        if n < 0:
-            n = refused(n)
-            lose_batch(plane, batch, t, kinds.GATEWAY_DOWN if down else kinds.UPLINK_FULL)
-    n = start_waiting(station, free, row, t1, completions, n)
-    depart_all(plane, leg, n, t0)
-
-
-@passed
-def depart_all(plane: Any, leg: int, n: int, t0: int) -> None:
-    """Put the first `n` of `ends` on the wire."""
-    keys, row, metered = plane.keys, plane.batches.row, plane.constants[0].metered
-    draw = plane.draw[0]
-    loss = draw.relay_loss if leg else draw.transit_loss
-    delay = draw.relay_delay if leg else draw.transit_delay
-    for low in range(0, n, BLOCK):
-        count = min(BLOCK, n - low)
-        draw_ways(plane, row, keys, low, count, loss, delay)
-        for j in range(count):
-            batch, t = keys[low + j] & SLOT, t0 + (keys[low + j] >> TIME_SHIFT)
-            if metered:
-                book_through(plane.use, state.UP, row[batch].gateway, row[batch], t, t0)
-            depart(plane, batch, t, j)
+@inlined
+def wire_ns(size_bytes: int, bps: int, whole: int) -> int:
+    """Return how long a link takes for a batch. `whole`: what `ns_per_byte` says of its rate."""
+    if whole:
+        return int(np.int64(size_bytes) * whole)
+    return int((np.int64(size_bytes) * NS_BITS + bps - 1) // bps)
 
 
 @inlined
-def over_downlink(plane: Any, leg: int, node: int, count: int, t0: int, t1: int) -> int:
-    """Take a leg's batches, `count` of all nodes in `order`, over the downlink of `node`.
+def ns_per_byte(bps: int) -> int:
+    """Return the time of a byte if it is whole, else 0: a division takes as long as a stage."""
+    return NS_BITS // bps if NS_BITS % bps == 0 else 0
+
+
+@apart
+def send_off(plane: Any, leg: int, node: int, old: int, n: int, t0: int, t1: int) -> None:
+    """Close those of a gateway's first `n` batches in `opened` that are full or of age; take them
+    over its uplink and put them on the wire. The first `old` were opened in earlier slices."""
+    pending, row, keys = plane.pending, plane.batches.row, plane.opened
+    bps = plane.constants[0].relay_uplink_bps if leg else plane.constants[0].uplink_bps
+    whole, closed = ns_per_byte(bps), 0
+    take_listed(plane.batches, keys[max(n - 1, 0)], n - old)
+    for batch in keys[old:n]:
+        batch_row = row[batch]
+        message = plane.messages.row[batch_row.members[0]]
+        batch_row.ident, batch_row.attempt = message.ident, message.attempt
+        batch_row.gateway, batch_row.leg = node, leg
+    for batch in keys[:n]:
+        batch_row = row[batch]
+        t = batch_row.arrival_ns
+        plane.filling[batch_row.host].closes_ns = 0
+        if t > t1:
+            schedule(pending, state.OPEN + leg * state.LEG, t, batch, node, 0)
+        else:
+            batch_row.work_ns = wire_ns(batch_row.size_bytes, bps, whole)
+            keys[closed] = ((t - t0) << TIME_SHIFT) | batch
+            closed += 1
+    order_keys(keys, 0, closed, row)
+    uplink, stage = plane.relay_uplink if leg else plane.uplink, state.UPLINKED + leg * state.LEG
+    ends, down = (
+        Completions(plane.keys, plane.block.slot, pending, stage, state.REFUSED, node, t0, t1),
+        plane.down[node],
+    )
+    n = serve(uplink.state[node], uplink.free_ns[node], row, keys[:closed], down, ends, 0)
+    lose_refused_batches(plane, kinds.GATEWAY_DOWN if down else kinds.UPLINK_FULL)
+    depart_all(plane, leg, node, plane.keys[:n], t0)
+
+
+@apart
+def depart_all(plane: Any, leg: int, node: int, keys: Any, t0: int) -> None:
+    """Put batches on the wire that are through a gateway's uplink, as their links then are."""
+    row, block, constants, draws = plane.batches.row, plane.block, plane.constants[0], plane.draw[0]
+    up_bps = constants.relay_uplink_bps if leg else constants.uplink_bps
+    bps = constants.relay_downlink_bps if leg else constants.downlink_bps
+    if constants.metered or constants.counts_batches:
+        book_departures(plane, keys, t0)
+    for low in range(0, len(keys), BLOCK):
+        count = min(BLOCK, len(keys) - low)
+        for j in range(count):
+            batch_row = row[keys[low + j] & SLOT]
+            enter(block, j, batch_row, batch_row.host)
+            if bps != up_bps:
+                batch_row.work_ns = wire_ns(batch_row.size_bytes, bps, 0)
+        loss = draws.relay_loss if leg else draws.transit_loss
+        draw(block, count, loss, draws.relay_delay if leg else draws.transit_delay)
+        over_links(plane.links, block, node, count)
+        for j in range(count):
+            batch, t, delay = (
+                keys[low + j] & SLOT,
+                t0 + (keys[low + j] >> TIME_SHIFT),
+                block.delay[j],
+            )
+            if delay < 0:
+                blocked = delay == state.BLOCKED
+                lose_batch(plane, batch, t, kinds.LINK_BLOCKED if blocked else kinds.LINK_LOSS)
+            else:
+                stage = state.WIRE + leg * state.LEG
+                schedule(plane.pending, stage, t + delay, batch, block.to[j], 0)
+
+
+@apart
+def book_departures(plane: Any, keys: Any, t0: int) -> None:
+    """Book the bits of batches that are through an uplink, and count them, where that is asked."""
+    constants, region = plane.constants[0], plane.links.region
+    for key in keys:
+        batch_row, t = plane.batches.row[key & SLOT], t0 + (key >> TIME_SHIFT)
+        if constants.metered:
+            book_through(plane.use, state.UP, batch_row.gateway, batch_row, t, t0)
+        if constants.counts_batches:
+            here, there = region[batch_row.gateway], region[batch_row.host]
+            plane.counts.batches[batch_row.leg, here, there, 0] += 1
+            plane.counts.batches[batch_row.leg, here, there, 1] += batch_row.count
+            plane.counts.batches[batch_row.leg, here, there, 2] += batch_row.size_bytes
+
+
+@apart
+def over_downlink(plane: Any, leg: int, node: int, t0: int, t1: int) -> int:
+    """Take a leg's batches, which are in `order`, over the downlink of `node`.
 
     Fills `opened` with when which came out, oldest first; returns how many.
     """
-    pending, row, order = plane.pending, plane.batches.row, plane.order
-    downlink, stage = (
-        plane.relay_downlink if leg else plane.downlink,
-        state.DOWNLINKED + leg * state.LEG,
-    )
-    station, free, down = downlink.state[node], downlink.free_ns[node], plane.down[node]
-    completions = Completions(plane.opened, pending, stage, node, t0, t1)
-    n = 0
-    for i in range(order.first[node], order.first[node + 1]):
-        ask_ahead(row, order.keys, i, count)
-        prefetch(row[slot_soon(order.keys, i, count)].members, state.MEMBERS - 1)
-        batch, t = order.keys[i] & SLOT, t0 + (order.keys[i] >> TIME_SHIFT)
-        ask_for_members(plane, batch)
-        n = arrive(station, free, row, batch, t, down, completions, n)
-        if n < 0:
-            n = refused(n)
-            lose_batch(plane, batch, t, kinds.GATEWAY_DOWN if down else kinds.DOWNLINK_FULL)
-    n = start_waiting(station, free, row, t1, completions, n)
+    pending, row, down = plane.pending, plane.batches.row, plane.down[node]
+    ask_for_next(row, plane.order, node)
+    downlink = plane.relay_downlink if leg else plane.downlink
+    stage, jobs = state.DOWNLINKED + leg * state.LEG, plane.order.keys[due_at(plane.order, node)]
+    if plane.constants[0].metered:
+        for key in jobs:
+            row[key & SLOT].arrival_ns = t0 + (key >> TIME_SHIFT)
+    ends = Completions(plane.opened, plane.block.slot, pending, stage, state.REFUSED, node, t0, t1)
+    n = serve(downlink.state[node], downlink.free_ns[node], row, jobs, down, ends, 0)
+    lose_refused_batches(plane, kinds.GATEWAY_DOWN if down else kinds.DOWNLINK_FULL)
     if plane.constants[0].metered:
         for j in range(n):
             t = t0 + (plane.opened[j] >> TIME_SHIFT)
@@ -253,7 +298,7 @@ def over_downlink(plane: Any, leg: int, node: int, count: int, t0: int, t1: int)
     return int(n)
 
 
-@passed
+@apart
 def come_out(plane: Any, leg: int, t0: int, t1: int) -> None:
     """Unpack the batches whose way over a downlink began before this slice."""
     n = take_due(plane.pending, state.DOWNLINKED + leg * state.LEG, t0, t1, plane.keys)
@@ -265,160 +310,111 @@ def come_out(plane: Any, leg: int, t0: int, t1: int) -> None:
         unpack(plane, batch, t)
 
 
-@passed
+@apart
 def entry_pass(plane: Any, t0: int, t1: int) -> None:
     """Take batches over the downlinks of the gateways where messages enter a region."""
     nodes = len(plane.down)
-    count = take_by_station(
-        plane.pending, state.WIRE, plane.batches.row, t0, t1, nodes, plane.order
-    )
+    take_by_station(plane.pending, state.WIRE, plane.batches.row, t0, t1, nodes, plane.order)
     come_out(plane, 0, t0, t1)
     for node in range(nodes):
-        n = over_downlink(plane, 0, node, count, t0, t1)
+        n = over_downlink(plane, 0, node, t0, t1)
         for j in range(n):
             unpack(plane, plane.opened[j] & SLOT, t0 + (plane.opened[j] >> TIME_SHIFT))
 
 
-@inlined
-def unpack_all(plane: Any, node: int, n: int) -> int:
+@apart
+def unpack_all(plane: Any, node: int, n: int, keys: Any) -> int:
     """Unpack the first `n` batches of `opened`, all at their last gateway.
 
-    Fills `ends` with who arrives there when, `carried` included, in order of service; returns how
-    many.
+    Fills `keys` with who arrives there when, `carried` included, by time; returns how many.
     """
-    rows, row, keys, others = plane.messages.row, plane.batches.row, plane.keys, plane.carried.keys
-    other, last = plane.carried.first[node], plane.carried.first[node + 1]
-    for i in range(last, plane.carried.first[min(node + 2, len(plane.down))]):
-        prefetch(rows, others[i] & SLOT)
-    arrived = 0
-    for j in range(n):
-        ask_for_members(plane, slot_soon(plane.opened, j, n))
-        batch, at = plane.opened[j] & SLOT, plane.opened[j] >> TIME_SHIFT
-        while other < last and others[other] >> TIME_SHIFT < at:
+    rows, others = plane.messages.row, plane.carried.keys[due_at(plane.carried, node)]
+    arrived = other = 0
+    for key in plane.opened[:n]:
+        while other < len(others) and others[other] < key:
             keys[arrived] = others[other]
             arrived += 1
             other += 1
-        first = arrived
-        while other < last and others[other] >> TIME_SHIFT == at:
-            keys[arrived] = others[other]
-            arrived += 1
-            other += 1
-        batch_row = row[batch]
-        for i in range(min(batch_row.count, state.MEMBERS)):
-            keys[arrived] = (at << TIME_SHIFT) | batch_row.members[i]
-            arrived += 1
-        slot = batch_row.others
-        while slot >= 0:
-            keys[arrived] = (at << TIME_SHIFT) | slot
-            arrived += 1
-            slot = rows[slot].following
-        give_back(plane.batches, batch)
-        if arrived - first > 1:
-            order_keys(keys, first, arrived, rows)
-    while other < last:
-        keys[arrived] = others[other]
+        batch_row, at = plane.batches.row[key & SLOT], key & ~KEY_END
+        count = int(batch_row.count)
+        # As many as most batches have, whether this one does or not: no branch.
+        for i in range(state.FIRST_MEMBERS):
+            keys[arrived + i] = at | batch_row.members[i]
+        if count > state.FIRST_MEMBERS:
+            list_members(rows, batch_row, keys[arrived:], at)
+        arrived += count
+        give_back(plane.batches, key & SLOT)
+    for key in others[other:]:
+        keys[arrived] = key
         arrived += 1
-        other += 1
     return int(arrived)
 
 
-@inlined
+@apart
+def list_members(rows: Any, batch_row: Any, keys: Any, at: int) -> None:
+    """Fill `keys` with the messages of a batch, each at the time of the key `at`."""
+    for i in range(min(batch_row.count, state.MEMBERS)):
+        keys[i] = at | batch_row.members[i]
+    slot = batch_row.others
+    for i in range(state.MEMBERS, batch_row.count):
+        keys[i] = at | slot
+        slot = rows[slot].following
+
+
+@apart
 def unpack(plane: Any, batch: int, t: int) -> None:
     """Schedule the messages of a batch at the egress of its host, or at its workers for relays."""
-    batch_row, relays = plane.batches.row[batch], plane.constants[0].relays
-    for i in range(min(batch_row.count, state.MEMBERS)):
-        hand_over(plane.messages.row, plane.pending, batch_row, batch_row.members[i], relays, t)
-    slot = batch_row.others
-    while slot >= 0:
-        following = plane.messages.row[slot].following
-        hand_over(plane.messages.row, plane.pending, batch_row, slot, relays, t)
-        slot = following
+    batch_row, rows = plane.batches.row[batch], plane.messages.row
+    relays = plane.constants[0].relays and batch_row.leg == 0
+    list_members(rows, batch_row, plane.members, 0)
+    for slot in plane.members[: batch_row.count]:
+        onward = relays and gateway_of(rows[slot]) != batch_row.host
+        stage = state.RELAYING if onward else state.EGRESS
+        schedule(plane.pending, stage, t, slot, batch_row.host, 0)
     give_back(plane.batches, batch)
 
 
-@inlined
-def hand_over(row: Any, pending: Any, batch_row: Any, slot: int, relays: int, t: int) -> None:
-    """Schedule one message of a batch. Where nobody relays its row need not be touched."""
-    stage = state.EGRESS
-    if relays and batch_row.leg == 0:
-        message = row[slot]
-        stage = state.EGRESS if gateway_of(message) == batch_row.host else state.RELAYING
-    schedule(pending, stage, t, slot, batch_row.host, 0)
-
-
-@inlined
-def depart(plane: Any, batch: int, t: int, j: int) -> None:
-    """Put a batch on the wire at `t`, as its link then is; `j`: its place in the block of draws."""
-    batch_row, constants = plane.batches.row[batch], plane.constants[0]
-    if constants.counts_batches:
-        here, there = plane.links.region[batch_row.gateway], plane.links.region[batch_row.host]
-        plane.counts.batches[batch_row.leg, here, there, 0] += 1
-        plane.counts.batches[batch_row.leg, here, there, 1] += batch_row.count
-        plane.counts.batches[batch_row.leg, here, there, 2] += batch_row.size_bytes
-    passes = verdict(plane.links, batch_row.gateway, batch_row.host, plane.drawn[LOSS, j])
-    if passes != 0:
-        reason = kinds.LINK_LOSS if passes == 1 else kinds.LINK_BLOCKED
-        lose_batch(plane, batch, t, reason)
-        return
-    before, bps = constants.uplink_bps, constants.downlink_bps
-    if batch_row.leg:
-        before, bps = constants.relay_uplink_bps, constants.relay_downlink_bps
-    # A division takes long: what the uplink took is known.
-    if bps != before:
-        batch_row.work_ns = (np.int64(batch_row.size_bytes) * NS_BITS + bps - 1) // bps
-    due = t + link_delay(plane.links, batch_row.gateway, batch_row.host, plane.drawn[DELAY, j])
-    schedule(plane.pending, state.WIRE + batch_row.leg * state.LEG, due, batch, batch_row.host, 0)
-
-
-@passed
+@apart
 def relay_pass(plane: Any, t0: int, t1: int) -> None:
     """Serve messages where they enter a region, and put them into batches inside it."""
     constants, pending, row = plane.constants[0], plane.pending, plane.messages.row
-    order, carried = plane.order, plane.carried
-    nodes = len(plane.down)
-    count = take_by_station(pending, state.RELAYING, row, t0, t1, nodes, order)
-    take_by_station(pending, state.RELAYED, row, t0, t1, nodes, carried)
-    depart_all(plane, 1, take_due(pending, state.UPLINKED + state.LEG, t0, t1, plane.keys), t0)
-    first, size, places = 0, keep_open(pending, state.OPEN + state.LEG, order.places), order.places
+    nodes, keys, first = len(plane.down), plane.keys, 0
+    take_by_station(pending, state.RELAYING, row, t0, t1, nodes, plane.order)
+    take_by_station(pending, state.RELAYED, row, t0, t1, nodes, plane.carried)
+    size = resume(plane, 1, t0, t1)
     for node in range(nodes):
-        n = 0
-        for i in range(carried.first[node], carried.first[node + 1]):
-            plane.keys[n] = carried.keys[i]
-            n += 1
-        station, free = plane.relay.state[node], plane.relay.free_ns[node]
-        completions = Completions(plane.keys, pending, state.RELAYED, node, t0, t1)
-        for i in range(order.first[node], order.first[node + 1]):
-            ask_ahead(row, order.keys, i, count)
-            slot, t = order.keys[i] & SLOT, t0 + (order.keys[i] >> TIME_SHIFT)
-            message = row[slot]
-            message.work_ns = (
-                constants.relay_work_ns + constants.relay_per_kib_ns * message.size_bytes // 1024
-            )
-            n = arrive(station, free, row, slot, t, plane.down[node], completions, n)
-            if n < 0:
-                n = refused(n)
-                lose(plane, slot, t, kinds.GATEWAY_DOWN if plane.down[node] else kinds.RELAY_FULL)
-        n = start_waiting(station, free, row, t1, completions, n)
-        order_keys(plane.keys, 0, n, row)
-        batches = take_open(plane.batches.row, plane.opened, places, node, first, size)
-        first += batches
-        for j in range(n):
-            message = row[plane.keys[j] & SLOT]
-            host = gateway_of(message)
-            t = t0 + (plane.keys[j] >> TIME_SHIFT)
-            batches = put_in_batch(plane, 1, plane.keys[j] & SLOT, node, host, t, batches)
-        send_off(plane, 1, node, batches, t0, t1)
+        jobs, down = plane.order.keys[due_at(plane.order, node)], plane.down[node]
+        n = copy_due(plane.carried, node, keys)
+        weigh(row, jobs, constants.relay_work_ns, constants.relay_per_kib_ns)
+        ends = Completions(
+            keys, plane.block.slot, pending, state.RELAYED, state.REFUSED, node, t0, t1
+        )
+        n = serve(plane.relay.state[node], plane.relay.free_ns[node], row, jobs, down, ends, n)
+        lose_refused(plane, kinds.GATEWAY_DOWN if down else kinds.RELAY_FULL)
+        order_keys(keys, 0, n, row)
+        batches = old = take_open(plane, node, first, size)
+        first += old
+        list_free(plane.batches, n, plane.opened[old:])
+        for key in keys[:n]:
+            host = np.int64(gateway_of(row[key & SLOT]))
+            batches = put_in_batch(plane, key & SLOT, host, t0 + (key >> TIME_SHIFT), batches)
+        send_off(plane, 1, node, old, batches, t0, t1)
 
 
-@passed
+@apart
+def lose_refused_batches(plane: Any, reason: int) -> None:
+    """Lose the batches that a link has refused."""
+    pending = plane.pending
+    for event in pending.due[state.REFUSED, : pending.size[state.REFUSED]]:
+        lose_batch(plane, event.slot, event.time_ns, reason)
+    pending.size[state.REFUSED] = 0
+
+
+@seldom
 def lose_batch(plane: Any, batch: int, t: int, reason: int) -> None:
     """Lose all messages of a batch."""
     batch_row = plane.batches.row[batch]
-    for i in range(min(batch_row.count, state.MEMBERS)):
-        lose(plane, batch_row.members[i], t, reason)
-    slot = batch_row.others
-    while slot >= 0:
-        following = plane.messages.row[slot].following
+    list_members(plane.messages.row, batch_row, plane.members, 0)
+    for slot in plane.members[: batch_row.count]:
         lose(plane, slot, t, reason)
-        slot = following
     give_back(plane.batches, batch)

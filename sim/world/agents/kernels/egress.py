@@ -1,0 +1,158 @@
+"""From the last gateway to an agent: unpacked, served, then delivered, stored or lost.
+
+Must not know: how messages came into batches.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+import numpy as np
+
+from sim.world.agents import kinds, state
+from sim.world.agents.kernels.outcomes import deliver_all
+from sim.world.agents.kernels.requests import dated_ns, lose, lose_refused, online_at
+from sim.world.agents.kernels.shelf import store
+from sim.world.agents.kernels.stations import Completions, serve, weigh
+from sim.world.agents.kernels.transit import come_out, over_downlink, unpack_all
+from sim.world.agents.kernels.ways import draw, enter, over_last_miles
+from sim.world.agents.kinds import MESSAGE
+from sim.world.kernels.events import (
+    SLOT,
+    TIME_SHIFT,
+    ask_for_next,
+    ask_near,
+    copy_due,
+    due_at,
+    schedule,
+    schedule_if,
+    take_by_station,
+    take_due,
+)
+from sim.world.kernels.shared import BLOCK, apart, inlined, prefetch
+from sim.world.kernels.slots import list_free, take_listed
+
+
+@apart
+def arrival_pass(plane: Any, t0: int, t1: int) -> None:
+    """Take batches over the downlink of their last gateway; serve messages there, and what else
+    comes to its egress; then deliver, store or refuse them."""
+    constants, pending, row = plane.constants[0], plane.pending, plane.messages.row
+    nodes, leg = len(plane.down), 1 if constants.relays else 0
+    count = take_due(pending, state.LAST_MILE, t0, t1, plane.keys)
+    for low in range(-BLOCK, count, BLOCK):
+        for key in plane.keys[low + BLOCK : min(low + 2 * BLOCK, count)]:
+            prefetch(row, key & SLOT)
+        deliver_all(plane, plane.keys[max(low, 0) : min(low + BLOCK, count)], t0)
+    come_out(plane, leg, t0, t1)
+    take_by_station(pending, state.EGRESS, row, t0, t1, nodes, plane.carried)
+    wire = state.WIRE + leg * state.LEG
+    take_by_station(pending, wire, plane.batches.row, t0, t1, nodes, plane.order)
+    unpacked = plane.unpacked
+    for node in range(nodes):
+        first, n = unpacked.first[node], over_downlink(plane, leg, node, t0, t1)
+        unpacked.first[node + 1] = first + unpack_all(plane, node, n, unpacked.keys[first:])
+    take_by_station(pending, state.EGRESSED, row, t0, t1, nodes, plane.carried)
+    for node in range(nodes):
+        ask_for_next(row, unpacked, node)
+        jobs, n = unpacked.keys[due_at(unpacked, node)], copy_due(plane.carried, node, plane.keys)
+        weigh(row, jobs, constants.egress_work_ns, constants.egress_per_kib_ns)
+        station, free, down = plane.egress.state[node], plane.egress.free_ns[node], plane.down[node]
+        ends = Completions(
+            plane.keys, plane.block.slot, pending, state.EGRESSED, state.REFUSED, node, t0, t1
+        )
+        n = serve(station, free, row, jobs, down, ends, n)
+        lose_refused(plane, kinds.GATEWAY_DOWN if down else kinds.EGRESS_FULL)
+        for low in range(0, n, BLOCK):
+            count = meet_receivers(plane, node, plane.keys[low : min(low + BLOCK, n)], t0)
+            last_miles(plane, count, t0, t1)
+    store_pass(plane, t0, t1)
+
+
+@inlined
+def receiver_of(message: Any) -> int:
+    """Return the agent that a message, or the answer to a request, is for."""
+    return int(message.target if message.kind == MESSAGE else message.source)
+
+
+@apart
+def meet_receivers(plane: Any, node: int, keys: Any, t0: int) -> int:
+    """Make a block of the messages that leave egress and find their receivers; return how many."""
+    block, row, dated = plane.block, plane.messages.row, dated_ns(plane)
+    count = unknown = 0
+    for i, key in enumerate(keys):
+        ask_near(row, keys, i)
+        message = row[key & SLOT]
+        known = np.int64(message.receiver)
+        if known == state.UNKNOWN or message.created_ns <= dated:
+            prefetch(plane.contacts, receiver_of(message))
+            block.asks[unknown] = key
+            unknown += 1
+        elif known == state.AWAY:
+            message.station = node
+            schedule(plane.pending, state.STORING, t0 + (key >> TIME_SHIFT), key & SLOT, 0, 0)
+        else:
+            block.key[count] = key
+            enter(block, count, message, known)
+            count += 1
+    for key in block.asks[:unknown]:
+        row[key & SLOT].station = node
+        known = access_now(plane, key & SLOT, t0 + (key >> TIME_SHIFT))
+        block.key[count] = key
+        enter(block, count, row[key & SLOT], known)
+        count += known >= 0
+    return count
+
+
+@apart
+def last_miles(plane: Any, count: int, t0: int, t1: int) -> None:
+    """Send the block's messages over their receivers' access links."""
+    block, arrived = plane.block, 0
+    draw(block, count, plane.draw[0].last_loss, plane.draw[0].last_delay)
+    over_last_miles(plane, count)
+    for j in range(count):
+        key, delay = block.key[j], block.delay[j]
+        if delay < 0:
+            lose(plane, key & SLOT, t0 + (key >> TIME_SHIFT), kinds.ACCESS_LOSS)
+            continue
+        t = t0 + (key >> TIME_SHIFT) + delay
+        schedule_if(plane.pending, state.LAST_MILE, t, key & SLOT, 0, 0, t > t1)
+        block.key[arrived] = (min(t, t1) - t0) << TIME_SHIFT | key & SLOT
+        arrived += t <= t1
+    deliver_all(plane, block.key[:arrived], t0)
+
+
+@apart
+def access_now(plane: Any, slot: int, t: int) -> int:
+    """Return the access class of a message's receiver; -1, and see to the message, if it's gone."""
+    message = plane.messages.row[slot]
+    index = receiver_of(message)
+    agent = plane.contacts[index]
+    moves = plane.constants[0].re_home and message.kind == MESSAGE
+    if moves and message.station != agent.home and message.station != agent.secondary:
+        lose(plane, slot, t, kinds.MOVED)
+    elif online_at(plane, index, t):
+        return int(agent.access)
+    elif message.kind == MESSAGE:
+        schedule(plane.pending, state.STORING, t, slot, 0, 0)
+    else:
+        lose(plane, slot, t, kinds.REQUESTER_OFFLINE)
+    return -1
+
+
+@apart
+def store_pass(plane: Any, t0: int, t1: int) -> None:
+    """Store what met an offline receiver, in the order of its services' ends."""
+    keys, row, places = plane.order.keys, plane.messages.row, plane.block.slot
+    for event in plane.pending.due[state.STORING, : plane.pending.size[state.STORING]]:
+        prefetch(row, event.slot)
+    count = take_by_station(plane.pending, state.STORING, row, t0, t1, 1, plane.order)
+    for low in range(-BLOCK, count, BLOCK):
+        for key in keys[low + BLOCK : min(low + 2 * BLOCK, count)]:
+            prefetch(plane.people, row[key & SLOT].target)
+        ended = keys[max(low, 0) : min(low + BLOCK, count)]
+        list_free(plane.shelf, len(ended), places)
+        stored = 0
+        for key in ended:
+            stored += store(plane, key & SLOT, t0 + (key >> TIME_SHIFT), places[stored])
+        take_listed(plane.shelf, places[max(stored - 1, 0)], stored)

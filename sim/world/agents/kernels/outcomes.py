@@ -1,0 +1,188 @@
+"""How messages end, and what is counted of it: sums, latencies, samples.
+
+Must not know: stages, how sums become rows.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+import numpy as np
+
+from sim.world.agents import kinds, state
+from sim.world.agents.kinds import GRID_NS, PPM
+from sim.world.agents.tables import BUCKETS
+from sim.world.kernels.events import AHEAD, SLOT, TIME_SHIFT, schedule
+from sim.world.kernels.shared import (
+    BLOCK,
+    apart,
+    compiled,
+    inlined,
+    interpolate64,
+    mix64,
+    passed,
+    prefetch,
+    scaled64,
+    seldom,
+)
+from sim.world.kernels.slots import give_back
+from sim.world.latency_buckets import SUB_BITS, bucket_of
+
+SUBS = 1 << SUB_BITS
+OCTAVES = BUCKETS >> SUB_BITS
+_bucket_of = inlined(bucket_of)
+
+
+@inlined
+def bucket64(value: int) -> int:
+    """Return the bucket of a latency; those beyond the last octave share the last bucket."""
+    return min(_bucket_of(value), BUCKETS - 1)
+
+
+@inlined
+def flow_of(counts: Any, kind: int, source: int, target: int) -> int:
+    """Return the place of (kind, source region, target region) in the sums."""
+    regions = counts.lookups.shape[1]
+    return int((np.int64(kind) * regions + np.int64(source)) * regions + np.int64(target))
+
+
+@passed
+def count_message(plane: Any, message: Any, column: int) -> None:
+    """Count a message in the running second."""
+    flow = flow_of(plane.counts, message.kind, message.source_region, message.target_region)
+    sums = plane.counts.traffic[column, flow]
+    sums.messages += 1
+    sums.size_bytes += message.size_bytes
+
+
+@apart
+def count_flows(counts: Any, column: int, block: Any, count: int) -> None:
+    """Do so for the block's first `count`, by their flows and sizes."""
+    for j in range(count):
+        sums, size = counts.traffic[column, block.flow[j]], block.size_bytes[j]
+        sums.messages += 1
+        sums.size_bytes += size
+
+
+@apart
+def count_latencies(histogram: Any, block: Any, count: int) -> None:
+    """Count the block's first `count` latencies, each in its flow: later, with many others."""
+    if histogram.waiting[0] + count > len(histogram.places):
+        count_waiting(histogram)
+    flows, places = len(histogram.met) // OCTAVES, histogram.places[histogram.waiting[0] :]
+    for j in range(count):
+        bucket = bucket64(block.took_ns[j])
+        octave = (bucket >> SUB_BITS) * flows + block.flow[j]
+        places[j] = (octave << SUB_BITS) + (bucket & (SUBS - 1))
+    histogram.waiting[0] += count
+
+
+@compiled
+def count_waiting(histogram: Any) -> None:
+    """Count the latencies that wait for it."""
+    places, waiting = histogram.places, histogram.waiting[0]
+    for j in range(waiting):
+        prefetch(histogram.buckets, places[min(j + AHEAD, waiting - 1)])
+        histogram.buckets[places[j]] += 1
+        histogram.met[places[j] >> SUB_BITS] = 1
+    histogram.waiting[0] = 0
+
+
+@apart
+def deliver_all(plane: Any, keys: Any, t0: int) -> None:
+    """End messages that arrive, at their keys' times after `t0`. Their rows are free after this."""
+    block, row = plane.block, plane.messages.row
+    for low in range(0, len(keys), BLOCK):
+        count, idents = min(BLOCK, len(keys) - low), 0
+        for j in range(count):
+            key = keys[low + j]
+            message = row[key & SLOT]
+            block.ident[j] = message.ident
+            block.took_ns[j] = t0 + (key >> TIME_SHIFT) - message.created_ns
+            here, there = message.source_region, message.target_region
+            block.flow[j] = flow_of(plane.counts, message.kind, here, there)
+            block.size_bytes[j] = message.size_bytes
+            give_back(plane.messages, key & SLOT)
+        count_flows(plane.counts, state.DELIVERED_COLUMN, block, count)
+        count_latencies(plane.counts.latency, block, count)
+        sample, least = plane.draw[0].sample, PPM
+        for j in range(count):
+            idents |= block.ident[j]
+            block.loss[j] = scaled64(mix64(sample, block.ident[j], 0), PPM)
+            least = min(least, block.loss[j])
+        ppm = plane.constants[0].sample_ppm
+        if least < ppm or idents & kinds.LOOP_ID_BIT:
+            for j in range(count):
+                if block.loss[j] < ppm or block.ident[j] & kinds.LOOP_ID_BIT:
+                    key = keys[low + j]
+                    ended(plane, row[key & SLOT], t0 + (key >> TIME_SHIFT), kinds.DELIVERED)
+
+
+@apart
+def drop(plane: Any, slot: int, t: int, reason: int) -> None:
+    """End a message that does not arrive. Its row is free after this."""
+    message = plane.messages.row[slot]
+    count_message(plane, message, state.DROPPED_COLUMN + reason)
+    ended(plane, message, t, reason)
+    give_back(plane.messages, slot)
+
+
+@apart
+def ended(plane: Any, message: Any, t: int, outcome: int) -> None:
+    """Keep a message that has ended if it is of the sample; let a closed loop go on."""
+    counts = plane.counts
+    ppm = plane.constants[0].sample_ppm
+    if ppm > 0 and scaled64(mix64(plane.draw[0].sample, message.ident, 0), PPM) < ppm:
+        sample = counts.samples[counts.sampled[0]]
+        counts.sampled[0] += 1
+        sample[0] = message.ident
+        sample[1] = message.kind
+        sample[2] = message.source
+        sample[3] = message.target
+        sample[4] = message.source_region
+        sample[5] = message.target_region
+        sample[6] = message.created_ns
+        sample[7] = t
+        sample[8] = outcome
+        sample[9] = message.attempt + 1
+        sample[10] = message.size_bytes
+    if message.ident & kinds.LOOP_ID_BIT:
+        think(plane, message.source, t)
+
+
+@seldom
+def think(plane: Any, agent: int, t: int) -> None:
+    """Schedule the next transaction of a closed-loop agent that begins to think at `t`."""
+    row = plane.people[agent]
+    number = int(row.sequence)
+    row.sequence = number + 1
+    wait = interpolate64(plane.think_table, mix64(plane.draw[0].think, agent, number)) * 1000
+    schedule(plane.thinkers, 0, t + max(GRID_NS, wait), agent, 0, 0)
+
+
+@compiled
+def take_latencies(histogram: Any, regions: int, met: Any, rows: Any) -> int:
+    """Move the buckets that are not empty to the columns of `rows`; return how many.
+
+    `met`: the octaves of `histogram.met`, counted flow by flow. `rows`: (.., kind, source, target,
+    bucket, count), with room for all their buckets.
+    """
+    n, flows = 0, len(histogram.met) // OCTAVES
+    for each in met:
+        place = each % OCTAVES * flows + each // OCTAVES << SUB_BITS
+        prefetch(histogram.buckets, place)
+        prefetch(histogram.buckets, place + SUBS - 1)
+    for each in met:
+        flow, octave, first = each // OCTAVES, each % OCTAVES, n
+        histogram.met[octave * flows + flow] = 0
+        place = octave * flows + flow << SUB_BITS
+        for sub in range(SUBS):
+            count = histogram.buckets[place + sub]
+            histogram.buckets[place + sub] = 0
+            rows[4, n], rows[5, n] = (octave << SUB_BITS) + sub, count
+            n += count > 0
+        pair, target = divmod(flow, regions)
+        kind, source = divmod(pair, regions)
+        for i in range(first, n):
+            rows[1, i], rows[2, i], rows[3, i] = kind, source, target
+    return n

@@ -1,0 +1,127 @@
+"""Tables whose rows are taken and given back, lowest slot first.
+
+Rows that are taken one after the other then lie one after the other, where memory is five times as
+fast as at random. No result may depend on which slot a row has.
+Must not know: what rows hold.
+"""
+
+from __future__ import annotations
+
+from typing import Any, NamedTuple
+
+import numpy as np
+from numpy.typing import NDArray
+
+from sim.world.chance import I64, U64
+from sim.world.kernels.shared import aligned_rows, apart, inlined, leading_zeros, prefetch
+
+CURSOR, USED, REACH = range(3)
+"""Of `Table.marks`: the word where the search for a free slot begins, how many rows are taken, and
+how many words ever had one: nothing has touched the memory of the rows beyond."""
+WORD = 64
+_ONE, _FULL = np.uint64(1), np.uint64((1 << WORD) - 1)
+
+
+class Table(NamedTuple):
+    """Rows in use and free."""
+
+    row: Any
+    taken: U64
+    """A bit a row."""
+    marks: I64
+
+
+def empty_table(dtype: np.dtype[Any], capacity: int, touched: int = 0) -> Table:
+    """Return a table none of whose rows was ever used.
+
+    The first `touched` are written to, so that their memory is found now: what building a world
+    gave back is still at hand, and later a page costs up to twenty times as much.
+    """
+    words = capacity // WORD + 1
+    row = aligned_rows(dtype, words * WORD)
+    row[:touched] = np.zeros((), dtype=dtype)
+    return Table(row, np.zeros(words, dtype=np.uint64), np.array([0, 0, 1], dtype=np.int64))
+
+
+def rows_used(table: Table) -> int:
+    """Return how many rows are taken."""
+    return table.marks.item(USED)
+
+
+def in_use(table: Table) -> NDArray[np.bool_]:
+    """Return for each row up to the last that was ever taken, and a few more, whether it is."""
+    words = table.taken[: table.marks[REACH]].astype("<u8", copy=False)
+    return np.unpackbits(words.view(np.uint8), bitorder="little").view(np.bool_)
+
+
+def grown(table: Table, room: int) -> Table:
+    """Return the table with more than `room` free rows; old rows keep their slots."""
+    wanted = rows_used(table) + room
+    if wanted < len(table.row):
+        return table
+    longer = empty_table(table.row.dtype, max(len(table.row) * 2, wanted))
+    words = int(table.marks[REACH])
+    longer.row[: words * WORD] = table.row[: words * WORD]
+    longer.taken[:words] = table.taken[:words]
+    return longer._replace(marks=table.marks)
+
+
+@inlined
+def rewind(table: Any) -> None:
+    """Take the lowest free slots next: else the rows in use wander through the whole table."""
+    table.marks[CURSOR] = 0
+
+
+@inlined
+def lowest_zero(bits: Any) -> int:
+    """Return the place of the lowest bit of a word that is not set."""
+    return int(WORD - 1 - leading_zeros(~bits & (bits + _ONE)))
+
+
+@apart
+def take_free(table: Any) -> int:
+    """Take a free slot; the caller has made room."""
+    word = table.marks[CURSOR]
+    while table.taken[word] == _FULL:
+        word = word + 1 if word + 1 < len(table.taken) else 0
+    table.marks[CURSOR] = word
+    slot = word * WORD + lowest_zero(table.taken[word])
+    take_listed(table, slot, 1)
+    return int(slot)
+
+
+@apart
+def list_free(table: Any, count: int, slots: Any) -> None:
+    """Begin `slots` with the next `count` free ones, and up to `WORD` more; prefetch their rows.
+
+    The caller has made room, and neither takes nor gives back any before `take_listed`.
+    """
+    word, n = table.marks[CURSOR], 0
+    while n < count:
+        if word == len(table.taken):
+            word = n = table.marks[CURSOR] = 0
+        bits = table.taken[word]
+        while bits != _FULL:
+            slots[n] = slot = word * WORD + lowest_zero(bits)
+            prefetch(table.row, slot)
+            bits |= bits + _ONE
+            n += 1
+        word += 1
+
+
+@inlined
+def take_listed(table: Any, last: int, count: int) -> None:
+    """Take the first `count` slots of `list_free`, of which `last` is the last; none if 0."""
+    if count > 0:
+        word = last >> 6
+        table.taken[table.marks[CURSOR] : word] = _FULL
+        table.taken[word] |= _FULL >> np.uint64(WORD - 1 - (last & (WORD - 1)))
+        table.marks[CURSOR], table.marks[REACH] = word, max(table.marks[REACH], word + 1)
+        table.marks[USED] += count
+
+
+@inlined
+def give_back(table: Any, slot: int) -> None:
+    """Free a slot. Its row stays as it is until it is taken again."""
+    table.taken[slot >> 6] ^= _ONE << np.uint64(slot & (WORD - 1))
+    table.marks[USED] -= 1

@@ -1,0 +1,46 @@
+"""Tables of rows: the lowest free slots are taken, and none twice."""
+
+import numpy as np
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from sim.world.kernels import slots
+from sim.world.kernels.compiler import whole
+
+ROW = np.dtype([("value", np.int64)])
+
+
+@whole(_nrt=False)
+def turn(table, leaving, rewinds, listed, count, taken):
+    for slot in leaving:
+        slots.give_back(table, slot)
+    if rewinds:
+        slots.rewind(table)
+    slots.list_free(table, listed, taken)
+    slots.take_listed(table, taken[max(count - 1, 0)], count)
+    taken[count] = slots.take_free(table)
+
+
+@settings(max_examples=100, derandomize=True, deadline=None, database=None)
+@given(
+    st.lists(
+        st.tuples(st.integers(1, 5), st.booleans(), st.integers(0, 200), st.integers(0, 70)),
+        max_size=12,
+    )
+)
+def test_a_table_is_a_set_of_slots(turns):
+    table, used = slots.empty_table(ROW, 10), set()
+    for every, rewinds, count, spare in turns:
+        table = slots.grown(table, count + spare + 1)
+        leaving = sorted(used)[::every]
+        used -= set(leaving)
+        room = np.zeros(count + spare + slots.WORD + 1, np.int64)
+        turn(table, np.array(leaving, np.int64), rewinds, count + spare, count, room)
+        taken, free = room[: count + 1].tolist(), sorted(set(range(len(table.row))) - used)
+        assert len(set(taken) & set(free)) == count + 1
+        assert not rewinds or taken == free[: count + 1]
+        used |= set(taken)
+        table.row["value"][taken] = taken
+        assert np.flatnonzero(slots.in_use(table)).tolist() == sorted(used)
+        assert slots.rows_used(table) == len(used)
+        assert table.row["value"][sorted(used)].tolist() == sorted(used)

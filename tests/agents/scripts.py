@@ -52,7 +52,7 @@ def run_script(
 
     `slices_ns`: advance in steps of this length; 0: from one entry of the script to the next.
     `ahead`: promise that no fault comes before the next one in the script.
-    `thread`: let one solve up to that fault, or to the end of the second, as the engine does.
+    `thread`: let one solve up to that fault, or to the end of the next second, as the engine does.
     """
     answers: list[Any] = []
     now = 0
@@ -67,12 +67,14 @@ def run_script(
             step_ns = min(target_ns, now + slices_ns) if slices_ns else target_ns
             if case.parameters.metered or thread:
                 step_ns = min(step_ns, (now // GRID_NS + 1) * GRID_NS)
-            if thread and plane.now_ns == now and now % GRID_NS == 0 and not plane.is_ahead:
-                plane.solve_ahead(min(later, (now // SECOND_NS + 1) * SECOND_NS))
+            if thread and plane.now_ns == now and now % GRID_NS == 0:
+                plane.solve_ahead(min(later, (now // SECOND_NS + 2) * SECOND_NS))
             now = step_ns
             plane.advance(now, horizon)
             if case.parameters.metered and now % GRID_NS == 0:
                 answers.append(lend(plane, case, now))
+            if thread and now % SECOND_NS == 0:
+                assert plane.counters().conserved()
 
     for time_ns, what in case.script:
         to(time_ns)

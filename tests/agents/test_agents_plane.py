@@ -327,6 +327,24 @@ def test_impossible_planes_are_refused(changed: dict[str, Any], words: str) -> N
         basic(**changed)
 
 
+def test_a_thread_that_is_seconds_ahead_hands_out_each_second_as_it_ended() -> None:
+    def seconds(ahead_ns: int) -> list[Any]:
+        source, told = AgentPlane(bench_parameters(10_000), bench_network(), Chance(1, 0)), []
+        source.solve_ahead(ahead_ns)
+        for now_ns in range(SECOND // 2, 4 * SECOND + 1, SECOND // 2):
+            source.advance(now_ns)
+            assert source.is_ahead == (now_ns < ahead_ns)
+            source.commit(source.new_refs(0, now_ns), now_ns)
+            if now_ns % SECOND == 0:
+                told.append((rows(source.drain(final=True)), source.counters()))
+        return told
+
+    alone = seconds(0)
+    assert all(sums.conserved() for _, sums in alone)
+    assert alone[-1][1].delivered[kinds.TRANSACTION] > 100
+    assert seconds(4 * SECOND) == alone
+
+
 def test_faults_on_what_is_not_there_are_refused() -> None:
     source = plane()
     source.advance(SECOND)

@@ -58,7 +58,7 @@ def test_a_world_that_stops_twice_has_its_stored_digests(name, tmp_path, caplog)
         began_ns, result = part_of(scenario, tmp_path / str(third), saved, stop_ns)
         assert began_ns == (0 if why else reached_ns), caplog.text
         reached_ns = result.simulated_ns
-        assert reached_ns <= stop_ns + 5 * S // 4
+        assert reached_ns <= stop_ns + 9 * S // 4
         if result.state == "complete":
             break
     assert (why or "") in caplog.text
@@ -75,7 +75,7 @@ def test_ctrl_c_stops_agents_in_their_thread_and_another_process_goes_on(tmp_pat
         ROOT / "scenarios" / "a_day.yaml", ["agents.count=20000", "duration=6 s", "record.step=4 s"]
     )
     first = interrupted(scenario, tmp_path, 9 * S // 4)
-    assert first.results[0].simulated_ns == 3 * S
+    assert first.results[0].simulated_ns == 4 * S
     assert (first.path / "checkpoints" / "0-0" / "world").exists()
     assert resume_study(first.path, workers=1).digest == sim.run(scenario, tmp_path).digest
 

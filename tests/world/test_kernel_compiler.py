@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pickle
 from typing import Any, NamedTuple
 
 import numpy as np
@@ -116,3 +117,12 @@ def test_no_index_counts_from_an_arrays_end() -> None:
     assert values.tolist() == [0, 1, 7]
     with pytest.raises(IndexError):
         write(values.reshape(1, 3), -1)
+
+
+def test_a_copy_of_a_tuple_by_address_has_addresses_of_its_own() -> None:
+    state = fresh()
+    assert count(state, 1) == 9
+    copied, changed = pickle.loads(pickle.dumps(state)), state._replace(step=100)
+    assert count(copied, 1) == 12
+    assert count(changed, 1) == 109
+    assert (copied.counts.up[0], state.counts.up[0]) == (6, 103)

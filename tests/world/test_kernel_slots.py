@@ -1,5 +1,7 @@
 """Tables of rows: the lowest free slots are taken, and none twice."""
 
+import pickle
+
 import numpy as np
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -44,3 +46,14 @@ def test_a_table_is_a_set_of_slots(turns):
         assert np.flatnonzero(slots.in_use(table)).tolist() == sorted(used)
         assert slots.rows_used(table) == len(used)
         assert table.row["value"][sorted(used)].tolist() == sorted(used)
+
+
+def test_a_pickled_table_leaves_out_the_rows_never_used():
+    table, room = slots.empty_table(ROW, 1 << 20), np.zeros(200, np.int64)
+    turn(table, room[:0], True, 99, 99, room)
+    table.row["value"][:100] = 7
+    data = pickle.dumps(table)
+    again = pickle.loads(data)
+    assert len(data) < 5_000
+    assert (len(again.row), slots.rows_used(again)) == (len(table.row), 100)
+    assert again.row["value"][:128][slots.in_use(again)].tolist() == [7] * 100

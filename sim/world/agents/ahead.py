@@ -36,7 +36,7 @@ class WorkAhead:
         self._drawing = Lock()
         self._thread = ThreadPoolExecutor(1, "agents")
         self._submitted: deque[Future[I64]] = deque()
-        self._solving: list[Future[None]] = []
+        self._solving: deque[Future[None]] = deque()
         self._idling: Future[None] | None = None
         self._round = 0
         """Rises when the thread is to stop drawing."""
@@ -71,17 +71,19 @@ class WorkAhead:
 
     def submitted(self) -> I64:
         """Wait for the first half of the next cell; return what that did."""
-        return self._result(self._submitted.popleft())
+        self.wait_for_next()
+        return self._submitted.popleft().result()
 
-    @property
-    def is_solving(self) -> bool:
-        """Whether the thread was given cells, and nobody has waited for their end."""
-        return bool(self._solving)
+    def wait_for_next(self) -> None:
+        """Wait for the first half of the next cell; raise what went wrong up to there."""
+        self._result(self._submitted[0])
+        while self._solving and self._solving[0].done():
+            self._solving.popleft().result()
 
     def join(self) -> None:
         """Wait until all cells are solved."""
         while self._solving:
-            self._result(self._solving.pop(0))
+            self._result(self._solving.popleft())
 
     def _result(self, work: Future[T]) -> T:
         while not work.done() and self._draw_next():

@@ -5,21 +5,28 @@ Owns: how sums become rows and totals. Must not know: how messages are solved.
 
 from __future__ import annotations
 
-from typing import Any
+from collections import deque
+from typing import Any, TypeAlias
 
 import numpy as np
 from numpy.typing import NDArray
 
 from sim.world.agents import tables
-from sim.world.agents.kernels.outcomes import OCTAVES, SUBS, count_waiting, take_latencies
-from sim.world.agents.kernels.stations import sums_of
+from sim.world.agents.kernels.outcomes import SUBS
+from sim.world.agents.kernels.stations import SUMS
+from sim.world.agents.kernels.sums import (
+    count_running,
+    list_entries,
+    list_octaves,
+    take_entries,
+    take_latencies,
+)
 from sim.world.agents.kinds import KINDS, REASONS, STATIONS
 from sim.world.agents.state import (
     DELIVERED_COLUMN,
     DROPPED_COLUMN,
     OFFERED_COLUMN,
     RETRIED_COLUMN,
-    RETURNS,
     TRAFFIC_COLUMNS,
     Histogram,
     PlaneState,
@@ -27,7 +34,6 @@ from sim.world.agents.state import (
 )
 from sim.world.agents.tables import Counters, Drained
 from sim.world.chance import I64
-from sim.world.kernels.slots import in_use
 
 _REASONS = np.arange(1, len(REASONS) + 1)
 _OUTCOME = np.repeat(np.arange(len(tables.OUTCOMES)), [1, 1, 1, len(REASONS), len(REASONS)])
@@ -35,102 +41,118 @@ _REASON = np.concatenate(([0, 0, 0], _REASONS, _REASONS))
 """By column of `TrafficCounts.traffic`."""
 
 
+Rows: TypeAlias = dict[str, I64]
+"""Of one second, by table: int64[columns, rows]. Traffic has a column of its sums in place of
+outcome and reason."""
+
+
 class TrafficRows:
-    """Rows not yet handed out, and totals since the start."""
+    """Rows not yet handed out, and totals since the start. One thread may close, another take."""
 
     def __init__(self, state: PlaneState) -> None:
-        self.second = 0
-        """The second that is being summed."""
-        self.lost_writes = np.zeros(len(state.down), dtype=np.int64)
-        """Acknowledged writes lost by node, up to the last second that was closed."""
+        self._dht = bool(state.constants[0]["dht"])
+        self._query_bytes = int(state.constants[0]["query_bytes"])
+        self._lost_writes = np.zeros(len(state.down), dtype=np.int64)
         self._totals = np.zeros((len(KINDS), TRAFFIC_COLUMNS), dtype=np.int64)
-        self._rows: tuple[list[I64], ...] = tuple([] for _ in Drained._fields)
-        """By table: int64[columns, rows] of each second."""
+        self._closed: deque[tuple[int, Rows]] = deque()
 
     def close_second(self, state: PlaneState, second: int) -> None:
         """Turn the sums of `second` into rows and start again from zero."""
         if second < 0:
             return
-        counts = state.counts
-        traffic, latency, stations, samples, lookups, answered, events, batches = self._rows
-        regions = counts.lookups.shape[1]
-        latency.append(self._met(counts.latency, regions, second))
-        (column, kind, source, target), sums = _taken(_by_flow(counts.traffic, regions))
-        np.add.at(self._totals, (kind, column), sums[0])
-        outcome, reason = _OUTCOME[column], _REASON[column]
-        traffic.append(_rows(second, kind, source, target, outcome, reason, *sums))
+        counts, regions = state.counts, state.counts.lookups.shape[1]
+        rows, stations = message_rows(counts, second, self._totals), []
         for place, name in enumerate(STATIONS):
-            served = sums_of(getattr(state, name))
-            busy, sums = _taken(served, np.any(served, axis=1))
-            stations.append(_rows(second, place, *busy, *sums))
-        count = int(counts.sampled[0])
-        samples.append(counts.samples[:count].T.copy())
-        counts.sampled[0] = 0
-        _sum_lookups(counts, int(state.constants[0]["query_bytes"]))
-        asked, sums = _taken(counts.lookups)
-        lookups.append(_rows(second, *asked, *sums))
-        answered.append(self._met(counts.answers, regions, second))
-        self.lost_writes += counts.registry[:, tables.LOST_WRITE, 0]
-        event, sums = _taken(counts.registry)
-        events.append(_rows(second, *event, *sums))
-        sent, sums = _taken(counts.batches)
-        batches.append(_rows(second, *sent, *sums))
-        self.second = second + 1
+            words = np.asarray(getattr(state, name).state).view(np.int64)
+            stations.append(_taken(words.reshape(1, len(state.down), -1), second, SUMS))
+            stations[-1][1] = place
+        rows["stations"] = np.concatenate(stations, axis=1)
+        self._lost_writes += counts.registry[:, tables.LOST_WRITE, 0]
+        rows["lookup_latency"] = _met(counts.answers, regions, second)
+        rows["registry"] = _taken(counts.registry, second)
+        rows["batches"] = _taken(counts.batches, second)
+        rows["lookups"] = _taken(
+            counts.lookups if self._dht else _by_flow(counts.asked, regions), second
+        )
+        self._closed.append((second, rows))
 
-    def _met(self, histogram: Histogram, regions: int, second: int) -> I64:
-        """Take the latencies of a second out of a histogram."""
-        count_waiting(histogram)
-        met = np.flatnonzero(histogram.met.view(np.bool_).reshape(OCTAVES, -1).T)
-        rows = np.empty((len(tables.LATENCY), len(met) * SUBS), dtype=np.int64)
-        rows = rows[:, : take_latencies(histogram, regions, met, rows)]
-        rows[0] = second
-        return rows
+    def take(self, before: int) -> list[Rows]:
+        """Hand out the rows of the closed seconds before one, and forget them."""
+        taken = []
+        while self._closed and self._closed[0][0] < before:
+            _, rows = self._closed.popleft()
+            if not self._dht:
+                rows["lookups"] = _as_lookups(rows["lookups"], self._query_bytes)
+            taken.append(rows)
+        return taken
 
-    def drain(self) -> Drained:
-        """Hand out the rows of closed seconds and forget them."""
-        rows, self._rows = self._rows, tuple([] for _ in Drained._fields)
-        return Drained(*map(_table, tables.COLUMNS, rows))
+    def lost_writes(self, state: PlaneState) -> I64:
+        """Return the acknowledged writes lost since the start, by node."""
+        return np.asarray(self._lost_writes + state.counts.registry[:, tables.LOST_WRITE, 0])
 
     def counters(self, state: PlaneState) -> Counters:
-        running = state.counts.traffic["messages"].reshape(TRAFFIC_COLUMNS, len(KINDS), -1)
-        sums = self._totals + running.sum(axis=2).T
-        offered, delivered = sums[:, OFFERED_COLUMN], sums[:, DELIVERED_COLUMN]
-        dropped = sums[:, DROPPED_COLUMN + 1 :].sum(axis=1)
-        stored = state.counts.kept
-        messages = state.messages
-        under_way = in_use(messages)
-        pending = state.pending
-        not_offered = pending.due[RETURNS, : int(pending.size[RETURNS])]["slot"]
-        under_way[not_offered] = False
-        kinds = messages.row["kind"][: len(under_way)]
-        live = np.bincount(kinds[under_way], minlength=len(KINDS))
+        """Return the sums since the start; what has a row is in flight."""
+        sums, in_flight = self._totals.copy(), np.zeros(len(KINDS), dtype=np.int64)
+        count_running(state, sums, in_flight)
         return Counters(
-            _ints(offered),
-            _ints(delivered),
-            _ints(stored),
-            _ints(live),
-            _ints(dropped),
+            _ints(sums[:, OFFERED_COLUMN]),
+            _ints(sums[:, DELIVERED_COLUMN]),
+            _ints(state.counts.kept),
+            _ints(in_flight),
+            _ints(sums[:, DROPPED_COLUMN + 1 :].sum(axis=1)),
             _ints(sums[:, DROPPED_COLUMN + 1 :].sum(axis=0)),
             int(sums[:, RETRIED_COLUMN + 1 : DROPPED_COLUMN + 1].sum()),
         )
 
     def memory_bytes(self) -> int:
-        return sum(part.nbytes for table in self._rows for part in table)
+        return sum(part.nbytes for _, rows in self._closed for part in rows.values())
 
 
-def _sum_lookups(counts: TrafficCounts, query_bytes: int) -> None:
-    """Enter what was asked without a DHT: a hop, a round, a call and a message for each question,
+def message_rows(counts: TrafficCounts, second: int, totals: I64) -> Rows:
+    """Take traffic, latencies and samples out of `counts`; add to `totals`, by kind and column."""
+    regions = counts.lookups.shape[1]
+    traffic = _taken(_by_flow(counts.traffic, regions), second)
+    np.add.at(totals, (traffic[2], traffic[1]), traffic[5])
+    samples = counts.samples[: counts.sampled.item()].T.copy()
+    counts.sampled[0] = 0
+    return {
+        "traffic": traffic,
+        "latency": _met(counts.latency, regions, second),
+        "samples": samples,
+    }
+
+
+def drained(seconds: list[Rows]) -> Drained:
+    """Return rows as tables."""
+    parts = {name: [rows[name] for rows in seconds if name in rows] for name in Drained._fields}
+    parts["traffic"] = [
+        np.stack((second, *flow, _OUTCOME[column], _REASON[column], messages, size))
+        for second, column, *flow, messages, size in parts["traffic"]
+    ]
+    return Drained(*map(_table, tables.COLUMNS, parts.values()))
+
+
+def _met(histogram: Histogram, regions: int, second: int) -> I64:
+    """Take the latencies of a second out of a histogram."""
+    places = np.empty(len(histogram.met), dtype=np.int32)
+    places = places[: list_octaves(histogram, places)]
+    rows = np.empty((len(tables.LATENCY), len(places) * SUBS), dtype=np.int64)
+    return rows[:, : take_latencies(histogram, places, second, regions, rows)]
+
+
+def _as_lookups(asked: I64, query_bytes: int) -> I64:
+    """Return what was asked without a DHT: a hop, a round, a call and a message for each question,
     but none where a gateway's own host answers."""
-    sums = counts.lookups[..., tables.ROUTE_FOUND, :]
-    asked = _by_flow(counts.asked, sums.shape[1])
-    sent = asked[..., 0] - asked[..., 1]
-    sums[..., tables.LOOKUP_SUMS.index("lookups")] += asked[..., 0]
-    for column in ("depth", "rounds", "rpcs", "messages"):
-        sums[..., tables.LOOKUP_SUMS.index(column)] += sent
-    sums[..., tables.LOOKUP_SUMS.index("bytes")] += sent * query_bytes
-    between = ~np.eye(sent.shape[1], dtype=np.bool_)
-    sums[..., tables.LOOKUP_SUMS.index("crossings")] += sent * between
-    asked[:] = 0
+    second, kind, source, target, questions, own = asked
+    sent, none = questions - own, np.zeros_like(own)
+    sums = dict.fromkeys(("depth", "rounds", "rpcs", "messages"), sent) | {
+        "lookups": questions,
+        "bytes": sent * query_bytes,
+        "crossings": sent * (source != target),
+        "timeouts": none,
+    }
+    flow = (second, kind, source, target, none + tables.ROUTE_FOUND)
+    return np.array((*flow, *map(sums.get, tables.LOOKUP_SUMS)))
 
 
 def _by_flow(sums: NDArray[Any], regions: int) -> I64:
@@ -138,25 +160,18 @@ def _by_flow(sums: NDArray[Any], regions: int) -> I64:
     return np.asarray(sums).view(np.int64).reshape(*sums.shape[:-1], -1, regions, regions, 2)
 
 
-def _taken(table: I64, met: NDArray[Any] | None = None) -> tuple[tuple[NDArray[np.intp], ...], I64]:
-    """Take what is not zero out of a table of sums, int64[.., sums].
+def _taken(table: I64, second: int, columns: range | None = None) -> I64:
+    """Take what is not zero out of a table of sums, int64[.., sums], as (second, indices, sums).
 
-    `met`: by entry, whether any sum is; if not given the first sum tells. Returns the entries'
-    indices, and int64[sums, entries].
+    `columns`: those that are sums; if not given all are, and the first tells whether any is set.
     """
-    flat = table.reshape(-1, table.shape[-1])
-    places = np.flatnonzero(flat[:, 0] if met is None else met)
-    sums = np.ascontiguousarray(flat[places].T)
-    flat[places] = 0
-    return np.unravel_index(places, table.shape[:-1]), sums
-
-
-def _rows(second: int, *columns: Any) -> I64:
-    count = max((len(c) for c in columns if isinstance(c, np.ndarray)), default=0)
-    table = np.empty((len(columns) + 1, count), dtype=np.int64)
-    for row, column in zip(table, (second, *columns), strict=True):
-        row[:] = column
-    return table
+    words, shape = table.reshape(-1, table.shape[-1]), np.array(table.shape[:-1])
+    first, count = (columns.start, len(columns)) if columns else (0, words.shape[1])
+    places = np.empty(len(words), dtype=np.int32)
+    places = places[: list_entries(words, first, count if columns else 1, places)]
+    rows = np.empty((1 + len(shape) + count, len(places)), dtype=np.int64)
+    take_entries(words, first, places, second, shape, rows)
+    return rows
 
 
 def _table(names: tuple[str, ...], parts: list[I64]) -> dict[str, I64]:

@@ -4,7 +4,7 @@ Numba's own `njit` would take twice as long for the agents' plane and give slowe
 different here, and what it brings (60 CPU-seconds of compiling become 25):
 
 - `Part`: what only kernels call gets no machine code of its own, only that of its callers.
-- `by_address`: a large named tuple is passed as one pointer instead of hundreds of values.
+- `by_address`: a large named tuple is laid out once, and passed as one pointer.
 - `UnsignedIndices`: no index counts from an array's end, which Numba would ask at each access.
 - Constants and narrow integers are passed as int64, so that there is one version of a function.
 

@@ -20,7 +20,7 @@ from sim.world.kernels.shared import (
     prefetch_near,
     records,
     seldom,
-    zeros,
+    sparse_zeros,
 )
 
 SLOT = (1 << 32) - 1
@@ -41,6 +41,7 @@ in one word, whose low end is that of a key."""
 KEY_END = (1 << 36) - 1
 
 _TURNS = 6
+"""So many exchanges put as many neighbours in order: few cells have more."""
 AHEAD = 64
 """How many turns of a loop ahead memory is asked for a row."""
 
@@ -67,7 +68,7 @@ class Order(NamedTuple):
 
 def empty_pending(count: int, capacity: int) -> Pending:
     """Return lists without events for `count` stages."""
-    due = records(zeros((count, capacity), DUE))
+    due = records(sparse_zeros((count, capacity), DUE))
     return Pending(due, np.zeros(count, dtype=np.int64))
 
 
@@ -75,7 +76,7 @@ def widened(pending: Pending, capacity: int) -> Pending:
     """Return the events with room for `capacity` a stage."""
     if pending.due.shape[1] >= capacity:
         return pending
-    due = records(zeros((len(pending.size), capacity), DUE))
+    due = records(sparse_zeros((len(pending.size), capacity), DUE))
     for stage, size in enumerate(pending.size.tolist()):
         due[stage, :size] = pending.due[stage, :size]
     return Pending(due, pending.size)
@@ -83,14 +84,10 @@ def widened(pending: Pending, capacity: int) -> Pending:
 
 def orders(stations: int, capacity: int, count: int) -> list[Order]:
     """Return room to order `capacity` events of each of `count` stages, by at most `stations`."""
-    places, cells = zeros(capacity + stations + 1, np.int32), zeros(capacity, np.int32)
-    loose = zeros(capacity, np.int64)
-    return [
-        Order(
-            zeros(capacity, np.int64), np.zeros(stations + 1, dtype=np.int64), places, cells, loose
-        )
-        for _ in range(count)
-    ]
+    places = sparse_zeros(capacity + stations + 1, np.int32)
+    cells, loose = sparse_zeros(capacity, np.int32), sparse_zeros(capacity, np.int64)
+    firsts = np.zeros((count, stations + 1), dtype=np.int64)
+    return [Order(sparse_zeros(capacity, np.int64), each, places, cells, loose) for each in firsts]
 
 
 @inlined

@@ -212,6 +212,12 @@ def zeros(shape: Any, dtype: Any) -> NDArray[Any]:
     return fresh_bytes(int(np.prod(shape)) * kind.itemsize).view(kind).reshape(shape)
 
 
+def sparse_zeros(shape: Any, dtype: Any) -> NDArray[Any]:
+    """The same on small pages, for room of which little is used: the rest takes no memory."""
+    kind = np.dtype(dtype)
+    return fresh_bytes(int(np.prod(shape)) * kind.itemsize, large=False).view(kind).reshape(shape)
+
+
 def aligned_rows(dtype: np.dtype[Any], count: int) -> NDArray[Any]:
     """Return `count` zero rows that start at a cache line, so that few of them straddle two."""
     size = dtype.itemsize

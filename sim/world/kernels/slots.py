@@ -30,6 +30,10 @@ class Table(NamedTuple):
     """A bit a row."""
     marks: I64
 
+    def __reduce__(self) -> tuple[Any, ...]:
+        """Leave out the rows that were never used."""
+        return _resized, (_reached(self), len(self.row) - 1)
+
 
 def empty_table(dtype: np.dtype[Any], capacity: int, touched: int = 0) -> Table:
     """Return a table none of whose rows was ever used.
@@ -59,11 +63,19 @@ def grown(table: Table, room: int) -> Table:
     wanted = rows_used(table) + room
     if wanted < len(table.row):
         return table
-    longer = empty_table(table.row.dtype, max(len(table.row) * 2, wanted))
-    words = int(table.marks[REACH])
-    longer.row[: words * WORD] = table.row[: words * WORD]
-    longer.taken[:words] = table.taken[:words]
-    return longer._replace(marks=table.marks)
+    return _resized(_reached(table), max(len(table.row) * 2, wanted))
+
+
+def _reached(table: Table) -> tuple[Any, U64, I64]:
+    words = table.marks.item(REACH)
+    return table.row[: words * WORD], table.taken[:words], table.marks
+
+
+def _resized(reached: tuple[Any, U64, I64], capacity: int) -> Table:
+    row, taken, marks = reached
+    table = empty_table(row.dtype, capacity)
+    table.row[: len(row)], table.taken[: len(taken)] = row, taken
+    return table._replace(marks=marks)
 
 
 @inlined

@@ -1,4 +1,4 @@
-"""The draws and the accesses to memory of the agents' plane, and nothing else: its limit.
+"""The draws and the accesses to memory of the agents' plane, and nothing else: its yardstick.
 
 A million agents, the messages of the main job, rows of the plane's own layout. Nothing is sorted,
 queued or decided, so the values mean nothing.

@@ -11,9 +11,9 @@ import numpy as np
 
 from sim.world.agents import kinds, state
 from sim.world.agents.kernels.outcomes import deliver_all
-from sim.world.agents.kernels.requests import dated_ns, lose, lose_refused, online_at
+from sim.world.agents.kernels.requests import completions, dated_ns, lose, lose_refused, online_at
 from sim.world.agents.kernels.shelf import store
-from sim.world.agents.kernels.stations import Completions, serve, weigh
+from sim.world.agents.kernels.stations import serve, weigh
 from sim.world.agents.kernels.transit import come_out, over_downlink, unpack_all
 from sim.world.agents.kernels.ways import draw, enter, over_last_miles
 from sim.world.agents.kinds import MESSAGE
@@ -40,6 +40,7 @@ def arrival_pass(plane: Any, t0: int, t1: int) -> None:
     constants, pending, row = plane.constants[0], plane.pending, plane.messages.row
     nodes, leg = len(plane.down), 1 if constants.relays else 0
     count = take_due(pending, state.LAST_MILE, t0, t1, plane.keys)
+    # Rows are asked for a block ahead.
     for low in range(-BLOCK, count, BLOCK):
         for key in plane.keys[low + BLOCK : min(low + 2 * BLOCK, count)]:
             prefetch(row, key & SLOT)
@@ -58,9 +59,7 @@ def arrival_pass(plane: Any, t0: int, t1: int) -> None:
         jobs, n = unpacked.keys[due_at(unpacked, node)], copy_due(plane.carried, node, plane.keys)
         weigh(row, jobs, constants.egress_work_ns, constants.egress_per_kib_ns)
         station, free, down = plane.egress.state[node], plane.egress.free_ns[node], plane.down[node]
-        ends = Completions(
-            plane.keys, plane.block.slot, pending, state.EGRESSED, state.REFUSED, node, t0, t1
-        )
+        ends = completions(plane, plane.keys, state.EGRESSED, node, t0, t1)
         n = serve(station, free, row, jobs, down, ends, n)
         lose_refused(plane, kinds.GATEWAY_DOWN if down else kinds.EGRESS_FULL)
         for low in range(0, n, BLOCK):
@@ -77,7 +76,10 @@ def receiver_of(message: Any) -> int:
 
 @apart
 def meet_receivers(plane: Any, node: int, keys: Any, t0: int) -> int:
-    """Make a block of the messages that leave egress and find their receivers; return how many."""
+    """Make a block of the messages that leave egress and find their receivers; return how many.
+
+    Those whose rows do not tell come last, when their receivers' contacts have been fetched.
+    """
     block, row, dated = plane.block, plane.messages.row, dated_ns(plane)
     count = unknown = 0
     for i, key in enumerate(keys):

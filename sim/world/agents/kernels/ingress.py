@@ -13,6 +13,7 @@ from sim.world.agents import kinds, state
 from sim.world.agents.kernels.outcomes import count_flows, count_message, drop, flow_of, think
 from sim.world.agents.kernels.requests import (
     addressee,
+    completions,
     dated_ns,
     gateway_of,
     leased_at,
@@ -24,7 +25,7 @@ from sim.world.agents.kernels.requests import (
     write_message,
 )
 from sim.world.agents.kernels.resolve import ask_all, consider_move, enter_asker, limited
-from sim.world.agents.kernels.stations import Completions, serve, weigh
+from sim.world.agents.kernels.stations import serve, weigh
 from sim.world.agents.kernels.ways import draw, enter, over_last_miles
 from sim.world.agents.kinds import GRID_NS, MESSAGE
 from sim.world.agents.population import LEASED, ONLINE, UNSURE
@@ -80,11 +81,8 @@ def offer_block(plane: Any, cell: Any, low: int, count: int, t0: int, t1: int) -
         prefetch(plane.contacts, cell.target[min(i + BLOCK, last)])
         t, kind, source, size = cell.time_ns[i], cell.kind[i], cell.source[i], cell.size_bytes[i]
         if t0 < t <= t1 and online_at(plane, source, t):
-            slot = block.slot[made]
-            message, known = (
-                plane.messages.row[slot],
-                known_of(other if kind == MESSAGE else sender),
-            )
+            slot, known = block.slot[made], known_of(other if kind == MESSAGE else sender)
+            message = plane.messages.row[slot]
             block.flow[made] = flow_of(plane.counts, kind, sender.region, other.region)
             block.size_bytes[made] = size
             write_message(message, block.ident[j], kind, source, cell.target[i], size, t)
@@ -175,9 +173,7 @@ def gateway_pass(plane: Any, t0: int, t1: int) -> None:
         jobs = plane.order.keys[due_at(plane.order, node)]
         jobs = jobs[: admit(plane, node, jobs, t0)]
         weigh(row, jobs, constants.ingress_work_ns, constants.ingress_per_kib_ns)
-        ends = Completions(
-            keys, plane.block.slot, pending, state.INGRESSED, state.REFUSED, node, t0, t1
-        )
+        ends = completions(plane, keys, state.INGRESSED, node, t0, t1)
         n = serve(plane.ingress.state[node], plane.ingress.free_ns[node], row, jobs, 0, ends, n)
         lose_refused(plane, kinds.INGRESS_FULL)
         order_keys(keys, 0, n, row)

@@ -16,7 +16,7 @@ from sim.world.kernels.events import AHEAD, SLOT, TIME_SHIFT, schedule
 from sim.world.kernels.shared import (
     BLOCK,
     apart,
-    compiled,
+    brief,
     inlined,
     interpolate64,
     mix64,
@@ -77,7 +77,7 @@ def count_latencies(histogram: Any, block: Any, count: int) -> None:
     histogram.waiting[0] += count
 
 
-@compiled
+@apart
 def count_waiting(histogram: Any) -> None:
     """Count the latencies that wait for it."""
     places, waiting = histogram.places, histogram.waiting[0]
@@ -91,7 +91,21 @@ def count_waiting(histogram: Any) -> None:
 @apart
 def deliver_all(plane: Any, keys: Any, t0: int) -> None:
     """End messages that arrive, at their keys' times after `t0`. Their rows are free after this."""
-    block, row = plane.block, plane.messages.row
+    count_delivered(plane, plane.messages.row, keys, t0)
+    free_messages(plane, keys)
+
+
+@brief
+def free_messages(plane: Any, keys: Any) -> None:
+    """Give back the rows of messages that have ended."""
+    for key in keys:
+        give_back(plane.messages, key & SLOT)
+
+
+@apart
+def count_delivered(plane: Any, row: Any, keys: Any, t0: int) -> None:
+    """Do all of `deliver_all` that only reads the messages' rows."""
+    block = plane.block
     for low in range(0, len(keys), BLOCK):
         count, idents = min(BLOCK, len(keys) - low), 0
         for j in range(count):
@@ -102,7 +116,6 @@ def deliver_all(plane: Any, keys: Any, t0: int) -> None:
             here, there = message.source_region, message.target_region
             block.flow[j] = flow_of(plane.counts, message.kind, here, there)
             block.size_bytes[j] = message.size_bytes
-            give_back(plane.messages, key & SLOT)
         count_flows(plane.counts, state.DELIVERED_COLUMN, block, count)
         count_latencies(plane.counts.latency, block, count)
         sample, least = plane.draw[0].sample, PPM
@@ -158,31 +171,3 @@ def think(plane: Any, agent: int, t: int) -> None:
     row.sequence = number + 1
     wait = interpolate64(plane.think_table, mix64(plane.draw[0].think, agent, number)) * 1000
     schedule(plane.thinkers, 0, t + max(GRID_NS, wait), agent, 0, 0)
-
-
-@compiled
-def take_latencies(histogram: Any, regions: int, met: Any, rows: Any) -> int:
-    """Move the buckets that are not empty to the columns of `rows`; return how many.
-
-    `met`: the octaves of `histogram.met`, counted flow by flow. `rows`: (.., kind, source, target,
-    bucket, count), with room for all their buckets.
-    """
-    n, flows = 0, len(histogram.met) // OCTAVES
-    for each in met:
-        place = each % OCTAVES * flows + each // OCTAVES << SUB_BITS
-        prefetch(histogram.buckets, place)
-        prefetch(histogram.buckets, place + SUBS - 1)
-    for each in met:
-        flow, octave, first = each // OCTAVES, each % OCTAVES, n
-        histogram.met[octave * flows + flow] = 0
-        place = octave * flows + flow << SUB_BITS
-        for sub in range(SUBS):
-            count = histogram.buckets[place + sub]
-            histogram.buckets[place + sub] = 0
-            rows[4, n], rows[5, n] = (octave << SUB_BITS) + sub, count
-            n += count > 0
-        pair, target = divmod(flow, regions)
-        kind, source = divmod(pair, regions)
-        for i in range(first, n):
-            rows[1, i], rows[2, i], rows[3, i] = kind, source, target
-    return n

@@ -11,7 +11,7 @@ import numpy as np
 
 from sim.world.agents import state
 from sim.world.agents.kernels.lanes import book_ahead
-from sim.world.agents.kernels.outcomes import deliver_all
+from sim.world.agents.kernels.outcomes import count_delivered
 from sim.world.agents.kernels.requests import lose
 from sim.world.agents.kernels.transit import NS_BITS, wire_bytes
 from sim.world.agents.kernels.ways import link_delay, verdict
@@ -246,25 +246,21 @@ def lose_open(plane: Any, batches: Any, node: int, now_ns: int) -> None:
 
 
 @compiled
-def commit_batches(plane: Any, batches: Any, order: Any, now_ns: int) -> None:
-    """End the transactions of closed batches: they are final. `order` has room for all.
+def commit_batches(desk: Any, row: Any, batches: Any, order: Any, now_ns: int) -> None:
+    """Count the transactions of closed batches as final; fill `order` with their slots.
 
     Their lists lie anywhere in memory, so all are walked at once, a step of each in turn.
     """
     count, most = len(batches), 0
     for i in range(count):
-        prefetch(plane.messages.row, batches[i, HEAD])
+        prefetch(row, batches[i, HEAD])
         most = max(most, batches[i, COUNT])
     for step in range(most):
         first = 0
         for i in range(count):
             if step < batches[i, COUNT]:
-                slot = (
-                    batches[i, HEAD]
-                    if step == 0
-                    else plane.messages.row[order[first + step - 1]].following
-                )
+                slot = batches[i, HEAD] if step == 0 else row[order[first + step - 1]].following
                 order[first + step] = slot
-                prefetch(plane.messages.row, slot)
+                prefetch(row, slot)
             first += batches[i, COUNT]
-    deliver_all(plane, order, now_ns)
+    count_delivered(desk, row, order, now_ns)

@@ -9,6 +9,7 @@ from __future__ import annotations
 from typing import Any
 
 from sim.world.agents import kinds, state
+from sim.world.agents.kernels.stations import Completions
 from sim.world.agents.population import LEASED, ONLINE, UNSURE, WRITTEN
 from sim.world.kernels.events import schedule
 from sim.world.kernels.shared import apart, choose, compiled, inlined, seldom
@@ -48,6 +49,12 @@ def lose(plane: Any, slot: int, t: int, reason: int) -> None:
     """End an attempt; `settle_pass` retries or drops the message."""
     plane.messages.row[slot].reason = reason
     schedule(plane.pending, state.LOST, t, slot, 0, 0)
+
+
+@inlined
+def completions(plane: Any, keys: Any, stage: int, node: int, t0: int, t1: int) -> Completions:
+    """Return where the services of a station at `node` end: in `keys`, or later at `stage`."""
+    return Completions(keys, plane.block.slot, plane.pending, stage, state.REFUSED, node, t0, t1)
 
 
 @apart

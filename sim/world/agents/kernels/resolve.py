@@ -26,8 +26,8 @@ from sim.world.agents.kernels.replicas import (
     row_of,
     wait_for_quorum,
 )
-from sim.world.agents.kernels.requests import leased_at, lose
-from sim.world.agents.kernels.stations import Completions, serve
+from sim.world.agents.kernels.requests import completions, leased_at, lose
+from sim.world.agents.kernels.stations import serve
 from sim.world.agents.kernels.ways import draw, enter, link_delay, lost_on_link, over_links
 from sim.world.agents.kinds import GRID_NS, MESSAGE, NEVER
 from sim.world.agents.tables import FAILED_QUORUM, LIMITED, READ, WRITE
@@ -285,9 +285,7 @@ def shard_pass(plane: Any, t0: int, t1: int) -> None:
         ask_for_next(row, plane.order, host)
         n = copy_due(plane.carried, host, keys)
         station, free, down = plane.shard.state[host], plane.shard.free_ns[host], plane.down[host]
-        ends = Completions(
-            keys, plane.block.slot, pending, state.SHARDED, state.REFUSED, host, t0, t1
-        )
+        ends = completions(plane, keys, state.SHARDED, host, t0, t1)
         n = serve(station, free, row, plane.order.keys[due_at(plane.order, host)], down, ends, n)
         for event in pending.due[state.REFUSED, : pending.size[state.REFUSED]]:
             fail(plane, event.slot, event.time_ns)

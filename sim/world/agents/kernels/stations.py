@@ -47,6 +47,8 @@ STATION = np.dtype(
 """One c-server FIFO station; its queue is linked through the jobs' `following`, oldest at `head`.
 `first`: the server that is free first; the others follow in a ring. `work_ns`: that of
 every job, whose row is then left alone; 0 if each has its own."""
+SUMS = range(4, 9)
+"""The words of `STATION` that are sums, in the order of `tables.STATION`."""
 
 
 class Stations(NamedTuple):
@@ -54,13 +56,6 @@ class Stations(NamedTuple):
 
     state: Any
     free_ns: I64
-
-
-def sums_of(stations: Stations) -> I64:
-    """Return a view of the stations' sums, int64[S, 5], in the order of `tables.STATION`."""
-    words = np.asarray(stations.state).view(np.int64).reshape(len(stations.state), -1)
-    first = int(STATION.fields["served"][1]) // words.itemsize  # type: ignore[index]
-    return words[:, first : first + 5]
 
 
 class Completions(NamedTuple):

@@ -14,8 +14,8 @@ import numpy as np
 
 from sim.world.agents import kinds, state
 from sim.world.agents.kernels.lanes import book_through
-from sim.world.agents.kernels.requests import gateway_of, lose, lose_refused
-from sim.world.agents.kernels.stations import Completions, serve, weigh
+from sim.world.agents.kernels.requests import completions, gateway_of, lose, lose_refused
+from sim.world.agents.kernels.stations import serve, weigh
 from sim.world.agents.kernels.ways import draw, enter, over_links
 from sim.world.agents.kinds import MESSAGE, PPM
 from sim.world.kernels.events import (
@@ -220,7 +220,7 @@ def send_off(plane: Any, leg: int, node: int, old: int, n: int, t0: int, t1: int
     order_keys(keys, 0, closed, row)
     uplink, stage = plane.relay_uplink if leg else plane.uplink, state.UPLINKED + leg * state.LEG
     ends, down = (
-        Completions(plane.keys, plane.block.slot, pending, stage, state.REFUSED, node, t0, t1),
+        completions(plane, plane.keys, stage, node, t0, t1),
         plane.down[node],
     )
     n = serve(uplink.state[node], uplink.free_ns[node], row, keys[:closed], down, ends, 0)
@@ -281,14 +281,14 @@ def over_downlink(plane: Any, leg: int, node: int, t0: int, t1: int) -> int:
 
     Fills `opened` with when which came out, oldest first; returns how many.
     """
-    pending, row, down = plane.pending, plane.batches.row, plane.down[node]
+    row, down = plane.batches.row, plane.down[node]
     ask_for_next(row, plane.order, node)
     downlink = plane.relay_downlink if leg else plane.downlink
     stage, jobs = state.DOWNLINKED + leg * state.LEG, plane.order.keys[due_at(plane.order, node)]
     if plane.constants[0].metered:
         for key in jobs:
             row[key & SLOT].arrival_ns = t0 + (key >> TIME_SHIFT)
-    ends = Completions(plane.opened, plane.block.slot, pending, stage, state.REFUSED, node, t0, t1)
+    ends = completions(plane, plane.opened, stage, node, t0, t1)
     n = serve(downlink.state[node], downlink.free_ns[node], row, jobs, down, ends, 0)
     lose_refused_batches(plane, kinds.GATEWAY_DOWN if down else kinds.DOWNLINK_FULL)
     if plane.constants[0].metered:
@@ -386,9 +386,7 @@ def relay_pass(plane: Any, t0: int, t1: int) -> None:
         jobs, down = plane.order.keys[due_at(plane.order, node)], plane.down[node]
         n = copy_due(plane.carried, node, keys)
         weigh(row, jobs, constants.relay_work_ns, constants.relay_per_kib_ns)
-        ends = Completions(
-            keys, plane.block.slot, pending, state.RELAYED, state.REFUSED, node, t0, t1
-        )
+        ends = completions(plane, keys, state.RELAYED, node, t0, t1)
         n = serve(plane.relay.state[node], plane.relay.free_ns[node], row, jobs, down, ends, n)
         lose_refused(plane, kinds.GATEWAY_DOWN if down else kinds.RELAY_FULL)
         order_keys(keys, 0, n, row)

@@ -1,0 +1,101 @@
+"""Take a second's sums out of their tables, as rows.
+
+Kernels rather than NumPy: after each of its many calls a thread waits for its turn to run Python.
+Must not know: what the sums mean.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+import numpy as np
+
+from sim.world.agents.kernels.outcomes import OCTAVES, SUBS, count_waiting
+from sim.world.agents.state import RETURNS
+from sim.world.kernels.shared import brief, compiled, prefetch
+from sim.world.kernels.slots import REACH, WORD, lowest_zero
+from sim.world.latency_buckets import SUB_BITS
+
+
+@brief
+def list_entries(words: Any, first: int, telling: int, places: Any) -> int:
+    """Fill `places` with the rows that are not zero in `telling` columns from `first` on."""
+    n = 0
+    for place in range(len(words)):
+        for column in range(first, first + telling):
+            if words[place, column]:
+                places[n] = place
+                n += 1
+                break
+    return n
+
+
+@brief
+def take_entries(words: Any, first: int, places: Any, second: int, shape: Any, rows: Any) -> None:
+    """Move their sums to the columns of `rows`: (second, indices in `shape`, sums)."""
+    for i in range(len(places)):
+        left = place = places[i]
+        rows[0, i] = second
+        for axis in range(len(shape), 0, -1):
+            left, rows[axis, i] = divmod(left, shape[axis - 1])
+        for column in range(len(rows) - len(shape) - 1):
+            rows[1 + len(shape) + column, i] = words[place, first + column]
+            words[place, first + column] = 0
+
+
+@compiled
+def list_octaves(histogram: Any, places: Any) -> int:
+    """Fill `places` with those of `histogram.met` that are set, flow by flow; return how many."""
+    count_waiting(histogram)
+    n, flows = 0, len(histogram.met) // OCTAVES
+    for flow in range(flows):
+        for place in range(flow, len(histogram.met), flows):
+            if histogram.met[place]:
+                prefetch(histogram.buckets, place << SUB_BITS)
+                prefetch(histogram.buckets, (place << SUB_BITS) + SUBS - 1)
+                places[n] = place
+                n += 1
+    return n
+
+
+@compiled
+def take_latencies(histogram: Any, places: Any, second: int, regions: int, rows: Any) -> int:
+    """Move those octaves' buckets that are not empty to the columns of `rows`; return how many.
+
+    `rows`: (second, kind, source, target, bucket, count), with room for all of their buckets.
+    """
+    n, flows = 0, len(histogram.met) // OCTAVES
+    for place in places:
+        histogram.met[place] = 0
+        (octave, flow), first = divmod(place, flows), n
+        for sub in range(SUBS):
+            count = histogram.buckets[(place << SUB_BITS) + sub]
+            histogram.buckets[(place << SUB_BITS) + sub] = 0
+            rows[4, n], rows[5, n] = (octave << SUB_BITS) + sub, count
+            n += count > 0
+        pair, target = divmod(flow, regions)
+        kind, source = divmod(pair, regions)
+        for i in range(first, n):
+            rows[0, i], rows[1, i], rows[2, i], rows[3, i] = second, kind, source, target
+    return n
+
+
+@compiled
+def count_running(plane: Any, sums: Any, in_flight: Any) -> None:
+    """Add the messages of the running second to `sums`, [kind, column]; count those that have a row
+    and were offered, by kind."""
+    traffic, messages, pending = plane.counts.traffic, plane.messages, plane.pending
+    ways = traffic.shape[1] // len(sums)
+    for column in range(len(traffic)):
+        for kind in range(len(sums)):
+            total = 0
+            for flow in range(kind * ways, (kind + 1) * ways):
+                total += traffic[column, flow].messages
+            sums[kind, column] += total
+    for word in range(messages.marks[REACH]):
+        free = ~messages.taken[word]
+        while ~free:
+            in_flight[messages.row[word * WORD + lowest_zero(free)].kind] += 1
+            free |= free + np.uint64(1)
+    for i in range(pending.size[RETURNS]):
+        in_flight[messages.row[pending.due[RETURNS, i].slot].kind] -= 1

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
+from dataclasses import replace
 from functools import partial
 
 from sim.protocol.adaptive_quorum import LEVELS, quorum_weight
@@ -107,8 +108,11 @@ def _dropped(run: Run, result: ReplicateResult) -> str:
 
 def _busiest(run: Run, scenario: Scenario, result: ReplicateResult) -> ClassLoad | None:
     """Return the class of stations nearest to saturation; None where nothing was recorded."""
+    if not result.simulated_ns:
+        return None
     try:
-        loads = class_loads(run, scenario, result.point, result.replicate)
+        lasted = replace(scenario, duration_ns=result.simulated_ns)
+        loads = class_loads(run, lasted, result.point, result.replicate)
     except RunError:
         return None
     # Blocks count once they are full while no station is: a slow link fills them too.

@@ -14,6 +14,7 @@ import sim
 from sim.engine import checkpoints
 from sim.engine.image import read_image, write_image
 from sim.engine.run import ReplicateIndex, StopRequest, replicate
+from sim.study.headlines import headlines
 from sim.study.sweep import WorkerPool, resume_study
 from sim.world.pages import fresh_bytes
 from tests.release.facts import ROOT, STORED, read
@@ -78,6 +79,23 @@ def test_ctrl_c_stops_agents_in_their_thread_and_another_process_goes_on(tmp_pat
     assert first.results[0].simulated_ns == 4 * S
     assert (first.path / "checkpoints" / "0-0" / "world").exists()
     assert resume_study(first.path, workers=1).digest == sim.run(scenario, tmp_path).digest
+
+
+def test_ctrl_c_that_comes_too_late_leaves_a_complete_run(tmp_path):
+    done = interrupted(seven_nodes("duration=2 s"), tmp_path, 2 * S)
+    assert done.state == "complete"
+    assert done.exit_code != 130
+
+
+def test_an_interrupted_run_has_the_headlines_of_one_as_short(tmp_path):
+    long, short = seven_nodes("duration=20 s"), seven_nodes("duration=3 s")
+    told = [
+        dict(headlines(sim.open_run(done.path), scenario, done.results[0]))
+        for scenario in (long, short)
+        for done in [interrupted(scenario, tmp_path, 3 * S)]
+    ]
+    assert "%" in told[1]["busiest"]
+    assert told[0]["busiest"] == told[1]["busiest"]
 
 
 def test_a_chain_longer_than_the_stack_is_saved(tmp_path):

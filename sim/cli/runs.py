@@ -84,8 +84,8 @@ def run(
 ) -> int:
     """Run a scenario and print its verdict.
 
-    The first and the last line printed are the path of the run. Ctrl-C stops at the next slice and
-    leaves a run that is marked as interrupted; a second Ctrl-C stops at once.
+    The first and the last line printed are the path of the run. Ctrl-C stops within two simulated
+    seconds and leaves a run that is marked as interrupted; a second Ctrl-C stops at once.
 
     Sweeps and replicates run on all cores; datasets and digests are the same on any number of
     workers. `creto-sim resume` finishes a run that ended early.

@@ -78,12 +78,12 @@ _MESSAGE_S, _MEMBER_S = 35e-6, 0.11e-6
 _BROADCAST_S = 15e-6
 """Of one copy of a vote or timeout that goes to all."""
 _INTERPRETED = 2.2
-_AGENTS_SECOND_S, _AGENT_S, _OFFERED_S, _DHT_OFFERED_S = 0.02, 1e-6, 0.8e-6, 3e-6
+_AGENTS_SECOND_S, _AGENT_S, _OFFERED_S, _DHT_OFFERED_S = 0.02, 1e-6, 0.5e-6, 3e-6
 _PAIR_BYTES, _COPY_BYTES, _BLOCK_BYTES = 75, 300, 1_000
 """Of a pair of validators, of a message under way, of a block that one validator keeps."""
 _KERNELS_BYTES, _AGENT_BYTES, _RATE_BYTES = 150 << 20, 150, 2_000
 """Of the agents' machine code, of an agent with its tables, of one message a second."""
-_STORED_BYTES = 52
+_STORED_BYTES = 48
 _NS = 1e9
 
 

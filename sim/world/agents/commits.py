@@ -17,7 +17,7 @@ from sim.world.agents.kernels.payload import COUNT, commit_batches
 from sim.world.agents.kinds import KINDS, SECOND_NS, TRANSACTION
 from sim.world.agents.state import (
     DELIVERED_COLUMN,
-    Block,
+    JobBlock,
     PlaneState,
     TrafficCounts,
     empty_block,
@@ -36,7 +36,7 @@ class Desk(NamedTuple):
     """What ending a message needs of `PlaneState`, with counts and a block of its own."""
 
     counts: TrafficCounts
-    block: Block
+    block: JobBlock
     constants: Any
     draw: Any
     people: Any
@@ -71,7 +71,7 @@ class Commits:
         self._ended.append(slots)
 
     def free(self, state: PlaneState) -> None:
-        """Give back the rows of those that have ended; for the thread that solves the plane."""
+        """Free the rows of committed transactions, and add them to `freed` (plane's thread)."""
         while self._ended:
             slots = self._ended.popleft()
             free_messages(state, slots)

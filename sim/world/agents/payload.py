@@ -25,8 +25,8 @@ from sim.world.agents.kernels.payload import (
     keep,
     lose_open,
     revoke,
-    wire_ns,
 )
+from sim.world.agents.kernels.transit import wire_ns
 from sim.world.agents.kinds import GRID_NS, NEVER, PPB, PPM
 from sim.world.agents.parameters import Dissemination
 from sim.world.agents.state import DOWN, UP, Links, PlaneState

@@ -206,16 +206,14 @@ def line_dtype(*fields: tuple[str, Any], itemsize: int = LINE_BYTES) -> np.dtype
     return np.dtype(spec, align=True)  # type: ignore[call-overload]
 
 
-def zeros(shape: Any, dtype: Any) -> NDArray[Any]:
-    """Return what `np.zeros` does, on large pages."""
+def zeros(shape: Any, dtype: Any, large: bool = True) -> NDArray[Any]:
+    """Return what `np.zeros` does, by default on large pages."""
     kind = np.dtype(dtype)
-    return fresh_bytes(int(np.prod(shape)) * kind.itemsize).view(kind).reshape(shape)
+    return fresh_bytes(int(np.prod(shape)) * kind.itemsize, large).view(kind).reshape(shape)
 
 
-def sparse_zeros(shape: Any, dtype: Any) -> NDArray[Any]:
-    """The same on small pages, for room of which little is used: the rest takes no memory."""
-    kind = np.dtype(dtype)
-    return fresh_bytes(int(np.prod(shape)) * kind.itemsize, large=False).view(kind).reshape(shape)
+sparse_zeros = partial(zeros, large=False)
+"""The same on small pages, for room of which little is used: the rest takes no memory."""
 
 
 def aligned_rows(dtype: np.dtype[Any], count: int) -> NDArray[Any]:

@@ -97,7 +97,7 @@ def deliver_all(plane: Any, keys: Any, t0: int) -> None:
 
 @brief
 def free_messages(plane: Any, keys: Any) -> None:
-    """Give back the rows of messages that have ended."""
+    """Mark the slots of `keys` as free in the table of messages."""
     for key in keys:
         give_back(plane.messages, key & SLOT)
 

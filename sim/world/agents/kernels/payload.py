@@ -13,7 +13,7 @@ from sim.world.agents import state
 from sim.world.agents.kernels.lanes import book_ahead
 from sim.world.agents.kernels.outcomes import count_delivered
 from sim.world.agents.kernels.requests import lose
-from sim.world.agents.kernels.transit import NS_BITS, wire_bytes
+from sim.world.agents.kernels.transit import inlined_wire_ns, wire_bytes
 from sim.world.agents.kernels.ways import link_delay, verdict
 from sim.world.agents.kinds import CRASH, GRID_NS, NEVER, PPM
 from sim.world.kernels.compiler import kept
@@ -72,11 +72,6 @@ def close(batches: Any, node: int, t: int, closed: Any, count: int) -> int:
     return count + 1
 
 
-def wire_ns(bps: int, size: int) -> int:
-    """Time an unthrottled link needs for a batch."""
-    return (size * NS_BITS + bps - 1) // bps
-
-
 def checking_ns(verify_ns: int, workers: int, count: int) -> int:
     """Time unthrottled workers need for a batch's signatures."""
     return (count + workers - 1) // workers * verify_ns
@@ -87,7 +82,7 @@ def at_rate(whole_ns: int, ppm: int) -> int:
     return max(1, whole_ns if ppm == PPM else whole_ns * ppm // PPM)
 
 
-_wire_ns, _checking_ns, _at_rate = inlined(wire_ns), inlined(checking_ns), inlined(at_rate)
+_checking_ns, _at_rate = inlined(checking_ns), inlined(at_rate)
 
 
 @inlined
@@ -121,7 +116,8 @@ def copy(
     root, size = batch[GATEWAY], batch[SIZE]
     uid = (root << 40) | batch[FIRST]
     metered, cell = plane.constants[0].metered, (batch[CLOSED] - 1) // GRID_NS
-    up_ns, down_ns = _wire_ns(lanes.uplink_bps, size), _wire_ns(lanes.downlink_bps, size)
+    up_ns = inlined_wire_ns(lanes.uplink_bps, size)
+    down_ns = inlined_wire_ns(lanes.downlink_bps, size)
     check_ns = _checking_ns(lanes.verify_ns, lanes.workers, batch[COUNT])
     # All draws at once, before anything depends on them: several at a time.
     keys, drawn = (

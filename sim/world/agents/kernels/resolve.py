@@ -303,13 +303,18 @@ def shard_pass(plane: Any, t0: int, t1: int) -> None:
                 reply_all(plane, host, count, t0)
 
 
+@inlined
+def reads_records(constants: Any) -> bool:
+    """Return whether an answer depends on the agent's record; else every agent is found."""
+    return bool(constants.leases or constants.recorded or constants.lies)
+
+
 @apart
 def act_on(plane: Any, host: int, keys: Any, t0: int) -> int:
     """Act on questions whose services end. Those that are answered at once make up the block;
     returns how many they are."""
     constants, row, count, reads = plane.constants[0], plane.queries.row, 0, len(keys)
-    looks = constants.leases or constants.recorded or constants.lies
-    quorum = constants.quorum_reads
+    looks, quorum = reads_records(constants), constants.quorum_reads
     if looks:
         for key in keys:
             prefetch(plane.contacts, row[key & SLOT].key)
@@ -341,10 +346,9 @@ def act(plane: Any, query: int, t: int) -> bool:
             plane.counts.registry[question.station, FAILED_QUORUM, 0] += 1
             fail(plane, query, t)
             return False
-    looks = constants.leases or constants.recorded or constants.lies
     if writes:
         question.home = confirming(plane, wait) if constants.quorum_writes else 0
-    elif looks and question.kind != kinds.LOOKUP_CAPABILITY:
+    elif reads_records(constants) and question.kind != kinds.LOOKUP_CAPABILITY:
         read(plane, query, t, wait)
     if wait > 0:
         schedule(plane.pending, state.CONFIRMING, t + wait, query, question.station, 0)

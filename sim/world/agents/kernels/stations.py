@@ -86,7 +86,7 @@ def idle_stations(count: int, servers: int, limit: int, work_ns: int = 0) -> Sta
 
 @apart
 def weigh(row: Any, jobs: Any, work_ns: int, per_kib_ns: int) -> None:
-    """Give jobs their work, where it depends on their size."""
+    """Set `work_ns` in the jobs' rows from their sizes; nothing if `per_kib_ns` is 0."""
     if per_kib_ns > 0:
         for key in jobs:
             row[key & SLOT].work_ns = work_ns + (per_kib_ns * row[key & SLOT].size_bytes >> 10)

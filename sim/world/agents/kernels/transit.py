@@ -26,6 +26,7 @@ from sim.world.kernels.events import (
     SLOT,
     TIME_SHIFT,
     ask_for_next,
+    ask_near,
     copy_due,
     due_at,
     order_keys,
@@ -35,13 +36,11 @@ from sim.world.kernels.events import (
 )
 from sim.world.kernels.shared import (
     BLOCK,
-    NEAR,
     apart,
     choose,
     inlined,
     mix64,
     prefetch,
-    prefetch_near,
     scaled64,
     seldom,
 )
@@ -99,11 +98,10 @@ def locate_pass(plane: Any, t0: int, t1: int) -> None:
 def locate(plane: Any, node: int, n: int, t0: int) -> int:
     """Do so at one gateway, up to the batches; `n` and the result as in `put_in_batch`."""
     row, order, relays = plane.messages.row, plane.order, plane.constants[0].relays
-    low, high = order.first[node], order.first[node + 1]
+    keys = order.keys[due_at(order, node)]
     ask_for_next(row, order, node)
-    for i in range(low, high):
-        prefetch_near(row, order.keys[min(i + NEAR, high - 1)] & SLOT)
-        key = order.keys[i]
+    for i, key in enumerate(keys):
+        ask_near(row, keys, i)
         slot, t = key & SLOT, t0 + (key >> TIME_SHIFT)
         message = row[slot]
         host = np.int64(gateway_of(message))
@@ -180,18 +178,12 @@ def take_open(plane: Any, node: int, first: int, size: int) -> int:
     return n
 
 
-@inlined
-def wire_ns(size_bytes: int, bps: int, whole: int) -> int:
-    """Return how long a link takes for a batch. `whole`: what `ns_per_byte` says of its rate."""
-    if whole:
-        return int(np.int64(size_bytes) * whole)
-    return int((np.int64(size_bytes) * NS_BITS + bps - 1) // bps)
+def wire_ns(bps: int, size: int) -> int:
+    """Time an unthrottled link needs for a batch."""
+    return (size * NS_BITS + bps - 1) // bps
 
 
-@inlined
-def ns_per_byte(bps: int) -> int:
-    """Return the time of a byte if it is whole, else 0: a division takes as long as a stage."""
-    return NS_BITS // bps if NS_BITS % bps == 0 else 0
+inlined_wire_ns = inlined(wire_ns)
 
 
 @apart
@@ -200,7 +192,8 @@ def send_off(plane: Any, leg: int, node: int, old: int, n: int, t0: int, t1: int
     over its uplink and put them on the wire. The first `old` were opened in earlier slices."""
     pending, row, keys = plane.pending, plane.batches.row, plane.opened
     bps = plane.constants[0].relay_uplink_bps if leg else plane.constants[0].uplink_bps
-    whole, closed = ns_per_byte(bps), 0
+    # A division takes as long as all else here: most rates need none.
+    whole, closed = NS_BITS // bps if NS_BITS % bps == 0 else 0, 0
     take_listed(plane.batches, keys[max(n - 1, 0)], n - old)
     for batch in keys[old:n]:
         batch_row = row[batch]
@@ -214,15 +207,13 @@ def send_off(plane: Any, leg: int, node: int, old: int, n: int, t0: int, t1: int
         if t > t1:
             schedule(pending, state.OPEN + leg * state.LEG, t, batch, node, 0)
         else:
-            batch_row.work_ns = wire_ns(batch_row.size_bytes, bps, whole)
+            size = np.int64(batch_row.size_bytes)
+            batch_row.work_ns = size * whole if whole else inlined_wire_ns(bps, size)
             keys[closed] = ((t - t0) << TIME_SHIFT) | batch
             closed += 1
     order_keys(keys, 0, closed, row)
     uplink, stage = plane.relay_uplink if leg else plane.uplink, state.UPLINKED + leg * state.LEG
-    ends, down = (
-        completions(plane, plane.keys, stage, node, t0, t1),
-        plane.down[node],
-    )
+    ends, down = completions(plane, plane.keys, stage, node, t0, t1), plane.down[node]
     n = serve(uplink.state[node], uplink.free_ns[node], row, keys[:closed], down, ends, 0)
     lose_refused_batches(plane, kinds.GATEWAY_DOWN if down else kinds.UPLINK_FULL)
     depart_all(plane, leg, node, plane.keys[:n], t0)
@@ -242,16 +233,13 @@ def depart_all(plane: Any, leg: int, node: int, keys: Any, t0: int) -> None:
             batch_row = row[keys[low + j] & SLOT]
             enter(block, j, batch_row, batch_row.host)
             if bps != up_bps:
-                batch_row.work_ns = wire_ns(batch_row.size_bytes, bps, 0)
+                batch_row.work_ns = inlined_wire_ns(bps, np.int64(batch_row.size_bytes))
         loss = draws.relay_loss if leg else draws.transit_loss
         draw(block, count, loss, draws.relay_delay if leg else draws.transit_delay)
         over_links(plane.links, block, node, count)
         for j in range(count):
-            batch, t, delay = (
-                keys[low + j] & SLOT,
-                t0 + (keys[low + j] >> TIME_SHIFT),
-                block.delay[j],
-            )
+            key, delay = keys[low + j], block.delay[j]
+            batch, t = key & SLOT, t0 + (key >> TIME_SHIFT)
             if delay < 0:
                 blocked = delay == state.BLOCKED
                 lose_batch(plane, batch, t, kinds.LINK_BLOCKED if blocked else kinds.LINK_LOSS)

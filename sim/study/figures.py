@@ -120,7 +120,8 @@ def draw_heat_map(figure: Figure, axes: Axes, grid: F64, form: str, origin: Any 
     for (row, column), value in np.ndenumerate(grid):
         text = "-" if isnan(value) else format(value, form)
         colour = "black" if isnan(value) or value >= middle else "white"
-        axes.text(column, row, text, ha="center", va="center", fontsize=5.5, color=colour)
+        cell = axes.text(column, row, text, ha="center", va="center", fontsize=5.5, color=colour)
+        cell.set_in_layout(False)
     axes.grid(visible=False)
     figure.colorbar(image, ax=axes, shrink=0.8, pad=0.02)
 
@@ -150,9 +151,14 @@ def svg(figure: Figure) -> str:
     place, from which ids in the SVG are made, so places are rounded.
     """
     with style():
-        # Laid out as it is written: widths of text depend on the writer.
-        figure.savefig(io.StringIO(), format="svg")
-        figure.set_layout_engine("none")
+        from matplotlib.backends.backend_svg import FigureCanvasSVG
+
+        # Laid out as it is written, for widths of text depend on the writer, but not drawn yet.
+        FigureCanvasSVG(figure)
+        figure.set_dpi(FigureCanvasSVG.fixed_dpi)
+        if (engine := figure.get_layout_engine()) is not None:
+            engine.execute(figure)
+        figure.set_layout_engine(None)
         for axes in figure.axes:
             left, bottom, width, height = (round(v, 6) for v in axes.get_position().bounds)
             axes.set_position((left, bottom, width, height))
@@ -375,20 +381,13 @@ def _draw_spread(axis: Axes, edges: F64, x: F64, y: F64, colour: str, label: str
     axis.stairs(median, edges, baseline=None, color=colour, lw=1.2, label=label)
 
 
-@lru_cache(maxsize=1)
-def _latencies(data: RunData) -> pl.DataFrame:
-    """Return the table `latency` summed over time: a long run's is read once for three figures."""
-    rows = data.table("latency").group_by("kind", "source_region", "destination_region", "bucket")
-    return rows.agg(pl.col("count").sum()).collect(engine="streaming")
-
-
 @style()
 def latency(data: RunData) -> Figure | None:
     """Draw the distribution of latency by kind of message."""
     if not data.has("latency"):
         return None
-    by_bucket = _latencies(data).group_by("kind", "bucket").agg(pl.col("count").sum())
-    rows = by_bucket.sort("kind", "bucket")
+    by_bucket = data.table("latency").group_by("kind", "bucket").agg(pl.col("count").sum())
+    rows = by_bucket.collect(engine="streaming").sort("kind", "bucket")
     ends: list[float] = []
     lone: list[float] = []
     figure, (axis,) = new_figure(data.caption)
@@ -550,12 +549,19 @@ def region_tails(data: RunData) -> Figure | None:
     return _region_pairs(data, 99, "Latency of messages, 99th percentile")
 
 
+@lru_cache(maxsize=1)
+def _pair_latencies(data: RunData) -> pl.DataFrame:
+    """Return direct messages' latencies summed over time: a long run's are read once."""
+    rows = data.table("latency").filter(kind="message")
+    by_bucket = rows.group_by("source_region", "destination_region", "bucket")
+    return by_bucket.agg(pl.col("count").sum()).collect(engine="streaming")
+
+
 def pair_quantiles(data: RunData, percent: int) -> pl.DataFrame:
     """Return source, destination and a quantile: the upper end of its bucket, 32 an octave."""
     pair = ("source_region", "destination_region")
     return (
-        _latencies(data)
-        .filter(kind="message")
+        _pair_latencies(data)
         .sort("bucket")
         .with_columns(
             below=pl.col("count").cum_sum().over(*pair), whole=pl.col("count").sum().over(*pair)

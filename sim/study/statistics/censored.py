@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from math import inf
+from statistics import NormalDist
 
 import numpy as np
 import polars as pl
@@ -57,11 +58,9 @@ class Survival:
         survival time", Biometrics 38 (1982); Klein and Moeschberger, "Survival Analysis", 2nd ed.,
         section 4.5.
         """
-        from scipy.special import ndtri
-
         if not 0 < q < 1:
             raise ValueError(f"a quantile lies between 0 and 1: {q}")
-        reach = float(ndtri((1 + checked(confidence)) / 2))
+        reach = NormalDist().inv_cdf((1 + checked(confidence)) / 2)
         with np.errstate(divide="ignore", invalid="ignore"):
             scale = np.log(-np.log(self.share))
             spread = self.error / (self.share * np.abs(np.log(self.share)))

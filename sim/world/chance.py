@@ -8,6 +8,7 @@ it depends neither on slices nor on order. The replicate seed depends on (seed, 
 from __future__ import annotations
 
 import hashlib
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final, TypeAlias
 
@@ -24,6 +25,7 @@ _M2: Final = 0x94D049BB133111EB
 _ONE, _STEP = np.uint64(1), np.uint64(_GOLDEN)
 _MULTIPLIER_1, _MULTIPLIER_2 = np.uint64(_M1), np.uint64(_M2)
 _SHIFT_27, _SHIFT_30, _SHIFT_31 = np.uint64(27), np.uint64(30), np.uint64(31)
+_NO_WORDS: Final = (0, 0, 0, 0)
 
 U64: TypeAlias = NDArray[np.uint64]
 I64: TypeAlias = NDArray[np.int64]
@@ -38,16 +40,57 @@ class Chance:
 
     def stream(self, name: str) -> np.random.Generator:
         """Return a fresh Philox generator; the same name gives the same draws every time."""
-        return np.random.Generator(np.random.Philox(np.random.SeedSequence(self._words(name))))
+        words = np.frombuffer(self._digest(name), dtype=">u4").astype(np.uint32)
+        return np.random.Generator(np.random.Philox(np.random.SeedSequence(words)))
+
+    def poissons(self, names: Sequence[str], means: Sequence[float]) -> list[int]:
+        """Return `stream(name).poisson(mean)` for each pair; of many, in a quarter of the time."""
+        words = np.frombuffer(b"".join(map(self._digest, names)), dtype=">u4").reshape(-1, 8)
+        philox = np.random.Philox(key=0)
+        rng, counts = np.random.Generator(philox), []
+        fresh: Any = {**philox.state, "buffer": _NO_WORDS, "state": {"counter": _NO_WORDS}}
+        for key, mean in zip(_philox_keys(words.T.astype(np.uint32)), means, strict=True):
+            fresh["state"]["key"] = key
+            philox.state = fresh
+            counts.append(int(rng.poisson(mean)))
+        return counts
 
     def key(self, purpose: str) -> int:
         """Return the 64-bit key of a keyed draw."""
         text = f"{self.seed}/{self.replicate}/{purpose}".encode()
         return int.from_bytes(hashlib.sha256(text).digest()[:8], "big")
 
-    def _words(self, name: str) -> NDArray[np.uint32]:
-        text = f"{self.seed}/{self.replicate}/stream/{name}".encode()
-        return np.frombuffer(hashlib.sha256(text).digest(), dtype=">u4").astype(np.uint32)
+    def _digest(self, name: str) -> bytes:
+        return hashlib.sha256(f"{self.seed}/{self.replicate}/stream/{name}".encode()).digest()
+
+
+def _philox_keys(words: NDArray[np.uint32]) -> list[list[int]]:
+    """Return the key that Philox takes from a `SeedSequence` of each column of eight words.
+
+    NumPy promises that this never changes, but does it for one seed at a time.
+    """
+
+    def hasher(factor: int, step: int) -> Callable[[Any], Any]:
+        factors = [factor]
+
+        def hashed(value: Any) -> Any:
+            factors.append(factors[-1] * step & 0xFFFFFFFF)
+            value = (value ^ np.uint32(factors[-2])) * np.uint32(factors[-1])
+            return value ^ (value >> 16)
+
+        return hashed
+
+    into, out = hasher(0x43B0D7E5, 0x931E8875), hasher(0x8B51F9DD, 0x58F38DED)
+    pool = [into(word) for word in words[:4]]
+    for source in range(len(words)):
+        for target in range(len(pool)):
+            if source != target:
+                other = into(pool[source] if source < len(pool) else words[source])
+                mixed = pool[target] * np.uint32(0xCA01F9DD) - other * np.uint32(0x4973F715)
+                pool[target] = mixed ^ (mixed >> 16)
+    halves = np.stack([out(word) for word in pool], axis=1).astype("<u4")
+    keys: list[list[int]] = halves.view("<u8").tolist()
+    return keys
 
 
 def mix(key: int, a: int, b: int = 0) -> int:

@@ -5,7 +5,9 @@ Owns: one row a closed batch. Must not know: how transactions came into it, bloc
 
 from __future__ import annotations
 
+from functools import partial
 from itertools import compress
+from itertools import count as counting
 from typing import Any, NamedTuple
 
 import numpy as np
@@ -15,13 +17,14 @@ from sim.protocol.types import PayloadRef, new_tuple
 from sim.world.agents.draws import jittered
 from sim.world.agents.kernels.lanes import book_ahead
 from sim.world.agents.kernels.payload import (
-    CLOSED,
+    COLUMNS,
     COUNT,
-    FIRST,
     GATEWAY,
+    SIZE,
     at_rate,
     checking_ns,
     copy_all,
+    hand_over,
     keep,
     lose_open,
     revoke,
@@ -29,8 +32,8 @@ from sim.world.agents.kernels.payload import (
 from sim.world.agents.kernels.transit import wire_ns
 from sim.world.agents.kinds import GRID_NS, NEVER, PPB, PPM
 from sim.world.agents.parameters import Dissemination
-from sim.world.agents.state import DOWN, UP, Links, PlaneState
-from sim.world.chance import I64, U64, mix
+from sim.world.agents.state import DOWN, UP, JobBlock, Links, PlaneState, empty_block
+from sim.world.chance import I64, mix
 from sim.world.kernels.compiler import by_address
 
 _FIRST_ROWS = 1 << 16
@@ -41,8 +44,10 @@ _FIRST_PLACES = 256
 """Few enough to stay in the processor's cache."""
 _COLUMNS = ("batch", "handed", "committed", "before", "place")
 _PLACED = ("held", "depart", "sender")
+_as_ref = partial(new_tuple, PayloadRef)
 
 
+@by_address
 class OpenBatches(NamedTuple):
     """Each node's open batch, and what closes it."""
 
@@ -68,10 +73,10 @@ class Lanes(NamedTuple):
     uplink_ppm: I64
     downlink_ppm: I64
     service_ppm: I64
-    drawn: U64
-    """[order, loss, delay; validator]: room for the draws of a batch."""
+    drawn: I64
     order: I64
-    """Room for the order of its receivers."""
+    block: JobBlock
+    """Room for the order of a batch's receivers, and for its copies."""
     uplink_bps: int
     downlink_bps: int
     verify_ns: int
@@ -115,8 +120,9 @@ class PayloadBook:
         self.open = OpenBatches(zeros(), zeros(), zeros(), zeros(), zeros(), *limits)
         self._lanes = Lanes(
             *(zeros(), zeros(), zeros(), zeros() + PPM, zeros() + PPM, zeros() + PPM),
-            np.zeros((3, nodes), dtype=np.uint64),
+            drawn=zeros(),
             order=zeros(),
+            block=empty_block(),
             uplink_bps=parameters.uplink_bps,
             downlink_bps=parameters.downlink_bps,
             verify_ns=parameters.verify_ns,
@@ -131,7 +137,7 @@ class PayloadBook:
         self._size = 0
         self._base = 0
         self._book = Book(
-            batch=np.zeros((_FIRST_ROWS, 6), dtype=np.int64),
+            batch=np.zeros((_FIRST_ROWS, len(COLUMNS)), dtype=np.int64),
             handed=np.zeros((_FIRST_ROWS, nodes), dtype=np.bool_),
             committed=np.zeros(_FIRST_ROWS, dtype=np.int64),
             before=np.zeros(_FIRST_ROWS, dtype=np.int64),
@@ -145,7 +151,7 @@ class PayloadBook:
         )
         self._free = np.arange(_FIRST_PLACES, dtype=np.int32)
         """Places that tell of no row."""
-        self.closed = np.zeros((_FEW_ROWS, 6), dtype=np.int64)
+        self.closed = np.zeros((2, _FEW_ROWS, len(COLUMNS)), dtype=np.int64)
         """Room for the batches that close in a slice."""
         self._long_since = np.zeros(nodes, dtype=np.int64)
         self._numbers: dict[PayloadRef, int] = {}
@@ -163,25 +169,21 @@ class PayloadBook:
     def fit(self, transactions: int) -> None:
         """Make room in `closed` for what so many transactions may close in a slice."""
         room = transactions + self._nodes
-        if len(self.closed) < room:
-            self.closed = np.zeros((room * 3 // 2, 6), dtype=np.int64)
+        if self.closed.shape[1] < room:
+            self.closed = np.zeros((2, room * 3 // 2, len(COLUMNS)), dtype=np.int64)
 
     def collect(self, state: PlaneState, closed: I64, t1: int) -> None:
         """Send out the batches (rows of `closed`) that closed in a slice to `t1`."""
         count = len(closed)
         if not count:
             return
-        closed = closed[np.lexsort((closed[:, FIRST], closed[:, GATEWAY], closed[:, CLOSED]))]
         self._make_room(count, t1)
         free, self._free = self._free[:count], self._free[count:]
         copy_all(state, self._lanes, self._book, closed, free, self._base, self._size)
-        number = self._base + self._size
-        for _, gateway, first, items, size, _ in closed.tolist():
-            ref = new_tuple(PayloadRef, (gateway, first, first + items - 1, size))
-            self._numbers[ref] = number
-            self._refs.append(ref)
-            self.awaiting += items
-            number += 1
+        refs = list(map(_as_ref, closed[:, : SIZE + 1].tolist()))
+        self._numbers.update(zip(refs, counting(self._base + self._size), strict=False))
+        self._refs += refs
+        self.awaiting += sum(closed[:, COUNT].tolist())
         self._size += count
 
     def _make_room(self, count: int, now_ns: int) -> None:
@@ -254,25 +256,10 @@ class PayloadBook:
         end = self._size
         if start == end:
             return ()
-        handed = self._book.handed[start:end, validator]
-        settled = handed | (self._book.committed[start:end] != NEVER)
-        places = self._book.place[start:end]
-        held = (places < 0) | (self._book.held[places, validator] <= now_ns)
-        fresh = start + np.flatnonzero(held & ~settled)
-        before = self._book.before[fresh] - self._base
-        earlier = np.maximum(before, 0)
-        known = self._book.handed[earlier, validator] | (self._book.committed[earlier] != NEVER)
-        known |= before < 0
-        taken: dict[int, None] = {}
-        for row, one, follows in zip(fresh.tolist(), before.tolist(), known.tolist(), strict=True):
-            if follows or one in taken:
-                taken[row] = None
-        rows = list(taken)
-        self._book.handed[rows, validator] = True
-        refs = [self._refs[row] for row in rows]
-        left = np.flatnonzero(~(settled | self._book.handed[start:end, validator]))
-        self._done[validator] = self._base + (start + int(left[0]) if len(left) else end)
-        return tuple(refs)
+        rows = np.empty(end - start, dtype=np.int64)
+        count, left = hand_over(self._book, validator, self._base, start, now_ns, rows)
+        self._done[validator] = self._base + int(left)
+        return tuple(map(self._refs.__getitem__, rows[:count].tolist()))
 
     def held_ns(self, validator: int, refs: tuple[PayloadRef, ...]) -> int | None:
         """Return when the validator holds all of `refs`; None if one never comes by itself."""
@@ -284,9 +271,8 @@ class PayloadBook:
 
     def held_by_all(self, refs: tuple[PayloadRef, ...]) -> I64:
         """Return for each validator when it holds all of `refs`; NEVER where one does not come."""
-        found = [self._row(ref) for ref in refs]
-        rows = [row for row in found if row is not None]
-        if len(rows) < len(found):
+        rows = self._rows(refs)
+        if len(rows) < len(refs):
             return self._book.nevers
         places = self._book.place[rows]
         places = places[places >= 0]
@@ -346,10 +332,9 @@ class PayloadBook:
 
         Raise ValueError on a second commit, changing nothing.
         """
-        found = [self._row(ref) for ref in refs]
-        rows = [row for row in found if row is not None]
-        if len(set(rows)) < len(refs) or (self._book.committed[rows] != NEVER).any():
-            raise ValueError(f"{self._second(refs, found)} was committed before")
+        rows = self._rows(refs)
+        if min(len(rows), len(set(refs))) < len(refs) or self._book.committed[rows].min() != NEVER:
+            raise ValueError(f"{self._second(refs)} was committed before")
         self._book.committed[rows] = now_ns
         batches = self._book.batch[rows]
         self.awaiting -= int(batches[:, COUNT].sum())
@@ -357,8 +342,9 @@ class PayloadBook:
             self._forget(now_ns - self._retain_ns)
         return batches
 
-    def _second(self, refs: tuple[PayloadRef, ...], found: list[int | None]) -> PayloadRef:
+    def _second(self, refs: tuple[PayloadRef, ...]) -> PayloadRef:
         """Return the first reference that was committed before, or stands twice."""
+        found = [self._row(ref) for ref in refs]
         for place, (ref, row) in enumerate(zip(refs, found, strict=True)):
             if row is None or self._book.committed[row] != NEVER or row in found[:place]:
                 return ref
@@ -402,6 +388,13 @@ class PayloadBook:
         except ValueError:
             return False
         return True
+
+    def _rows(self, refs: tuple[PayloadRef, ...]) -> I64:
+        """Return the rows of those batches that have not left memory; raises as `_row`."""
+        try:
+            return np.fromiter(map(self._numbers.__getitem__, refs), np.int64) - self._base
+        except KeyError:
+            return np.array([row for row in map(self._row, refs) if row is not None], np.int64)
 
     def _row(self, ref: PayloadRef) -> int | None:
         """Return the row of a batch, None if it has left memory; ValueError if it never was."""

@@ -53,10 +53,14 @@ CONTACT_ROW = line_dtype(
     ("access", np.uint8),
     ("region", np.uint8),
     ("marks", np.uint8),
+    ("known", np.uint8),
     itemsize=8,
 )
 """What every message needs of both its ends, at random: eight agents a cache line, for at a million
-agents a miss costs as much as a stage."""
+agents a miss costs as much as a stage. `known`: what its marks say of it as a receiver: the access
+class of one who is online and has a lease, AWAY for one who is offline and has one, else
+UNKNOWN."""
+UNKNOWN, AWAY = 254, 255
 
 ONLINE, UNSURE, LEASED, WRITTEN = 1, 2, 4, 8
 """Marks. UNSURE: the session toggles before the horizon, so only the agent's row knows; else ONLINE

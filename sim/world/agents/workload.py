@@ -21,10 +21,10 @@ from sim.world.agents.kernels.offered import (
     ALL_STAY,
     BY_REGION,
     BY_TIME,
-    MOST,
     PEER,
     SOURCE,
     THIN,
+    THINNED,
     Crowd,
     Drafts,
     alias_table,
@@ -85,11 +85,13 @@ class Senders(NamedTuple):
 
 
 class Draft(NamedTuple):
-    """Arrivals of a kind to be drawn: `most` of them, of which some may not stay."""
+    """Arrivals of a kind to be drawn, of which some may not stay."""
 
     traffic: Traffic
-    key: np.uint64
-    most: int
+    name: str
+    """Of its draws."""
+    factor_ppm: int = PPM
+    """Of the kind's rate."""
     regions: tuple[int, ...] = ()
     """Only senders of these; empty: all."""
 
@@ -114,17 +116,11 @@ class WorkloadDraws:
             for t in self._open
             if isinstance(t.arrivals, Bursts)
         }
-        self._keys = {
-            t.kind: np.uint64(chance.key(f"agents/workload/{KINDS[t.kind]}")) for t in self._open
-        }
         exponents = sorted({_exponent_micro(traffic) for traffic in self._open} - {0})
         self._crowd = _crowd(parameters, keys, chance, exponents)
         self._plans = {t.kind: _plan(t, self._senders(t)[0], exponents) for t in self._open}
-        self._counts: dict[int, tuple[int, list[int]]] = {}
-        """By kind: a block of cells, and how many arrivals each of them has."""
         self._surges: dict[int, Surge] = {}
-        self._arrays: Drafts | None = None
-        """The drafts as the kernel takes them, while the same surges are on."""
+        self._redraft()
         self._attacks: dict[int, Senders] = {}
         self._floods = {
             place: _senders(parameters, population, keys["shard"], chance, place, assault)
@@ -134,10 +130,29 @@ class WorkloadDraws:
 
     def surge(self, change: Surge) -> None:
         """Begin or end a surge with the next cell that is drawn."""
-        self._arrays = None
         self._surges.pop(change.place, None)
         if change.factor_ppm > PPM:
             self._surges[change.place] = change
+        self._redraft()
+
+    def _redraft(self) -> None:
+        """List what is drawn: each kind, and what surges add, which is drawn for everybody, and of
+        which some regions' are kept."""
+        self._drafts = [Draft(traffic, KINDS[traffic.kind]) for traffic in self._open]
+        for place, surge in sorted(self._surges.items()):
+            self._drafts += [
+                Draft(t, f"surge/{place}/{KINDS[t.kind]}", surge.factor_ppm - PPM, surge.regions)
+                for t in self._open
+                if not surge.kinds or t.kind in surge.kinds
+            ]
+        self._arrays = self._arrays_for(self._drafts)
+        self._thinned = [
+            row
+            for row, plan in enumerate(self._arrays.plans)
+            if len(plan) and plan[THINNED] != ALL_STAY
+        ]
+        self._counted, self._counts = -1, np.zeros(0, np.int64)
+        """A block of cells, and how many arrivals each of them has: [cell, draft]."""
 
     def attack(self, place: int, on: bool) -> None:
         """Begin or end a flood with the next cell that is drawn; ignore other assaults."""
@@ -147,49 +162,35 @@ class WorkloadDraws:
 
     def cell(self, number: int) -> Arrivals:
         """Draw the arrivals of cell `number`; their ids begin at number << ID_INDEX_BITS."""
-        drafts = [
-            Draft(traffic, self._keys[traffic.kind], self._count(traffic, number))
-            for traffic in self._open
-        ]
-        for _, surge in sorted(self._surges.items()):
-            drafts += [
-                self._surplus(traffic, number, surge)
-                for traffic in self._open
-                if not surge.kinds or traffic.kind in surge.kinds
-            ]
+        block, place = divmod(number, _CELLS_AT_A_TIME)
+        if block != self._counted:
+            self._counted, self._counts = block, self._count(block * _CELLS_AT_A_TIME)
+        most = self._counts[place]
         floods = [
             (self._flood_count(senders, number, place), senders)
             for place, senders in sorted(self._attacks.items())
         ]
-        room = sum(draft.most for draft in drafts) + sum(count for count, _ in floods)
+        room = sum(most.tolist() + [count for count, _ in floods])
         if room >= 1 << kinds.ID_INDEX_BITS:
             raise ValueError(f"{room} arrivals in one cell of {GRID_NS} ns: too many")
         columns = room_for(room)
-        arrays = self._arrays = self._arrays or self._arrays_for(drafts)
-        size = draw_cell(self._crowd, arrays, self._fill(arrays, drafts, number), number, columns)
+        stays = self._thin(most, number, room)
+        size = draw_cell(self._crowd, self._arrays, most, stays, number, columns)
         for count, senders in floods:
             self._flood(senders, number, part(columns, size, size + count))
             size += count
         return columns if size == room else part(columns, 0, size)
 
-    def _count(self, traffic: Traffic, number: int) -> int:
-        """Draw how many arrivals of a kind a cell has, for many cells at a time: a stream made
-        amid other work takes thrice as long."""
-        block, place = divmod(number, _CELLS_AT_A_TIME)
-        known = self._counts.get(traffic.kind)
-        if known is None or known[0] != block:
-            first = block * _CELLS_AT_A_TIME
-            name = KINDS[traffic.kind]
-            numbers = range(first, first + _CELLS_AT_A_TIME)
-            known = (block, [self._poisson(traffic, name, cell, PPM) for cell in numbers])
-            self._counts[traffic.kind] = known
-        return known[1][place]
-
-    def _poisson(self, traffic: Traffic, name: str, number: int, factor_ppm: int) -> int:
-        """Draw a number of arrivals under `name`, at `factor_ppm` of the kind's highest rate."""
-        rng = self._chance.stream(f"agents/workload/{name}/{number}")
-        mean = self._senders(traffic)[1] * self._highest_nhz(traffic, number) * GRID_NS / _NHZ_NS
-        return int(rng.poisson(mean * (factor_ppm / PPM)))
+    def _count(self, first: int) -> I64:
+        """Draw how many arrivals there are at each draft's highest rate, for a block of cells."""
+        cells = range(first, first + _CELLS_AT_A_TIME)
+        names, means = [], []
+        for traffic, name, factor_ppm, _ in self._drafts:
+            rates = self._senders(traffic)[1] * self._highest_nhz(traffic, first)
+            names += [f"agents/workload/{name}/{cell}" for cell in cells]
+            means += (rates * GRID_NS / _NHZ_NS * (factor_ppm / PPM)).tolist()
+        counts = np.array(self._chance.poissons(names, means), np.int64)
+        return counts.reshape(-1, len(cells)).T.copy()
 
     def _senders(self, traffic: Traffic) -> tuple[int, int]:
         """Return the first of those who send a kind, and how many they are: who registers late."""
@@ -199,14 +200,6 @@ class WorkloadDraws:
             else self._agents
         )
         return (late, self._agents - late) if late < self._agents else (0, self._agents)
-
-    def _surplus(self, traffic: Traffic, number: int, surge: Surge) -> Draft:
-        """Draw how many arrivals a surge adds to a kind: everybody's, of which some regions' are
-        kept."""
-        name = f"surge/{surge.place}/{KINDS[traffic.kind]}"
-        key = np.uint64(self._chance.key(f"agents/workload/{name}"))
-        count = self._poisson(traffic, name, number, surge.factor_ppm - PPM)
-        return Draft(traffic, key, count, surge.regions)
 
     def _flood_count(self, senders: Senders, number: int, place: int) -> int:
         rng = self._chance.stream(f"agents/assault/{place}/{number}")
@@ -234,40 +227,45 @@ class WorkloadDraws:
         regions = range(len(self._parameters.placement))
         sending = [[not d.regions or region in d.regions for region in regions] for d in drafts]
         return Drafts(
-            keys=np.array([draft.key for draft in drafts], np.uint64),
+            keys=np.array(
+                [self._chance.key(f"agents/workload/{d.name}") for d in drafts], np.uint64
+            ),
             plans=np.array([self._plans[d.traffic.kind] for d in drafts], np.int64, ndmin=2),
             rates=np.empty((len(drafts), len(regions) + 1)),
             regions=np.array(sending, np.bool_, ndmin=2),
         )
 
-    def _fill(self, arrays: Drafts, drafts: list[Draft], number: int) -> NDArray[np.bool_]:
-        """Enter the rest, of one cell; return which arrivals stay where their time decides it."""
-        stays, first = np.empty(sum(draft.most for draft in drafts), np.bool_), 0
-        for row, draft in enumerate(drafts):
-            arrays.plans[row, MOST], arrivals = draft.most, draft.traffic.arrivals
+    def _thin(self, most: I64, number: int, room: int) -> NDArray[np.bool_]:
+        """Enter the regions' rates in a cell; return which arrivals stay where time decides it."""
+        stays = np.empty(room, np.bool_)
+        for row in self._thinned:
+            arrivals = self._drafts[row].traffic.arrivals
             if isinstance(arrivals, Diurnal) and arrivals.clock:
-                arrays.rates[row] = self._local_rates(arrivals, number)
-            elif isinstance(arrivals, Bursts | Diurnal):
-                stays[first : first + draft.most] = self._stays(draft, number)
-            first += draft.most
+                self._arrays.rates[row] = self._local_rates(arrivals, number)[
+                    number % _CELLS_AT_A_TIME
+                ]
+            else:
+                first, count = most[:row].sum(), int(most[row])
+                stays[first : first + count] = self._stays(row, count, number)
         return stays
 
-    def _highest_nhz(self, traffic: Traffic, number: int) -> float:
-        """Return the rate at which a cell is drawn: by the local clock, quiet hours draw less."""
+    def _highest_nhz(self, traffic: Traffic, first: int) -> NDArray[np.float64]:
+        """Return the rates at which a block's cells are drawn: by the local clock, quiet hours
+        draw less."""
         if isinstance(traffic.arrivals, Diurnal) and traffic.arrivals.clock:
-            return float(self._local_rates(traffic.arrivals, number)[-1])
-        return _peak_nhz(traffic)
+            return np.asarray(self._local_rates(traffic.arrivals, first)[:, -1])
+        return np.full(_CELLS_AT_A_TIME, _peak_nhz(traffic))
 
     def _local_rates(self, arrivals: Diurnal, number: int) -> Any:
-        """Return the rate (nHz) of each region in the middle of a cell, and last the highest."""
-        block, place = divmod(number, _CELLS_AT_A_TIME)
-        return _local_rates(arrivals, self._longitudes_udeg, block)[place]
+        """Return the regions' rates (nHz) in the middle of each cell of this one's block."""
+        return _local_rates(arrivals, self._longitudes_udeg, number // _CELLS_AT_A_TIME)
 
-    def _stays(self, draft: Draft, number: int) -> NDArray[np.bool_]:
+    def _stays(self, row: int, most: int, number: int) -> NDArray[np.bool_]:
         """Thin arrivals by the rate at their times (Lewis and Shedler 1979)."""
-        time_ns, thin = np.empty((2, draft.most), dtype=np.int64)
-        draw_times(draft.key, number, time_ns)
-        draw_uniform(draft.key, number, THIN, 0, PPM, thin)
+        draft, key = self._drafts[row], self._arrays.keys[row]
+        time_ns, thin = np.empty((2, most), dtype=np.int64)
+        draw_times(key, number, time_ns)
+        draw_uniform(key, number, THIN, 0, PPM, thin)
         arrivals = draft.traffic.arrivals
         if isinstance(arrivals, Bursts):
             burst = self._bursts[draft.traffic.kind].burst_at(time_ns)
@@ -304,7 +302,7 @@ def _crowd(p: PlaneParameters, keys: dict[str, int], chance: Chance, exponents: 
 
 
 def _plan(traffic: Traffic, first: int, exponents: list[int]) -> tuple[int, ...]:
-    """Return a row of `Drafts.plans`, without its number of arrivals."""
+    """Return a row of `Drafts.plans`."""
     arrivals, to, exponent = traffic.arrivals, traffic.destinations, _exponent_micro(traffic)
     thinned = BY_TIME if isinstance(arrivals, Bursts | Diurnal) else ALL_STAY
     if isinstance(arrivals, Diurnal) and arrivals.clock:
@@ -312,7 +310,7 @@ def _plan(traffic: Traffic, first: int, exponents: list[int]) -> tuple[int, ...]
     sizes = traffic.size_bytes, traffic.size_spread_bytes + 1
     community = (to.inside_ppm, to.members) if isinstance(to, Community) else (0, 2)
     popularity = exponents.index(exponent) if exponent else -1
-    return traffic.kind, 0, first, thinned, *sizes, popularity, to.locality_ppm, *community
+    return traffic.kind, first, thinned, *sizes, popularity, to.locality_ppm, *community
 
 
 @lru_cache(maxsize=2 * len(KINDS))

@@ -5,6 +5,7 @@ different here, and what it brings (60 CPU-seconds of compiling become 25):
 
 - `Part`: what only kernels call gets no machine code of its own, only that of its callers.
 - `by_address`: a large named tuple is laid out once, and passed as one pointer.
+- `side_by_side`: columns of one length are found from one address, which saves registers.
 - `UnsignedIndices`: no index counts from an array's end, which Numba would ask at each access.
 - Constants and narrow integers are passed as int64, so that there is one version of a function.
 
@@ -17,7 +18,7 @@ from __future__ import annotations
 import gc
 import time
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from contextvars import ContextVar
 from functools import cached_property
 from importlib import import_module
@@ -30,6 +31,7 @@ from sim.world.kernels.cache import KernelCache
 # Numba carries no types, and fills some modules in where no type checker sees it.
 config: Any = import_module("numba.core.config")
 dynfunc: Any = import_module("numba._dynfunc")
+binding: Any = import_module("llvmlite.binding")
 cgutils: Any = import_module("numba.core.cgutils")
 codegen: Any = import_module("numba.core.codegen")
 compiler: Any = import_module("numba.core.compiler")
@@ -84,12 +86,16 @@ class Patience:
     spent_s = 0.0
 
 
-@contextmanager
-def patient() -> Iterator[None]:
+def patient() -> AbstractContextManager[None]:
     """Count what is spent inside `interpreted`; end it once compiling would have taken as long."""
-    if not _INTERPRETED.get():
-        yield
-        return
+    return _counted() if _INTERPRETED.get() else _UNCOUNTED
+
+
+_UNCOUNTED = nullcontext()
+
+
+@contextmanager
+def _counted() -> Iterator[None]:
     began_s = time.thread_time()
     yield
     Patience.spent_s += time.thread_time() - began_s
@@ -324,6 +330,66 @@ def _loaded(builder: Any, place: Any) -> Any:
     return loaded
 
 
+# -- columns side by side -------------------------------------------------------------------------
+
+
+class Abreast(types.NamedTuple):  # type: ignore[misc]
+    """The type of a named tuple of columns that kernels know by the address of the first."""
+
+
+class FirstColumn:
+    """What kernels are given of such a tuple."""
+
+    def __init__(self, value: Any) -> None:
+        self._numba_type_ = Abreast([typeof.typeof(column) for column in value], type(value))
+        self.address = value[0].ctypes.data
+        step = value.length * _COLUMN_ITEM_BYTES
+        for place, column in enumerate(value):
+            assert (column.ctypes.data, column.nbytes) == (self.address + place * step, step)
+
+
+_COLUMN_ITEM_BYTES = 8
+
+
+def side_by_side(length: int) -> Callable[[type[T]], type[T]]:
+    """Class decorator: as `by_address`, for columns of `length` words, each behind the one before.
+
+    A loop over many of them needs one register, and its compiler sees that they don't overlap.
+    """
+
+    def decorate(kind: type[T]) -> type[T]:
+        members = {name: getattr(kind, name) for name in ("__module__", "__qualname__", "__doc__")}
+        members |= {"length": length, "laid_out": cached_property(FirstColumn)}
+        abreast = type(kind.__name__, (kind,), members | {"__getstate__": lambda self: None})
+        typeof.typeof_impl.register(abreast, lambda value, context: value.laid_out._numba_type_)
+        return abreast
+
+    return decorate
+
+
+@extending.register_model(Abreast)
+class _AbreastModel(models.PrimitiveModel):  # type: ignore[misc]
+    def __init__(self, manager: Any, kind: Any) -> None:
+        super().__init__(manager, kind, llvm.IntType(8 * _COLUMN_ITEM_BYTES).as_pointer())
+
+
+extending.unbox(Abreast)(_address)
+
+
+@extending.lower_getattr_generic(Abreast)
+def _read_column(context: Any, builder: Any, kind: Any, value: Any, name: str) -> Any:
+    place, length = kind.fields.index(name), kind.instance_class.length
+    first, size, item = (
+        context.get_constant(types.intp, number)
+        for number in (place * length, length, _COLUMN_ITEM_BYTES)
+    )
+    column = context.make_array(kind[place])(context, builder)
+    data = builder.gep(value, [first], inbounds=True)
+    layout = {"shape": [size], "strides": [item], "itemsize": item}
+    context.populate_array(column, data=data, meminfo=None, **layout)
+    return column._getvalue()
+
+
 # -- functions that become part of others ---------------------------------------------------------
 
 
@@ -354,9 +420,15 @@ class Whole(codegen.JITCodeLibrary):  # type: ignore[misc]
     """What Python calls, with all its parts."""
 
     def _optimize_final_module(self) -> None:
-        """Optimise once. Numba's first round is for counted references, of which there are none."""
-        manager, builder = self._codegen._module_pass_manager()
-        manager.run(self._final_module, builder)
+        """Optimise once. Numba's first round is for counted references, of which there are none.
+
+        Loops are not unrolled: most have a hundred turns, and it only made more to compile.
+        """
+        tuning = binding.create_pipeline_tuning_options(int(config.OPT))
+        tuning.loop_vectorization = bool(config.LOOP_VECTORIZE)
+        tuning.loop_unrolling = tuning.loop_interleaving = False
+        builder = binding.create_pass_builder(self._codegen._tm, tuning)
+        builder.getModulePassManager().run(self._final_module, builder)
 
     def finalize(self) -> None:
         """Link every part once, whoever calls it; optimise all together."""

@@ -16,6 +16,7 @@ from sim.world.kernels.shared import (
     apart,
     choose,
     inlined,
+    peek,
     prefetch,
     prefetch_near,
     records,
@@ -42,6 +43,7 @@ KEY_END = (1 << 36) - 1
 
 _TURNS = 6
 """So many exchanges put as many neighbours in order: few cells have more."""
+FAR = 256
 AHEAD = 64
 """How many turns of a loop ahead memory is asked for a row."""
 
@@ -98,15 +100,15 @@ def ask_ahead(row: Any, keys: Any, i: int, count: int) -> None:
 
 @inlined
 def ask_near(row: Any, keys: Any, i: int) -> None:
-    """The same `NEAR` turns away, for rows that were asked for before."""
-    prefetch_near(row, keys[min(i + NEAR, len(keys) - 1)] & SLOT)
+    """The same `NEAR` turns away, for rows that were asked for before. Lists of keys have room to
+    spare behind their ends."""
+    prefetch_near(row, peek(keys, i + NEAR) & SLOT)
 
 
 @inlined
-def ask_for_next(row: Any, order: Any, station: int) -> None:
-    """Prefetch the rows of the next station's keys: they come while this one is served."""
-    for key in order.keys[due_at(order, min(station + 1, len(order.first) - 2))]:
-        prefetch(row, key & SLOT)
+def ask_far(row: Any, order: Any, place: int) -> None:
+    """In a loop that has come to a place of an order, prefetch the row of a later station."""
+    prefetch(row, peek(order.keys, place + FAR) & SLOT)
 
 
 @inlined
@@ -125,21 +127,18 @@ def copy_due(order: Any, station: int, keys: Any) -> int:
 
 
 @inlined
-def schedule_if(
-    pending: Any, stage: Any, time_ns: Any, slot: Any, station: Any, note: Any, wanted: Any
-) -> None:
-    """Append an event to a stage if it is `wanted`, without a branch. The caller has made room."""
-    n = pending.size[stage]
-    entry = pending.due[stage, n]
-    entry.time_ns = time_ns
-    entry.what = np.int64(station) << 48 | np.int64(note) << 32 | np.int64(slot)
-    pending.size[stage] = n + wanted
+def write_event(event: Any, time_ns: Any, slot: Any, station: Any, note: Any) -> None:
+    """Fill in a row of `DUE`: a loop that alone adds to a stage keeps the stage's size itself."""
+    event.time_ns = time_ns
+    event.what = np.int64(station) << 48 | np.int64(note) << 32 | np.int64(slot)
 
 
 @inlined
 def schedule(pending: Any, stage: Any, time_ns: Any, slot: Any, station: Any, note: Any) -> None:
     """Append an event to a stage; the caller has made room."""
-    schedule_if(pending, stage, time_ns, slot, station, note, 1)
+    n = pending.size[stage]
+    write_event(pending.due[stage, n], time_ns, slot, station, note)
+    pending.size[stage] = n + 1
 
 
 @apart
@@ -170,7 +169,12 @@ def copy_entry(row: Any, source: int, target: int) -> None:
 
 @inlined
 def precedes(row: Any, a: Any, b: Any) -> Any:
-    """Return whether key `a` is served before key `b`: by (time, ident, attempt) of their rows."""
+    """Return whether key `a` is served before key `b`: by (time, ident, attempt) of their rows.
+
+    Where `row` is None, by time and slot.
+    """
+    if row is None:
+        return a < b
     if a >> TIME_SHIFT != b >> TIME_SHIFT:
         return a < b
     one, other = row[a & SLOT], row[b & SLOT]
@@ -185,7 +189,11 @@ def order_keys(keys: Any, low: int, high: int, row: Any) -> None:
 
     By insertion; where that moves much, by heap.
     """
-    moves = 16 * (high - low)
+    moves, wrong = 16 * (high - low), 0
+    for i in range(low + 1, high):
+        wrong += keys[i] <= keys[i - 1] | KEY_END
+    if wrong == 0:
+        return
     for i in range(low + 1, high):
         if keys[i] >> TIME_SHIFT <= keys[i - 1] >> TIME_SHIFT:
             moves -= sink(keys, low, i, row)
@@ -267,6 +275,7 @@ def take_by_cell(pending: Any, stage: int, t0: int, t1: int, stations: int, orde
         loose[i] = choose(t > t1, i, ((t - t0) << TIME_SHIFT) | (what & KEY_END))
         own[i] = choose(t > t1, cells, station * each + ((min(t, t1) - t0 - 1) * step >> 32))
     for i in range(size):
+        prefetch(keys, i)
         places[own[i]] += 1
     count = 0
     for station in range(stations):
@@ -298,8 +307,4 @@ def order_nearly(keys: Any, row: Any) -> None:
         for i in range(len(pairs) >> 1):
             one, other = pairs[2 * i], pairs[2 * i + 1]
             pairs[2 * i], pairs[2 * i + 1] = min(one, other), max(one, other)
-    wrong = 0
-    for i in range(len(keys) - 1):
-        wrong += keys[i + 1] <= keys[i] | KEY_END
-    if wrong > 0:
-        order_keys(keys, 0, len(keys), row)
+    order_keys(keys, 0, len(keys), row)

@@ -77,17 +77,34 @@ def mix64(key: Any, a: Any, b: Any) -> Any:
 
 
 @inlined
+def place_of(bits: Any) -> tuple[Any, Any]:
+    """Return where a draw lies in a table of quantiles: its cell, and 16 bits within that."""
+    return np.int64(bits >> _52), np.int64((bits >> _36) & _FRACTION)
+
+
+@inlined
+def between(low: Any, high: Any, fraction: Any) -> Any:
+    """Return the quantile at such a place, from the two entries of its cell."""
+    return low + (((high - low) * fraction) >> 16)
+
+
+@inlined
 def interpolate64(table: Any, bits: Any) -> Any:
     """`chance.interpolate` on an int64 table of 4,097 entries."""
-    cell = np.int64(bits >> _52)
-    low = np.int64(table[cell])
-    return low + (((table[cell + 1] - low) * np.int64((bits >> _36) & _FRACTION)) >> 16)
+    cell, fraction = place_of(bits)
+    return between(table[cell], table[cell + 1], fraction)
+
+
+@inlined
+def delay_at(median_ns: Any, spread_ns: Any, quantile: Any) -> Any:
+    """One-way delay: max(1, median + (spread x quantile >> 20))."""
+    return max(1, median_ns + ((spread_ns * quantile) >> 20))
 
 
 @inlined
 def jittered64(median_ns: Any, spread_ns: Any, shape: Any, bits: Any) -> Any:
-    """One-way delay: max(1, median + (spread x quantile >> 20))."""
-    return max(1, median_ns + ((spread_ns * interpolate64(shape, bits)) >> 20))
+    """Return that delay for a draw."""
+    return delay_at(median_ns, spread_ns, interpolate64(shape, bits))
 
 
 @inlined
@@ -113,10 +130,15 @@ def prefetch_near(array: Any, index: Any) -> None:
     """The same for the first level, a few turns of a loop ahead. Of a burst most are dropped."""
 
 
-def _lower_prefetch(locality: int, context: Any, builder: Any, call: Any, arguments: Any) -> Any:
+def _place(context: Any, builder: Any, call: Any, arguments: Any) -> Any:
+    """Return the address of an item, unchecked; the arguments are the array and the index."""
     kind = call.args[0]
     view = context.make_array(kind)(context, builder, arguments[0])
-    place = cgutils.get_item_pointer(context, builder, kind, view, [arguments[1]], wraparound=False)
+    return cgutils.get_item_pointer(context, builder, kind, view, [arguments[1]], wraparound=False)
+
+
+def _lower_prefetch(locality: int, context: Any, builder: Any, call: Any, arguments: Any) -> Any:
+    place = _place(context, builder, call, arguments)
     byte, word = ir.IntType(8).as_pointer(), ir.IntType(32)
     shape = ir.FunctionType(ir.VoidType(), [byte, word, word, word])
     function = cgutils.get_or_insert_function(builder.module, shape, "llvm.prefetch.p0")
@@ -142,6 +164,59 @@ def _type_leading_zeros(context: Any) -> Any:
 @extending.lower_builtin(leading_zeros, types.uint64)
 def _lower_leading_zeros(context: Any, builder: Any, call: Any, arguments: Any) -> Any:
     return builder.ctlz(arguments[0], ir.Constant(ir.IntType(1), 0))
+
+
+def trailing_zeros(bits: Any) -> int:
+    """Return the place of the lowest bit that is set in a uint64, which is not 0."""
+    return (int(bits) & -int(bits)).bit_length() - 1
+
+
+@extending.type_callable(trailing_zeros)
+def _type_trailing_zeros(context: Any) -> Any:
+    return lambda value: signature(types.int64, types.uint64)
+
+
+@extending.lower_builtin(trailing_zeros, types.uint64)
+def _lower_trailing_zeros(context: Any, builder: Any, call: Any, arguments: Any) -> Any:
+    return builder.cttz(arguments[0], ir.Constant(ir.IntType(1), 1))
+
+
+def peek(array: Any, index: Any) -> int:
+    """Read an item only to prefetch by it; it may lie behind a view's end, in the same array."""
+    return 0
+
+
+@extending.type_callable(peek)
+def _type_peek(context: Any) -> Any:
+    return lambda array, index: signature(array.dtype, array, types.intp)
+
+
+@extending.lower_builtin(peek, types.Array, types.intp)
+def _lower_peek(context: Any, builder: Any, call: Any, arguments: Any) -> Any:
+    return builder.load(_place(context, builder, call, arguments))
+
+
+LANES = 8
+"""Words that a processor takes in one step, at most."""
+
+
+def padded(count: int) -> int:
+    """Return `count` for a loop that may as well do more: compiled, the next multiple of `LANES`.
+
+    The few turns that are left over would be taken one by one.
+    """
+    return count
+
+
+@extending.type_callable(padded)
+def _type_padded(context: Any) -> Any:
+    return lambda count: signature(types.int64, types.int64)
+
+
+@extending.lower_builtin(padded, types.int64)
+def _lower_padded(context: Any, builder: Any, call: Any, arguments: Any) -> Any:
+    count = arguments[0]
+    return builder.and_(builder.add(count, count.type(LANES - 1)), count.type(-LANES))
 
 
 def choose(condition: Any, yes: Any, no: Any) -> Any:

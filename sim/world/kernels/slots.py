@@ -13,7 +13,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from sim.world.chance import I64, U64
-from sim.world.kernels.shared import aligned_rows, apart, inlined, leading_zeros, prefetch
+from sim.world.kernels.shared import aligned_rows, apart, inlined, prefetch, trailing_zeros
 
 CURSOR, USED, REACH = range(3)
 """Of `Table.marks`: the word where the search for a free slot begins, how many rows are taken, and
@@ -84,12 +84,6 @@ def rewind(table: Any) -> None:
     table.marks[CURSOR] = 0
 
 
-@inlined
-def lowest_zero(bits: Any) -> int:
-    """Return the place of the lowest bit of a word that is not set."""
-    return int(WORD - 1 - leading_zeros(~bits & (bits + _ONE)))
-
-
 @apart
 def take_free(table: Any) -> int:
     """Take a free slot; the caller has made room."""
@@ -97,7 +91,7 @@ def take_free(table: Any) -> int:
     while table.taken[word] == _FULL:
         word = word + 1 if word + 1 < len(table.taken) else 0
     table.marks[CURSOR] = word
-    slot = word * WORD + lowest_zero(table.taken[word])
+    slot = word * WORD + trailing_zeros(~table.taken[word])
     take_listed(table, slot, 1)
     return int(slot)
 
@@ -112,11 +106,11 @@ def list_free(table: Any, count: int, slots: Any) -> None:
     while n < count:
         if word == len(table.taken):
             word = n = table.marks[CURSOR] = 0
-        bits = table.taken[word]
-        while bits != _FULL:
-            slots[n] = slot = word * WORD + lowest_zero(bits)
+        free = ~table.taken[word]
+        while free:
+            slots[n] = slot = word * WORD + trailing_zeros(free)
             prefetch(table.row, slot)
-            bits |= bits + _ONE
+            free &= free - _ONE
             n += 1
         word += 1
 
@@ -137,3 +131,11 @@ def give_back(table: Any, slot: int) -> None:
     """Free a slot. Its row stays as it is until it is taken again."""
     table.taken[slot >> 6] ^= _ONE << np.uint64(slot & (WORD - 1))
     table.marks[USED] -= 1
+
+
+@inlined
+def give_back_all(table: Any, slots: Any, mask: int) -> None:
+    """Do so for the slots that are the `mask` of some words."""
+    for i in range(len(slots)):
+        table.taken[(slots[i] & mask) >> 6] ^= _ONE << np.uint64(slots[i] & (WORD - 1))
+    table.marks[USED] -= len(slots)

@@ -89,7 +89,6 @@ def look_up(plane: Any, bundle: Any, askers: Any, query: int, t: int) -> None:
     if host < 0:
         fail(plane, query, t + found.delay_ns)
         return
-    question.station = host
     arrival = t + found.delay_ns
     if host != gateway:
         if (

@@ -15,19 +15,20 @@ from sim.world.agents.kernels.requests import completions, dated_ns, lose, lose_
 from sim.world.agents.kernels.shelf import store
 from sim.world.agents.kernels.stations import serve, weigh
 from sim.world.agents.kernels.transit import come_out, over_downlink, unpack_all
-from sim.world.agents.kernels.ways import draw, enter, over_last_miles
+from sim.world.agents.kernels.ways import enter, over_last_miles
 from sim.world.agents.kinds import MESSAGE
+from sim.world.agents.population import AWAY, UNKNOWN
 from sim.world.kernels.events import (
     SLOT,
     TIME_SHIFT,
-    ask_for_next,
+    ask_far,
     ask_near,
     copy_due,
     due_at,
     schedule,
-    schedule_if,
     take_by_station,
     take_due,
+    write_event,
 )
 from sim.world.kernels.shared import BLOCK, apart, inlined, prefetch
 from sim.world.kernels.slots import list_free, take_listed
@@ -55,7 +56,6 @@ def arrival_pass(plane: Any, t0: int, t1: int) -> None:
         unpacked.first[node + 1] = first + unpack_all(plane, node, n, unpacked.keys[first:])
     take_by_station(pending, state.EGRESSED, row, t0, t1, nodes, plane.carried)
     for node in range(nodes):
-        ask_for_next(row, unpacked, node)
         jobs, n = unpacked.keys[due_at(unpacked, node)], copy_due(plane.carried, node, plane.keys)
         weigh(row, jobs, constants.egress_work_ns, constants.egress_per_kib_ns)
         station, free, down = plane.egress.state[node], plane.egress.free_ns[node], plane.down[node]
@@ -63,7 +63,9 @@ def arrival_pass(plane: Any, t0: int, t1: int) -> None:
         n = serve(station, free, row, jobs, down, ends, n)
         lose_refused(plane, kinds.GATEWAY_DOWN if down else kinds.EGRESS_FULL)
         for low in range(0, n, BLOCK):
-            count = meet_receivers(plane, node, plane.keys[low : min(low + BLOCK, n)], t0)
+            count = meet_receivers(
+                plane, node, plane.keys[low : min(low + BLOCK, n)], unpacked.first[node] + low, t0
+            )
             last_miles(plane, count, t0, t1)
     store_pass(plane, t0, t1)
 
@@ -75,52 +77,54 @@ def receiver_of(message: Any) -> int:
 
 
 @apart
-def meet_receivers(plane: Any, node: int, keys: Any, t0: int) -> int:
+def meet_receivers(plane: Any, node: int, keys: Any, place: int, t0: int) -> int:
     """Make a block of the messages that leave egress and find their receivers; return how many.
 
     Those whose rows do not tell come last, when their receivers' contacts have been fetched.
     """
     block, row, dated = plane.block, plane.messages.row, dated_ns(plane)
-    count = unknown = 0
-    for i, key in enumerate(keys):
+    count = others = 0
+    for i in range(len(keys)):
+        ask_far(row, plane.unpacked, place + i)
         ask_near(row, keys, i)
+        key = keys[i]
         message = row[key & SLOT]
         known = np.int64(message.receiver)
-        if known == state.UNKNOWN or message.created_ns <= dated:
+        there = (known < UNKNOWN) & (message.created_ns > dated)
+        enter(block, count, message)
+        block.key[count], block.access[count], block.aside[others] = key, known, key
+        count, others = count + there, others + 1 - there
+    for key in block.aside[:others]:
+        message = row[key & SLOT]
+        if message.receiver != AWAY or message.created_ns <= dated:
             prefetch(plane.contacts, receiver_of(message))
-            block.asks[unknown] = key
-            unknown += 1
-        elif known == state.AWAY:
-            message.station = node
-            schedule(plane.pending, state.STORING, t0 + (key >> TIME_SHIFT), key & SLOT, 0, 0)
+    for key in block.aside[:others]:
+        message, t = row[key & SLOT], t0 + (key >> TIME_SHIFT)
+        message.station = node
+        if message.receiver == AWAY and message.created_ns > dated:
+            schedule(plane.pending, state.STORING, t, key & SLOT, 0, 0)
         else:
-            block.key[count] = key
-            enter(block, count, message, known)
-            count += 1
-    for key in block.asks[:unknown]:
-        row[key & SLOT].station = node
-        known = access_now(plane, key & SLOT, t0 + (key >> TIME_SHIFT))
-        block.key[count] = key
-        enter(block, count, row[key & SLOT], known)
-        count += known >= 0
+            block.key[count], block.access[count] = key, access_now(plane, key & SLOT, t)
+            enter(block, count, message)
+            count += block.access[count] >= 0
     return count
 
 
 @apart
 def last_miles(plane: Any, count: int, t0: int, t1: int) -> None:
     """Send the block's messages over their receivers' access links."""
-    block, arrived = plane.block, 0
-    draw(block, count, plane.draw[0].last_loss, plane.draw[0].last_delay)
-    over_last_miles(plane, count)
-    for j in range(count):
+    block, events = plane.block, plane.pending.due[state.LAST_MILE]
+    sent = over_last_miles(plane, count, plane.draw[0].last_loss, plane.draw[0].last_delay)
+    for key in block.key[sent:count]:
+        lose(plane, key & SLOT, t0 + (key >> TIME_SHIFT), kinds.ACCESS_LOSS)
+    arrived, later = 0, plane.pending.size[state.LAST_MILE]
+    for j in range(sent):
         key, delay = block.key[j], block.delay[j]
-        if delay < 0:
-            lose(plane, key & SLOT, t0 + (key >> TIME_SHIFT), kinds.ACCESS_LOSS)
-            continue
         t = t0 + (key >> TIME_SHIFT) + delay
-        schedule_if(plane.pending, state.LAST_MILE, t, key & SLOT, 0, 0, t > t1)
+        write_event(events[later], t, key & SLOT, 0, 0)
         block.key[arrived] = (min(t, t1) - t0) << TIME_SHIFT | key & SLOT
-        arrived += t <= t1
+        arrived, later = arrived + (t <= t1), later + (t > t1)
+    plane.pending.size[state.LAST_MILE] = later
     deliver_all(plane, block.key[:arrived], t0)
 
 

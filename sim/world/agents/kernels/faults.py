@@ -10,13 +10,12 @@ from typing import Any
 
 from sim.world.agents import state
 from sim.world.agents.kernels.replicas import crash_records
-from sim.world.agents.kernels.requests import new_message
+from sim.world.agents.kernels.requests import doubt_lease, new_message
 from sim.world.agents.kernels.resolve import crash_resolve, fail
 from sim.world.agents.kernels.stages import settle_pass
 from sim.world.agents.kernels.stations import empty_station
 from sim.world.agents.kernels.transit import lose_batch
 from sim.world.agents.kinds import CRASH, ID_INDEX_BITS, RECONNECT_ID_BIT, REGISTRATION
-from sim.world.agents.population import ONLINE, UNSURE
 from sim.world.kernels.events import copy_entry, schedule
 from sim.world.kernels.shared import compiled, passed
 
@@ -64,7 +63,7 @@ def forget(plane: Any, agents: Any, due_ns: Any, size: int) -> None:
         agent, due = agents[i], due_ns[i]
         row = plane.people[agent]
         row.lease_until_ns = 0
-        plane.contacts[agent].marks &= ONLINE | UNSURE
+        doubt_lease(plane.contacts[agent])
         ident = RECONNECT_ID_BIT | (agent << ID_INDEX_BITS) | row.toggles
         slot = new_message(plane, ident, REGISTRATION, agent, -1, size, due)
         schedule(plane.pending, state.RETURNS, due, slot, 0, 0)

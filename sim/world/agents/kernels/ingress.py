@@ -10,7 +10,7 @@ from typing import Any
 import numpy as np
 
 from sim.world.agents import kinds, state
-from sim.world.agents.kernels.outcomes import count_flows, count_message, drop, flow_of, think
+from sim.world.agents.kernels.outcomes import count_flows, count_message, drop, think
 from sim.world.agents.kernels.requests import (
     addressee,
     completions,
@@ -24,16 +24,16 @@ from sim.world.agents.kernels.requests import (
     write_ends,
     write_message,
 )
-from sim.world.agents.kernels.resolve import ask_all, consider_move, enter_asker, limited
+from sim.world.agents.kernels.resolve import ask_all, enter_asker, limited, move_senders
 from sim.world.agents.kernels.stations import serve, weigh
-from sim.world.agents.kernels.ways import draw, enter, over_last_miles
+from sim.world.agents.kernels.ways import enter, over_last_miles, schedule_all
 from sim.world.agents.kinds import GRID_NS, MESSAGE
-from sim.world.agents.population import LEASED, ONLINE, UNSURE
+from sim.world.agents.population import LEASED, UNKNOWN
 from sim.world.kernels.events import (
     NOTE_SHIFT,
     SLOT,
     TIME_SHIFT,
-    ask_for_next,
+    ask_far,
     ask_near,
     copy_due,
     due_at,
@@ -42,7 +42,16 @@ from sim.world.kernels.events import (
     take_by_station,
     take_due,
 )
-from sim.world.kernels.shared import BLOCK, apart, choose, inlined, prefetch
+from sim.world.kernels.shared import (
+    BLOCK,
+    NEAR,
+    apart,
+    choose,
+    inlined,
+    padded,
+    prefetch,
+    prefetch_near,
+)
 from sim.world.kernels.slots import give_back, list_free, take_listed
 
 NOT_ENTITLED = 1
@@ -52,77 +61,89 @@ NOT_ENTITLED = 1
 @apart
 def offer_pass(plane: Any, cell: Any, t0: int, t1: int) -> None:
     """Offer the cell's arrivals of this slice, by those who are online."""
-    block, draws, first = plane.block, plane.draw[0], t0 // GRID_NS << kinds.ID_INDEX_BITS
-    contacts = plane.contacts
+    block, first = plane.block, t0 // GRID_NS << kinds.ID_INDEX_BITS
     for low in range(0, len(cell.time_ns), BLOCK):
-        count = min(BLOCK, len(cell.time_ns) - low)
+        count = list_offered(plane, cell, low, t0, t1)
         list_free(plane.messages, count, block.slot)
-        for j in range(count):
-            block.ident[j], block.attempt[j] = first + low + j, 0
-        draw(block, count, draws.access_loss, draws.access_delay)
-        for j in range(count):
-            kind, source, target = cell.kind[low + j], cell.source[low + j], cell.target[low + j]
-            block.sender[j] = contacts[source]
-            block.other[j] = contacts[addressee(kind, source, target)]
-            block.to[j] = contacts[source].access
-        over_last_miles(plane, count)
-        made = offer_block(plane, cell, low, count, t0, t1)
-        take_listed(plane.messages, block.slot[max(made - 1, 0)], made)
-        count_flows(plane.counts, state.OFFERED_COLUMN, block, made)
+        write_offered(plane, cell, count, first)
+        take_listed(plane.messages, block.slot[max(count - 1, 0)], count)
+        count_flows(plane.counts, state.OFFERED_COLUMN, block, count)
+        send_all(plane, count)
 
 
 @apart
-def offer_block(plane: Any, cell: Any, low: int, count: int, t0: int, t1: int) -> int:
-    """Make and send the messages of a block of arrivals; return how many."""
-    block, last, made = plane.block, len(cell.time_ns) - 1, 0
+def list_offered(plane: Any, cell: Any, low: int, t0: int, t1: int) -> int:
+    """Make a block of those of `BLOCK` arrivals that are offered, with their places as keys."""
+    block, count = plane.block, 0
+    whole = t1 - t0 == GRID_NS
+    for i in range(low, min(low + BLOCK, len(cell.time_ns))):
+        prefetch(plane.contacts, cell.source[min(i + BLOCK, len(cell.source) - 1)])
+        prefetch_near(plane.contacts, cell.source[min(i + 3 * NEAR, len(cell.source) - 1)])
+        block.key[count] = i
+        if whole or t0 < cell.time_ns[i] <= t1:
+            count += online_at(plane, cell.source[i], cell.time_ns[i])
+    return count
+
+
+@apart
+def write_offered(plane: Any, cell: Any, count: int, first: int) -> None:
+    """Fill the rows of their messages, whose ids count from `first`."""
+    block, contacts, last = plane.block, plane.contacts, len(cell.target) - 1
+    for j in range(padded(count)):
+        block.ident[j], block.attempt[j] = first + block.key[j], 0
     for j in range(count):
-        i, sender, other = low + j, block.sender[j], block.other[j]
-        prefetch(plane.contacts, cell.source[min(i + BLOCK, last)])
-        prefetch(plane.contacts, cell.target[min(i + BLOCK, last)])
-        t, kind, source, size = cell.time_ns[i], cell.kind[i], cell.source[i], cell.size_bytes[i]
-        if t0 < t <= t1 and online_at(plane, source, t):
-            slot, known = block.slot[made], known_of(other if kind == MESSAGE else sender)
-            message = plane.messages.row[slot]
-            block.flow[made] = flow_of(plane.counts, kind, sender.region, other.region)
-            block.size_bytes[made] = size
-            write_message(message, block.ident[j], kind, source, cell.target[i], size, t)
-            write_ends(message, sender, other, known)
-            dispatch(plane, slot, t, sender, 0, block.delay[j])
-            made += 1
-    return made
+        i, message = block.key[j], plane.messages.row[block.slot[j]]
+        prefetch(contacts, cell.target[min(i + BLOCK, last)])
+        prefetch_near(contacts, cell.target[min(i + 12, last)])
+        prefetch_near(plane.messages.row, block.slot[j + NEAR])
+        kind, size, t = cell.kind[i], cell.size_bytes[i], cell.time_ns[i]
+        block.kind[j], block.size_bytes[j], block.time_ns[j] = kind, size, t
+        source, target = cell.source[i], cell.target[i]
+        write_message(message, block.ident[j], kind, source, target, size, t)
+        sender, other = contacts[source], contacts[addressee(kind, source, target)]
+        block.here[j], block.there[j] = sender.region, other.region
+        write_ends(message, sender, other, choose(kind == MESSAGE, other.known, sender.known))
+        enter_sender(block, j, sender, 0)
 
 
 @inlined
-def known_of(agent: Any) -> int:
-    """Return what a message carries of its receiver."""
-    known = choose(agent.marks & ONLINE != 0, min(agent.access, state.UNKNOWN), state.AWAY)
-    return int(choose(agent.marks & (UNSURE | LEASED) == LEASED, known, state.UNKNOWN))
+def enter_sender(block: Any, j: int, sender: Any, attempt: int) -> None:
+    """Enter what `send_all` needs of the j-th message's sender."""
+    block.to[j] = sender.secondary if attempt & 1 else sender.home
+    block.access[j], block.marks[j] = sender.access, sender.marks
 
 
 @apart
 def send(plane: Any, slot: int, t: int) -> None:
     """Start an attempt of one message."""
-    message = plane.messages.row[slot]
-    sender = plane.contacts[message.source]
-    enter(plane.block, 0, message, sender.access)
-    draw(plane.block, 1, plane.draw[0].access_loss, plane.draw[0].access_delay)
-    over_last_miles(plane, 1)
-    dispatch(plane, slot, t, sender, message.attempt, plane.block.delay[0])
+    block, message = plane.block, plane.messages.row[slot]
+    block.slot[0] = slot
+    block.time_ns[0] = message.sent_ns = t
+    enter(block, 0, message)
+    enter_sender(block, 0, plane.contacts[message.source], message.attempt)
+    send_all(plane, 1)
 
 
-@inlined
-def dispatch(plane: Any, slot: int, t: int, sender: Any, attempt: int, delay: int) -> None:
-    """Put a message on the access link to the gateway of this attempt."""
-    message = plane.messages.row[slot]
-    gateway, note = sender.secondary if attempt & 1 else sender.home, 0
-    if (sender.marks & LEASED) == 0 or t + delay > plane.horizon_ns[0]:
-        run_out = t + delay >= plane.people[message.source].lease_until_ns
-        note = NOT_ENTITLED if run_out and message.kind != kinds.REGISTRATION else 0
-    message.sent_ns = t
-    if delay < 0:
-        lose(plane, slot, t, kinds.ACCESS_LOSS)
-    else:
-        schedule(plane.pending, state.ADMISSION, t + delay, slot, gateway, note)
+@apart
+def send_all(plane: Any, count: int) -> None:
+    """Put the block's messages on the access links to their gateways."""
+    block, pending, draws = plane.block, plane.pending, plane.draw[0]
+    sent = over_last_miles(plane, count, draws.access_loss, draws.access_delay)
+    for j in range(sent, count):
+        lose(plane, block.slot[j], block.time_ns[j], kinds.ACCESS_LOSS)
+    events = pending.due[state.ADMISSION][pending.size[state.ADMISSION] :]
+    schedule_all(pending, state.ADMISSION, block, sent, 0)
+    horizon_ns, doubts = plane.horizon_ns[0], 0
+    for j in range(sent):
+        late = block.time_ns[j] + block.delay[j] > horizon_ns
+        block.aside[j] = (block.marks[j] & LEASED == 0) | late
+        doubts += block.aside[j]
+    for j in range(sent if doubts else 0):
+        if block.aside[j]:
+            message = plane.messages.row[block.slot[j]]
+            run_out = events[j].time_ns >= plane.people[message.source].lease_until_ns
+            if run_out and message.kind != kinds.REGISTRATION:
+                events[j].note = NOT_ENTITLED
 
 
 @apart
@@ -168,7 +189,6 @@ def gateway_pass(plane: Any, t0: int, t1: int) -> None:
     take_by_station(pending, state.ADMISSION, row, t0, t1, nodes, plane.order)
     take_by_station(pending, state.INGRESSED, row, t0, t1, nodes, plane.carried)
     for node in range(nodes):
-        ask_for_next(row, plane.order, node)
         n = copy_due(plane.carried, node, keys)
         jobs = plane.order.keys[due_at(plane.order, node)]
         jobs = jobs[: admit(plane, node, jobs, t0)]
@@ -178,7 +198,14 @@ def gateway_pass(plane: Any, t0: int, t1: int) -> None:
         lose_refused(plane, kinds.INGRESS_FULL)
         order_keys(keys, 0, n, row)
         for low in range(0, n, BLOCK):
-            ask_all(plane, node, route(plane, node, keys[low : min(low + BLOCK, n)], t0), t0)
+            ask_all(
+                plane,
+                node,
+                route(
+                    plane, node, keys[low : min(low + BLOCK, n)], plane.order.first[node] + low, t0
+                ),
+                t0,
+            )
     if constants.limits:
         limit_pass(plane, t0, t1)
 
@@ -188,6 +215,17 @@ def admit(plane: Any, node: int, jobs: Any, t0: int) -> int:
     """Move the arrivals that a gateway admits to the front, and lose the rest; return how many."""
     constants, credit_ns, down = plane.constants[0], plane.credit_ns[node], plane.down[node]
     step_ns, slack_ns, count = constants.admission_step_ns, constants.admission_slack_ns, 0
+    notes = 0
+    for i in range(len(jobs)):
+        notes |= jobs[i]
+    hardest_ns = max(credit_ns - t0, GRID_NS) + len(jobs) * step_ns
+    if not down and (notes >> NOTE_SHIFT) & NOT_ENTITLED == 0 and hardest_ns <= slack_ns:
+        # Nobody is refused, so the loop below comes to a maximum, and many turns go at once.
+        credit_ns += len(jobs) * step_ns
+        for i in range(len(jobs)):
+            credit_ns = max(credit_ns, t0 + (jobs[i] >> TIME_SHIFT) + (len(jobs) - i) * step_ns)
+        plane.credit_ns[node] = credit_ns
+        return len(jobs)
     for key in jobs:
         t, barred = t0 + (key >> TIME_SHIFT), (key >> NOTE_SHIFT) & NOT_ENTITLED
         if down or barred or credit_ns - t > slack_ns:
@@ -203,29 +241,27 @@ def admit(plane: Any, node: int, jobs: Any, t0: int) -> int:
 
 
 @apart
-def route(plane: Any, node: int, keys: Any, t0: int) -> int:
+def route(plane: Any, node: int, keys: Any, place: int, t0: int) -> int:
     """Send what leaves ingress where it goes next: a batch of transactions, egress, a lookup.
 
     Those who have to ask make up the block; returns how many they are.
     """
-    constants, deserted, dated = plane.constants[0], plane.registry.deserted[0], dated_ns(plane)
+    constants, dated = plane.constants[0], dated_ns(plane)
     moved_ns, re_home, count = plane.registry.moved_ns[0], constants.re_home, 0
-    if deserted:
-        for key in keys:
-            prefetch(plane.contacts, plane.messages.row[key & SLOT].source)
-            prefetch(plane.contacts, max(plane.messages.row[key & SLOT].target, 0))
-    for i, key in enumerate(keys):
+    if plane.registry.deserted[0]:
+        move_senders(plane, node, keys, t0)
+    for i in range(len(keys)):
+        ask_far(plane.messages.row, plane.order, place + i)
         ask_near(plane.messages.row, keys, i)
+        key = keys[i]
         slot, t = key & SLOT, t0 + (key >> TIME_SHIFT)
         message = plane.messages.row[slot]
-        if deserted:
-            consider_move(plane, slot, node, t)
         if message.kind == MESSAGE:
             if re_home and (message.attempt > 0 or message.created_ns <= moved_ns):
                 receiver = plane.contacts[message.target]
                 message.home, message.secondary = receiver.home, receiver.secondary
             if gateway_of(message) == node:
-                known = message.receiver != state.UNKNOWN and message.created_ns > dated
+                known = message.receiver != UNKNOWN and message.created_ns > dated
                 if known or leased_at(plane, message.target, t):
                     schedule(plane.pending, state.EGRESS, t, slot, node, 0)
                 else:

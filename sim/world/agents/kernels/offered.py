@@ -31,7 +31,7 @@ PURPOSES = 8
 LOW = np.uint64(0xFFFFFFFF)
 ALIAS_MASK = (1 << 31) - 1
 
-KIND, MOST, FIRST, THINNED, LEAST_BYTES, SIZES, POPULARITY, WHERE = range(8)
+KIND, FIRST, THINNED, LEAST_BYTES, SIZES, POPULARITY, WHERE = range(7)
 """Columns of `Drafts.plans`. FIRST: of those who send, in the order of registration. POPULARITY: a
 row of `Crowd.popular`, or -1. From WHERE on: the three numbers of `draw_targets`."""
 ALL_STAY, BY_TIME, BY_REGION = range(3)
@@ -92,28 +92,28 @@ def draw_uniform(key: Any, cell: int, purpose: int, first: int, width: int, out:
 
 
 @compiled
-def draw_cell(crowd: Any, drafts: Any, staying: Any, cell: int, columns: Any) -> int:
+def draw_cell(crowd: Any, drafts: Any, most: Any, staying: Any, cell: int, columns: Any) -> int:
     """Draw all drafts into `columns`; return how many arrivals stay.
 
-    `staying`: by arrival of all drafts; given where thinned BY_TIME.
+    `most`: by draft, how many are drawn. `staying`: by arrival; given where thinned BY_TIME.
     One call a cell: after each call a thread waits for its turn to run Python.
     """
     size = drawn = 0
     for draft in range(len(drafts.keys)):
         key, plan = drafts.keys[draft], drafts.plans[draft]
-        end = size + plan[MOST]
+        end = size + most[draft]
         if end > size:
             times, source = columns.time_ns[size:end], columns.source[size:end]
             draw_times(key, cell, times)
             draw_senders(crowd, key, cell, plan[FIRST], source, columns.target[size:end])
-            stays = staying[drawn : drawn + plan[MOST]]
+            stays = staying[drawn : drawn + most[draft]]
             if plan[THINNED] == BY_REGION:
                 thin_by_region(crowd.starts, drafts.rates[draft], key, cell, source, stays)
             if plan[THINNED] != ALL_STAY:
                 end = size + retain(times, source, stays)
             draw_contents(crowd, plan, key, cell, columns, size, end)
             size = retain_regions(crowd.starts, drafts.regions[draft], columns, size, end)
-        drawn += plan[MOST]
+        drawn += most[draft]
     return int(size)
 
 

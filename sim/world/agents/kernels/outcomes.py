@@ -20,12 +20,13 @@ from sim.world.kernels.shared import (
     inlined,
     interpolate64,
     mix64,
+    padded,
     passed,
     prefetch,
     scaled64,
     seldom,
 )
-from sim.world.kernels.slots import give_back
+from sim.world.kernels.slots import give_back, give_back_all
 from sim.world.latency_buckets import SUB_BITS, bucket_of
 
 SUBS = 1 << SUB_BITS
@@ -57,21 +58,30 @@ def count_message(plane: Any, message: Any, column: int) -> None:
 
 @apart
 def count_flows(counts: Any, column: int, block: Any, count: int) -> None:
-    """Do so for the block's first `count`, by their flows and sizes."""
+    """Do so for the block's first `count`, by their kinds, regions and sizes."""
+    enter_flows(counts, block, count)
+    traffic = counts.traffic[column]
     for j in range(count):
-        sums, size = counts.traffic[column, block.flow[j]], block.size_bytes[j]
+        sums, size = traffic[block.flow[j]], block.size_bytes[j]
         sums.messages += 1
         sums.size_bytes += size
 
 
+@inlined
+def enter_flows(counts: Any, block: Any, count: int) -> None:
+    """Fill in the flows of the block's first `count`."""
+    for j in range(padded(count)):
+        block.flow[j] = flow_of(counts, block.kind[j], block.here[j], block.there[j])
+
+
 @apart
 def count_latencies(histogram: Any, block: Any, count: int) -> None:
-    """Count the block's first `count` latencies, each in its flow: later, with many others."""
-    if histogram.waiting[0] + count > len(histogram.places):
+    """Count how long the block's first `count` took, each in its flow: later, with many others."""
+    if histogram.waiting[0] + count + AHEAD > len(histogram.places):
         count_waiting(histogram)
     flows, places = len(histogram.met) // OCTAVES, histogram.places[histogram.waiting[0] :]
-    for j in range(count):
-        bucket = bucket64(block.took_ns[j])
+    for j in range(padded(count)):
+        bucket = bucket64(block.time_ns[j] - block.since_ns[j])
         octave = (bucket >> SUB_BITS) * flows + block.flow[j]
         places[j] = (octave << SUB_BITS) + (bucket & (SUBS - 1))
     histogram.waiting[0] += count
@@ -80,11 +90,12 @@ def count_latencies(histogram: Any, block: Any, count: int) -> None:
 @apart
 def count_waiting(histogram: Any) -> None:
     """Count the latencies that wait for it."""
-    places, waiting = histogram.places, histogram.waiting[0]
-    for j in range(waiting):
-        prefetch(histogram.buckets, places[min(j + AHEAD, waiting - 1)])
-        histogram.buckets[places[j]] += 1
-        histogram.met[places[j] >> SUB_BITS] = 1
+    places = histogram.places
+    for j in range(histogram.waiting[0]):
+        prefetch(histogram.buckets, places[j + AHEAD])
+        place = places[j]
+        histogram.buckets[place] += 1
+        histogram.met[place >> SUB_BITS] = 1
     histogram.waiting[0] = 0
 
 
@@ -98,8 +109,7 @@ def deliver_all(plane: Any, keys: Any, t0: int) -> None:
 @brief
 def free_messages(plane: Any, keys: Any) -> None:
     """Mark the slots of `keys` as free in the table of messages."""
-    for key in keys:
-        give_back(plane.messages, key & SLOT)
+    give_back_all(plane.messages, keys, SLOT)
 
 
 @apart
@@ -109,21 +119,21 @@ def count_delivered(plane: Any, row: Any, keys: Any, t0: int) -> None:
     for low in range(0, len(keys), BLOCK):
         count, idents = min(BLOCK, len(keys) - low), 0
         for j in range(count):
-            key = keys[low + j]
-            message = row[key & SLOT]
-            block.ident[j] = message.ident
-            block.took_ns[j] = t0 + (key >> TIME_SHIFT) - message.created_ns
-            here, there = message.source_region, message.target_region
-            block.flow[j] = flow_of(plane.counts, message.kind, here, there)
-            block.size_bytes[j] = message.size_bytes
+            block.time_ns[j] = t0 + (keys[low + j] >> TIME_SHIFT)
+        for j in range(count):
+            message = row[keys[low + j] & SLOT]
+            block.ident[j], block.since_ns[j] = message.ident, message.created_ns
+            block.here[j], block.there[j] = message.source_region, message.target_region
+            block.kind[j], block.size_bytes[j] = message.kind, message.size_bytes
         count_flows(plane.counts, state.DELIVERED_COLUMN, block, count)
         count_latencies(plane.counts.latency, block, count)
-        sample, least = plane.draw[0].sample, PPM
+        sample, ppm, least = plane.draw[0].sample, plane.constants[0].sample_ppm, PPM
         for j in range(count):
             idents |= block.ident[j]
+            block.loss[j] = PPM
+        for j in range(padded(count) if ppm else 0):
             block.loss[j] = scaled64(mix64(sample, block.ident[j], 0), PPM)
             least = min(least, block.loss[j])
-        ppm = plane.constants[0].sample_ppm
         if least < ppm or idents & kinds.LOOP_ID_BIT:
             for j in range(count):
                 if block.loss[j] < ppm or block.ident[j] & kinds.LOOP_ID_BIT:

@@ -11,11 +11,11 @@ from typing import Any
 import numpy as np
 
 from sim.world.agents import state
-from sim.world.agents.kernels.requests import leased_at
+from sim.world.agents.kernels.requests import doubt_lease, leased_at
 from sim.world.agents.kernels.ways import link_delay
 from sim.world.agents.kinds import GRID_NS, NEVER, PPB, RE_HOME
 from sim.world.agents.parameters import DENY, STALE_LIE
-from sim.world.agents.population import ONLINE, UNSURE, WRITTEN
+from sim.world.agents.population import WRITTEN
 from sim.world.agents.tables import LOST_WRITE, RE_HOMED, STALE
 from sim.world.kernels.events import SLOT, TIME_SHIFT, copy_entry, take_by_station
 from sim.world.kernels.shared import compiled, inlined, jittered64, mix64, passed, scaled64
@@ -246,7 +246,7 @@ def roll_back(plane: Any, key: int, now_ns: int) -> None:
     record.coordinator = state.EVERYONE
     record.missed = 0
     plane.people[key].lease_until_ns = record.before_lease_ns
-    contact.marks &= ONLINE | UNSURE
+    doubt_lease(contact)
     plane.registry.moved_ns[0] = now_ns
     contact.home = record.before_home
     contact.secondary = record.before_secondary
@@ -322,7 +322,7 @@ def lose_record(plane: Any, key: int, node: int, now_ns: int) -> None:
     if agent.lease_until_ns > now_ns:
         plane.counts.registry[node, LOST_WRITE, 0] += 1
     agent.lease_until_ns = 0
-    plane.contacts[key].marks &= ONLINE | UNSURE
+    doubt_lease(plane.contacts[key])
     if plane.constants[0].recorded:
         plane.registry.records[key].coordinator = state.EVERYONE
         plane.registry.records[key].missed = 0

@@ -10,7 +10,7 @@ from typing import Any
 
 from sim.world.agents import kinds, state
 from sim.world.agents.kernels.stations import Completions
-from sim.world.agents.population import LEASED, ONLINE, UNSURE, WRITTEN
+from sim.world.agents.population import AWAY, LEASED, ONLINE, UNKNOWN, UNSURE, WRITTEN
 from sim.world.kernels.events import schedule
 from sim.world.kernels.shared import apart, choose, compiled, inlined, seldom
 from sim.world.kernels.slots import take_free
@@ -30,6 +30,13 @@ def online_at(plane: Any, agent: int, t: int) -> bool:
 def leased_at(plane: Any, agent: int, t: int) -> bool:
     """Return whether an agent's lease lasts beyond `t`, which is within the slice."""
     return (plane.contacts[agent].marks & LEASED) != 0 or t < plane.people[agent].lease_until_ns
+
+
+@inlined
+def doubt_lease(contact: Any) -> None:
+    """Take back what marks say of an agent's lease and record: they were changed by a fault."""
+    contact.marks &= ONLINE | UNSURE
+    contact.known = UNKNOWN
 
 
 @inlined
@@ -75,7 +82,7 @@ def new_message(
     slot = take_free(plane.messages)
     sender, other = plane.contacts[source], plane.contacts[addressee(kind, source, target)]
     write_message(plane.messages.row[slot], ident, kind, source, target, size, t)
-    write_ends(plane.messages.row[slot], sender, other, state.UNKNOWN)
+    write_ends(plane.messages.row[slot], sender, other, UNKNOWN)
     return int(slot)
 
 
@@ -90,7 +97,8 @@ def write_message(
     message: Any, ident: int, kind: int, source: int, target: int, size: int, t: int
 ) -> None:
     """Fill in what a new message is."""
-    message.ident, message.created_ns, message.size_bytes = ident, t, size
+    message.ident, message.size_bytes = ident, size
+    message.created_ns = message.sent_ns = t
     message.source, message.target = source, target
     message.attempt, message.reason, message.kind = 0, 0, kind
 
@@ -123,6 +131,8 @@ def mark(people: Any, contacts: Any, records: Any, copied_ns: int, end_ns: int) 
         ):
             marks |= WRITTEN
         contacts[agent].marks = marks
+        known = choose(marks & ONLINE != 0, min(contacts[agent].access, UNKNOWN), AWAY)
+        contacts[agent].known = choose(marks & (UNSURE | LEASED) == LEASED, known, UNKNOWN)
     return unsure
 
 

@@ -23,24 +23,25 @@ from sim.world.agents.kernels.replicas import (
     coordinator,
     missed_copies,
     read,
-    row_of,
     wait_for_quorum,
 )
 from sim.world.agents.kernels.requests import completions, leased_at, lose
 from sim.world.agents.kernels.stations import serve
-from sim.world.agents.kernels.ways import draw, enter, link_delay, lost_on_link, over_links
+from sim.world.agents.kernels.ways import enter, over_links, schedule_all
 from sim.world.agents.kinds import GRID_NS, MESSAGE, NEVER
+from sim.world.agents.population import UNKNOWN
 from sim.world.agents.tables import FAILED_QUORUM, LIMITED, READ, WRITE
 from sim.world.kernels.events import (
     SLOT,
     TIME_SHIFT,
-    ask_for_next,
+    ask_far,
     ask_near,
     copy_due,
     due_at,
     schedule,
     take_by_station,
     take_due,
+    write_event,
 )
 from sim.world.kernels.shared import (
     BLOCK,
@@ -48,13 +49,14 @@ from sim.world.kernels.shared import (
     apart,
     inlined,
     mix64,
+    padded,
     passed,
     prefetch,
     prefetch_near,
     scaled64,
     seldom,
 )
-from sim.world.kernels.slots import give_back, list_free, take_free, take_listed
+from sim.world.kernels.slots import give_back, give_back_all, list_free, take_free, take_listed
 from sim.world.registry.kernels.reads import admit_registration
 
 
@@ -66,7 +68,6 @@ def enter_asker(plane: Any, j: int, key: int) -> None:
     if message.kind > kinds.LOOKUP_ID:
         asks = asks + plane.constants[0].agents if is_cached(message.kind) else message.source
     block.key[j], block.asks[j] = key, asks
-    block.ident[j], block.attempt[j] = message.ident, message.attempt
 
 
 @inlined
@@ -78,55 +79,51 @@ def is_cached(kind: int) -> bool:
 @apart
 def ask_all(plane: Any, gateway: int, count: int, t0: int) -> None:
     """Answer the block's messages from the cache, add them to questions under way, or ask anew."""
-    block, constants, draws = plane.block, plane.constants[0], plane.draw[0]
-    first, slots = plane.cache_first[gateway], constants.cache_slots
-    shards, cache_key, shard_key = len(plane.registry.hosts), draws.cache, draws.shard
-    for j in range(count):
-        asks = block.asks[j]
-        block.entry[j] = first + scaled64(mix64(cache_key, asks, 0), slots)
-        block.to[j] = scaled64(mix64(shard_key, asks, 0), shards)
+    block, cache_key = plane.block, plane.draw[0].cache
+    first, slots = plane.cache_first[gateway], plane.constants[0].cache_slots
+    for j in range(padded(count)):
+        block.entry[j] = first + scaled64(mix64(cache_key, block.asks[j], 0), slots)
     for j in range(count):
         prefetch(plane.cache, block.entry[j])
     list_free(plane.queries, count, block.slot)
-    if not constants.dht:
-        for j in range(count):
-            block.to[j] = coordinator(plane, block.to[j], gateway, block.attempt[j])
-        draw(block, count, draws.query_loss, draws.query_delay)
-        over_links(plane.links, block, gateway, count)
     asked = ask_block(plane, gateway, count, t0)
     take_listed(plane.queries, block.slot[max(asked - 1, 0)], asked)
-    for j in range(asked):
-        count_question(plane, block.slot[j])
+    send_queries(plane, gateway, asked)
 
 
 @apart
 def ask_block(plane: Any, gateway: int, count: int, t0: int) -> int:
-    """Do so where entries, hosts and ways are drawn; return how many questions that makes."""
+    """Do so where their entries are known. The questions make up the block; returns how many."""
     block, caches, asked = plane.block, plane.constants[0].cache_slots > 0, 0
     for j in range(count):
-        prefetch_near(plane.cache, block.entry[min(j + NEAR, count - 1)])
+        prefetch_near(plane.cache, block.entry[j + NEAR])
+        prefetch_near(plane.queries.row, block.slot[j + NEAR])
+        ask_near(plane.messages.row, block.key, j)
         slot, t, key = block.key[j] & SLOT, t0 + (block.key[j] >> TIME_SHIFT), block.asks[j]
-        message, entry = plane.messages.row[slot], block.entry[j]
-        cached = caches and is_cached(message.kind)
-        if cached and plane.cache[entry].key == key and joins(plane, slot, gateway, t, entry):
-            continue
-        query = block.slot[asked]
-        asked += 1
-        write_query(plane, query, message, gateway, t, key, entry if cached else -1, slot)
-        if cached:
+        message, entry, query = plane.messages.row[slot], block.entry[j], block.slot[asked]
+        if caches and is_cached(message.kind):
             known = plane.cache[entry]
-            known.key = key
-            known.asked_ns = t
-            known.known_ns = NEVER
-            known.state = state.PENDING
-            known.query = query
-        send_query(plane, query, gateway, t, block.to[j], block.delay[j])
+            if known.key == key and joins(plane, slot, gateway, t, entry):
+                continue
+            known.home, known.secondary = message.home, message.secondary
+            known.key, known.query, known.state = key, query, state.PENDING
+            known.asked_ns, known.known_ns = t, NEVER
+        else:
+            entry = -1
+        raise_query(
+            plane, asked, message.ident, message.kind, message, gateway, t, key, entry, slot
+        )
+        asked += 1
     return asked
 
 
 @seldom
 def joins(plane: Any, slot: int, gateway: int, t: int, entry: int) -> bool:
-    """Answer a message from the entry of its key, or let it wait there; False if it has to ask."""
+    """Answer a message from the entry of its key, or let it wait there; False if it has to ask.
+
+    Most entries are never looked at again, so `reply_all` leaves them alone where it can: one whose
+    question is gone and did not fail was answered in an earlier slice, and as its asker expected.
+    """
     message, known, constants = plane.messages.row[slot], plane.cache[entry], plane.constants[0]
     # Who was told that its receiver has moved does not trust the cache.
     if message.reason == kinds.MOVED or t >= known.asked_ns + constants.cache_ttl_ns:
@@ -134,8 +131,11 @@ def joins(plane: Any, slot: int, gateway: int, t: int, entry: int) -> bool:
     if known.state == state.PENDING:
         if t >= known.known_ns:
             return False
-        wait_for(plane, message, known.query, slot, t)
-        return True
+        question = plane.queries.row[known.query]
+        if question.live and question.entry == entry:
+            wait_for(plane, message, known.query, slot, t)
+            return True
+        known.state, known.known_ns = state.FOUND, known.asked_ns
     if constants.re_home:
         tell(message, known)
     schedule(plane.pending, state.RESOLVED, max(t, known.known_ns), slot, gateway, known.state)
@@ -147,60 +147,71 @@ def tell(message: Any, answer: Any) -> None:
     """Send a message where an answer says that its receiver is, which may be untrue."""
     if message.home != answer.home or message.secondary != answer.secondary:
         message.home, message.secondary = answer.home, answer.secondary
-        message.receiver = state.UNKNOWN
-
-
-@inlined
-def send_query(plane: Any, query: int, gateway: int, t: int, host: int, delay: int) -> None:
-    """Send a question to its coordinator at `t`, or let the DHT find it."""
-    if plane.constants[0].dht:
-        schedule(plane.pending, state.ROUTING, t, query, gateway, 0)
-        return
-    plane.queries.row[query].station = host
-    if delay < 0:
-        fail(plane, query, t)
-    else:
-        schedule(plane.pending, state.ASKING, t + delay, query, host, 0)
-
-
-@inlined
-def count_question(plane: Any, query: int) -> None:
-    """Count a question that was sent to its coordinator; the DHT counts its own."""
-    question, region = plane.queries.row[query], plane.links.region
-    if not plane.constants[0].dht:
-        host, gateway = question.station, question.gateway
-        sums = plane.counts.asked[
-            flow_of(plane.counts, question.kind, region[gateway], region[host])
-        ]
-        sums.questions += 1
-        sums.own += host == gateway
+        message.receiver = UNKNOWN
 
 
 @apart
-def consider_move(plane: Any, slot: int, gateway: int, t: int) -> None:
-    """Move a sender whose home is known to be down to `gateway`, to which it came."""
-    message = plane.messages.row[slot]
-    agent, record = plane.contacts[message.source], plane.registry.records[message.source]
-    if not plane.registry.known_down[agent.home] or t < record.moving_until_ns:
+def send_queries(plane: Any, gateway: int, count: int) -> None:
+    """Send the block's questions to their coordinators, or let the DHT find those."""
+    block, draws = plane.block, plane.draw[0]
+    if plane.constants[0].dht:
+        for j in range(count):
+            schedule(plane.pending, state.ROUTING, block.time_ns[j], block.slot[j], gateway, 0)
         return
-    if gateway != agent.secondary or gateway == agent.home:
-        return
-    if not leased_at(plane, message.source, t):
-        return
-    record.moving_until_ns = NEVER
-    query = take_free(plane.queries)
-    write_query(plane, query, message, gateway, t, message.source, -1, -1)
-    plane.queries.row[query].kind = kinds.RE_HOME
-    ident = message.ident | kinds.RE_HOME_ID_BIT
-    plane.queries.row[query].ident = ident
-    host = coordinator(plane, row_of(plane, message.source), gateway, message.attempt)
-    draws, delay = plane.draw[0], 0
-    if host != gateway:
-        bits = mix64(draws.query_delay, ident, message.attempt)
-        lost = lost_on_link(plane.links, gateway, host, draws.query_loss, ident, message.attempt)
-        delay = state.LOST_ON_LINK if lost else link_delay(plane.links, gateway, host, bits)
-    send_query(plane, query, gateway, t, host, delay)
-    count_question(plane, query)
+    shard_key, shards = draws.shard, len(plane.registry.hosts)
+    for j in range(padded(count)):
+        block.to[j] = scaled64(mix64(shard_key, block.asks[j], 0), shards)
+    for j in range(count):
+        block.to[j] = coordinator(plane, block.to[j], gateway, block.attempt[j])
+    count_questions(plane, gateway, count)
+    sent = over_links(plane.links, block, gateway, count, draws.query_loss, draws.query_delay)
+    schedule_all(plane.pending, state.ASKING, block, sent, 0)
+    for j in range(sent, count):
+        fail(plane, block.slot[j], block.time_ns[j])
+
+
+@inlined
+def count_questions(plane: Any, gateway: int, count: int) -> None:
+    """Count the block's questions by their coordinators' regions; the DHT counts its own."""
+    block, region, asked = plane.block, plane.links.region, plane.counts.asked
+    here, own = region[gateway], 0
+    for j in range(count):
+        block.flow[j] = flow_of(plane.counts, block.kind[j], here, 0)
+        own += block.to[j] == gateway
+    for j in range(count):
+        asked[block.flow[j] + region[block.to[j]]].questions += 1
+    for j in range(count if own else 0):
+        if block.to[j] == gateway:
+            asked[block.flow[j] + here].own += 1
+
+
+@apart
+def move_senders(plane: Any, gateway: int, keys: Any, t0: int) -> None:
+    """Move those senders to `gateway`, to which they came, whose homes are known to be down."""
+    for key in keys:
+        prefetch(plane.contacts, plane.messages.row[key & SLOT].source)
+        prefetch(plane.contacts, max(plane.messages.row[key & SLOT].target, 0))
+    for key in keys:
+        message, t = plane.messages.row[key & SLOT], t0 + (key >> TIME_SHIFT)
+        if moves(plane, message.source, gateway, t):
+            plane.registry.records[message.source].moving_until_ns = NEVER
+            plane.block.slot[0], ident = (
+                take_free(plane.queries),
+                message.ident | kinds.RE_HOME_ID_BIT,
+            )
+            raise_query(plane, 0, ident, kinds.RE_HOME, message, gateway, t, message.source, -1, -1)
+            send_queries(plane, gateway, 1)
+
+
+@inlined
+def moves(plane: Any, agent: int, gateway: int, t: int) -> bool:
+    """Return whether an agent that came to a gateway at `t` makes it its home."""
+    contact, registry = plane.contacts[agent], plane.registry
+    if not registry.known_down[contact.home] or t < registry.records[agent].moving_until_ns:
+        return False
+    return bool(
+        gateway == contact.secondary and gateway != contact.home and leased_at(plane, agent, t)
+    )
 
 
 @passed
@@ -218,14 +229,20 @@ def limited(plane: Any, slot: int, gateway: int, t: int) -> bool:
 
 
 @inlined
-def write_query(
-    plane: Any, query: int, leader: Any, gateway: int, t: int, key: int, entry: int, waiter: int
-) -> None:
-    """Fill the row of a question that a message raises; `waiter`: who waits for it, or -1."""
-    question = plane.queries.row[query]
-    question.ident = leader.ident
-    question.attempt = leader.attempt
-    question.kind = leader.kind
+def raise_query(
+    plane: Any, j: int, ident: int, kind: int, leader: Any, gateway: int, t: int, key: int,
+    entry: int, waiter: int,
+) -> None:  # fmt: skip
+    """Make the j-th of the block a question that a message raises, in the row of its slot.
+
+    `waiter`: who waits for it, or -1.
+    """
+    block, attempt = plane.block, leader.attempt
+    question = plane.queries.row[block.slot[j]]
+    block.ident[j] = question.ident = ident
+    block.attempt[j] = question.attempt = attempt
+    block.kind[j] = question.kind = kind
+    block.time_ns[j], block.asks[j] = t, key
     question.gateway = gateway
     question.following = leader.source
     question.asked_ns = t
@@ -282,7 +299,6 @@ def shard_pass(plane: Any, t0: int, t1: int) -> None:
     take_by_station(pending, state.ASKING, row, t0, t1, hosts, plane.order)
     take_by_station(pending, state.SHARDED, row, t0, t1, hosts, plane.carried)
     for host in range(hosts):
-        ask_for_next(row, plane.order, host)
         n = copy_due(plane.carried, host, keys)
         station, free, down = plane.shard.state[host], plane.shard.free_ns[host], plane.down[host]
         ends = completions(plane, keys, state.SHARDED, host, t0, t1)
@@ -291,16 +307,15 @@ def shard_pass(plane: Any, t0: int, t1: int) -> None:
             fail(plane, event.slot, event.time_ns)
         pending.size[state.REFUSED] = 0
         for low in range(0, n, BLOCK):
-            reply_all(plane, host, act_on(plane, host, keys[low : min(low + BLOCK, n)], t0), t0)
+            answer_all(
+                plane, host, keys[low : min(low + BLOCK, n)], plane.order.first[host] + low, t0, t1
+            )
     if pending.size[state.CONFIRMING] > 0:
         take_by_station(pending, state.CONFIRMING, row, t0, t1, hosts, plane.order)
         for host in range(hosts):
             confirmed = plane.order.keys[due_at(plane.order, host)]
             for low in range(0, len(confirmed), BLOCK):
-                count = min(BLOCK, len(confirmed) - low)
-                for j in range(count):
-                    enter_answer(plane, j, confirmed[low + j])
-                reply_all(plane, host, count, t0)
+                reply_all(plane, host, confirmed[low : low + BLOCK], t0, t1)
 
 
 @inlined
@@ -310,29 +325,30 @@ def reads_records(constants: Any) -> bool:
 
 
 @apart
-def act_on(plane: Any, host: int, keys: Any, t0: int) -> int:
-    """Act on questions whose services end. Those that are answered at once make up the block;
-    returns how many they are."""
-    constants, row, count, reads = plane.constants[0], plane.queries.row, 0, len(keys)
+def answer_all(plane: Any, host: int, keys: Any, place: int, t0: int, t1: int) -> None:
+    """Act on questions whose services end; reply to those that wait for no quorum."""
+    constants, row, count, writes = plane.constants[0], plane.queries.row, 0, 0
     looks, quorum = reads_records(constants), constants.quorum_reads
     if looks:
         for key in keys:
             prefetch(plane.contacts, row[key & SLOT].key)
     for j in range(len(keys)):
-        query, t = keys[j] & SLOT, t0 + (keys[j] >> TIME_SHIFT)
+        ask_far(row, plane.order, place + j)
         ask_near(row, keys, j)
-        kind = row[query].kind
+        key = keys[j]
+        query, t = key & SLOT, t0 + (key >> TIME_SHIFT)
+        kind, row[query].station = row[query].kind, host
         if quorum or not is_cached(kind):
-            reads -= not is_cached(kind)
+            writes += not is_cached(kind)
             if not act(plane, query, t):
                 continue
         elif looks and kind != kinds.LOOKUP_CAPABILITY:
             read(plane, query, t, 0)
-        enter_answer(plane, count, keys[j])
+        keys[count] = key
         count += 1
-    plane.counts.registry[host, READ, 0] += reads
-    plane.counts.registry[host, WRITE, 0] += len(keys) - reads
-    return count
+    plane.counts.registry[host, READ, 0] += len(keys) - writes
+    plane.counts.registry[host, WRITE, 0] += writes
+    reply_all(plane, host, keys[:count], t0, t1)
 
 
 @apart
@@ -355,49 +371,64 @@ def act(plane: Any, query: int, t: int) -> bool:
     return wait == 0
 
 
-@inlined
-def enter_answer(plane: Any, j: int, key: int) -> None:
-    """Make the question of a key the j-th of the block that `reply_all` takes."""
-    question = plane.queries.row[key & SLOT]
-    plane.block.key[j], plane.block.entry[j] = key, question.entry
-    enter(plane.block, j, question, question.gateway)
+@apart
+def reply_all(plane: Any, host: int, keys: Any, t0: int, t1: int) -> None:
+    """Send the answers to up to a block of questions; a write is acknowledged by its own."""
+    block, draws, row, count = plane.block, plane.draw[0], plane.queries.row, len(keys)
+    for j in range(count):
+        block.key[j], block.time_ns[j] = keys[j] & SLOT, t0 + (keys[j] >> TIME_SHIFT)
+    for j in range(count):
+        question = row[block.key[j]]
+        enter(block, j, question)
+        block.to[j], block.slot[j] = question.gateway, question.waiters
+        block.kind[j], block.since_ns[j] = question.kind, question.asked_ns
+        if not is_cached(block.kind[j]):
+            acknowledge(plane, block.key[j], block.time_ns[j])
+    sent = over_links(plane.links, block, host, count, draws.answer_loss, draws.answer_delay)
+    for j in range(sent, count):
+        fail(plane, block.key[j], block.time_ns[j])
+    for j in range(padded(sent)):
+        block.time_ns[j] += block.delay[j]
+    told = wake_all(plane, sent, t1)
+    for j in block.aside[:told]:
+        prefetch(plane.cache, row[block.key[j]].entry)
+    there = plane.links.region[host]
+    for j in range(sent):
+        block.here[j] = plane.links.region[block.to[j]]
+    for j in range(padded(sent)):
+        block.flow[j] = flow_of(plane.counts, block.kind[j], block.here[j], there)
+    count_latencies(plane.counts.answers, block, sent)
+    for j in block.aside[:told]:
+        if owns_entry(plane, block.key[j]):
+            question = row[block.key[j]]
+            known = plane.cache[question.entry]
+            known.known_ns, known.state = block.time_ns[j], question.found
+            known.home, known.secondary = question.home, question.secondary
 
 
 @apart
-def reply_all(plane: Any, host: int, count: int, t0: int) -> None:
-    """Send the block's answers; a write is acknowledged by its own."""
-    block, region, answered = plane.block, plane.links.region, 0
-    there = region[host]
+def wake_all(plane: Any, count: int, t1: int) -> int:
+    """End the block's questions, whose answers arrive at its times. Puts those aside whose entries
+    have to be told, and returns how many they are."""
+    block, row, pending, told = plane.block, plane.queries.row, plane.pending, 0
+    moved_ns = plane.registry.moved_ns[0] if plane.constants[0].re_home else -1
+    events, woken, ended = pending.due[state.RESOLVED], pending.size[state.RESOLVED], 0
     for j in range(count):
-        prefetch(plane.cache, block.entry[j])
-    draw(block, count, plane.draw[0].answer_loss, plane.draw[0].answer_delay)
-    over_links(plane.links, block, host, count)
-    for j in range(count):
-        prefetch_near(plane.cache, block.entry[min(j + NEAR, count - 1)])
-        query, t = block.key[j] & SLOT, t0 + (block.key[j] >> TIME_SHIFT)
-        question, back = plane.queries.row[query], t + block.delay[j]
-        kind = question.kind
-        if not is_cached(kind):
-            acknowledge(plane, query, t)
-        if back < t:
-            fail(plane, query, t)
-            continue
-        block.flow[answered] = flow_of(plane.counts, kind, region[block.to[j]], there)
-        block.took_ns[answered] = back - question.asked_ns
-        answered += 1
-        if owns_entry(plane, query):
-            known = plane.cache[question.entry]
-            known.known_ns = back
-            known.state = question.found
-            known.home, known.secondary = question.home, question.secondary
-        wake(plane, question, back)
-        if is_cached(kind):
-            release_query(plane, query)
+        question, t = row[block.key[j]], block.time_ns[j]
+        block.aside[told] = j
+        expected = question.kind == MESSAGE and question.found and not question.stale
+        if expected and question.asked_ns > moved_ns and question.waiting == 1:
+            # Who asked first asked before: its row need not be touched.
+            write_event(events[woken], t, block.slot[j], block.to[j], 1)
+            question.live, block.asks[ended] = 0, block.key[j]
+            woken, ended, told = woken + 1, ended + 1, told + (t > t1)
         else:
-            question.waiters = -1
-            question.waiting = 0
-            question.live = state.UNPUBLISHED
-    count_latencies(plane.counts.answers, block, answered)
+            pending.size[state.RESOLVED] = woken
+            wake(plane, block.key[j], t)
+            woken, told = pending.size[state.RESOLVED], told + 1
+    pending.size[state.RESOLVED] = woken
+    give_back_all(plane.queries, block.asks[:ended], SLOT)
+    return told
 
 
 @seldom
@@ -410,29 +441,22 @@ def acknowledge(plane: Any, query: int, t: int) -> None:
     schedule(plane.pending, state.WRITES, t, query, 0, 0)
 
 
-@inlined
-def wake(plane: Any, query: Any, t: int) -> None:
-    """Schedule the messages that wait for an answer at `t`, but none before it asked."""
-    moves = plane.constants[0].re_home
-    news = moves and (query.stale or query.asked_ns <= plane.registry.moved_ns[0])
-    if query.waiting == 1 and not news:
-        # Who asked first asked before: its row need not be touched.
-        schedule(plane.pending, state.RESOLVED, t, query.waiters, query.gateway, query.found)
-    else:
-        wake_each(plane, query, t)
-
-
 @seldom
-def wake_each(plane: Any, query: Any, t: int) -> None:
-    """Do so for any number of them, and tell them the answer."""
-    slot = query.waiters
-    for left in range(query.waiting, 0, -1):
+def wake(plane: Any, query: int, t: int) -> None:
+    """End a query; those who wait have its answer at `t`, but none before it asked."""
+    question = plane.queries.row[query]
+    slot = question.waiters
+    for left in range(question.waiting, 0, -1):
         waiter = plane.messages.row[slot]
         if plane.constants[0].re_home and waiter.kind == MESSAGE:
-            tell(waiter, query)
+            tell(waiter, question)
         woken_ns = max(t, waiter.arrival_ns) if left > 1 else t
-        schedule(plane.pending, state.RESOLVED, woken_ns, slot, query.gateway, query.found)
+        schedule(plane.pending, state.RESOLVED, woken_ns, slot, question.gateway, question.found)
         slot = waiter.following
+    if is_cached(question.kind):
+        release_query(plane, query)
+    else:
+        question.waiters, question.waiting, question.live = -1, 0, state.UNPUBLISHED
 
 
 @passed

@@ -42,7 +42,7 @@ def submit(plane: Any, cell: Any, open_batches: Any, closed: Any, t0: int, t1: i
     offer_pass(plane, cell, t0, t1)
     again_pass(plane, t0, t1)
     gateway_pass(plane, t0, t1)
-    return int(collect(plane, open_batches, closed, t1))
+    return int(collect(plane, open_batches, closed, t0, t1))
 
 
 @compiled

@@ -13,8 +13,9 @@ from typing import Any, NamedTuple
 import numpy as np
 
 from sim.world.chance import I64
-from sim.world.kernels.events import SLOT, TIME_SHIFT, order_keys, schedule
+from sim.world.kernels.events import KEY_END, SLOT, TIME_SHIFT, order_keys, schedule
 from sim.world.kernels.shared import (
+    LANES,
     PPM,
     apart,
     choose,
@@ -127,10 +128,17 @@ def start_at_once(station: Any, free: Any, row: Any, jobs: Any, completions: Any
     ends, first, servers = completions.keys[n:], station.first, len(free)
     latest = free[(first if first > 0 else servers) - 1]
     fixed, busy, i = station.work_ns, 0, 0
+    span_ns = completions.t1 - completions.t0
     while i < len(jobs):
+        if i == servers and (fixed > 0 or servers == 1):
+            i, more = follow(row, jobs, ends, servers, fixed, span_ns)
+            for server in range(servers):
+                free[server] = completions.t0 + (ends[i - servers + server] >> TIME_SHIFT)
+            first, busy = 0, busy + more
+            break
         key = jobs[i]
         t = completions.t0 + (key >> TIME_SHIFT)
-        work: Any = fixed if fixed > 0 else max(1, np.int64(row[key & SLOT].work_ns))
+        work = work_of(row, key, fixed)
         if free[first] > t or t + work < latest or t + work > completions.t1:
             break
         free[first] = latest = t + work
@@ -147,6 +155,39 @@ def start_at_once(station: Any, free: Any, row: Any, jobs: Any, completions: Any
     station.served += i
     station.busy_ns += busy
     return i
+
+
+@inlined
+def work_of(row: Any, key: int, fixed: int) -> int:
+    """Return how long the job of a key takes: `fixed`, unless that is 0."""
+    return fixed if fixed > 0 else max(1, int(row[key & SLOT].work_ns))
+
+
+@apart
+def follow(
+    row: Any, jobs: Any, ends: Any, servers: int, fixed: int, span_ns: int
+) -> tuple[int, int]:
+    """Go on so once every server has had a job, if jobs end in their order: each then takes the
+    server of the one `servers` before. Returns how many have started in all, and the new work."""
+    i = servers
+    while fixed > 0 and i + LANES <= len(jobs):
+        waits = 0
+        for k in range(i, i + LANES):
+            waits += jobs[k] | KEY_END < jobs[k - servers] + (fixed << TIME_SHIFT)
+        if waits or (jobs[i + LANES - 1] >> TIME_SHIFT) + fixed > span_ns:
+            break
+        i += LANES
+    for k in range(servers, i):
+        ends[k] = jobs[k] + (fixed << TIME_SHIFT)
+    busy = (i - servers) * fixed
+    while i < len(jobs):
+        key = jobs[i]
+        work = work_of(row, key, fixed)
+        if key | KEY_END < ends[i - servers] or (key >> TIME_SHIFT) + work > span_ns:
+            break
+        ends[i] = key + (work << TIME_SHIFT)
+        i, busy = i + 1, busy + work
+    return i, busy
 
 
 @inlined

@@ -12,8 +12,8 @@ import numpy as np
 
 from sim.world.agents.kernels.outcomes import OCTAVES, SUBS, count_waiting
 from sim.world.agents.state import RETURNS
-from sim.world.kernels.shared import brief, compiled, prefetch
-from sim.world.kernels.slots import REACH, WORD, lowest_zero
+from sim.world.kernels.shared import brief, compiled, prefetch, trailing_zeros
+from sim.world.kernels.slots import REACH, WORD
 from sim.world.latency_buckets import SUB_BITS
 
 
@@ -93,9 +93,9 @@ def count_running(plane: Any, sums: Any, in_flight: Any) -> None:
                 total += traffic[column, flow].messages
             sums[kind, column] += total
     for word in range(messages.marks[REACH]):
-        free = ~messages.taken[word]
-        while ~free:
-            in_flight[messages.row[word * WORD + lowest_zero(free)].kind] += 1
-            free |= free + np.uint64(1)
+        taken = messages.taken[word]
+        while taken:
+            in_flight[messages.row[word * WORD + trailing_zeros(taken)].kind] += 1
+            taken &= taken - np.uint64(1)
     for i in range(pending.size[RETURNS]):
         in_flight[messages.row[pending.due[RETURNS, i].slot].kind] -= 1

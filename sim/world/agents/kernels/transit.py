@@ -8,6 +8,7 @@ Must not know: how messages came here, what egress does.
 
 from __future__ import annotations
 
+import math
 from typing import Any
 
 import numpy as np
@@ -16,7 +17,7 @@ from sim.world.agents import kinds, state
 from sim.world.agents.kernels.lanes import book_through
 from sim.world.agents.kernels.requests import completions, gateway_of, lose, lose_refused
 from sim.world.agents.kernels.stations import serve, weigh
-from sim.world.agents.kernels.ways import draw, enter, over_links
+from sim.world.agents.kernels.ways import enter, over_links, schedule_all
 from sim.world.agents.kinds import MESSAGE, PPM
 from sim.world.kernels.events import (
     AHEAD,
@@ -25,7 +26,7 @@ from sim.world.kernels.events import (
     NOTES,
     SLOT,
     TIME_SHIFT,
-    ask_for_next,
+    ask_far,
     ask_near,
     copy_due,
     due_at,
@@ -36,26 +37,31 @@ from sim.world.kernels.events import (
 )
 from sim.world.kernels.shared import (
     BLOCK,
+    NEAR,
     apart,
     choose,
     inlined,
     mix64,
+    padded,
+    peek,
     prefetch,
+    prefetch_near,
     scaled64,
     seldom,
 )
-from sim.world.kernels.slots import give_back, list_free, take_listed
+from sim.world.kernels.slots import give_back, give_back_all, list_free, take_listed
 
 NS_BITS = 8_000_000_000
 """Nanoseconds in a second times bits in a byte."""
 
 
 @inlined
-def wire_bytes(message: Any, kind_rows: Any) -> int:
-    """Bytes of a message inside a batch: signatures do not compress."""
-    kind = kind_rows[message.kind]
-    body = (message.size_bytes - kind.signature_bytes) * kind.ratio_ppm
-    return (body + PPM - 1) // PPM + kind.signature_bytes
+def wire_bytes(size: int, signature_bytes: int, ratio_ppm: int) -> int:
+    """Bytes of a message inside a batch: signatures do not compress.
+
+    Floats divide several at a time, and round no quotient below 2**32 to a whole number.
+    """
+    return math.ceil((size - signature_bytes) * ratio_ppm / PPM) + signature_bytes
 
 
 @apart
@@ -96,55 +102,77 @@ def locate_pass(plane: Any, t0: int, t1: int) -> None:
 
 @apart
 def locate(plane: Any, node: int, n: int, t0: int) -> int:
-    """Do so at one gateway, up to the batches; `n` and the result as in `put_in_batch`."""
-    row, order, relays = plane.messages.row, plane.order, plane.constants[0].relays
-    keys = order.keys[due_at(order, node)]
-    ask_for_next(row, order, node)
-    for i, key in enumerate(keys):
-        ask_near(row, keys, i)
-        slot, t = key & SLOT, t0 + (key >> TIME_SHIFT)
-        message = row[slot]
-        host = np.int64(gateway_of(message))
-        if message.kind != MESSAGE:
-            schedule(plane.pending, state.EGRESS, t, slot, node, 0)
-        elif (key >> NOTE_SHIFT) & NOTES == 0:
-            lose(plane, slot, t, kinds.UNKNOWN_TARGET)
-        elif host == node:
-            # A stale answer: this very gateway was the agent's, and knows that it moved.
-            lose(plane, slot, t, kinds.MOVED)
-        else:
-            if relays:
-                host = entry_of(plane, node, host, message.attempt)
-            n = put_in_batch(plane, slot, host, t, n)
+    """Do so at one gateway, up to the batches; `n` and the result as in `put_in_batches`."""
+    block, row, order = plane.block, plane.messages.row, plane.order
+    for low in range(order.first[node], order.first[node + 1], BLOCK):
+        keys, count = order.keys[low : min(low + BLOCK, order.first[node + 1])], 0
+        for i in range(len(keys)):
+            ask_far(row, order, low + i)
+            ask_near(row, keys, i)
+            key = keys[i]
+            message = row[key & SLOT]
+            host = gateway_of(message)
+            if message.kind == MESSAGE and key & (NOTES << NOTE_SHIFT) and host != node:
+                block.key[count], block.to[count] = key, host
+                block.size_bytes[count] = message.size_bytes
+                count += 1
+            else:
+                stay(plane, node, key, t0)
+        if plane.constants[0].relays:
+            for j in range(count):
+                block.to[j] = entry_of(plane, node, block.to[j], row[block.key[j] & SLOT].attempt)
+        n = put_in_batches(plane, count, t0, n)
     return n
 
 
-@inlined
-def put_in_batch(plane: Any, slot: int, host: int, t: int, n: int) -> int:
-    """Add a message to the open batch of the gateway in hand for `host`; open or close as due.
+@seldom
+def stay(plane: Any, node: int, key: int, t0: int) -> None:
+    """See to a request whose answer has come, or a message that has nowhere to go."""
+    slot, t = key & SLOT, t0 + (key >> TIME_SHIFT)
+    if plane.messages.row[slot].kind != MESSAGE:
+        schedule(plane.pending, state.EGRESS, t, slot, node, 0)
+    elif (key >> NOTE_SHIFT) & NOTES == 0:
+        lose(plane, slot, t, kinds.UNKNOWN_TARGET)
+    else:
+        # A stale answer: this very gateway was the agent's, and knows that it moved.
+        lose(plane, slot, t, kinds.MOVED)
+
+
+@apart
+def put_in_batches(plane: Any, count: int, t0: int, n: int) -> int:
+    """Add the block's messages to the open batches of the gateway in hand; open or close as due.
 
     `opened` has `n` batches, and free rows behind them; returns how many batches it has then.
     About every second message opens one, so no branch depends on that.
     """
-    message, constants, filling = plane.messages.row[slot], plane.constants[0], plane.filling[host]
-    fresh = filling.closes_ns < t
-    batch, count = choose(fresh, plane.opened[n], filling.batch), choose(fresh, 0, filling.count)
-    closes_ns = choose(fresh, t + constants.batch_age_ns, filling.closes_ns)
-    size = choose(fresh, constants.batch_header_bytes, filling.size_bytes)
-    size += wire_bytes(message, plane.kinds)
-    filling.closes_ns, filling.batch = closes_ns, batch
-    filling.count, filling.size_bytes = count + 1, size
-    if count + 1 >= constants.batch_count or size >= constants.batch_bytes:
-        filling.closes_ns, closes_ns = 0, t
-    batch_row = plane.batches.row[batch]
-    batch_row.arrival_ns, batch_row.host = closes_ns, host
-    batch_row.count, batch_row.size_bytes = count + 1, size
-    if count < state.MEMBERS:
-        batch_row.members[count] = slot
-    else:
-        message.following = batch_row.others
-        batch_row.others = slot
-    return int(n + fresh)
+    block, constants, kind = plane.block, plane.constants[0], plane.kinds[MESSAGE]
+    signature_bytes, ratio_ppm = kind.signature_bytes, kind.ratio_ppm
+    age_ns, header_bytes = constants.batch_age_ns, constants.batch_header_bytes
+    for j in range(padded(count)):
+        block.size_bytes[j] = wire_bytes(block.size_bytes[j], signature_bytes, ratio_ppm)
+        block.time_ns[j] = t0 + (block.key[j] >> TIME_SHIFT)
+    for j in range(count):
+        t, host, slot = block.time_ns[j], block.to[j], block.key[j] & SLOT
+        prefetch_near(plane.batches.row, peek(plane.opened, n + NEAR))
+        filling = plane.filling[host]
+        fresh = filling.closes_ns < t
+        batch = choose(fresh, plane.opened[n], filling.batch)
+        place = choose(fresh, 0, filling.count)
+        closes_ns = choose(fresh, t + age_ns, filling.closes_ns)
+        size = choose(fresh, header_bytes, filling.size_bytes) + block.size_bytes[j]
+        filling.closes_ns, filling.batch = closes_ns, batch
+        filling.count, filling.size_bytes = place + 1, size
+        batch_row, n = plane.batches.row[batch], n + fresh
+        batch_row.arrival_ns, batch_row.host = closes_ns, host
+        batch_row.count, batch_row.size_bytes = place + 1, size
+        if place + 1 >= constants.batch_count or size >= constants.batch_bytes:
+            filling.closes_ns, batch_row.arrival_ns = 0, t
+        if place < state.MEMBERS:
+            batch_row.members[place] = slot
+        else:
+            plane.messages.row[slot].following = batch_row.others
+            batch_row.others = slot
+    return n
 
 
 @apart
@@ -230,22 +258,23 @@ def depart_all(plane: Any, leg: int, node: int, keys: Any, t0: int) -> None:
     for low in range(0, len(keys), BLOCK):
         count = min(BLOCK, len(keys) - low)
         for j in range(count):
-            batch_row = row[keys[low + j] & SLOT]
-            enter(block, j, batch_row, batch_row.host)
+            block.slot[j], block.time_ns[j] = (
+                keys[low + j] & SLOT,
+                t0 + (keys[low + j] >> TIME_SHIFT),
+            )
+        for j in range(count):
+            batch_row = row[block.slot[j]]
+            enter(block, j, batch_row)
+            block.to[j] = batch_row.host
             if bps != up_bps:
                 batch_row.work_ns = inlined_wire_ns(bps, np.int64(batch_row.size_bytes))
         loss = draws.relay_loss if leg else draws.transit_loss
-        draw(block, count, loss, draws.relay_delay if leg else draws.transit_delay)
-        over_links(plane.links, block, node, count)
-        for j in range(count):
-            key, delay = keys[low + j], block.delay[j]
-            batch, t = key & SLOT, t0 + (key >> TIME_SHIFT)
-            if delay < 0:
-                blocked = delay == state.BLOCKED
-                lose_batch(plane, batch, t, kinds.LINK_BLOCKED if blocked else kinds.LINK_LOSS)
-            else:
-                stage = state.WIRE + leg * state.LEG
-                schedule(plane.pending, stage, t + delay, batch, block.to[j], 0)
+        jitter = draws.relay_delay if leg else draws.transit_delay
+        sent = over_links(plane.links, block, node, count, loss, jitter)
+        schedule_all(plane.pending, state.WIRE + leg * state.LEG, block, sent, 0)
+        for j in range(sent, count):
+            reason = kinds.LINK_BLOCKED if block.delay[j] == state.BLOCKED else kinds.LINK_LOSS
+            lose_batch(plane, block.slot[j], block.time_ns[j], reason)
 
 
 @apart
@@ -270,7 +299,6 @@ def over_downlink(plane: Any, leg: int, node: int, t0: int, t1: int) -> int:
     Fills `opened` with when which came out, oldest first; returns how many.
     """
     row, down = plane.batches.row, plane.down[node]
-    ask_for_next(row, plane.order, node)
     downlink = plane.relay_downlink if leg else plane.downlink
     stage, jobs = state.DOWNLINKED + leg * state.LEG, plane.order.keys[due_at(plane.order, node)]
     if plane.constants[0].metered:
@@ -307,6 +335,7 @@ def entry_pass(plane: Any, t0: int, t1: int) -> None:
     for node in range(nodes):
         n = over_downlink(plane, 0, node, t0, t1)
         for j in range(n):
+            ask_far(plane.batches.row, plane.order, plane.order.first[node] + j)
             unpack(plane, plane.opened[j] & SLOT, t0 + (plane.opened[j] >> TIME_SHIFT))
 
 
@@ -318,7 +347,9 @@ def unpack_all(plane: Any, node: int, n: int, keys: Any) -> int:
     """
     rows, others = plane.messages.row, plane.carried.keys[due_at(plane.carried, node)]
     arrived = other = 0
-    for key in plane.opened[:n]:
+    for j in range(n):
+        ask_far(plane.batches.row, plane.order, plane.order.first[node] + j)
+        key = plane.opened[j]
         while other < len(others) and others[other] < key:
             keys[arrived] = others[other]
             arrived += 1
@@ -331,7 +362,7 @@ def unpack_all(plane: Any, node: int, n: int, keys: Any) -> int:
         if count > state.FIRST_MEMBERS:
             list_members(rows, batch_row, keys[arrived:], at)
         arrived += count
-        give_back(plane.batches, key & SLOT)
+    give_back_all(plane.batches, plane.opened[:n], SLOT)
     for key in others[other:]:
         keys[arrived] = key
         arrived += 1
@@ -366,7 +397,7 @@ def unpack(plane: Any, batch: int, t: int) -> None:
 def relay_pass(plane: Any, t0: int, t1: int) -> None:
     """Serve messages where they enter a region, and put them into batches inside it."""
     constants, pending, row = plane.constants[0], plane.pending, plane.messages.row
-    nodes, keys, first = len(plane.down), plane.keys, 0
+    nodes, block, keys, first = len(plane.down), plane.block, plane.keys, 0
     take_by_station(pending, state.RELAYING, row, t0, t1, nodes, plane.order)
     take_by_station(pending, state.RELAYED, row, t0, t1, nodes, plane.carried)
     size = resume(plane, 1, t0, t1)
@@ -381,9 +412,12 @@ def relay_pass(plane: Any, t0: int, t1: int) -> None:
         batches = old = take_open(plane, node, first, size)
         first += old
         list_free(plane.batches, n, plane.opened[old:])
-        for key in keys[:n]:
-            host = np.int64(gateway_of(row[key & SLOT]))
-            batches = put_in_batch(plane, key & SLOT, host, t0 + (key >> TIME_SHIFT), batches)
+        for low in range(0, n, BLOCK):
+            count = min(BLOCK, n - low)
+            for j in range(count):
+                message, block.key[j] = row[keys[low + j] & SLOT], keys[low + j]
+                block.to[j], block.size_bytes[j] = gateway_of(message), message.size_bytes
+            batches = put_in_batches(plane, count, t0, batches)
         send_off(plane, 1, node, old, batches, t0, t1)
 
 

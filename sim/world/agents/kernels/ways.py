@@ -9,15 +9,21 @@ from typing import Any
 
 from sim.world.agents.kinds import PPB
 from sim.world.agents.state import BLOCKED, LOST_ON_LINK
+from sim.world.kernels.events import write_event
 from sim.world.kernels.shared import (
     apart,
     below64,
+    between,
     choose,
+    delay_at,
     inlined,
     jittered64,
     mix64,
     mix_spread,
+    padded,
+    place_of,
     scaled64,
+    seldom,
     spread64,
 )
 
@@ -52,47 +58,99 @@ def link_delay(links: Any, source: int, target: int, bits: Any) -> int:
 
 
 @inlined
-def enter(block: Any, j: int, job: Any, to: int) -> None:
-    """Make a job the j-th of the block, on its way to a node or over an access class."""
-    block.ident[j], block.attempt[j], block.to[j] = job.ident, job.attempt, to
+def enter(block: Any, j: int, job: Any) -> None:
+    """Make a job the j-th of the block: its draws are keyed by its id and attempt."""
+    block.ident[j], block.attempt[j] = job.ident, job.attempt
 
 
 @apart
-def draw(block: Any, count: int, loss: Any, delay: Any) -> None:
-    """Make the two draws of the block's first `count` ways, by their keys."""
-    for j in range(count):
+def draw(block: Any, count: int, loss: Any, delay: Any) -> int:
+    """Make the two draws of the block's first `count` ways; return the least of those for loss."""
+    least = PPB
+    for j in range(padded(count)):
         ident, attempt = spread64(block.ident[j]), spread64(block.attempt[j])
         block.loss[j] = scaled64(mix_spread(loss, ident, attempt), PPB)
-        block.bits[j] = mix_spread(delay, ident, attempt)
+        block.cell[j], block.fraction[j] = place_of(mix_spread(delay, ident, attempt))
+        least = min(least, block.loss[j])
+    return least
 
 
 @apart
-def over_links(links: Any, block: Any, source: int, count: int) -> None:
-    """Turn the block's draws into delays from `source`, as `verdict` and `link_delay` would.
+def delay_all(block: Any, count: int, timing_ns: Any, ways: Any, shape: Any) -> None:
+    """Turn the block's draws into delays. `ways`: for each job its pair of `timing_ns`."""
+    for j in range(count):
+        cell, way = block.cell[j], 2 * ways[j]
+        quantile = between(shape[cell], shape[cell + 1], block.fraction[j])
+        block.delay[j] = delay_at(timing_ns[way], timing_ns[way + 1], quantile)
 
-    The way of a node to itself takes no time.
+
+@inlined
+def most_of(values: Any) -> int:
+    """Return the largest of some values, none of which is below zero."""
+    most = 0
+    for i in range(len(values)):
+        most = max(most, values[i])
+    return most
+
+
+@apart
+def over_links(links: Any, block: Any, source: int, count: int, loss: Any, delay: Any) -> int:
+    """Draw the block's ways from `source` to its nodes, as `verdict` and `link_delay` would.
+
+    `loss`, `delay`: the keys of the draws. The way of a node to itself takes no time. Returns how
+    many arrive; the others are behind them then.
     """
-    here, altered = links.region[source], links.altered[source]
-    loss, median, spread = links.region_loss_ppb[here], links.median_ns[here], links.spread_ns[here]
+    here, least = links.region[source], draw(block, count, loss, delay)
+    delay_all(block, count, links.timing_ns[here], block.to, links.shape)
+    for j in range(padded(count)):
+        block.delay[j] = choose(block.to[j] == source, 0, block.delay[j])
+    if not links.altered[source] and least >= most_of(links.region_loss_ppb[here]):
+        return count
     for j in range(count):
         target = block.to[j]
-        there = links.region[target]
-        delay = jittered64(median[there], spread[there], links.shape, block.bits[j])
-        if altered and links.special[source, target]:
-            ppb = links.loss_ppb[source, target]
-            delay += links.extra_ns[source, target]
-        else:
-            ppb = loss[there]
-        if block.loss[j] < ppb:
-            delay = BLOCKED if ppb > PPB else LOST_ON_LINK
-        block.delay[j] = choose(target == source, 0, delay)
+        if target != source:
+            ppb = links.region_loss_ppb[here, links.region[target]]
+            if links.special[source, target]:
+                ppb = links.loss_ppb[source, target]
+                block.delay[j] += links.extra_ns[source, target]
+            if block.loss[j] < ppb:
+                block.delay[j] = BLOCKED if ppb > PPB else LOST_ON_LINK
+    return int(put_lost_last(block, count))
 
 
 @apart
-def over_last_miles(plane: Any, count: int) -> None:
-    """Turn the block's draws into delays between agents and their gateways."""
-    block, shape = plane.block, plane.links.access_shape
-    for j in range(count):
-        access = plane.access[block.to[j]]
-        delay = jittered64(access.median_ns, access.spread_ns, shape, block.bits[j])
-        block.delay[j] = choose(block.loss[j] < access.loss_ppb, LOST_ON_LINK, delay)
+def over_last_miles(plane: Any, count: int, loss: Any, delay: Any) -> int:
+    """Do so for ways between agents and their gateways."""
+    block, access = plane.block, plane.access
+    least, lost = draw(block, count, loss, delay), False
+    delay_all(block, count, access.timing_ns, block.access, plane.links.access_shape)
+    most = most_of(access.loss_ppb)
+    for j in range(count if least < most else 0):
+        if block.loss[j] < most and block.loss[j] < access.loss_ppb[block.access[j]]:
+            block.delay[j], lost = LOST_ON_LINK, True
+    return int(put_lost_last(block, count)) if lost else count
+
+
+@seldom
+def put_lost_last(block: Any, count: int) -> int:
+    """Move the jobs without a delay behind the others, with what is read of them after a way;
+    return how many the others are."""
+    read = (
+        block.key, block.time_ns, block.slot, block.to, block.delay, block.marks, block.kind,
+        block.since_ns,
+    )  # fmt: skip
+    for j in range(count - 1, -1, -1):
+        if block.delay[j] < 0:
+            count -= 1
+            for column in read:
+                column[j], column[count] = column[count], column[j]
+    return count
+
+
+@apart
+def schedule_all(pending: Any, stage: int, block: Any, count: int, note: int) -> None:
+    """Schedule the block's rows at their nodes, for when their ways end."""
+    events = pending.due[stage][pending.size[stage] :]
+    for j in range(padded(count)):
+        write_event(events[j], block.time_ns[j] + block.delay[j], block.slot[j], block.to[j], note)
+    pending.size[stage] += count

@@ -135,6 +135,7 @@ def order_by_digit(values: Any, shift: int, counts: Any, out: Any) -> None:
     mask, place = len(counts) - 1, 0
     counts[:] = 0
     for i in range(len(values)):
+        prefetch(out, i)
         counts[(values[i] >> shift) & mask] += 1
     for digit in range(len(counts)):
         counts[digit], place = place, place + counts[digit]

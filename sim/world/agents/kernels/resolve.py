@@ -121,8 +121,8 @@ def ask_block(plane: Any, gateway: int, count: int, t0: int) -> int:
 def joins(plane: Any, slot: int, gateway: int, t: int, entry: int) -> bool:
     """Answer a message from the entry of its key, or let it wait there; False if it has to ask.
 
-    Most entries are never looked at again, so `reply_all` leaves them alone where it can: one whose
-    question is gone and did not fail was answered in an earlier slice, and as its asker expected.
+    Most entries are never looked at again, so an answer that is as its asker expected leaves them
+    alone: the question's row tells when it arrives, and is kept until then.
     """
     message, known, constants = plane.messages.row[slot], plane.cache[entry], plane.constants[0]
     # Who was told that its receiver has moved does not trust the cache.
@@ -132,10 +132,11 @@ def joins(plane: Any, slot: int, gateway: int, t: int, entry: int) -> bool:
         if t >= known.known_ns:
             return False
         question = plane.queries.row[known.query]
-        if question.live and question.entry == entry:
+        if question.entry == entry and question.live == 1:
             wait_for(plane, message, known.query, slot, t)
             return True
-        known.state, known.known_ns = state.FOUND, known.asked_ns
+        known.state = state.FOUND
+        known.known_ns = question.arrival_ns if question.entry == entry else known.asked_ns
     if constants.re_home:
         tell(message, known)
     schedule(plane.pending, state.RESOLVED, max(t, known.known_ns), slot, gateway, known.state)
@@ -298,6 +299,7 @@ def shard_pass(plane: Any, t0: int, t1: int) -> None:
     hosts = len(plane.down)
     take_by_station(pending, state.ASKING, row, t0, t1, hosts, plane.order)
     take_by_station(pending, state.SHARDED, row, t0, t1, hosts, plane.carried)
+    give_back_all(plane.queries, keys[: take_due(pending, state.ANSWERED, t0, t1, keys)], SLOT)
     for host in range(hosts):
         n = copy_due(plane.carried, host, keys)
         station, free, down = plane.shard.state[host], plane.shard.free_ns[host], plane.down[host]
@@ -315,7 +317,7 @@ def shard_pass(plane: Any, t0: int, t1: int) -> None:
         for host in range(hosts):
             confirmed = plane.order.keys[due_at(plane.order, host)]
             for low in range(0, len(confirmed), BLOCK):
-                reply_all(plane, host, confirmed[low : low + BLOCK], t0, t1)
+                reply_all(plane, host, confirmed[low : low + BLOCK], t0)
 
 
 @inlined
@@ -327,8 +329,9 @@ def reads_records(constants: Any) -> bool:
 @apart
 def answer_all(plane: Any, host: int, keys: Any, place: int, t0: int, t1: int) -> None:
     """Act on questions whose services end; reply to those that wait for no quorum."""
-    constants, row, count, writes = plane.constants[0], plane.queries.row, 0, 0
+    constants, block, row, writes = plane.constants[0], plane.block, plane.queries.row, 0
     looks, quorum = reads_records(constants), constants.quorum_reads
+    moved_ns, count, others = plane.registry.moved_ns[0] if constants.re_home else -1, 0, 0
     if looks:
         for key in keys:
             prefetch(plane.contacts, row[key & SLOT].key)
@@ -337,18 +340,32 @@ def answer_all(plane: Any, host: int, keys: Any, place: int, t0: int, t1: int) -
         ask_near(row, keys, j)
         key = keys[j]
         query, t = key & SLOT, t0 + (key >> TIME_SHIFT)
-        kind, row[query].station = row[query].kind, host
-        if quorum or not is_cached(kind):
-            writes += not is_cached(kind)
-            if not act(plane, query, t):
+        question = row[query]
+        expected = question.kind == MESSAGE and question.waiting == 1
+        if looks or not expected:
+            question.station = host
+            if quorum or not is_cached(question.kind):
+                writes += not is_cached(question.kind)
+                if not act(plane, query, t):
+                    continue
+            elif looks and question.kind != kinds.LOOKUP_CAPABILITY:
+                read(plane, query, t, 0)
+            if (
+                not expected
+                or not question.found
+                or question.stale
+                or question.asked_ns <= moved_ns
+            ):
+                keys[others] = key
+                others += 1
                 continue
-        elif looks and kind != kinds.LOOKUP_CAPABILITY:
-            read(plane, query, t, 0)
-        keys[count] = key
+        enter_answer(block, count, question, query, t)
         count += 1
     plane.counts.registry[host, READ, 0] += len(keys) - writes
     plane.counts.registry[host, WRITE, 0] += writes
-    reply_all(plane, host, keys[:count], t0, t1)
+    wake_askers(plane, send_answers(plane, host, count), t1)
+    if others:
+        reply_all(plane, host, keys[:others], t0)
 
 
 @apart
@@ -371,64 +388,67 @@ def act(plane: Any, query: int, t: int) -> bool:
     return wait == 0
 
 
+@inlined
+def enter_answer(block: Any, j: int, question: Any, query: int, t: int) -> None:
+    """Make a question whose answer leaves at `t` the j-th of the block; `key`: its slot."""
+    enter(block, j, question)
+    block.key[j], block.time_ns[j], block.since_ns[j] = query, t, question.asked_ns
+    block.to[j], block.slot[j], block.kind[j] = question.gateway, question.waiters, question.kind
+
+
 @apart
-def reply_all(plane: Any, host: int, keys: Any, t0: int, t1: int) -> None:
-    """Send the answers to up to a block of questions; a write is acknowledged by its own."""
-    block, draws, row, count = plane.block, plane.draw[0], plane.queries.row, len(keys)
-    for j in range(count):
-        block.key[j], block.time_ns[j] = keys[j] & SLOT, t0 + (keys[j] >> TIME_SHIFT)
-    for j in range(count):
-        question = row[block.key[j]]
-        enter(block, j, question)
-        block.to[j], block.slot[j] = question.gateway, question.waiters
-        block.kind[j], block.since_ns[j] = question.kind, question.asked_ns
-        if not is_cached(block.kind[j]):
-            acknowledge(plane, block.key[j], block.time_ns[j])
+def send_answers(plane: Any, host: int, count: int) -> int:
+    """Send the block's answers; those that arrive stay, with the time of that. Returns how many."""
+    block, draws, region = plane.block, plane.draw[0], plane.links.region
     sent = over_links(plane.links, block, host, count, draws.answer_loss, draws.answer_delay)
     for j in range(sent, count):
         fail(plane, block.key[j], block.time_ns[j])
-    for j in range(padded(sent)):
-        block.time_ns[j] += block.delay[j]
-    told = wake_all(plane, sent, t1)
-    for j in block.aside[:told]:
-        prefetch(plane.cache, row[block.key[j]].entry)
-    there = plane.links.region[host]
     for j in range(sent):
-        block.here[j] = plane.links.region[block.to[j]]
+        block.here[j] = region[block.to[j]]
+    there = region[host]
     for j in range(padded(sent)):
+        block.time_ns[j], block.delay[j] = block.time_ns[j] + block.delay[j], 0
         block.flow[j] = flow_of(plane.counts, block.kind[j], block.here[j], there)
     count_latencies(plane.counts.answers, block, sent)
-    for j in block.aside[:told]:
-        if owns_entry(plane, block.key[j]):
-            question = row[block.key[j]]
-            known = plane.cache[question.entry]
-            known.known_ns, known.state = block.time_ns[j], question.found
-            known.home, known.secondary = question.home, question.secondary
+    return int(sent)
 
 
 @apart
-def wake_all(plane: Any, count: int, t1: int) -> int:
-    """End the block's questions, whose answers arrive at its times. Puts those aside whose entries
-    have to be told, and returns how many they are."""
-    block, row, pending, told = plane.block, plane.queries.row, plane.pending, 0
-    moved_ns = plane.registry.moved_ns[0] if plane.constants[0].re_home else -1
-    events, woken, ended = pending.due[state.RESOLVED], pending.size[state.RESOLVED], 0
+def wake_askers(plane: Any, count: int, t1: int) -> None:
+    """End the block's questions, for each of which one message waits and hears what it expected.
+
+    Neither its row nor the entry of the cache is touched: see `joins`.
+    """
+    block, pending, ended = plane.block, plane.pending, 0
+    schedule_all(pending, state.RESOLVED, block, count, state.FOUND)
+    events, kept = pending.due[state.ANSWERED], pending.size[state.ANSWERED]
     for j in range(count):
-        question, t = row[block.key[j]], block.time_ns[j]
-        block.aside[told] = j
-        expected = question.kind == MESSAGE and question.found and not question.stale
-        if expected and question.asked_ns > moved_ns and question.waiting == 1:
-            # Who asked first asked before: its row need not be touched.
-            write_event(events[woken], t, block.slot[j], block.to[j], 1)
-            question.live, block.asks[ended] = 0, block.key[j]
-            woken, ended, told = woken + 1, ended + 1, told + (t > t1)
-        else:
-            pending.size[state.RESOLVED] = woken
-            wake(plane, block.key[j], t)
-            woken, told = pending.size[state.RESOLVED], told + 1
-    pending.size[state.RESOLVED] = woken
-    give_back_all(plane.queries, block.asks[:ended], SLOT)
-    return told
+        query, t = block.key[j], block.time_ns[j]
+        question = plane.queries.row[query]
+        question.arrival_ns, question.live, block.aside[ended] = t, 0, query
+        write_event(events[kept], t, query, 0, 0)
+        ended, kept = ended + (t <= t1), kept + (t > t1)
+    pending.size[state.ANSWERED] = kept
+    give_back_all(plane.queries, block.aside[:ended], SLOT)
+
+
+@apart
+def reply_all(plane: Any, host: int, keys: Any, t0: int) -> None:
+    """Answer up to a block of any questions; a write is acknowledged by its own answer."""
+    block, row = plane.block, plane.queries.row
+    for j in range(len(keys)):
+        query, t = keys[j] & SLOT, t0 + (keys[j] >> TIME_SHIFT)
+        prefetch(plane.cache, row[query].entry)
+        enter_answer(block, j, row[query], query, t)
+        if not is_cached(row[query].kind):
+            acknowledge(plane, query, t)
+    for j in range(send_answers(plane, host, len(keys))):
+        question = row[block.key[j]]
+        if owns_entry(plane, block.key[j]):
+            known = plane.cache[question.entry]
+            known.known_ns, known.state = block.time_ns[j], question.found
+            known.home, known.secondary = question.home, question.secondary
+        wake(plane, block.key[j], block.time_ns[j])
 
 
 @seldom
@@ -441,7 +461,7 @@ def acknowledge(plane: Any, query: int, t: int) -> None:
     schedule(plane.pending, state.WRITES, t, query, 0, 0)
 
 
-@seldom
+@inlined
 def wake(plane: Any, query: int, t: int) -> None:
     """End a query; those who wait have its answer at `t`, but none before it asked."""
     question = plane.queries.row[query]

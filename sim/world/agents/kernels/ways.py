@@ -27,6 +27,8 @@ from sim.world.kernels.shared import (
     spread64,
 )
 
+_HALF = (1 << 32) - 1
+
 
 @inlined
 def lost_on_link(links: Any, source: int, target: int, key: Any, ident: int, attempt: int) -> int:
@@ -76,12 +78,22 @@ def draw(block: Any, count: int, loss: Any, delay: Any) -> int:
 
 
 @apart
-def delay_all(block: Any, count: int, timing_ns: Any, ways: Any, shape: Any) -> None:
-    """Turn the block's draws into delays. `ways`: for each job its pair of `timing_ns`."""
+def delay_all(block: Any, count: int, timing: Any, first: int, ways: Any) -> None:
+    """Turn the block's draws into delays. `ways`: of each job, counted from `first`."""
+    if len(timing.steps) == 0:
+        for j in range(count):
+            cell, way = block.cell[j], first + ways[j]
+            quantile = between(timing.shape[cell], timing.shape[cell + 1], block.fraction[j])
+            block.delay[j] = delay_at(timing.median_ns[way], timing.spread_ns[way], quantile)
+        return
+    # Two words are looked up, and the rest is reckoned for many jobs at a time: twice as fast.
+    packed = timing.packed[first:]
     for j in range(count):
-        cell, way = block.cell[j], 2 * ways[j]
-        quantile = between(shape[cell], shape[cell + 1], block.fraction[j])
-        block.delay[j] = delay_at(timing_ns[way], timing_ns[way + 1], quantile)
+        block.steps[j], block.delay[j] = timing.steps[block.cell[j]], packed[ways[j]]
+    for j in range(padded(count)):
+        low, way = block.steps[j] >> 32, block.delay[j]
+        quantile = between(low, low + (block.steps[j] & _HALF), block.fraction[j])
+        block.delay[j] = delay_at(way >> 32, way & _HALF, quantile)
 
 
 @inlined
@@ -101,7 +113,7 @@ def over_links(links: Any, block: Any, source: int, count: int, loss: Any, delay
     many arrive; the others are behind them then.
     """
     here, least = links.region[source], draw(block, count, loss, delay)
-    delay_all(block, count, links.timing_ns[here], block.to, links.shape)
+    delay_all(block, count, links.timing, here * len(links.region), block.to)
     for j in range(padded(count)):
         block.delay[j] = choose(block.to[j] == source, 0, block.delay[j])
     if not links.altered[source] and least >= most_of(links.region_loss_ppb[here]):
@@ -123,7 +135,7 @@ def over_last_miles(plane: Any, count: int, loss: Any, delay: Any) -> int:
     """Do so for ways between agents and their gateways."""
     block, access = plane.block, plane.access
     least, lost = draw(block, count, loss, delay), False
-    delay_all(block, count, access.timing_ns, block.access, plane.links.access_shape)
+    delay_all(block, count, access.timing, 0, block.access)
     most = most_of(access.loss_ppb)
     for j in range(count if least < most else 0):
         if block.loss[j] < most and block.loss[j] < access.loss_ppb[block.access[j]]:

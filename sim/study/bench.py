@@ -13,11 +13,12 @@ Must not know: how figures are printed, or which of them is enough.
 
 from __future__ import annotations
 
+import itertools
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ProcessPoolExecutor
 from dataclasses import dataclass, replace
-from functools import cache
+from functools import cache, partial
 from multiprocessing import get_context
 from operator import sub
 from pathlib import Path
@@ -122,11 +123,10 @@ def bench(agents: Sequence[int] = SIZES, seconds: int = 10) -> Iterator[BenchFig
     reference = isolated(measure_reference, min(seconds, 3))
     name = f"SimPy reference, {reference.agents:,} agents"
     yield BenchFigure(f"{name}: delivered", reference.messages_per_cpu_s, "messages/CPU-s")
-    bare = isolated(measure_bare_loop, seconds)
-    yield BenchFigure("bare loop, 1,000,000 agents: a message", bare.message_ns, "ns")
     for count in agents:
-        plane = isolated(measure_plane, count, seconds)
-        yield from _plane_figures(plane, reference, bare)
+        yield from _plane_figures(isolated(measure_plane, count, seconds), reference)
+        if count == MAIN_AGENTS:
+            yield from _bare_figures(*isolated(measure_beside_bare_loop, 4 * seconds))
     count = min(max(agents), MAIN_AGENTS)
     yield from isolated(whole_run_figures, count, 6 * seconds)
 
@@ -137,17 +137,20 @@ def _consensus_figures(state: str, speed: ConsensusSpeed) -> Iterator[BenchFigur
     yield BenchFigure(f"{name}: peak memory", speed.peak_memory_bytes >> 20, "MiB")
 
 
-def _plane_figures(plane: PlaneSpeed, reference: PlaneSpeed, bare: Speed) -> Iterator[BenchFigure]:
+def _plane_figures(plane: PlaneSpeed, reference: PlaneSpeed) -> Iterator[BenchFigure]:
     name = f"agent plane, {plane.agents:,} agents"
     yield BenchFigure(f"{name}: delivered", plane.messages_per_cpu_s, "messages/CPU-s")
     times = plane.messages_per_cpu_s // max(1, reference.messages_per_cpu_s)
     yield BenchFigure(f"{name}: against the reference", times, "times")
-    if plane.agents == MAIN_AGENTS:
-        yield BenchFigure(f"{name}: a message", plane.message_ns, "ns")
-        yield BenchFigure(
-            f"{name}: of the bare loop", 100 * plane.message_ns // bare.message_ns, "%"
-        )
     yield BenchFigure(f"{name}: peak memory", plane.peak_memory_bytes >> 20, "MiB")
+
+
+def _bare_figures(plane: Speed, bare: Speed) -> Iterator[BenchFigure]:
+    name = f"in turns, {MAIN_AGENTS:,} agents"
+    yield BenchFigure(f"{name}: a message of the plane", plane.message_ns, "ns")
+    yield BenchFigure(f"{name}: one of the bare loop", bare.message_ns, "ns")
+    share = 100 * bare.messages_per_cpu_s // max(1, plane.messages_per_cpu_s)
+    yield BenchFigure(f"{name}: plane against bare loop", share, "%")
 
 
 def isolated(measure: Callable[P, R], *args: P.args, **kwargs: P.kwargs) -> R:
@@ -251,22 +254,38 @@ def measure_reference(
     return _agents(Reference, agents, seconds, warm_up_s)
 
 
-def measure_bare_loop(seconds: int = 10) -> Speed:
-    """Measure the plane's draws and accesses to memory, without the plane."""
-    from sim.world.agents.kernels.bare_loop import bare_cell, bare_state
+def measure_beside_bare_loop(seconds: int = 40) -> tuple[Speed, Speed]:
+    """Measure the plane of a million agents, and its draws and accesses to memory without it.
 
-    state, cells = bare_state(), SECOND_NS // GRID_NS
-    for cell in range(cells):
-        bare_cell(state, cell)
-    before, start_ns = int(state.latencies.sum()), time.process_time_ns()
-    for cell in range(cells, cells * (1 + seconds)):
-        bare_cell(state, cell)
-    return Speed(
-        cpu_ns=time.process_time_ns() - start_ns,
-        simulated_ns=seconds * SECOND_NS,
-        messages=int(state.latencies.sum()) - before,
-        peak_memory_bytes=peak_memory_bytes(),
-    )
+    They take turns by the simulated second: a shared machine's speed changes by a third from one
+    moment to the next. The loop runs twice: first to fill the processor's caches again.
+    """
+    from sim.world.agents.kernels.bare_loop import bare_cell, bare_state
+    from sim.world.agents.plane import AgentPlane
+
+    chance, state, cells = Chance(1, 0), bare_state(), itertools.count()
+    plane = AgentPlane(*plane_of(_with_agents(MAIN_AGENTS), chance), chance)
+    _drive(plane, 0, WARM_UP_S)
+
+    def bare_second() -> None:
+        for cell in itertools.islice(cells, SECOND_NS // GRID_NS):
+            bare_cell(state, cell)
+
+    before, plane_ns, bare_ns = sum(plane.counters().delivered), 0, 0
+    with rare_collections():
+        for second in range(WARM_UP_S, WARM_UP_S + seconds):
+            plane_ns += _cpu_ns(_drive, plane, second, second + 1)
+            bare_second()
+            bare_ns += _cpu_ns(bare_second)
+    speed = partial(Speed, simulated_ns=seconds * SECOND_NS, peak_memory_bytes=peak_memory_bytes())
+    delivered, looped = sum(plane.counters().delivered) - before, int(state.latencies.sum()) // 2
+    return speed(messages=delivered, cpu_ns=plane_ns), speed(messages=looped, cpu_ns=bare_ns)
+
+
+def _cpu_ns(work: Callable[..., None], *arguments: Any) -> int:
+    start_ns = time.process_time_ns()
+    work(*arguments)
+    return time.process_time_ns() - start_ns
 
 
 def whole_run_figures(agents: int, seconds: int) -> list[BenchFigure]:

@@ -10,6 +10,7 @@ from sim.study.bench import (
     PlaneSpeed,
     bench,
     isolated,
+    measure_beside_bare_loop,
     measure_consensus,
     measure_pbft,
     measure_plane,
@@ -75,9 +76,17 @@ def test_plane_against_its_reference() -> None:
         assert speed.messages <= speed.offered * 1.1
 
 
+def test_plane_beside_the_bare_loop() -> None:
+    """Target: at most 4 times."""
+    plane, bare = isolated(measure_beside_bare_loop, 20)
+    print(f"\na message: {plane.message_ns} ns on the plane, {bare.message_ns} in the bare loop")
+    assert bare.messages == 20 * 201_000
+    assert plane.messages == pytest.approx(bare.messages, rel=0.1)
+
+
 def test_all_figures_of_the_command() -> None:
     figures = list(bench([10_000], seconds=1))
     assert all(isinstance(figure, BenchFigure) and figure.value > 0 for figure in figures)
     for figure in figures:
         print(f"\n{figure.what:<60} {figure.value:>14,} {figure.unit}", end="")
-    assert len({figure.what for figure in figures}) == len(figures) == 14
+    assert len({figure.what for figure in figures}) == len(figures) == 13

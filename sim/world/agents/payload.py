@@ -180,10 +180,11 @@ class PayloadBook:
         self._make_room(count, t1)
         free, self._free = self._free[:count], self._free[count:]
         copy_all(state, self._lanes, self._book, closed, free, self._base, self._size)
-        refs = list(map(_as_ref, closed[:, : SIZE + 1].tolist()))
+        columns = closed.T[: COUNT + 1].tolist()
+        refs = list(map(_as_ref, zip(*columns[: SIZE + 1], strict=True)))
         self._numbers.update(zip(refs, counting(self._base + self._size), strict=False))
         self._refs += refs
-        self.awaiting += sum(closed[:, COUNT].tolist())
+        self.awaiting += sum(columns[COUNT])
         self._size += count
 
     def _make_room(self, count: int, now_ns: int) -> None:

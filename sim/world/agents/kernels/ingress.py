@@ -94,7 +94,7 @@ def write_offered(plane: Any, cell: Any, count: int, first: int) -> None:
     for j in range(count):
         i, message = block.key[j], plane.messages.row[block.slot[j]]
         prefetch(contacts, cell.target[min(i + BLOCK, last)])
-        prefetch_near(contacts, cell.target[min(i + 12, last)])
+        prefetch_near(contacts, cell.target[min(i + 3 * NEAR, last)])
         prefetch_near(plane.messages.row, block.slot[j + NEAR])
         kind, size, t = cell.kind[i], cell.size_bytes[i], cell.time_ns[i]
         block.kind[j], block.size_bytes[j], block.time_ns[j] = kind, size, t

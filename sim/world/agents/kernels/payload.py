@@ -32,7 +32,7 @@ from sim.world.kernels.shared import (
     scaled64,
 )
 
-GATEWAY, FIRST, LAST, SIZE, CLOSED, COUNT, HEAD = COLUMNS = range(7)
+GATEWAY, FIRST, LAST, SIZE, COUNT, CLOSED, HEAD = COLUMNS = range(7)
 """Columns of a closed batch; the first four are its reference."""
 
 

@@ -348,6 +348,11 @@ def unpack_all(plane: Any, node: int, n: int, keys: Any) -> int:
     rows, others = plane.messages.row, plane.carried.keys[due_at(plane.carried, node)]
     arrived = other = 0
     for j in range(n):
+        batch_row = plane.batches.row[plane.opened[j] & SLOT]
+        prefetch_near(
+            batch_row.members, choose(batch_row.count > state.FIRST_MEMBERS, state.FIRST_MEMBERS, 0)
+        )
+    for j in range(n):
         ask_far(plane.batches.row, plane.order, plane.order.first[node] + j)
         key = plane.opened[j]
         while other < len(others) and others[other] < key:

@@ -27,6 +27,7 @@ from sim.world.agents.kernels.payload import (
     hand_over,
     keep,
     lose_open,
+    release_places,
     revoke,
 )
 from sim.world.agents.kernels.transit import wire_ns
@@ -209,11 +210,9 @@ class PayloadBook:
     def _release(self, before_ns: int) -> None:
         """Free the places of batches that all validators hold since `before_ns`, earlier than which
         nobody asks any more: no crash takes them back, and the times say nothing new."""
-        rows = np.flatnonzero(self._book.place[: self._size] >= 0)
-        last_ns = self._book.held.max(axis=1)
-        known = rows[last_ns[self._book.place[rows]] <= before_ns]
-        self._free = np.concatenate((self._free, self._book.place[known]))
-        self._book.place[known] = -1
+        freed = np.empty(len(self._book.held) - len(self._free), dtype=np.int32)
+        count = release_places(self._book, self._size, before_ns, freed)
+        self._free = np.concatenate((self._free, freed[:count]))
 
     def _times(self, row: int) -> I64:
         """Return when each validator holds a batch, NEVER where it does not come; 0: long since."""
@@ -334,7 +333,7 @@ class PayloadBook:
         Raise ValueError on a second commit, changing nothing.
         """
         rows = self._rows(refs)
-        if min(len(rows), len(set(refs))) < len(refs) or self._book.committed[rows].min() != NEVER:
+        if len(set(rows.tolist())) < len(refs) or self._book.committed[rows].min() != NEVER:
             raise ValueError(f"{self._second(refs)} was committed before")
         self._book.committed[rows] = now_ns
         batches = self._book.batch[rows]

@@ -297,7 +297,7 @@ def _crowd(p: PlaneParameters, keys: dict[str, int], chance: Chance, exponents: 
         capabilities=p.capabilities,
         digit_bits=digit_bits,
         digits=np.empty(1 << digit_bits, np.int32),
-        room=np.empty((2, BLOCK), np.uint64),
+        room=np.empty((5, BLOCK), np.int64),
     )
 
 

@@ -31,7 +31,6 @@ from sim.world.kernels.cache import KernelCache
 # Numba carries no types, and fills some modules in where no type checker sees it.
 config: Any = import_module("numba.core.config")
 dynfunc: Any = import_module("numba._dynfunc")
-binding: Any = import_module("llvmlite.binding")
 cgutils: Any = import_module("numba.core.cgutils")
 codegen: Any = import_module("numba.core.codegen")
 compiler: Any = import_module("numba.core.compiler")
@@ -420,15 +419,9 @@ class Whole(codegen.JITCodeLibrary):  # type: ignore[misc]
     """What Python calls, with all its parts."""
 
     def _optimize_final_module(self) -> None:
-        """Optimise once. Numba's first round is for counted references, of which there are none.
-
-        Loops are not unrolled: most have a hundred turns, and it only made more to compile.
-        """
-        tuning = binding.create_pipeline_tuning_options(int(config.OPT))
-        tuning.loop_vectorization = bool(config.LOOP_VECTORIZE)
-        tuning.loop_unrolling = tuning.loop_interleaving = False
-        builder = binding.create_pass_builder(self._codegen._tm, tuning)
-        builder.getModulePassManager().run(self._final_module, builder)
+        """Optimise once. Numba's first round is for counted references, of which there are none."""
+        manager, builder = self._codegen._module_pass_manager()
+        manager.run(self._final_module, builder)
 
     def finalize(self) -> None:
         """Link every part once, whoever calls it; optimise all together."""

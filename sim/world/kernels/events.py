@@ -41,7 +41,7 @@ DUE = np.dtype(
 in one word, whose low end is that of a key."""
 KEY_END = (1 << 36) - 1
 
-_TURNS = 6
+_TURNS = 4
 """So many exchanges put as many neighbours in order: few cells have more."""
 FAR = 256
 AHEAD = 64

@@ -10,7 +10,7 @@ from typing import Any
 import numpy as np
 
 from sim.world.agents import kinds, state
-from sim.world.agents.kernels.outcomes import count_flows, count_message, drop, think
+from sim.world.agents.kernels.outcomes import count_message, drop, flow_of, think
 from sim.world.agents.kernels.requests import (
     addressee,
     completions,
@@ -67,7 +67,6 @@ def offer_pass(plane: Any, cell: Any, t0: int, t1: int) -> None:
         list_free(plane.messages, count, block.slot)
         write_offered(plane, cell, count, first)
         take_listed(plane.messages, block.slot[max(count - 1, 0)], count)
-        count_flows(plane.counts, state.OFFERED_COLUMN, block, count)
         send_all(plane, count)
 
 
@@ -89,6 +88,7 @@ def list_offered(plane: Any, cell: Any, low: int, t0: int, t1: int) -> int:
 def write_offered(plane: Any, cell: Any, count: int, first: int) -> None:
     """Fill the rows of their messages, whose ids count from `first`."""
     block, contacts, last = plane.block, plane.contacts, len(cell.target) - 1
+    offered = plane.counts.traffic[state.OFFERED_COLUMN]
     for j in range(padded(count)):
         block.ident[j], block.attempt[j] = first + block.key[j], 0
     for j in range(count):
@@ -97,11 +97,13 @@ def write_offered(plane: Any, cell: Any, count: int, first: int) -> None:
         prefetch_near(contacts, cell.target[min(i + 3 * NEAR, last)])
         prefetch_near(plane.messages.row, block.slot[j + NEAR])
         kind, size, t = cell.kind[i], cell.size_bytes[i], cell.time_ns[i]
-        block.kind[j], block.size_bytes[j], block.time_ns[j] = kind, size, t
+        block.time_ns[j] = t
         source, target = cell.source[i], cell.target[i]
         write_message(message, block.ident[j], kind, source, target, size, t)
         sender, other = contacts[source], contacts[addressee(kind, source, target)]
-        block.here[j], block.there[j] = sender.region, other.region
+        sums = offered[flow_of(plane.counts, kind, sender.region, other.region)]
+        sums.messages += 1
+        sums.size_bytes += size
         write_ends(message, sender, other, choose(kind == MESSAGE, other.known, sender.known))
         enter_sender(block, j, sender, 0)
 

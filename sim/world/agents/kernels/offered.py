@@ -15,6 +15,7 @@ from sim.world.chance import I64
 from sim.world.kernels.compiler import by_address, kept
 from sim.world.kernels.shared import (
     BLOCK,
+    apart,
     choose,
     compiled,
     inlined,
@@ -28,7 +29,7 @@ from sim.world.kernels.shared import (
 TIME, SOURCE, SIZE, THIN, PLACE, PEER, ALIAS = range(7)
 """What a draw of a message is for; the low digit of the hash's second word."""
 PURPOSES = 8
-LOW = np.uint64(0xFFFFFFFF)
+LOW = 0xFFFFFFFF
 ALIAS_MASK = (1 << 31) - 1
 
 KIND, FIRST, THINNED, LEAST_BYTES, SIZES, POPULARITY, WHERE = range(7)
@@ -54,8 +55,8 @@ class Crowd(NamedTuple):
     """Half the bits of an agent's number."""
     digits: NDArray[np.int32]
     """Room to count the values of such a half."""
-    room: Any
-    """uint64[2, BLOCK], for a block's draws."""
+    room: I64
+    """[5, BLOCK], for a block's draws."""
 
 
 @by_address
@@ -218,43 +219,68 @@ def draw_targets(
     `where`: (locality ppm, community ppm, members). `popular`: the popularity's alias table; empty:
     uniform. A block's draws are made before anything depends on them: many at a time.
     """
-    starts, mates, ranks, room = crowd.starts, crowd.mates, crowd.ranks, crowd.room
-    agents = starts[len(starts) - 1]
-    count = len(source)
-    bits, far = room[0], room[1]
-    region = 0
-    for low in range(0, count, BLOCK):
-        size = min(BLOCK, count - low)
+    bits, places, peers = crowd.room[0], crowd.room[1], crowd.room[2]
+    agents, region = crowd.starts[len(crowd.starts) - 1], 0
+    for low in range(0, len(source), BLOCK):
+        size, distant = min(BLOCK, len(source) - low), 0
+        senders, receivers = source[low : low + size], target[low : low + size]
         for j in range(size):
-            far[j] = draw_of(key, cell, low + j, PLACE)
+            bits[j] = np.int64(draw_of(key, cell, low + j, PEER))
+            places[j] = scaled64(draw_of(key, cell, low + j, PLACE), PPM) >= where[0]
         for j in range(size):
-            bits[j] = draw_of(key, cell, low + j, PEER)
-        first = low
-        while first < low + size:
-            region, end = region_of(starts, source[first], region), first
-            start, width = starts[region], starts[region + 1] - starts[region]
-            while end < low + size and start <= source[end] < start + width:
-                end += 1
-            for i in range(first, end):
-                target[i] = start + scaled64(bits[i - low], width)
-            first = end
-        distant, local_ppm = 0, where[0]
-        for j in range(size):
-            place = scaled64(far[j], PPM)
-            far[distant] = np.uint64(j)
-            distant += place >= local_ppm
-        if len(popular) > 0:
-            for k in range(distant):
-                prefetch(popular, scaled64(bits[np.int64(far[k])], agents))
+            far = places[j]
+            places[distant] = j
+            distant += far
         for k in range(distant):
-            at: Any = np.int64(far[k])
-            i = low + at
-            target[i] = distant_peer(
-                key, cell, i, source[i], bits[at], agents, where, mates, ranks, popular
-            )
-        for i in range(low, low + size):
-            other = target[i] + (target[i] == source[i])
-            target[i] = choose(other == agents, 0, other)
+            peers[k] = scaled64(np.uint64(bits[places[k]]), agents)
+            prefetch(popular, peers[k])
+        region = draw_near(crowd.starts, region, senders, bits, receivers)
+        if len(popular) > 0:
+            by_popularity(crowd, popular, distant)
+        for k in range(distant):
+            receivers[places[k]] = peers[k]
+        for j in places[: distant if where[1] > 0 else 0]:
+            if scaled64(draw_of(key, cell, low + j, ALIAS), PPM) < where[1]:
+                receivers[j] = mate_of(
+                    crowd.mates, senders[j], np.uint64(bits[j]), where[2], agents
+                )
+        for j in range(size):
+            other = receivers[j] + (receivers[j] == senders[j])
+            receivers[j] = choose(other == agents, 0, other)
+
+
+@inlined
+def draw_near(starts: Any, region: int, senders: Any, bits: Any, receivers: Any) -> int:
+    """Draw receivers in the senders' own regions. `region`, and the result: where to look first."""
+    first = 0
+    while first < len(senders):
+        region, end = region_of(starts, senders[first], region), first
+        start, width = starts[region], starts[region + 1] - starts[region]
+        while end < len(senders) and start <= senders[end] < start + width:
+            end += 1
+        for j in range(first, end):
+            receivers[j] = start + scaled64(np.uint64(bits[j]), width)
+        first = end
+    return region
+
+
+@apart
+def by_popularity(crowd: Any, popular: Any, count: int) -> None:
+    """Turn the uniform peers of a block's distant messages into those of an alias table."""
+    bits, places, peers, columns, tosses = (
+        crowd.room[0],
+        crowd.room[1],
+        crowd.room[2],
+        crowd.room[3],
+        crowd.room[4],
+    )
+    agents, ranks = len(popular), (crowd.ranks[0], crowd.ranks[1], crowd.ranks[2])
+    for k in range(count):
+        columns[k], tosses[k] = popular[peers[k]], bits[places[k]]
+    for k in range(count):
+        # The low half of the bits chose nothing yet.
+        aliased = tosses[k] & LOW >= columns[k] >> 31
+        peers[k] = back(ranks, choose(aliased, columns[k] & ALIAS_MASK, peers[k]), agents)
 
 
 @inlined
@@ -274,32 +300,11 @@ def back(permutation: Any, value: int, modulus: int) -> int:
 
 
 @inlined
-def distant_peer(
-    key: Any,
-    cell: int,
-    i: int,
-    me: int,
-    bits: Any,
-    agents: int,
-    where: Any,
-    mates: Any,
-    ranks: Any,
-    popular: Any,
-) -> int:
-    """Return to whom `me` writes who does not stay in the own region."""
-    if where[1] > 0 and scaled64(draw_of(key, cell, i, ALIAS), PPM) < where[1]:
-        mine = (me * mates[0] + mates[2]) % agents
-        first = mine - mine % where[2]
-        other = first + scaled64(bits, min(where[2], agents - first))
-        return back(mates, other, agents)
-    rank = scaled64(bits, agents)
-    if len(popular) == 0:
-        return rank
-    column = popular[rank]
-    # The low half of the bits chose nothing yet.
-    if np.int64(bits & LOW) >= column >> 31:
-        rank = column & ALIAS_MASK
-    return back(ranks, rank, agents)
+def mate_of(mates: Any, me: int, bits: Any, members: int, agents: int) -> int:
+    """Return to whom `me` writes in its community."""
+    mine = (me * mates[0] + mates[2]) % agents
+    first = mine - mine % members
+    return int(back(mates, first + scaled64(bits, min(members, agents - first)), agents))
 
 
 @kept()

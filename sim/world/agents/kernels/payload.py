@@ -14,7 +14,7 @@ from sim.world.agents.kernels.lanes import book_ahead
 from sim.world.agents.kernels.outcomes import count_delivered
 from sim.world.agents.kernels.requests import lose
 from sim.world.agents.kernels.transit import inlined_wire_ns, wire_bytes
-from sim.world.agents.kernels.ways import over_links
+from sim.world.agents.kernels.ways import most_of, over_links
 from sim.world.agents.kinds import CRASH, GRID_NS, NEVER, PPM, TRANSACTION
 from sim.world.chance import I64
 from sim.world.kernels.compiler import kept
@@ -237,6 +237,22 @@ def hand_over(
 def settled(book: Any, row: int, validator: int) -> bool:
     """Return whether a batch was handed to a validator, or needs not be."""
     return bool(book.handed[row, validator] or book.committed[row] != NEVER)
+
+
+@brief
+def release_places(book: Any, rows: int, before_ns: int, freed: Any) -> int:
+    """Take their places from the batches that all hold since `before_ns`, and begin `freed` with
+    them; return how many. `freed` is as long as places are taken: mostly by the last of `rows`."""
+    count, left = 0, len(freed)
+    while left > 0:
+        rows -= 1
+        place = book.place[rows]
+        if place >= 0:
+            left -= 1
+            if most_of(book.held[place]) <= before_ns:
+                freed[count], book.place[rows] = place, -1
+                count += 1
+    return count
 
 
 @kept()

@@ -12,7 +12,7 @@ from sim.world.agents import kinds, state
 from sim.world.agents.kernels.outcomes import count_message, drop
 from sim.world.agents.kernels.requests import lose, new_message
 from sim.world.agents.kinds import GRID_NS, ID_INDEX_BITS, MESSAGE
-from sim.world.kernels.events import AHEAD, ask_ahead, schedule
+from sim.world.kernels.events import AHEAD, ask_ahead, copy_entry, schedule
 from sim.world.kernels.shared import brief, compiled, inlined, passed, prefetch
 from sim.world.kernels.slots import give_back
 
@@ -87,8 +87,22 @@ def count_toggles(plane: Any, t: int) -> tuple[int, int]:
     """Return how many sessions toggle by `t`, and how many messages are stored for their agents."""
     sessions, people = plane.sessions, plane.people
     agents = stored = 0
-    for i in range(sessions.size[0]):
-        if sessions.due[0, i].time_ns <= t:
+    for event in sessions.due[state.SOON, : sessions.size[state.SOON]]:
+        if event.time_ns <= t:
             agents += 1
-            stored += int(people[sessions.due[0, i].slot].stored)
+            stored += int(people[event.slot].stored)
     return agents, stored
+
+
+@brief
+def bring_near(plane: Any, end_ns: int) -> None:
+    """List the sessions that toggle by `end_ns` as those that do so soon."""
+    sessions, kept = plane.sessions, 0
+    later = sessions.due[state.LATER]
+    for i in range(sessions.size[state.LATER]):
+        if later[i].time_ns <= end_ns:
+            schedule(sessions, state.SOON, later[i].time_ns, later[i].slot, 0, 0)
+        else:
+            copy_entry(later, i, kept)
+            kept += 1
+    sessions.size[state.LATER] = kept

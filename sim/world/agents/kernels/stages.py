@@ -64,7 +64,7 @@ def deliver(plane: Any, t0: int, t1: int) -> None:
 @passed
 def session_pass(plane: Any, t0: int, t1: int) -> None:
     """Toggle the sessions that end by `t1`; serve those who are back."""
-    count = take_due(plane.sessions, 0, t0, t1, plane.keys)
+    count = take_due(plane.sessions, state.SOON, t0, t1, plane.keys)
     for i in range(count):
         index, t = plane.keys[i] & SLOT, t0 + (plane.keys[i] >> TIME_SHIFT)
         agent = plane.people[index]
@@ -78,7 +78,8 @@ def session_pass(plane: Any, t0: int, t1: int) -> None:
             until = t + max(GRID_NS, interpolate64(plane.session_tables[online], bits) * 1000)
         agent.session = (until << 1) | online
         if until <= plane.horizon_ns[0]:
-            schedule(plane.sessions, 0, until, index, 0, 0)
+            soon = (until - 1) // SECOND_NS <= t0 // SECOND_NS
+            schedule(plane.sessions, state.SOON if soon else state.LATER, until, index, 0, 0)
         if online:
             returned(plane, index, t, number + 1)
 

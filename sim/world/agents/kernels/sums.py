@@ -12,7 +12,7 @@ import numpy as np
 
 from sim.world.agents.kernels.outcomes import OCTAVES, SUBS, count_waiting
 from sim.world.agents.state import RETURNS
-from sim.world.kernels.shared import brief, compiled, prefetch, trailing_zeros
+from sim.world.kernels.shared import brief, choose, compiled, prefetch, trailing_zeros
 from sim.world.kernels.slots import REACH, WORD
 from sim.world.latency_buckets import SUB_BITS
 
@@ -47,9 +47,12 @@ def take_entries(words: Any, first: int, places: Any, second: int, shape: Any, r
 def list_octaves(histogram: Any, places: Any) -> int:
     """Fill `places` with those of `histogram.met` that are set, flow by flow; return how many."""
     count_waiting(histogram)
-    n, flows = 0, len(histogram.met) // OCTAVES
+    n, flows, first, end = 0, len(histogram.met) // OCTAVES, len(histogram.met), 0
+    for place in range(len(histogram.met)):
+        first = min(first, choose(histogram.met[place] != 0, place, len(histogram.met)))
+        end = max(end, choose(histogram.met[place] != 0, place + 1, 0))
     for flow in range(flows):
-        for place in range(flow, len(histogram.met), flows):
+        for place in range(first - first % flows + flow, end, flows):
             if histogram.met[place]:
                 prefetch(histogram.buckets, place << SUB_BITS)
                 prefetch(histogram.buckets, (place << SUB_BITS) + SUBS - 1)

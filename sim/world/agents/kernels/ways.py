@@ -9,8 +9,10 @@ from typing import Any
 
 from sim.world.agents.kinds import PPB
 from sim.world.agents.state import BLOCKED, LOST_ON_LINK
-from sim.world.kernels.events import write_event
+from sim.world.kernels.events import DUE, write_event
 from sim.world.kernels.shared import (
+    BLOCK,
+    LINE_BYTES,
     apart,
     below64,
     between,
@@ -22,12 +24,14 @@ from sim.world.kernels.shared import (
     mix_spread,
     padded,
     place_of,
+    prefetch,
     scaled64,
     seldom,
     spread64,
 )
 
 _HALF = (1 << 32) - 1
+_EVENTS_A_LINE = LINE_BYTES // DUE.itemsize
 
 
 @inlined
@@ -166,3 +170,5 @@ def schedule_all(pending: Any, stage: int, block: Any, count: int, note: int) ->
     for j in range(padded(count)):
         write_event(events[j], block.time_ns[j] + block.delay[j], block.slot[j], block.to[j], note)
     pending.size[stage] += count
+    for j in range(count, count + BLOCK, _EVENTS_A_LINE):
+        prefetch(events, j)

@@ -1,7 +1,8 @@
 """The recorder: it checks rows, buffers them, and writes the tables of one replicate.
 
 Memory does not grow with duration: a full buffer is merged (in tables whose rows of one key add up)
-or written as a part file. `close` sorts the parts into one file a table and returns their digests.
+or written as a part file, in a thread. `close` sorts the parts into one file a table and returns
+their digests.
 """
 
 from __future__ import annotations
@@ -10,7 +11,7 @@ import contextlib
 import hashlib
 import shutil
 from collections.abc import Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor, wait
 from functools import lru_cache
 from pathlib import Path
 from typing import Any, NamedTuple, Protocol
@@ -78,9 +79,10 @@ def _integers(table: Table, column: Column, values: Any) -> pl.Series:
         array = values
         if array.dtype.kind not in "iu" or array.ndim != 1:
             raise _fail(table, column, f"a flat integer array wanted, not {array.dtype}")
-        limits = np.iinfo(wanted)
-        if array.size and (int(array.min()) < limits.min or int(array.max()) > limits.max):
-            raise _fail(table, column, f"{array.min()} to {array.max()} do not fit {limits.dtype}")
+        if array.size and not np.can_cast(array.dtype, wanted):
+            least, most, limits = int(array.min()), int(array.max()), np.iinfo(wanted)
+            if least < limits.min or most > limits.max:
+                raise _fail(table, column, f"{least} to {most} do not fit {limits.dtype}")
         return pl.Series(column.name, array.astype(wanted))
     for value in () if set(map(type, values)) == {int} else values:
         if type(value) is not int and not isinstance(value, np.integer):
@@ -341,6 +343,8 @@ class Recorder:
             if name != "runs" and table.kept_at(detail, window and window.detail)
         }
         self._shared: SharedParts = {}
+        self._writer = ThreadPoolExecutor(1, "parts")
+        self._writing: list[Future[None]] = []
         self._parts = directory / PARTS
         self._parts.mkdir(parents=True, exist_ok=False)
 
@@ -415,33 +419,47 @@ class Recorder:
             raise RecordError("the table 'runs' is written by the run directory")
 
     def _make_room(self, fullest: _Buffer) -> None:
-        """Shrink one buffer, or write all if their sum is too large."""
+        """Shrink one buffer, or write all if their sum is too large; files come in a thread."""
+        self._wait_for_parts()
         if self._held_bytes >= self._buffer_bytes:
             for buffer in self._buffers.values():
-                self._write_part(buffer, merge_only=False)
+                self._begin_part(buffer, merge_only=False)
         else:
-            self._write_part(fullest, merge_only=fullest.merges)
+            self._begin_part(fullest, merge_only=fullest.merges)
 
-    def _write_part(self, buffer: _Buffer, *, merge_only: bool) -> None:
+    def _begin_part(self, buffer: _Buffer, *, merge_only: bool) -> None:
         self._held_bytes -= buffer.bytes
-        frame = buffer.take()
+        frame, merges = buffer.take(), buffer.merges
         if frame is None or frame.is_empty():
             return
-        if buffer.merges:
-            before, frame = frame.height, canonical(buffer.table, frame.lazy())
-            buffer.merges = not merge_only or frame.height < before * _MERGED_SHARE
+        if merge_only:
+            before, frame, merges = frame.height, canonical(buffer.table, frame.lazy()), False
+            buffer.merges = frame.height < before * _MERGED_SHARE
         if merge_only and frame.height <= self._buffer_rows // 2:
             buffer.hold(frame)
             self._held_bytes += buffer.bytes
-            return
+        else:
+            self._writing.append(self._writer.submit(self._write_part, buffer, frame, merges))
+
+    def _write_part(self, buffer: _Buffer, frame: pl.DataFrame, merges: bool) -> None:
+        if merges:
+            frame = canonical(buffer.table, frame.lazy())
         path = self._parts / f"{buffer.table.name}-{len(buffer.parts):06d}.parquet"
         write_frame(path, frame, "lz4")
         buffer.parts.append(TablePart.of(buffer.table, frame, path))
 
+    def _wait_for_parts(self) -> None:
+        """Wait until all parts that were begun are written; raise the first error of any."""
+        wait(self._writing)
+        writing, self._writing = self._writing, []
+        for part in writing:
+            part.result()
+
     def flush(self) -> None:
         """Write all buffers to part files, where readers find the rows."""
         for buffer in self._buffers.values():
-            self._write_part(buffer, merge_only=False)
+            self._begin_part(buffer, merge_only=False)
+        self._wait_for_parts()
 
     def share_parts(self, folder: Path) -> SharedParts:
         """Write all buffers, and put the parts into a second folder too; return what they are."""
@@ -472,6 +490,8 @@ class Recorder:
         """
         if self._closed:
             raise RecordError("the recorder is closed")
+        self._wait_for_parts()
+        self._writer.shutdown()
         # The largest first, so that the threads end together.
         buffers = sorted(self._buffers.values(), key=_Buffer.size, reverse=True)
         with ThreadPoolExecutor(_CLOSED_AT_ONCE, "recorder") as threads:
@@ -507,3 +527,4 @@ class Recorder:
         else:
             with contextlib.suppress(Exception):
                 self.flush()
+            self._writer.shutdown()

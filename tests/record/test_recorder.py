@@ -182,12 +182,31 @@ def test_caller_may_reuse_its_arrays(tmp_path: Path) -> None:
     assert pl.read_parquet(tmp_path / "r" / "views.parquet")["time_ns"].to_list() == [5, 6]
 
 
+@pytest.mark.parametrize("then", ["flush", "close", "more rows"])
+def test_a_part_that_fails_in_its_thread_fails_the_recorder(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, then: str
+) -> None:
+    def no_space(*_: object) -> None:
+        raise OSError("no space left")
+
+    def fill() -> None:
+        for i in range(100):
+            recorder.append_row("views", **view(i))
+
+    monkeypatch.setattr("sim.record.recorder.write_frame", no_space)
+    recorder = Recorder(tmp_path / "r", buffer_rows=100, vocabularies=VOCABULARIES)
+    fill()
+    with pytest.raises(OSError, match="no space left"):
+        {"flush": recorder.flush, "close": recorder.close, "more rows": fill}[then]()
+
+
 def test_buffers_stay_bounded_and_parts_disappear(tmp_path: Path) -> None:
     recorder = Recorder(tmp_path / "r", buffer_rows=100, vocabularies=VOCABULARIES)
     for i in range(1050):
         recorder.append_row("views", **view(i))
         recorder.append_row("latency", **counted(0, i % 7, 1))
         assert all(buffer.height() < 100 for buffer in recorder._buffers.values())
+    recorder._wait_for_parts()
     parts = sorted(path.name for path in (tmp_path / "r" / PARTS).iterdir())
     # A hundred rows of seven keys merge into seven: nothing to write.
     assert parts == [f"views-{i:06d}.parquet" for i in range(10)]

@@ -210,6 +210,7 @@ def test_a_killed_run_is_seen_to_have_died(tmp_path: Path) -> None:
         """
         for i in range(120):
             recorder.append_row("views", time_ns=i, **views)
+        recorder._wait_for_parts()
         os.kill(os.getpid(), signal.SIGKILL)
         """,
     )

@@ -12,11 +12,14 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from sim.study.theory import wait_m_d_1, wait_m_m_c
+from sim.world.agents.draws import jittered
 from sim.world.agents.kernels.offered import alias_table
 from sim.world.agents.kernels.outcomes import bucket64
 from sim.world.agents.kernels.stations import Completions, Stations, idle_stations
 from sim.world.agents.kernels.stations import serve as serve_slice
-from sim.world.agents.state import MESSAGE_ROW
+from sim.world.agents.kernels.transit import wire_bytes
+from sim.world.agents.kernels.ways import delay_all
+from sim.world.agents.state import MESSAGE_ROW, empty_block, timing_of
 from sim.world.agents.tables import capped_bucket
 from sim.world.chance import interpolate, mix
 from sim.world.kernels import events
@@ -257,3 +260,50 @@ def bucketed(value: int) -> int:
 def test_compiled_buckets_equal_plain_ones(top: int) -> None:
     for value in (1 << top, (1 << top) - 1, (1 << top) + (1 << top >> 3) + 1):
         assert bucketed(value) == capped_bucket(value)
+
+
+@pytest.mark.parametrize(("servers", "same_work"), [(1, False), (1, True), (2, True), (4, True)])
+def test_long_calm_stretches_between_crowds_equal_the_twin(servers: int, same_work: bool) -> None:
+    rng = np.random.default_rng(servers)
+    arrivals = sorted(rng.integers(1, 90_000, 3_000).tolist())
+    works = [4 * servers**2] * 3_000 if same_work else rng.integers(1, 9, 3_000).tolist()
+    completions, state = serve(arrivals, works, servers, 50, (30_000, 60_001, 99_000), same_work)
+    assert completions == simple_station(arrivals, works, servers, 50)
+    assert state.state["busy_ns"][0] == sum(works)
+    assert 0 < state.state["waited_ns"][0] < sum(works)
+
+
+@compiled
+def delays_of(block: Any, count: int, timing: Any) -> None:
+    delay_all(block, count, timing, 0, block.to)
+
+
+@pytest.mark.parametrize(
+    ("median_ns", "spread_ns", "stretch", "packed"),
+    [
+        (0, 5_000_000, 1, True),
+        (2**31 - 1, 2**31 - 1, 1, True),
+        (2**31, 1, 1, False),
+        (1_000, 60 * 10**9, 1, False),
+        (1_000, 1_000, 1_000, False),
+    ],
+)
+def test_delays_are_exact_whether_or_not_their_tables_fit_half_words(
+    median_ns: int, spread_ns: int, stretch: int, packed: bool
+) -> None:
+    shape, block = np.array(shape_table(), np.int64) * stretch, empty_block()
+    timing = timing_of(np.array([7, median_ns]), np.array([0, spread_ns]), shape)
+    draws = [0, 2**64 - 1, *(mix(1, i) for i in range(99))]
+    for j, bits in enumerate(draws):
+        block.to[j], (block.cell[j], block.fraction[j]) = 1, kernels.place_of(np.uint64(bits))
+    delays_of(block, len(draws), timing)
+    assert bool(len(timing.steps)) == packed
+    expected = [jittered(median_ns, spread_ns, shape.tolist(), bits) for bits in draws]
+    assert block.delay[: len(draws)].tolist() == expected
+
+
+@settings(max_examples=300, derandomize=True, deadline=None, database=None)
+@given(st.integers(0, 2**31 - 1), st.integers(1, 10**6))
+def test_bytes_on_the_wire_are_rounded_up_as_by_integers(size: int, ratio_ppm: int) -> None:
+    for body in (size, size // 10**6 * 10**6 + 1):
+        assert wire_bytes(body + 64, 64, ratio_ppm) == -(-body * ratio_ppm // 10**6) + 64

@@ -222,3 +222,11 @@ def _classes() -> tuple[s.AccessClass, ...]:
         s.AccessClass(share_ppm=250_000, delay_ns=MS, spread_ns=0),
         s.AccessClass(share_ppm=750_000, delay_ns=MS, spread_ns=0),
     )
+
+
+def test_counts_drawn_in_bulk_are_those_of_their_streams() -> None:
+    chance, means = Chance(7, 3), [0.0, 0.3, 9.9, 10.0, 22_000.0] * 40
+    names = [f"cell/{i}" for i in range(len(means))]
+    one_by_one = [chance.stream(name).poisson(m) for name, m in zip(names, means, strict=True)]
+    assert chance.poissons(names, means) == one_by_one
+    assert chance.poissons([], []) == []

@@ -43,9 +43,10 @@ KEY_END = (1 << 36) - 1
 
 _TURNS = 4
 """So many exchanges put as many neighbours in order: few cells have more."""
-FAR = 256
 AHEAD = 64
 """How many turns of a loop ahead memory is asked for a row."""
+FAR = 256
+"""The same where it comes from another station's keys, and may have to wait for that station."""
 
 
 class Pending(NamedTuple):
@@ -59,6 +60,7 @@ class Order(NamedTuple):
     """What is due in a slice, station by station, in order of service."""
 
     keys: I64
+    """With room for `FAR` more than there can be."""
     first: I64
     """By station: its first key; one more than stations."""
     places: NDArray[np.int32]
@@ -89,7 +91,8 @@ def orders(stations: int, capacity: int, count: int) -> list[Order]:
     places = sparse_zeros(capacity + stations + 1, np.int32)
     cells, loose = sparse_zeros(capacity, np.int32), sparse_zeros(capacity, np.int64)
     firsts = np.zeros((count, stations + 1), dtype=np.int64)
-    return [Order(sparse_zeros(capacity, np.int64), each, places, cells, loose) for each in firsts]
+    keys = (sparse_zeros(capacity + FAR, np.int64) for _ in firsts)
+    return [Order(*each, places, cells, loose) for each in zip(keys, firsts, strict=True)]
 
 
 @inlined

@@ -63,10 +63,8 @@ def arrival_pass(plane: Any, t0: int, t1: int) -> None:
         n = serve(station, free, row, jobs, down, ends, n)
         lose_refused(plane, kinds.GATEWAY_DOWN if down else kinds.EGRESS_FULL)
         for low in range(0, n, BLOCK):
-            count = meet_receivers(
-                plane, node, plane.keys[low : min(low + BLOCK, n)], unpacked.first[node] + low, t0
-            )
-            last_miles(plane, count, t0, t1)
+            ended, place = plane.keys[low : min(low + BLOCK, n)], unpacked.first[node] + low
+            last_miles(plane, meet_receivers(plane, node, ended, place, t0), t0, t1)
     store_pass(plane, t0, t1)
 
 
@@ -81,6 +79,7 @@ def meet_receivers(plane: Any, node: int, keys: Any, place: int, t0: int) -> int
     """Make a block of the messages that leave egress and find their receivers; return how many.
 
     Those whose rows do not tell come last, when their receivers' contacts have been fetched.
+    `place`: for `ask_far`.
     """
     block, row, dated = plane.block, plane.messages.row, dated_ns(plane)
     count = others = 0

@@ -73,11 +73,9 @@ def offer_pass(plane: Any, cell: Any, t0: int, t1: int) -> None:
 @apart
 def list_offered(plane: Any, cell: Any, low: int, t0: int, t1: int) -> int:
     """Make a block of those of `BLOCK` arrivals that are offered, with their places as keys."""
-    block, count = plane.block, 0
-    whole = t1 - t0 == GRID_NS
+    block, count, whole = plane.block, 0, t1 - t0 == GRID_NS
     for i in range(low, min(low + BLOCK, len(cell.time_ns))):
-        prefetch(plane.contacts, cell.source[min(i + BLOCK, len(cell.source) - 1)])
-        prefetch_near(plane.contacts, cell.source[min(i + 3 * NEAR, len(cell.source) - 1)])
+        ask_for_contact(plane, cell.source, i)
         block.key[count] = i
         if whole or t0 < cell.time_ns[i] <= t1:
             count += online_at(plane, cell.source[i], cell.time_ns[i])
@@ -86,15 +84,14 @@ def list_offered(plane: Any, cell: Any, low: int, t0: int, t1: int) -> int:
 
 @apart
 def write_offered(plane: Any, cell: Any, count: int, first: int) -> None:
-    """Fill the rows of their messages, whose ids count from `first`."""
-    block, contacts, last = plane.block, plane.contacts, len(cell.target) - 1
+    """Fill the rows of their messages, whose ids count from `first`, and count them."""
+    block, contacts = plane.block, plane.contacts
     offered = plane.counts.traffic[state.OFFERED_COLUMN]
     for j in range(padded(count)):
         block.ident[j], block.attempt[j] = first + block.key[j], 0
     for j in range(count):
         i, message = block.key[j], plane.messages.row[block.slot[j]]
-        prefetch(contacts, cell.target[min(i + BLOCK, last)])
-        prefetch_near(contacts, cell.target[min(i + 3 * NEAR, last)])
+        ask_for_contact(plane, cell.target, i)
         prefetch_near(plane.messages.row, block.slot[j + NEAR])
         kind, size, t = cell.kind[i], cell.size_bytes[i], cell.time_ns[i]
         block.time_ns[j] = t
@@ -106,6 +103,13 @@ def write_offered(plane: Any, cell: Any, count: int, first: int) -> None:
         sums.size_bytes += size
         write_ends(message, sender, other, choose(kind == MESSAGE, other.known, sender.known))
         enter_sender(block, j, sender, 0)
+
+
+@inlined
+def ask_for_contact(plane: Any, agents: Any, i: int) -> None:
+    """In a loop over `agents`, prefetch contacts to come: they lie far off, so in two steps."""
+    prefetch(plane.contacts, agents[min(i + BLOCK, len(agents) - 1)])
+    prefetch_near(plane.contacts, agents[min(i + 3 * NEAR, len(agents) - 1)])
 
 
 @inlined
@@ -200,14 +204,8 @@ def gateway_pass(plane: Any, t0: int, t1: int) -> None:
         lose_refused(plane, kinds.INGRESS_FULL)
         order_keys(keys, 0, n, row)
         for low in range(0, n, BLOCK):
-            ask_all(
-                plane,
-                node,
-                route(
-                    plane, node, keys[low : min(low + BLOCK, n)], plane.order.first[node] + low, t0
-                ),
-                t0,
-            )
+            ended, place = keys[low : min(low + BLOCK, n)], plane.order.first[node] + low
+            ask_all(plane, node, route(plane, node, ended, place, t0), t0)
     if constants.limits:
         limit_pass(plane, t0, t1)
 
@@ -220,8 +218,8 @@ def admit(plane: Any, node: int, jobs: Any, t0: int) -> int:
     notes = 0
     for i in range(len(jobs)):
         notes |= jobs[i]
-    hardest_ns = max(credit_ns - t0, GRID_NS) + len(jobs) * step_ns
-    if not down and (notes >> NOTE_SHIFT) & NOT_ENTITLED == 0 and hardest_ns <= slack_ns:
+    tokens = (slack_ns - max(credit_ns - t0, GRID_NS)) // max(1, step_ns)
+    if not down and (notes >> NOTE_SHIFT) & NOT_ENTITLED == 0 and len(jobs) <= tokens:
         # Nobody is refused, so the loop below comes to a maximum, and many turns go at once.
         credit_ns += len(jobs) * step_ns
         for i in range(len(jobs)):
@@ -246,7 +244,7 @@ def admit(plane: Any, node: int, jobs: Any, t0: int) -> int:
 def route(plane: Any, node: int, keys: Any, place: int, t0: int) -> int:
     """Send what leaves ingress where it goes next: a batch of transactions, egress, a lookup.
 
-    Those who have to ask make up the block; returns how many they are.
+    Those who have to ask make up the block; returns how many they are. `place`: for `ask_far`.
     """
     constants, dated = plane.constants[0], dated_ns(plane)
     moved_ns, re_home, count = plane.registry.moved_ns[0], constants.re_home, 0

@@ -58,20 +58,12 @@ def count_message(plane: Any, message: Any, column: int) -> None:
 
 @apart
 def count_flows(counts: Any, column: int, block: Any, count: int) -> None:
-    """Do so for the block's first `count`, by their kinds, regions and sizes."""
-    enter_flows(counts, block, count)
+    """Do so for the block's first `count`, by their flows and sizes."""
     traffic = counts.traffic[column]
     for j in range(count):
         sums, size = traffic[block.flow[j]], block.size_bytes[j]
         sums.messages += 1
         sums.size_bytes += size
-
-
-@inlined
-def enter_flows(counts: Any, block: Any, count: int) -> None:
-    """Fill in the flows of the block's first `count`."""
-    for j in range(padded(count)):
-        block.flow[j] = flow_of(counts, block.kind[j], block.here[j], block.there[j])
 
 
 @apart
@@ -125,6 +117,8 @@ def count_delivered(plane: Any, row: Any, keys: Any, t0: int) -> None:
             block.ident[j], block.since_ns[j] = message.ident, message.created_ns
             block.here[j], block.there[j] = message.source_region, message.target_region
             block.kind[j], block.size_bytes[j] = message.kind, message.size_bytes
+        for j in range(padded(count)):
+            block.flow[j] = flow_of(plane.counts, block.kind[j], block.here[j], block.there[j])
         count_flows(plane.counts, state.DELIVERED_COLUMN, block, count)
         count_latencies(plane.counts.latency, block, count)
         sample, ppm, least = plane.draw[0].sample, plane.constants[0].sample_ppm, PPM

@@ -10,13 +10,14 @@ from __future__ import annotations
 from typing import Any
 
 from sim.world.agents import kinds, state
+from sim.world.agents.kernels.answers import shard_pass
 from sim.world.agents.kernels.egress import arrival_pass
 from sim.world.agents.kernels.ingress import again_pass, gateway_pass, offer_pass
 from sim.world.agents.kernels.outcomes import count_message, drop
 from sim.world.agents.kernels.payload import collect
 from sim.world.agents.kernels.replicas import publish_pass
 from sim.world.agents.kernels.requests import new_message
-from sim.world.agents.kernels.resolve import fail_pass, shard_pass
+from sim.world.agents.kernels.resolve import fail_pass
 from sim.world.agents.kernels.shelf import release
 from sim.world.agents.kernels.transit import entry_pass, locate_pass, relay_pass
 from sim.world.agents.kinds import GRID_NS, SECOND_NS

@@ -258,10 +258,8 @@ def depart_all(plane: Any, leg: int, node: int, keys: Any, t0: int) -> None:
     for low in range(0, len(keys), BLOCK):
         count = min(BLOCK, len(keys) - low)
         for j in range(count):
-            block.slot[j], block.time_ns[j] = (
-                keys[low + j] & SLOT,
-                t0 + (keys[low + j] >> TIME_SHIFT),
-            )
+            key = keys[low + j]
+            block.slot[j], block.time_ns[j] = key & SLOT, t0 + (key >> TIME_SHIFT)
         for j in range(count):
             batch_row = row[block.slot[j]]
             enter(block, j, batch_row)
@@ -349,9 +347,8 @@ def unpack_all(plane: Any, node: int, n: int, keys: Any) -> int:
     arrived = other = 0
     for j in range(n):
         batch_row = plane.batches.row[plane.opened[j] & SLOT]
-        prefetch_near(
-            batch_row.members, choose(batch_row.count > state.FIRST_MEMBERS, state.FIRST_MEMBERS, 0)
-        )
+        second_line = choose(batch_row.count > state.FIRST_MEMBERS, state.FIRST_MEMBERS, 0)
+        prefetch_near(batch_row.members, second_line)
     for j in range(n):
         ask_far(plane.batches.row, plane.order, plane.order.first[node] + j)
         key = plane.opened[j]

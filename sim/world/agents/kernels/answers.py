@@ -1,0 +1,230 @@
+"""The registry's hosts: questions served and acted on, answers sent, those who wait woken.
+
+Must not know: how questions come about, or what messages do with an answer.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from sim.world.agents import kinds, state
+from sim.world.agents.kernels.outcomes import count_latencies, flow_of
+from sim.world.agents.kernels.replicas import (
+    confirming,
+    missed_copies,
+    read,
+    wait_for_quorum,
+)
+from sim.world.agents.kernels.requests import completions
+from sim.world.agents.kernels.resolve import fail, is_cached, owns_entry, release_query, tell
+from sim.world.agents.kernels.stations import serve
+from sim.world.agents.kernels.ways import enter, over_links, schedule_all
+from sim.world.agents.kinds import MESSAGE
+from sim.world.agents.tables import FAILED_QUORUM, READ, WRITE
+from sim.world.kernels.events import (
+    SLOT,
+    TIME_SHIFT,
+    ask_far,
+    ask_near,
+    copy_due,
+    due_at,
+    schedule,
+    take_by_station,
+    take_due,
+    write_event,
+)
+from sim.world.kernels.shared import (
+    BLOCK,
+    apart,
+    inlined,
+    padded,
+    prefetch,
+    seldom,
+)
+from sim.world.kernels.slots import give_back_all
+
+
+@apart
+def shard_pass(plane: Any, t0: int, t1: int) -> None:
+    """Serve the queries that reach shards; act on what is served and answer."""
+    pending, row, keys = plane.pending, plane.queries.row, plane.keys
+    hosts = len(plane.down)
+    take_by_station(pending, state.ASKING, row, t0, t1, hosts, plane.order)
+    take_by_station(pending, state.SHARDED, row, t0, t1, hosts, plane.carried)
+    give_back_all(plane.queries, keys[: take_due(pending, state.ANSWERED, t0, t1, keys)], SLOT)
+    for host in range(hosts):
+        n = copy_due(plane.carried, host, keys)
+        station, free, down = plane.shard.state[host], plane.shard.free_ns[host], plane.down[host]
+        ends = completions(plane, keys, state.SHARDED, host, t0, t1)
+        n = serve(station, free, row, plane.order.keys[due_at(plane.order, host)], down, ends, n)
+        for event in pending.due[state.REFUSED, : pending.size[state.REFUSED]]:
+            fail(plane, event.slot, event.time_ns)
+        pending.size[state.REFUSED] = 0
+        for low in range(0, n, BLOCK):
+            ended, place = keys[low : min(low + BLOCK, n)], plane.order.first[host] + low
+            answer_all(plane, host, ended, place, t0, t1)
+    if pending.size[state.CONFIRMING] > 0:
+        take_by_station(pending, state.CONFIRMING, row, t0, t1, hosts, plane.order)
+        for host in range(hosts):
+            confirmed = plane.order.keys[due_at(plane.order, host)]
+            for low in range(0, len(confirmed), BLOCK):
+                reply_all(plane, host, confirmed[low : low + BLOCK], t0)
+
+
+@inlined
+def reads_records(constants: Any) -> bool:
+    """Return whether an answer depends on the agent's record; else every agent is found."""
+    return bool(constants.leases or constants.recorded or constants.lies)
+
+
+@apart
+def answer_all(plane: Any, host: int, keys: Any, place: int, t0: int, t1: int) -> None:
+    """Act on questions whose services end; reply to those that wait for no quorum.
+
+    Most answers are expected: one message waits, and hears that its receiver is where its row says.
+    `place`: for `ask_far`.
+    """
+    constants, block, row, writes = plane.constants[0], plane.block, plane.queries.row, 0
+    looks, quorum = reads_records(constants), constants.quorum_reads
+    moved_ns, count, others = plane.registry.moved_ns[0] if constants.re_home else -1, 0, 0
+    if looks:
+        for key in keys:
+            prefetch(plane.contacts, row[key & SLOT].key)
+    for j in range(len(keys)):
+        ask_far(row, plane.order, place + j)
+        ask_near(row, keys, j)
+        key = keys[j]
+        query, t = key & SLOT, t0 + (key >> TIME_SHIFT)
+        question = row[query]
+        expected = question.kind == MESSAGE and question.waiting == 1
+        if looks or quorum or not expected:
+            question.station = host
+            if quorum or not is_cached(question.kind):
+                writes += not is_cached(question.kind)
+                if not act(plane, query, t):
+                    continue
+            elif looks and question.kind != kinds.LOOKUP_CAPABILITY:
+                read(plane, query, t, 0)
+            news = not question.found or question.stale or question.asked_ns <= moved_ns
+            if news or not expected:
+                keys[others] = key
+                others += 1
+                continue
+        enter_answer(block, count, question, query, t)
+        count += 1
+    plane.counts.registry[host, READ, 0] += len(keys) - writes
+    plane.counts.registry[host, WRITE, 0] += writes
+    wake_askers(plane, send_answers(plane, host, count), t1)
+    if others:
+        reply_all(plane, host, keys[:others], t0)
+
+
+@apart
+def act(plane: Any, query: int, t: int) -> bool:
+    """Write, or read by quorum, at the coordinator; return whether the answer leaves at once."""
+    question, constants = plane.queries.row[query], plane.constants[0]
+    writes, wait = not is_cached(question.kind), 0
+    if constants.quorum_writes or not writes:
+        wait = wait_for_quorum(plane, query)
+        if wait < 0:
+            plane.counts.registry[question.station, FAILED_QUORUM, 0] += 1
+            fail(plane, query, t)
+            return False
+    if writes:
+        question.home = confirming(plane, wait) if constants.quorum_writes else 0
+    elif reads_records(constants) and question.kind != kinds.LOOKUP_CAPABILITY:
+        read(plane, query, t, wait)
+    if wait > 0:
+        schedule(plane.pending, state.CONFIRMING, t + wait, query, question.station, 0)
+    return wait == 0
+
+
+@inlined
+def enter_answer(block: Any, j: int, question: Any, query: int, t: int) -> None:
+    """Make a question whose answer leaves at `t` the j-th of the block; `key`: its slot."""
+    enter(block, j, question)
+    block.key[j], block.time_ns[j], block.since_ns[j] = query, t, question.asked_ns
+    block.to[j], block.slot[j], block.kind[j] = question.gateway, question.waiters, question.kind
+
+
+@apart
+def send_answers(plane: Any, host: int, count: int) -> int:
+    """Send the block's answers; those that arrive stay, with the time of that. Returns how many."""
+    block, draws, region = plane.block, plane.draw[0], plane.links.region
+    sent = over_links(plane.links, block, host, count, draws.answer_loss, draws.answer_delay)
+    for j in range(sent, count):
+        fail(plane, block.key[j], block.time_ns[j])
+    for j in range(sent):
+        block.here[j] = region[block.to[j]]
+    there = region[host]
+    for j in range(padded(sent)):
+        block.time_ns[j], block.delay[j] = block.time_ns[j] + block.delay[j], 0
+        block.flow[j] = flow_of(plane.counts, block.kind[j], block.here[j], there)
+    count_latencies(plane.counts.answers, block, sent)
+    return int(sent)
+
+
+@apart
+def wake_askers(plane: Any, count: int, t1: int) -> None:
+    """End the block's questions, for each of which one message waits and hears what it expected.
+
+    Neither its row nor the entry of the cache is touched: see `resolve.joins`.
+    """
+    block, pending, ended = plane.block, plane.pending, 0
+    schedule_all(pending, state.RESOLVED, block, count, state.FOUND)
+    events, kept = pending.due[state.ANSWERED], pending.size[state.ANSWERED]
+    for j in range(count):
+        query, t = block.key[j], block.time_ns[j]
+        question = plane.queries.row[query]
+        question.arrival_ns, question.live, block.aside[ended] = t, 0, query
+        write_event(events[kept], t, query, 0, 0)
+        ended, kept = ended + (t <= t1), kept + (t > t1)
+    pending.size[state.ANSWERED] = kept
+    give_back_all(plane.queries, block.aside[:ended], SLOT)
+
+
+@apart
+def reply_all(plane: Any, host: int, keys: Any, t0: int) -> None:
+    """Answer up to a block of any questions; a write is acknowledged by its own answer."""
+    block, row = plane.block, plane.queries.row
+    for j in range(len(keys)):
+        query, t = keys[j] & SLOT, t0 + (keys[j] >> TIME_SHIFT)
+        prefetch(plane.cache, row[query].entry)
+        enter_answer(block, j, row[query], query, t)
+        if not is_cached(row[query].kind):
+            acknowledge(plane, query, t)
+    for j in range(send_answers(plane, host, len(keys))):
+        question = row[block.key[j]]
+        if owns_entry(plane, block.key[j]):
+            known = plane.cache[question.entry]
+            known.known_ns, known.state = block.time_ns[j], question.found
+            known.home, known.secondary = question.home, question.secondary
+        wake(plane, block.key[j], block.time_ns[j])
+
+
+@seldom
+def acknowledge(plane: Any, query: int, t: int) -> None:
+    """Note a write for the next grid boundary, with the copies that cannot leave."""
+    question = plane.queries.row[query]
+    question.missed = 0
+    if plane.constants[0].recorded:
+        question.missed = missed_copies(plane, question.key, question.station)
+    schedule(plane.pending, state.WRITES, t, query, 0, 0)
+
+
+@inlined
+def wake(plane: Any, query: int, t: int) -> None:
+    """End a query; those who wait have its answer at `t`, but none before it asked."""
+    question = plane.queries.row[query]
+    slot = question.waiters
+    for left in range(question.waiting, 0, -1):
+        waiter = plane.messages.row[slot]
+        if plane.constants[0].re_home and waiter.kind == MESSAGE:
+            tell(waiter, question)
+        woken_ns = max(t, waiter.arrival_ns) if left > 1 else t
+        schedule(plane.pending, state.RESOLVED, woken_ns, slot, question.gateway, question.found)
+        slot = waiter.following
+    if is_cached(question.kind):
+        release_query(plane, query)
+    else:
+        question.waiters, question.waiting, question.live = -1, 0, state.UNPUBLISHED

@@ -146,11 +146,11 @@ def _plane_figures(plane: PlaneSpeed, reference: PlaneSpeed) -> Iterator[BenchFi
 
 
 def _bare_figures(plane: Speed, bare: Speed) -> Iterator[BenchFigure]:
-    name = f"in turns, {MAIN_AGENTS:,} agents"
-    yield BenchFigure(f"{name}: a message of the plane", plane.message_ns, "ns")
-    yield BenchFigure(f"{name}: one of the bare loop", bare.message_ns, "ns")
+    name = f"a message, {MAIN_AGENTS:,} agents"
+    yield BenchFigure(f"{name}: on the plane", plane.message_ns, "CPU-ns")
+    yield BenchFigure(f"{name}: in the bare loop", bare.message_ns, "CPU-ns")
     share = 100 * bare.messages_per_cpu_s // max(1, plane.messages_per_cpu_s)
-    yield BenchFigure(f"{name}: plane against bare loop", share, "%")
+    yield BenchFigure(f"{name}: the plane costs", share, "% of the loop")
 
 
 def isolated(measure: Callable[P, R], *args: P.args, **kwargs: P.kwargs) -> R:

@@ -220,10 +220,8 @@ def _consensus(asked: Scenario, seconds: int, warm_up_s: int) -> ConsensusSpeed:
     world.advance(warm_up_s * SECOND_NS)
     blocks, before = world.chain_rows.blocks_committed, dict(tally.delivered)
     with rare_collections():
-        start_ns = time.process_time_ns()
         # The last instant closes the last second, which hands its counts to the tally.
-        world.advance((warm_up_s + seconds) * SECOND_NS)
-        cpu_ns = time.process_time_ns() - start_ns
+        cpu_ns = _cpu_ns(world.advance, (warm_up_s + seconds) * SECOND_NS)
     by_kind = {kind: n - before.get(kind, 0) for kind, n in sorted(tally.delivered.items())}
     return ConsensusSpeed(
         validators=asked.validators.count,
@@ -322,9 +320,7 @@ def _agents(
     _drive(plane, 0, warm_up_s)
     before = plane.counters()
     with rare_collections():
-        start_ns = time.process_time_ns()
-        _drive(plane, warm_up_s, warm_up_s + seconds)
-        cpu_ns = time.process_time_ns() - start_ns
+        cpu_ns = _cpu_ns(_drive, plane, warm_up_s, warm_up_s + seconds)
     after = plane.counters()
     return PlaneSpeed(
         agents=agents,

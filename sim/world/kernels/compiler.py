@@ -277,9 +277,14 @@ def by_address(kind: type[T]) -> type[T]:
     more for each array, hundreds for the whole state of the plane, at each call. Only for kernels
     without Numba's run time (`_nrt=False`), for nothing here counts references.
     """
-    members = {name: getattr(kind, name) for name in ("__module__", "__qualname__", "__doc__")}
+    return _passed_as(kind, LaidOut)
+
+
+def _passed_as(kind: type[T], layout: type[Any], **members: Any) -> type[T]:
+    """Return a subclass, with more `members`, of which kernels are given `layout(value)`."""
+    members |= {name: getattr(kind, name) for name in ("__module__", "__qualname__", "__doc__")}
     # Addresses are not to be copied or pickled.
-    members |= {"laid_out": cached_property(LaidOut), "__getstate__": lambda self: None}
+    members |= {"laid_out": cached_property(layout), "__getstate__": lambda self: None}
     pointed = type(kind.__name__, (kind,), members)
     typeof.typeof_impl.register(pointed, lambda value, context: value.laid_out._numba_type_)
     return pointed
@@ -355,15 +360,7 @@ def side_by_side(length: int) -> Callable[[type[T]], type[T]]:
 
     A loop over many of them needs one register, and its compiler sees that they don't overlap.
     """
-
-    def decorate(kind: type[T]) -> type[T]:
-        members = {name: getattr(kind, name) for name in ("__module__", "__qualname__", "__doc__")}
-        members |= {"length": length, "laid_out": cached_property(FirstColumn)}
-        abreast = type(kind.__name__, (kind,), members | {"__getstate__": lambda self: None})
-        typeof.typeof_impl.register(abreast, lambda value, context: value.laid_out._numba_type_)
-        return abreast
-
-    return decorate
+    return lambda kind: _passed_as(kind, FirstColumn, length=length)
 
 
 @extending.register_model(Abreast)

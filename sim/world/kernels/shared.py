@@ -156,24 +156,22 @@ for _hint, _locality in ((prefetch, 2), (prefetch_near, 3)):
     extending.lower_builtin(_hint, types.Array, types.intp)(partial(_lower_prefetch, _locality))
 
 
-@extending.type_callable(leading_zeros)
-def _type_leading_zeros(context: Any) -> Any:
-    return lambda value: signature(types.int64, types.uint64)
-
-
-@extending.lower_builtin(leading_zeros, types.uint64)
-def _lower_leading_zeros(context: Any, builder: Any, call: Any, arguments: Any) -> Any:
-    return builder.ctlz(arguments[0], ir.Constant(ir.IntType(1), 0))
-
-
 def trailing_zeros(bits: Any) -> int:
     """Return the place of the lowest bit that is set in a uint64, which is not 0."""
     return (int(bits) & -int(bits)).bit_length() - 1
 
 
-@extending.type_callable(trailing_zeros)
-def _type_trailing_zeros(context: Any) -> Any:
+def _type_zeros(context: Any) -> Any:
     return lambda value: signature(types.int64, types.uint64)
+
+
+for _zeros in (leading_zeros, trailing_zeros):
+    extending.type_callable(_zeros)(_type_zeros)
+
+
+@extending.lower_builtin(leading_zeros, types.uint64)
+def _lower_leading_zeros(context: Any, builder: Any, call: Any, arguments: Any) -> Any:
+    return builder.ctlz(arguments[0], ir.Constant(ir.IntType(1), 0))
 
 
 @extending.lower_builtin(trailing_zeros, types.uint64)

@@ -13,6 +13,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from sim.world.chance import I64, U64
+from sim.world.kernels.events import SLOT
 from sim.world.kernels.shared import aligned_rows, apart, inlined, prefetch, trailing_zeros
 
 CURSOR, USED, REACH = range(3)
@@ -134,8 +135,8 @@ def give_back(table: Any, slot: int) -> None:
 
 
 @inlined
-def give_back_all(table: Any, slots: Any, mask: int) -> None:
-    """Do so for the slots that are the `mask` of some words."""
-    for i in range(len(slots)):
-        table.taken[(slots[i] & mask) >> 6] ^= _ONE << np.uint64(slots[i] & (WORD - 1))
-    table.marks[USED] -= len(slots)
+def give_back_all(table: Any, keys: Any) -> None:
+    """Do so for some slots, or the slots of some keys."""
+    for i in range(len(keys)):
+        table.taken[(keys[i] & SLOT) >> 6] ^= _ONE << np.uint64(keys[i] & (WORD - 1))
+    table.marks[USED] -= len(keys)

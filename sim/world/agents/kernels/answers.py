@@ -51,7 +51,7 @@ def shard_pass(plane: Any, t0: int, t1: int) -> None:
     hosts = len(plane.down)
     take_by_station(pending, state.ASKING, row, t0, t1, hosts, plane.order)
     take_by_station(pending, state.SHARDED, row, t0, t1, hosts, plane.carried)
-    give_back_all(plane.queries, keys[: take_due(pending, state.ANSWERED, t0, t1, keys)], SLOT)
+    give_back_all(plane.queries, keys[: take_due(pending, state.ANSWERED, t0, t1, keys)])
     for host in range(hosts):
         n = copy_due(plane.carried, host, keys)
         station, free, down = plane.shard.state[host], plane.shard.free_ns[host], plane.down[host]
@@ -180,7 +180,7 @@ def wake_askers(plane: Any, count: int, t1: int) -> None:
         write_event(events[kept], t, query, 0, 0)
         ended, kept = ended + (t <= t1), kept + (t > t1)
     pending.size[state.ANSWERED] = kept
-    give_back_all(plane.queries, block.aside[:ended], SLOT)
+    give_back_all(plane.queries, block.aside[:ended])
 
 
 @apart

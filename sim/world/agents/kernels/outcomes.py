@@ -101,7 +101,7 @@ def deliver_all(plane: Any, keys: Any, t0: int) -> None:
 @brief
 def free_messages(plane: Any, keys: Any) -> None:
     """Mark the slots of `keys` as free in the table of messages."""
-    give_back_all(plane.messages, keys, SLOT)
+    give_back_all(plane.messages, keys)
 
 
 @apart

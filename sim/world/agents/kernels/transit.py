@@ -364,7 +364,7 @@ def unpack_all(plane: Any, node: int, n: int, keys: Any) -> int:
         if count > state.FIRST_MEMBERS:
             list_members(rows, batch_row, keys[arrived:], at)
         arrived += count
-    give_back_all(plane.batches, plane.opened[:n], SLOT)
+    give_back_all(plane.batches, plane.opened[:n])
     for key in others[other:]:
         keys[arrived] = key
         arrived += 1

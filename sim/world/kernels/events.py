@@ -43,6 +43,9 @@ KEY_END = (1 << 36) - 1
 
 _TURNS = 4
 """So many exchanges put as many neighbours in order: few cells have more."""
+_AT_ONCE = 4
+"""Events whose cells are all read before any is counted: a tenth faster than one by one. What
+fills up the last four goes behind all keys."""
 AHEAD = 64
 """How many turns of a loop ahead memory is asked for a row."""
 FAR = 256
@@ -88,8 +91,8 @@ def widened(pending: Pending, capacity: int) -> Pending:
 
 def orders(stations: int, capacity: int, count: int) -> list[Order]:
     """Return room to order `capacity` events of each of `count` stages, by at most `stations`."""
-    places = sparse_zeros(capacity + stations + 1, np.int32)
-    cells, loose = sparse_zeros(capacity, np.int32), sparse_zeros(capacity, np.int64)
+    places = sparse_zeros(capacity + stations + 2, np.int32)
+    cells, loose = (sparse_zeros(capacity + _AT_ONCE, kind) for kind in (np.int32, np.int64))
     firsts = np.zeros((count, stations + 1), dtype=np.int64)
     keys = (sparse_zeros(capacity + FAR, np.int64) for _ in firsts)
     return [Order(*each, places, cells, loose) for each in zip(keys, firsts, strict=True)]
@@ -277,9 +280,14 @@ def take_by_cell(pending: Any, stage: int, t0: int, t1: int, stations: int, orde
         station = (what >> 48) & 0xFFFF
         loose[i] = choose(t > t1, i, ((t - t0) << TIME_SHIFT) | (what & KEY_END))
         own[i] = choose(t > t1, cells, station * each + ((min(t, t1) - t0 - 1) * step >> 32))
-    for i in range(size):
+    padding = cells + 1
+    places[padding] = size
+    for i in range(size, size + _AT_ONCE):
+        own[i] = padding
+    for i in range(0, size, _AT_ONCE):
         prefetch(keys, i)
-        places[own[i]] += 1
+        a, b, c, d = own[i], own[i + 1], own[i + 2], own[i + 3]
+        _ = advance(places, a), advance(places, b), advance(places, c), advance(places, d)
     count = 0
     for station in range(stations):
         order.first[station] = count
@@ -289,14 +297,22 @@ def take_by_cell(pending: Any, stage: int, t0: int, t1: int, stations: int, orde
             count += here
     order.first[stations] = count
     places[cells] = count
-    for i in range(size):
-        cell = own[i]
-        place = places[cell]
-        places[cell], keys[place] = place + 1, loose[i]
+    for i in range(0, size, _AT_ONCE):
+        a, b, c, d = own[i], own[i + 1], own[i + 2], own[i + 3]
+        a, b, c, d = advance(places, a), advance(places, b), advance(places, c), advance(places, d)
+        keys[a], keys[b], keys[c], keys[d] = loose[i], loose[i + 1], loose[i + 2], loose[i + 3]
     for kept in range(size - count):
         copy_entry(due, keys[count + kept], kept)
     pending.size[stage] = size - count
     return int(count)
+
+
+@inlined
+def advance(places: Any, cell: int) -> int:
+    """Return the next place of a cell, and move it on."""
+    place = places[cell]
+    places[cell] = place + 1
+    return int(place)
 
 
 @apart

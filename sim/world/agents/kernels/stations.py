@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 import numpy as np
 
 from sim.world.chance import I64
-from sim.world.kernels.events import KEY_END, SLOT, TIME_SHIFT, order_keys, schedule
+from sim.world.kernels.events import KEY_END, SLOT, TIME_SHIFT, ask_near, order_keys, schedule
 from sim.world.kernels.shared import (
     LANES,
     PPM,
@@ -182,6 +182,8 @@ def follow(
     busy = (i - servers) * fixed
     while i < len(jobs):
         key = jobs[i]
+        if fixed == 0:
+            ask_near(row, jobs, i)
         work = work_of(row, key, fixed)
         if key | KEY_END < ends[i - servers] or (key >> TIME_SHIFT) + work > span_ns:
             break
@@ -204,6 +206,8 @@ def start_in_turns(
         return False
     if t + (count + servers - 1) // servers * work > until:
         return False
+    # Divides by `servers`, exactly for the numbers below `_RANKED`.
+    inverse = (1 << 16) // servers + 1
     idents, ends, ranks, turns = completions.room, completions.keys[n:], 0, 0
     for i in range(count):
         idents[i] = row[jobs[i] & SLOT].ident
@@ -211,7 +215,7 @@ def start_in_turns(
         rank = 0
         for other in range(count):
             rank += idents[other] < idents[i]
-        turn = int(np.uint32(rank) // np.uint32(servers))
+        turn = rank * inverse >> 16
         ends[i] = jobs[i] + ((turn + 1) * work << TIME_SHIFT)
         ranks, turns = ranks + rank, turns + turn
     if ranks != count * (count - 1) // 2:  # Two attempts of one id.

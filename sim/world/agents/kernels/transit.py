@@ -299,6 +299,8 @@ def over_downlink(plane: Any, leg: int, node: int, t0: int, t1: int) -> int:
     row, down = plane.batches.row, plane.down[node]
     downlink = plane.relay_downlink if leg else plane.downlink
     stage, jobs = state.DOWNLINKED + leg * state.LEG, plane.order.keys[due_at(plane.order, node)]
+    for key in jobs[:NEAR]:
+        prefetch_near(row, key & SLOT)
     if plane.constants[0].metered:
         for key in jobs:
             row[key & SLOT].arrival_ns = t0 + (key >> TIME_SHIFT)

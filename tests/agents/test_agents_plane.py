@@ -393,3 +393,28 @@ def test_latency_buckets_are_the_recorder_s() -> None:
         for value in (2**power - 1, 2**power, 2**power + 1, 3 * 2**power // 2):
             expected = min(histogram.bucket_of(value), BUCKETS - 1)
             assert capped_bucket(value) == bucket64(value) == expected
+
+
+def test_committed_batches_are_found_while_they_are_kept_and_have_no_objects_before() -> None:
+    """Also after rows have moved up: a laggard asks for what others have long committed."""
+    small = replace(
+        basic().dissemination,
+        retain_ns=500 * MS,
+        batch=s.Batch(count=1, size_bytes=10**6, age_ns=MS),
+    )
+    source = plane(
+        traffic=transactions(s.Poisson(kind="poisson", rate_nhz=30 * 10**9)), dissemination=small
+    )
+    book, moves = source._payload, set()
+    for now in range(100 * MS, 4 * SECOND, 100 * MS):
+        source.advance(now)
+        refs = source.new_refs(0, now)
+        held = source.held_by_all(refs).tolist()
+        source.commit(refs, now)
+        assert not set(refs) & set(book._refs.values())
+        assert len(book._index) == 0 or now > SECOND
+        if now >= SECOND:
+            assert source.held_by_all(refs).tolist() == held
+            assert not source.made(refs[-1]._replace(size_bytes=1))
+        moves.add(book._base)
+    assert len(moves) > 2

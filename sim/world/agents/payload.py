@@ -6,7 +6,6 @@ Owns: one row a closed batch. Must not know: how transactions came into it, bloc
 from __future__ import annotations
 
 from functools import partial
-from itertools import compress
 from itertools import count as counting
 from typing import Any, NamedTuple
 
@@ -19,6 +18,7 @@ from sim.world.agents.kernels.lanes import book_ahead
 from sim.world.agents.kernels.payload import (
     COLUMNS,
     COUNT,
+    FIRST,
     GATEWAY,
     SIZE,
     at_rate,
@@ -156,8 +156,10 @@ class PayloadBook:
         """Room for the batches that close in a slice."""
         self._long_since = np.zeros(nodes, dtype=np.int64)
         self._numbers: dict[PayloadRef, int] = {}
-        self._refs: list[PayloadRef] = []
-        """The reference of each row."""
+        self._refs: dict[int, PayloadRef] = {}
+        """Both ways between references and numbers, of batches that wait for their commit."""
+        self._index: dict[tuple[int, ...], int] = {}
+        """Rows by reference, made only once somebody asks for a committed batch: few ever do."""
         self.version = 0
         """Rises whenever a time at which somebody holds a batch has changed after its close."""
         self._done = [0] * nodes
@@ -183,8 +185,9 @@ class PayloadBook:
         copy_all(state, self._lanes, self._book, closed, free, self._base, self._size)
         columns = closed.T[: COUNT + 1].tolist()
         refs = list(map(_as_ref, zip(*columns[: SIZE + 1], strict=True)))
-        self._numbers.update(zip(refs, counting(self._base + self._size), strict=False))
-        self._refs += refs
+        numbers = list(range(self._base + self._size, self._base + self._size + count))
+        self._numbers.update(zip(refs, numbers, strict=True))
+        self._refs.update(zip(numbers, refs, strict=True))
         self.awaiting += sum(columns[COUNT])
         self._size += count
 
@@ -259,7 +262,7 @@ class PayloadBook:
         rows = np.empty(end - start, dtype=np.int64)
         count, left = hand_over(self._book, validator, self._base, start, now_ns, rows)
         self._done[validator] = self._base + int(left)
-        return tuple(map(self._refs.__getitem__, rows[:count].tolist()))
+        return tuple(map(self._refs.__getitem__, (rows[:count] + self._base).tolist()))
 
     def held_ns(self, validator: int, refs: tuple[PayloadRef, ...]) -> int | None:
         """Return when the validator holds all of `refs`; None if one never comes by itself."""
@@ -336,6 +339,8 @@ class PayloadBook:
         if len(set(rows.tolist())) < len(refs) or self._book.committed[rows].min() != NEVER:
             raise ValueError(f"{self._second(refs)} was committed before")
         self._book.committed[rows] = now_ns
+        for ref in refs:
+            del self._refs[self._numbers.pop(ref)]
         batches = self._book.batch[rows]
         self.awaiting -= int(batches[:, COUNT].sum())
         if self._size > _FEW_ROWS:
@@ -376,8 +381,10 @@ class PayloadBook:
         for name in _COLUMNS:
             column: NDArray[Any] = getattr(self._book, name)
             keep(column.reshape(len(column), -1), stays)
-        self._refs = list(compress(self._refs, stays.tolist()))
-        self._numbers = dict(zip(self._refs, range(base, base + kept), strict=True))
+        waiting = renumbered(np.fromiter(self._refs, np.int64)).tolist()
+        self._refs = dict(zip(waiting, self._refs.values(), strict=True))
+        self._numbers = dict(zip(self._refs.values(), waiting, strict=True))
+        self._index = {}
         self._size = kept
         self._base = base
 
@@ -401,8 +408,13 @@ class PayloadBook:
         number = self._numbers.get(ref)
         if number is not None:
             return number - self._base
+        if (indexed := len(self._index)) < self._size:
+            columns = self._book.batch[indexed : self._size, : SIZE + 1].T.tolist()
+            self._index.update(zip(zip(*columns, strict=True), counting(indexed), strict=False))
+        if ref in self._index:
+            return self._index[ref]
         if 0 <= ref.gateway < self._nodes and 0 <= ref.first <= ref.last:
-            oldest = next((r.first for r in self._refs if r.gateway == ref.gateway), None)
+            oldest = next((r[FIRST] for r in self._index if r[GATEWAY] == ref.gateway), None)
             ceiling = int(self._book.ends[ref.gateway]) if oldest is None else oldest
             if ref.last < ceiling:
                 return None

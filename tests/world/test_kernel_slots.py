@@ -33,7 +33,7 @@ def turn(table, leaving, rewinds, listed, count, taken):
 def test_a_table_is_a_set_of_slots(turns):
     table, used = slots.empty_table(ROW, 10), set()
     for every, rewinds, count, spare in turns:
-        table = slots.grown(table, count + spare + 1)
+        table = slots.grown(table, table.marks[slots.USED] + count + spare + 1)
         leaving = sorted(used)[::every]
         used -= set(leaving)
         room = np.zeros(count + spare + slots.WORD + 1, np.int64)
@@ -44,7 +44,7 @@ def test_a_table_is_a_set_of_slots(turns):
         used |= set(taken)
         table.row["value"][taken] = taken
         assert np.flatnonzero(slots.in_use(table)).tolist() == sorted(used)
-        assert slots.rows_used(table) == len(used)
+        assert table.marks[slots.USED] == len(used)
         assert table.row["value"][sorted(used)].tolist() == sorted(used)
 
 
@@ -55,5 +55,5 @@ def test_a_pickled_table_leaves_out_the_rows_never_used():
     data = pickle.dumps(table)
     again = pickle.loads(data)
     assert len(data) < 5_000
-    assert (len(again.row), slots.rows_used(again)) == (len(table.row), 100)
+    assert (len(again.row), again.marks[slots.USED]) == (len(table.row), 100)
     assert again.row["value"][:128][slots.in_use(again)].tolist() == [7] * 100

@@ -15,6 +15,7 @@ import numpy as np
 from sim.world.agents.kernels.outcomes import free_messages
 from sim.world.agents.kernels.payload import COUNT, commit_batches
 from sim.world.agents.kinds import KINDS, SECOND_NS, TRANSACTION
+from sim.world.agents.room import with_samples
 from sim.world.agents.state import (
     DELIVERED_COLUMN,
     JobBlock,
@@ -22,7 +23,6 @@ from sim.world.agents.state import (
     TrafficCounts,
     empty_block,
     empty_counts,
-    with_samples,
 )
 from sim.world.agents.tables import Counters
 from sim.world.agents.traffic_rows import Rows, message_rows
@@ -64,7 +64,8 @@ class Commits:
         """End the transactions of batches; commits come in order of time."""
         self.close((now_ns - 1) // SECOND_NS)
         slots = np.empty(int(batches[:, COUNT].sum()), dtype=np.int64)
-        if (counts := with_samples(self._desk.counts, len(slots))) is not self._desk.counts:
+        most = self._desk.counts.sampled.item() + len(slots)
+        if (counts := with_samples(self._desk.counts, most)) is not self._desk.counts:
             self._desk = self._desk._replace(counts=counts)
         commit_batches(self._desk, state.messages.row, batches, slots, now_ns)
         self._rows += len(slots)

@@ -48,20 +48,14 @@ def empty_table(dtype: np.dtype[Any], capacity: int, touched: int = 0) -> Table:
     return Table(row, np.zeros(words, dtype=np.uint64), np.array([0, 0, 1], dtype=np.int64))
 
 
-def rows_used(table: Table) -> int:
-    """Return how many rows are taken."""
-    return table.marks.item(USED)
-
-
 def in_use(table: Table) -> NDArray[np.bool_]:
     """Return for each row up to the last that was ever taken, and a few more, whether it is."""
     words = table.taken[: table.marks[REACH]].astype("<u8", copy=False)
     return np.unpackbits(words.view(np.uint8), bitorder="little").view(np.bool_)
 
 
-def grown(table: Table, room: int) -> Table:
-    """Return the table with more than `room` free rows; old rows keep their slots."""
-    wanted = rows_used(table) + room
+def grown(table: Table, wanted: int) -> Table:
+    """Return the table with more than `wanted` rows; old rows keep their slots."""
     if wanted < len(table.row):
         return table
     return _resized(_reached(table), max(len(table.row) * 2, wanted))

@@ -83,18 +83,6 @@ def expire(plane: Any, places: Any, t: int) -> None:
 
 
 @brief
-def count_toggles(plane: Any, t: int) -> tuple[int, int]:
-    """Return how many sessions toggle by `t`, and how many messages are stored for their agents."""
-    sessions, people = plane.sessions, plane.people
-    agents = stored = 0
-    for event in sessions.due[state.SOON, : sessions.size[state.SOON]]:
-        if event.time_ns <= t:
-            agents += 1
-            stored += int(people[event.slot].stored)
-    return agents, stored
-
-
-@brief
 def bring_near(plane: Any, end_ns: int) -> None:
     """List the sessions that toggle by `end_ns` as those that do so soon."""
     sessions, kept = plane.sessions, 0

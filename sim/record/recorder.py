@@ -1,4 +1,4 @@
-"""The recorder: it checks rows, buffers them, and writes the tables of one replicate.
+"""The recorder: it buffers rows, and writes the tables of one replicate.
 
 Memory does not grow with duration: a full buffer is merged (in tables whose rows of one key add up)
 or written as a part file, in a thread. `close` sorts the parts into one file a table and returns
@@ -12,122 +12,21 @@ import hashlib
 import shutil
 from collections.abc import Mapping, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor, wait
-from functools import lru_cache
 from pathlib import Path
 from typing import Any, NamedTuple, Protocol
 
 import numpy as np
 import polars as pl
 
+from sim.record.columns import CheckedColumn, Chunk, Vocabularies, checked, frame_of, joined
+from sim.record.columns import RecordError as RecordError
 from sim.record.digests import TableDigest, TableHash, canonical
 from sim.record.histogram import bucket_of
 from sim.record.store import PIECE_ROWS, TablePart, whole_file, write_frame, write_table
-from sim.record.tables import DETAILS, TABLES, Column, Table, table_of
+from sim.record.tables import DETAILS, TABLES, Table, table_of
 
-Vocabularies = Mapping[str, Sequence[str]]
 SharedParts = dict[str, list[tuple[TablePart, bytes]]]
 """By table: its parts, named without a folder, each with the digest of its file."""
-
-
-class RecordError(ValueError):
-    """Rows that do not fit the column dictionary."""
-
-
-def frame_of(table: Table, columns: Mapping[str, Any], vocabularies: Vocabularies) -> pl.DataFrame:
-    """Return a checked frame; a scalar int or str stands for a whole column.
-
-    `columns` must have exactly the table's names. Integers come as lists or integer arrays, ids as
-    bytes of 32 or 64 hex digits, words as words or as integer codes of their vocabulary. Values are
-    copied. Raises RecordError.
-    """
-    if columns.keys() != set(table.names):
-        missing = [name for name in table.names if name not in columns]
-        unknown = [name for name in columns if name not in table.names]
-        raise RecordError(f"table {table.name!r}: missing {missing}, unknown {unknown}")
-    lengths = {n: len(v) for n, v in columns.items() if not isinstance(v, int | str)}
-    if len(set(lengths.values())) != 1:
-        raise RecordError(f"table {table.name!r}: columns of one length wanted, not {lengths}")
-    length = next(iter(lengths.values()))
-    series = []
-    for column in table.columns:
-        values = columns[column.name]
-        if isinstance(values, int | str):
-            series.append(_series(table, column, [values], vocabularies).new_from_index(0, length))
-        else:
-            series.append(_series(table, column, values, vocabularies))
-    return pl.DataFrame(series)
-
-
-def _series(table: Table, column: Column, values: Any, vocabularies: Vocabularies) -> pl.Series:
-    if column.dtype in ("int", "uint"):
-        return _integers(table, column, values)
-    if column.dtype == "id":
-        if not set(map(type, values)) <= {bytes}:
-            values = [_id(table, column, value) for value in values]
-        texts = {value: _id(table, column, value) for value in dict.fromkeys(values)}
-        return pl.Series(column.name, list(map(texts.get, values)), dtype=pl.String)
-    return _words(table, column, values, vocabularies)
-
-
-def _fail(table: Table, column: Column, problem: str) -> RecordError:
-    return RecordError(f"table {table.name!r}, column {column.name!r}: {problem}")
-
-
-def _integers(table: Table, column: Column, values: Any) -> pl.Series:
-    wanted = np.int64 if column.dtype == "int" else np.uint64
-    if isinstance(values, np.ndarray):
-        array = values
-        if array.dtype.kind not in "iu" or array.ndim != 1:
-            raise _fail(table, column, f"a flat integer array wanted, not {array.dtype}")
-        if array.size and not np.can_cast(array.dtype, wanted):
-            least, most, limits = int(array.min()), int(array.max()), np.iinfo(wanted)
-            if least < limits.min or most > limits.max:
-                raise _fail(table, column, f"{least} to {most} do not fit {limits.dtype}")
-        return pl.Series(column.name, array.astype(wanted))
-    for value in () if set(map(type, values)) == {int} else values:
-        if type(value) is not int and not isinstance(value, np.integer):
-            raise _fail(table, column, f"an integer wanted, not {value!r}")
-    try:
-        return pl.Series(column.name, np.array(values, dtype=wanted))
-    except OverflowError:
-        worst = max(values, key=abs)
-        raise _fail(table, column, f"{worst} does not fit {np.dtype(wanted)}") from None
-
-
-def _id(table: Table, column: Column, value: Any) -> str:
-    text = value.hex() if isinstance(value, bytes) else value
-    if not isinstance(text, str) or len(text) != 64:
-        raise _fail(table, column, f"32 bytes or 64 hex digits wanted, not {value!r}")
-    return text
-
-
-def _words(table: Table, column: Column, values: Any, vocabularies: Vocabularies) -> pl.Series:
-    words: Sequence[str] = column.values or vocabularies.get(column.vocabulary, ())
-    if isinstance(values, np.ndarray) and values.dtype.kind in "iu":
-        if not words:
-            raise _fail(table, column, "integer codes need a vocabulary, and there is none")
-        if values.size and not 0 <= int(values.min()) <= int(values.max()) < len(words):
-            problem = f"codes {values.min()} to {values.max()} outside 0 to {len(words) - 1}"
-            raise _fail(table, column, problem)
-        return _vocabulary(column, tuple(words))[values.astype(np.uint32)]
-    if set(map(type, values)) == {str} and (not column.values or set(values) <= set(words)):
-        return pl.Series(column.name, values, dtype=column.storage)
-    out = []
-    for value in values:
-        word = value
-        if type(value) is int and words and 0 <= value < len(words):
-            word = words[value]
-        if not isinstance(word, str):
-            raise _fail(table, column, f"a word wanted, not {value!r}")
-        if column.values and word not in column.values:
-            raise _fail(table, column, f"one of {list(column.values)} wanted, not {value!r}")
-        out.append(word)
-    return pl.Series(column.name, out, dtype=column.storage)
-
-
-@lru_cache(maxsize=256)
-def _vocabulary(column: Column, words: tuple[str, ...]) -> pl.Series:
-    return pl.Series(column.name, words, dtype=column.storage)
 
 
 def _one(value: Any) -> Any:
@@ -219,8 +118,10 @@ class _Buffer:
             (place, frozenset(c.values)) for place, c in enumerate(table.columns) if c.values
         ]
         self.rows: list[Sequence[Any]] = []
+        self.chunks: list[Chunk] = []
         self.frames: list[pl.DataFrame] = []
-        self.frames_rows = 0
+        self.held_rows = 0
+        """In chunks and frames."""
         self.row_bytes = _ROW_OVERHEAD_BYTES + 40 * len(table.columns)
         self._held_row_bytes = sum(_VALUE_BYTES[column.dtype] for column in table.columns)
         self.bytes = 0
@@ -260,7 +161,7 @@ class _Buffer:
             return frame_of(self.table, columns, {})
 
     def height(self) -> int:
-        return len(self.rows) + self.frames_rows
+        return len(self.rows) + self.held_rows
 
     def size(self) -> int:
         """Return how many values the table has by now, in memory and in parts."""
@@ -273,25 +174,32 @@ class _Buffer:
         first, last = self.span
         return self.window.meets(row[first], row[last])
 
-    def wanted(self, frame: pl.DataFrame) -> pl.DataFrame:
-        """Return the rows of a frame that the table keeps."""
-        if self.window is None:
-            return frame
-        first, last = self.table.span
-        inside = (pl.col(last) >= self.window.from_ns) & (pl.col(first) <= self.window.to_ns)
-        return frame.filter(inside)
+    def add(self, chunk: Chunk) -> None:
+        """Hold those rows of a chunk that the table keeps."""
+        if self.window is not None:
+            began_ns, ended_ns = (chunk[place].values for place in self.span)
+            inside = (ended_ns >= self.window.from_ns) & (began_ns <= self.window.to_ns)
+            chunk = [CheckedColumn(values[inside], words) for values, words in chunk]
+        if height := len(chunk[0].values):
+            self.chunks.append(chunk)
+            self._count(height)
 
     def hold(self, frame: pl.DataFrame) -> None:
         self.frames.append(frame)
-        self.frames_rows += frame.height
-        self.bytes += frame.height * self._held_row_bytes + frame.width * _SERIES_BYTES
+        self._count(frame.height)
+
+    def _count(self, height: int) -> None:
+        self.held_rows += height
+        self.bytes += height * self._held_row_bytes + len(self._names) * _SERIES_BYTES
 
     def take(self) -> pl.DataFrame | None:
         """Empty the buffer; return its rows as one frame."""
+        if self.chunks:
+            self.frames.append(joined(self.table, self.chunks))
         if self.rows:
             self.frames.append(self._frame())
-        frames, self.frames, self.rows = self.frames, [], []
-        self.frames_rows = self.bytes = 0
+        frames, self.frames, self.chunks, self.rows = self.frames, [], [], []
+        self.held_rows = self.bytes = 0
         return pl.concat(frames, rechunk=False) if frames else None
 
 
@@ -364,7 +272,7 @@ class Recorder:
             self._refuse(table)
             return
         held = buffer.bytes
-        buffer.hold(buffer.wanted(frame_of(buffer.table, columns, self._vocabularies)))
+        buffer.add(checked(buffer.table, columns, self._vocabularies))
         self._held_bytes += buffer.bytes - held
         if buffer.height() >= self._buffer_rows or self._held_bytes >= self._buffer_bytes:
             self._make_room(buffer)
@@ -390,8 +298,7 @@ class Recorder:
         Rows of another length than `names` raise ValueError.
         """
         if rows:
-            columns = map(list, zip(*rows, strict=True))
-            self.append(table, dict(zip(names, columns, strict=True)))
+            self.append(table, dict(zip(names, zip(*rows, strict=True), strict=True)))
 
     def latency(
         self,

@@ -8,9 +8,10 @@ what it measures had not ended when the run did.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from functools import partial
-from typing import TypeAlias
+from typing import Any, TypeAlias
 
 import polars as pl
 
@@ -649,16 +650,24 @@ def metrics_of(
     needed = dict.fromkeys(metric.needs for metric in METRICS if metric.needs)
     there = {name: bool(_rows(name)(tables)) for name in needed}
     figures: dict[str, dict[str, pl.Expr]] = {}
+    others: dict[str, Measure] = {}
     for metric in METRICS:
         if metric.measure is None or not there.get(metric.needs, True):
             continue
         if isinstance(metric.measure, TableFigure):
             figures.setdefault(metric.measure.table, {})[metric.name] = metric.measure.expression
         else:
-            found[metric.name] = metric.measure(tables)
-    for table, expressions in figures.items():
-        row = tables(table).select(**expressions).collect().row(0, named=True)
-        found |= {name: None if value is None else int(value) for name, value in row.items()}
+            others[metric.name] = metric.measure
+
+    def of_table(table: str) -> dict[str, Any]:
+        return tables(table).select(**figures[table]).collect().row(0, named=True)
+
+    # Most queries are too small for Polars to share them out.
+    with ThreadPoolExecutor(2, "metrics") as threads:
+        measured = threads.map(lambda measure: measure(tables), others.values())
+        for row in threads.map(of_table, figures):
+            found |= {name: None if value is None else int(value) for name, value in row.items()}
+        found |= zip(others, measured, strict=True)
     return found
 
 

@@ -101,6 +101,20 @@ class NullRecorder:
     append_row = append_rows = latency = append
 
 
+class _Taken(NamedTuple):
+    """What a buffer held. Whichever thread writes it makes the frame."""
+
+    table: Table
+    chunks: list[Chunk]
+    frames: list[pl.DataFrame]
+
+    def frame(self) -> pl.DataFrame:
+        """Return all rows, once: the chunks are dropped."""
+        more = [joined(self.table, self.chunks)] if self.chunks else []
+        self.chunks.clear()
+        return pl.concat(self.frames + more, rechunk=False)
+
+
 class _Buffer:
     """Rows of one table on their way to disk."""
 
@@ -192,15 +206,14 @@ class _Buffer:
         self.held_rows += height
         self.bytes += height * self._held_row_bytes + len(self._names) * _SERIES_BYTES
 
-    def take(self) -> pl.DataFrame | None:
-        """Empty the buffer; return its rows as one frame."""
-        if self.chunks:
-            self.frames.append(joined(self.table, self.chunks))
+    def take(self) -> _Taken | None:
+        """Empty the buffer; return its rows, if it has any."""
         if self.rows:
             self.frames.append(self._frame())
-        frames, self.frames, self.chunks, self.rows = self.frames, [], [], []
+        taken = _Taken(self.table, self.chunks, self.frames) if self.height() else None
+        self.frames, self.chunks, self.rows = [], [], []
         self.held_rows = self.bytes = 0
-        return pl.concat(frames, rechunk=False) if frames else None
+        return taken
 
 
 def _link(file: Path, folder: Path) -> bytes:
@@ -336,19 +349,22 @@ class Recorder:
 
     def _begin_part(self, buffer: _Buffer, *, merge_only: bool) -> None:
         self._held_bytes -= buffer.bytes
-        frame, merges = buffer.take(), buffer.merges
-        if frame is None or frame.is_empty():
+        taken, merges = buffer.take(), buffer.merges
+        if taken is None:
             return
         if merge_only:
-            before, frame, merges = frame.height, canonical(buffer.table, frame.lazy()), False
-            buffer.merges = frame.height < before * _MERGED_SHARE
-        if merge_only and frame.height <= self._buffer_rows // 2:
-            buffer.hold(frame)
-            self._held_bytes += buffer.bytes
-        else:
-            self._writing.append(self._writer.submit(self._write_part, buffer, frame, merges))
+            rows = taken.frame()
+            frame = canonical(buffer.table, rows.lazy())
+            buffer.merges = frame.height < rows.height * _MERGED_SHARE
+            if frame.height <= self._buffer_rows // 2:
+                buffer.hold(frame)
+                self._held_bytes += buffer.bytes
+                return
+            taken, merges = _Taken(buffer.table, [], [frame]), False
+        self._writing.append(self._writer.submit(self._write_part, buffer, taken, merges))
 
-    def _write_part(self, buffer: _Buffer, frame: pl.DataFrame, merges: bool) -> None:
+    def _write_part(self, buffer: _Buffer, taken: _Taken, merges: bool) -> None:
+        frame = taken.frame()
         if merges:
             frame = canonical(buffer.table, frame.lazy())
         path = self._parts / f"{buffer.table.name}-{len(buffer.parts):06d}.parquet"
@@ -416,8 +432,8 @@ class Recorder:
     def _write_table(self, buffer: _Buffer) -> TableDigest:
         table, held = buffer.table, buffer.take()
         parts, buffer.parts = buffer.parts, []
-        if held is not None and held.height:
-            parts.append(TablePart.of(table, held))
+        if held is not None:
+            parts.append(TablePart.of(table, held.frame()))
         if not parts:
             return TableHash(table).result()
         return write_table(self.directory / f"{table.name}.parquet", table, parts, self._piece_rows)

@@ -72,7 +72,7 @@ class PlanePayload:
             self._held.clear()
         found = self._held.get(id(refs))
         if found is None or found[0] is not refs:
-            made = all(map(self._plane.made, refs))
+            made = len(self._plane.made(refs)) == len(refs)
             found = (refs, self._plane.held_by_all(refs).tolist() if made else None)
             self._held[id(refs)] = found
             if len(self._held) > _ANSWERS_KEPT:
@@ -80,7 +80,7 @@ class PlanePayload:
         return found[1]
 
     def give_back(self, validator: int, refs: tuple[PayloadRef, ...]) -> None:
-        self._returned.setdefault(validator, []).extend(filter(self._plane.made, refs))
+        self._returned.setdefault(validator, []).extend(self._plane.made(refs))
 
     def commit(self, block: Block, now_ns: int) -> None:
         """End the transactions of a block, but for those that a rival block has ended already.
@@ -89,8 +89,8 @@ class PlanePayload:
         committed (safety is violated) end each transaction once, at its first commit.
         """
         ended = self._ended
-        new = (ref for ref in block.payload if ref.first >= ended.get(ref.gateway, 0))
-        refs = tuple(filter(self._plane.made, new))
+        new = [ref for ref in block.payload if ref.first >= ended.get(ref.gateway, 0)]
+        refs = self._plane.made(tuple(new))
         if refs:
             ended.update((ref.gateway, ref.last + 1) for ref in refs)
             self._advance(now_ns)

@@ -388,8 +388,13 @@ class PayloadBook:
         self._size = kept
         self._base = base
 
-    def made(self, ref: PayloadRef) -> bool:
-        """Return whether a gateway has closed this batch: a member may name others in a block."""
+    def made(self, refs: tuple[PayloadRef, ...]) -> tuple[PayloadRef, ...]:
+        """Return those of `refs` that are batches of this run."""
+        if all(map(self._numbers.__contains__, refs)):
+            return refs
+        return tuple(filter(self._is_made, refs))
+
+    def _is_made(self, ref: PayloadRef) -> bool:
         try:
             self._row(ref)
         except ValueError:

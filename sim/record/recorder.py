@@ -1,8 +1,8 @@
 """The recorder: it buffers rows, and writes the tables of one replicate.
 
 Memory does not grow with duration: a full buffer is merged (in tables whose rows of one key add up)
-or written as a part file, in a thread. `close` sorts the parts into one file a table and returns
-their digests.
+or written as a part file, in a thread, which also begins to sort the parts. `close` ends that, and
+returns the tables' digests.
 """
 
 from __future__ import annotations
@@ -20,9 +20,10 @@ import polars as pl
 
 from sim.record.columns import CheckedColumn, Chunk, Vocabularies, checked, frame_of, joined
 from sim.record.columns import RecordError as RecordError
-from sim.record.digests import TableDigest, TableHash, canonical
+from sim.record.digests import TableDigest, canonical
 from sim.record.histogram import bucket_of
-from sim.record.store import PIECE_ROWS, TablePart, whole_file, write_frame, write_table
+from sim.record.pieces import PIECE_ROWS, TablePart, TableWriter
+from sim.record.store import whole_file, write_frame
 from sim.record.tables import DETAILS, TABLES, Table, table_of
 
 SharedParts = dict[str, list[tuple[TablePart, bytes]]]
@@ -118,8 +119,8 @@ class _Taken(NamedTuple):
 class _Buffer:
     """Rows of one table on their way to disk."""
 
-    def __init__(self, table: Table, window: Window | None) -> None:
-        self.table = table
+    def __init__(self, table: Table, window: Window | None, writer: TableWriter) -> None:
+        self.table, self.writer = table, writer
         self.window = window
         """Keep rows of this window only; None keeps all."""
         self.span = (0, 0)
@@ -139,7 +140,6 @@ class _Buffer:
         self.row_bytes = _ROW_OVERHEAD_BYTES + 40 * len(table.columns)
         self._held_row_bytes = sum(_VALUE_BYTES[column.dtype] for column in table.columns)
         self.bytes = 0
-        self.parts: list[TablePart] = []
         self.merges = table.additive
         """Whether it is worth merging rows of one key before the table is closed."""
 
@@ -179,7 +179,7 @@ class _Buffer:
 
     def size(self) -> int:
         """Return how many values the table has by now, in memory and in parts."""
-        return (self.height() + sum(part.height for part in self.parts)) * len(self._names)
+        return (self.height() + sum(part.height for part in self.writer.parts)) * len(self._names)
 
     def wants(self, row: Sequence[Any]) -> bool:
         """Return True if the table keeps a row, given in stored order."""
@@ -255,18 +255,21 @@ class Recorder:
         self._vocabularies = dict(vocabularies or {})
         self._buffer_rows = buffer_rows
         self._buffer_bytes = buffer_bytes
-        self._piece_rows = piece_rows
+        self._parts = directory / PARTS
         self._held_bytes = 0
         self._closed = False
         self._buffers = {
-            name: _Buffer(table, None if table.kept_at(detail) else window)
+            name: _Buffer(
+                table,
+                None if table.kept_at(detail) else window,
+                TableWriter(table, self._parts / f".{name}", piece_rows),
+            )
             for name, table in TABLES.items()
             if name != "runs" and table.kept_at(detail, window and window.detail)
         }
         self._shared: SharedParts = {}
         self._writer = ThreadPoolExecutor(1, "parts")
         self._writing: list[Future[None]] = []
-        self._parts = directory / PARTS
         self._parts.mkdir(parents=True, exist_ok=False)
 
     def keeps(self, table: str) -> bool:
@@ -367,9 +370,10 @@ class Recorder:
         frame = taken.frame()
         if merges:
             frame = canonical(buffer.table, frame.lazy())
-        path = self._parts / f"{buffer.table.name}-{len(buffer.parts):06d}.parquet"
+        path = self._parts / f"{buffer.table.name}-{len(buffer.writer.parts):06d}.parquet"
         write_frame(path, frame, "lz4")
-        buffer.parts.append(TablePart.of(buffer.table, frame, path))
+        buffer.writer.add(TablePart.of(buffer.table, frame, path))
+        buffer.writer.write_ahead()
 
     def _wait_for_parts(self) -> None:
         """Wait until all parts that were begun are written; raise the first error of any."""
@@ -389,7 +393,7 @@ class Recorder:
         self.flush()
         for name, buffer in self._buffers.items():
             shared = self._shared.setdefault(name, [])
-            for part in buffer.parts[len(shared) :]:
+            for part in buffer.writer.parts[len(shared) :]:
                 assert isinstance(part.source, Path)
                 digest = _link(part.source, folder)
                 shared.append((part._replace(source=Path(part.source.name)), digest))
@@ -402,7 +406,7 @@ class Recorder:
                 file = str(part.source)
                 if _link(folder / file, self._parts) != digest:
                     raise RecordError(f"{file} is damaged")
-                self._buffers[name].parts.append(part._replace(source=self._parts / file))
+                self._buffers[name].writer.add(part._replace(source=self._parts / file))
         self._shared = parts
 
     def close(self) -> dict[str, TableDigest]:
@@ -430,13 +434,9 @@ class Recorder:
         return digests
 
     def _write_table(self, buffer: _Buffer) -> TableDigest:
-        table, held = buffer.table, buffer.take()
-        parts, buffer.parts = buffer.parts, []
-        if held is not None:
-            parts.append(TablePart.of(table, held.frame()))
-        if not parts:
-            return TableHash(table).result()
-        return write_table(self.directory / f"{table.name}.parquet", table, parts, self._piece_rows)
+        if (taken := buffer.take()) is not None:
+            buffer.writer.add(TablePart.of(buffer.table, taken.frame()))
+        return buffer.writer.finish(self.directory / f"{buffer.table.name}.parquet")
 
     def __enter__(self) -> Recorder:
         return self

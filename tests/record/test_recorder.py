@@ -219,6 +219,34 @@ def test_buffers_stay_bounded_and_parts_disappear(tmp_path: Path) -> None:
     ]
 
 
+def test_a_long_table_is_sorted_while_rows_still_come(tmp_path: Path) -> None:
+    recorder = Recorder(tmp_path / "r", buffer_rows=100, piece_rows=200)
+    for i in range(1000):
+        recorder.append_row("views", **view(i))
+    recorder.flush()
+    assert len(list((tmp_path / "r" / PARTS / ".views").iterdir())) == 4
+    assert recorder.close()["views"].rows == 1000
+    stored = pl.read_parquet(tmp_path / "r" / "views.parquet" / "*.parquet")
+    assert stored["time_ns"].to_list() == list(range(1000))
+
+
+def test_appends_with_words_of_their_own_keep_them(tmp_path: Path) -> None:
+    recorder = Recorder(tmp_path / "r", vocabularies=VOCABULARIES)
+    recorder.append("latency", counted(1, 2, 3) | {"kind": np.array([1, 0])})
+    recorder.append("latency", counted(2, 2, 3) | {"kind": ["vote", "block", "vote"]})
+    recorder.append("latency", counted(3, 2, 3) | {"kind": [], "second": []})
+    recorder.append("latency", counted(4, 2, 3) | {"kind": np.array([1])})
+    recorder.close()
+    stored = pl.read_parquet(tmp_path / "r" / "latency.parquet").select("second", "kind", "count")
+    assert stored.rows() == [
+        (1, "message", 3),
+        (1, "transaction", 3),
+        (2, "block", 3),
+        (2, "vote", 6),
+        (4, "transaction", 3),
+    ]
+
+
 def test_all_tables_together_have_a_limit(tmp_path: Path) -> None:
     recorder = Recorder(tmp_path / "r", buffer_bytes=20_000)
     for i in range(500):

@@ -1,0 +1,166 @@
+"""From a table's parts, in which rows lie as they came, to its pieces in canonical order.
+
+Rows come roughly in order of time, so the first pieces are written while the run goes on, and all
+in bounded memory.
+Must not know: where rows come from, buffers.
+"""
+
+from __future__ import annotations
+
+import os
+import shutil
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+from typing import Any, NamedTuple
+
+import polars as pl
+
+from sim.record.digests import TableDigest, TableHash, canonical
+from sim.record.store import sync_folder, write_frame
+from sim.record.tables import Column, Table
+
+PIECE_ROWS = 1 << 18
+"""Most rows that are sorted at once: about 25 MB for the widest table."""
+_BELOW_ALL, _ABOVE_ALL = -(1 << 64), 1 << 64
+
+
+def _lead(table: Table) -> Column:
+    """Return the column by which a table is sorted first."""
+    return next(column for column in table.columns if not column.wall)
+
+
+class TablePart(NamedTuple):
+    """Some rows in a file or in memory, with the range of their first column; 0 to 0 for words."""
+
+    low: int
+    high: int
+    height: int
+    source: Path | pl.DataFrame
+
+    @classmethod
+    def of(cls, table: Table, frame: pl.DataFrame, path: Path | None = None) -> TablePart:
+        lead: Any = frame.get_column(_lead(table).name)
+        low, high = (lead.min(), lead.max()) if lead.dtype.is_integer() else (0, 0)
+        return cls(low, high, frame.height, path or frame)
+
+    def rows(self) -> pl.LazyFrame:
+        source = self.source
+        return pl.scan_parquet(source, glob=False) if isinstance(source, Path) else source.lazy()
+
+
+class Stretch(NamedTuple):
+    """A range of the first column, without its `end`, and the parts that meet it."""
+
+    begin: int
+    end: int
+    parts: list[TablePart]
+
+    def rows(self, table: Table) -> pl.LazyFrame:
+        lead, rows = _lead(table), pl.concat([part.rows() for part in self.parts])
+        if self.begin != _BELOW_ALL:
+            rows = rows.filter(pl.col(lead.name) >= pl.lit(self.begin, lead.storage))
+        if self.end != _ABOVE_ALL:
+            rows = rows.filter(pl.col(lead.name) < pl.lit(self.end, lead.storage))
+        return rows
+
+
+def _stretches(parts: Sequence[TablePart], begin: int, most: int) -> Iterator[Stretch]:
+    """Yield all from `begin` on in ascending ranges, in each of which about `most` rows begin.
+
+    A part is read about twice, however many there are.
+    """
+    met, height = list[TablePart](), 0
+    for part in sorted((each for each in parts if each.high >= begin), key=lambda each: each.low):
+        if height and height + part.height > most and part.low > met[-1].low:
+            yield Stretch(begin, part.low, met)
+            met, height, begin = [each for each in met if each.high >= part.low], 0, part.low
+        met.append(part)
+        height += part.height if part.low >= begin else 0
+    yield Stretch(begin, _ABOVE_ALL, met)
+
+
+def canonical_pieces(
+    table: Table, rows: pl.LazyFrame, piece_rows: int = PIECE_ROWS
+) -> Iterator[pl.DataFrame]:
+    """Yield the canonical table in order, at most about `piece_rows` source rows at once.
+
+    The range of the first column is halved until a piece fits; rows that share its value stay
+    together, however many they are.
+    """
+    lead = _lead(table)
+    if lead.dtype not in ("int", "uint"):
+        yield canonical(table, rows)
+        return
+    name = pl.col(lead.name)
+    low, high, total = rows.select(low=name.min(), high=name.max(), total=pl.len()).collect().row(0)
+    pending = [(low, high, total)] if total else []
+    while pending:
+        low, high, total = pending.pop()
+        inside = rows.filter(name.is_between(pl.lit(low, lead.storage), pl.lit(high, lead.storage)))
+        if total <= piece_rows or low == high:
+            if total:
+                yield canonical(table, inside)
+            continue
+        middle = low + (high - low) // 2
+        below = inside.filter(name <= pl.lit(middle, lead.storage)).select(pl.len())
+        count = int(below.collect().item())
+        pending.append((middle + 1, high, total - count))
+        pending.append((low, middle, count))
+
+
+class TableWriter:
+    """Takes the parts of one table; its pieces wait in the folder `staging` until all are there."""
+
+    def __init__(self, table: Table, staging: Path, piece_rows: int = PIECE_ROWS) -> None:
+        self._table, self._staging, self._piece_rows = table, staging, piece_rows
+        self.parts: list[TablePart] = []
+        self._in_order = True
+        """False once a part has come too late: then nothing is written before the end."""
+        self._start_over()
+
+    def _start_over(self) -> None:
+        self._hash, self._pieces = TableHash(self._table), 0
+        self._written = _BELOW_ALL
+        """The pieces have all rows whose first column is below this."""
+
+    def add(self, part: TablePart) -> None:
+        """Take a part; if it belongs into pieces that are written, drop all of those."""
+        self.parts.append(part)
+        if part.low < self._written:
+            self._in_order = False
+            shutil.rmtree(self._staging)
+            self._start_over()
+
+    def write_ahead(self) -> None:
+        """Write the next stretch, if it is full and the two newest parts lie behind it."""
+        if self._in_order:
+            stretch = next(_stretches(self.parts, self._written, self._piece_rows))
+            if all(stretch.end <= part.low for part in self.parts[-2:]):
+                self._write(stretch)
+
+    def _write(self, stretch: Stretch) -> None:
+        self._staging.mkdir(exist_ok=True)
+        try:
+            for piece in canonical_pieces(self._table, stretch.rows(self._table), self._piece_rows):
+                self._hash.update(piece)
+                write_frame(self._staging / f"{self._pieces:06d}.parquet", piece)
+                self._pieces += 1
+        except BaseException:
+            shutil.rmtree(self._staging, ignore_errors=True)
+            self._start_over()
+            raise
+        self._written = stretch.end
+
+    def finish(self, path: Path) -> TableDigest:
+        """Write the rest and return the digest of all; the last call.
+
+        `path` becomes one Parquet file, or a folder of them where the table took several pieces;
+        either way it appears at once, whole. Nothing is written for a table without rows.
+        """
+        parts, self.parts = self.parts, []
+        if parts:
+            for stretch in _stretches(parts, self._written, self._piece_rows):
+                self._write(stretch)
+            os.replace(self._staging if self._pieces > 1 else next(self._staging.iterdir()), path)
+            sync_folder(path.parent)
+        return self._hash.result()

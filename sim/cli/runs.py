@@ -186,13 +186,18 @@ def _supervise(
     if len(outcome.results) == 1:
         _print_stored_headlines(screen, run)
     print_verdict(screen, outcome)
-    if [result.state for result in outcome.results] != ["failed"]:
+    if not _is_single(run):
         screen.out(supervision_line(run.summary["supervision"]), style="dim")
         _print_points(screen, run, (), 0.95)
     if "error" in run.manifest:
         screen.out(f"failed: {run.manifest['error']}")
     _print_end(screen, outcome)
     return outcome.exit_code
+
+
+def _is_single(run: Run) -> bool:
+    """Return whether a run has one replicate of one point: nothing to compare, or to average."""
+    return len(run.settings) == 1 and run.manifest["replicates"] == 1 and len(run.replicates()) <= 1
 
 
 def print_banner(screen: Console, scenario: Scenario) -> None:
@@ -390,7 +395,8 @@ def _print_points(screen: Console, run: Run, metrics: Sequence[str], confidence:
     if not metrics:
         chosen = [m for m in chosen if any(row.means[m.name] is not None for row in rows)]
     results = results_of(run)
-    _print_point_table(screen, rows, [metric.name for metric in chosen], confidence, results)
+    if results.by_place or not _is_single(run):
+        _print_point_table(screen, rows, [metric.name for metric in chosen], confidence, results)
     for (point, number), why in sorted(results.damaged.items()):
         screen.out(f"point {point}, replicate {number} is left out: {why}")
     ended = {"died": "died", "interrupted": "was interrupted", "failed": "failed"}.get(run.state)

@@ -215,6 +215,18 @@ def test_a_single_run_has_a_time_limit_too(call: Callable[..., Result], tmp_path
     result = call("run", path, "--out", tmp_path / "out", *SERIAL, "--time-limit", "500 ms")
     assert result.exit_code == 3
     assert "longer than its time limit, 0.5 s" in result.stdout
+    shown = call("show", result.stdout.splitlines()[-1]).stdout
+    assert "1 checkpoint to go on from" in shown
+    assert "verdicts" not in shown
+
+
+def test_a_single_run_on_a_worker_is_not_printed_as_a_study(
+    call: Callable[..., Result], tmp_path: Path
+) -> None:
+    result = call("run", study_file(tmp_path), "--out", tmp_path / "out", *SERIAL)
+    assert "verdict: met" in result.stdout
+    assert "Student's t" not in result.stdout
+    assert "worker," not in result.stdout
 
 
 def test_the_api_has_studies(tmp_path: Path) -> None:

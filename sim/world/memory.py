@@ -5,6 +5,7 @@ Owns: how a system is asked. Must not know: what a run needs, where the figures 
 
 from __future__ import annotations
 
+import ctypes
 import os
 import sys
 from importlib import import_module
@@ -30,3 +31,12 @@ def peak_memory_bytes() -> int:
         return 0
     peak = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss
     return peak if sys.platform == "darwin" else peak * 1024
+
+
+def release_free_memory() -> None:
+    """Hand the pages back that the GNU C library keeps between live blocks; elsewhere nothing.
+
+    Large tables that are made anew leave such holes, 20 MiB at a time in the main job.
+    """
+    if sys.platform == "linux" and hasattr(library := ctypes.CDLL(None), "malloc_trim"):
+        library.malloc_trim(0)

@@ -269,7 +269,8 @@ class Recorder:
         }
         self._shared: SharedParts = {}
         self._writer = ThreadPoolExecutor(1, "parts")
-        self._writing: list[Future[None]] = []
+        self._writing: list[tuple[Future[None], int]] = []
+        """Parts that were begun, oldest first, with the bytes that each holds meanwhile."""
         self._parts.mkdir(parents=True, exist_ok=False)
 
     def keeps(self, table: str) -> bool:
@@ -343,7 +344,7 @@ class Recorder:
 
     def _make_room(self, fullest: _Buffer) -> None:
         """Shrink one buffer, or write all if their sum is too large; files come in a thread."""
-        self._wait_for_parts()
+        self._wait_for_parts(but_bytes=self._buffer_bytes * 3 // 2)
         if self._held_bytes >= self._buffer_bytes:
             for buffer in self._buffers.values():
                 self._begin_part(buffer, merge_only=False)
@@ -351,7 +352,8 @@ class Recorder:
             self._begin_part(fullest, merge_only=fullest.merges)
 
     def _begin_part(self, buffer: _Buffer, *, merge_only: bool) -> None:
-        self._held_bytes -= buffer.bytes
+        size = buffer.bytes
+        self._held_bytes -= size
         taken, merges = buffer.take(), buffer.merges
         if taken is None:
             return
@@ -364,7 +366,7 @@ class Recorder:
                 self._held_bytes += buffer.bytes
                 return
             taken, merges = _Taken(buffer.table, [], [frame]), False
-        self._writing.append(self._writer.submit(self._write_part, buffer, taken, merges))
+        self._writing.append((self._writer.submit(self._write_part, buffer, taken, merges), size))
 
     def _write_part(self, buffer: _Buffer, taken: _Taken, merges: bool) -> None:
         frame = taken.frame()
@@ -375,11 +377,19 @@ class Recorder:
         buffer.writer.add(TablePart.of(buffer.table, frame, path))
         buffer.writer.write_ahead()
 
-    def _wait_for_parts(self) -> None:
-        """Wait until all parts that were begun are written; raise the first error of any."""
-        wait(self._writing)
-        writing, self._writing = self._writing, []
-        for part in writing:
+    def _wait_for_parts(self, but_bytes: int = 0) -> None:
+        """Wait until parts of at most so many bytes are left; raise the first error of the others.
+
+        Sorting a piece takes as long as a few buffers take to fill: the run should not wait for it.
+        """
+        left = sum(size for _, size in self._writing)
+        ended = []
+        while self._writing and (left > but_bytes or self._writing[0][0].done()):
+            wait([self._writing[0][0]])
+            part, size = self._writing.pop(0)
+            ended.append(part)
+            left -= size
+        for part in ended:
             part.result()
 
     def flush(self) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import threading
 from pathlib import Path
 from typing import Any
 
@@ -196,8 +197,29 @@ def test_a_part_that_fails_in_its_thread_fails_the_recorder(
     monkeypatch.setattr("sim.record.recorder.write_frame", no_space)
     recorder = Recorder(tmp_path / "r", buffer_rows=100, vocabularies=VOCABULARIES)
     fill()
+    recorder._writer.submit(int).result()
     with pytest.raises(OSError, match="no space left"):
         {"flush": recorder.flush, "close": recorder.close, "more rows": fill}[then]()
+
+
+def test_a_slow_disk_holds_the_run_up_only_once_many_parts_wait(tmp_path: Path) -> None:
+    def fill(parts: int) -> None:
+        for i in range(100 * parts):
+            recorder.append_row("views", **view(i))
+
+    # A hundred such rows count as 26,400 bytes: five parts may wait, and one more be begun.
+    recorder = Recorder(tmp_path / "r", buffer_rows=100, buffer_bytes=100_000)
+    disk = threading.Event()
+    recorder._writer.submit(disk.wait, 60)
+    fill(6)
+    more = threading.Thread(target=fill, args=(1,))
+    more.start()
+    more.join(0.2)
+    assert more.is_alive()
+    assert not list((tmp_path / "r" / PARTS).iterdir())
+    disk.set()
+    more.join()
+    assert recorder.close()["views"].rows == 700
 
 
 def test_buffers_stay_bounded_and_parts_disappear(tmp_path: Path) -> None:

@@ -50,6 +50,13 @@ def record(writer: RunWriter, point: int = 0, replicate: int = 0, rows: int = 2)
     return result
 
 
+def test_the_manifest_has_the_memory_of_a_worker_that_took_more(tmp_path: Path) -> None:
+    writer = start(tmp_path)
+    writer.add(ReplicateResult(0, 0, "complete", "met", 5, {}, peak_memory_bytes=1 << 50))
+    writer.finish("complete")
+    assert open_run(writer.path).manifest["peak_memory_bytes"] == 1 << 50
+
+
 def test_the_manifest_comes_first_and_done_last(tmp_path: Path) -> None:
     writer = start(tmp_path)
     path = writer.path

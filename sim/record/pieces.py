@@ -48,7 +48,7 @@ class TablePart(NamedTuple):
         return pl.scan_parquet(source, glob=False) if isinstance(source, Path) else source.lazy()
 
 
-class Stretch(NamedTuple):
+class SortRange(NamedTuple):
     """A range of the first column, without its `end`, and the parts that meet it."""
 
     begin: int
@@ -64,7 +64,7 @@ class Stretch(NamedTuple):
         return rows
 
 
-def _stretches(parts: Sequence[TablePart], begin: int, most: int) -> Iterator[Stretch]:
+def _ranges(parts: Sequence[TablePart], begin: int, most: int) -> Iterator[SortRange]:
     """Yield all from `begin` on in ascending ranges, in each of which about `most` rows begin.
 
     A part is read about twice, however many there are.
@@ -72,11 +72,11 @@ def _stretches(parts: Sequence[TablePart], begin: int, most: int) -> Iterator[St
     met, height = list[TablePart](), 0
     for part in sorted((each for each in parts if each.high >= begin), key=lambda each: each.low):
         if height and height + part.height > most and part.low > met[-1].low:
-            yield Stretch(begin, part.low, met)
+            yield SortRange(begin, part.low, met)
             met, height, begin = [each for each in met if each.high >= part.low], 0, part.low
         met.append(part)
         height += part.height if part.low >= begin else 0
-    yield Stretch(begin, _ABOVE_ALL, met)
+    yield SortRange(begin, _ABOVE_ALL, met)
 
 
 def canonical_pieces(
@@ -132,16 +132,16 @@ class TableWriter:
             self._start_over()
 
     def write_ahead(self) -> None:
-        """Write the next stretch, if it is full and the two newest parts lie behind it."""
+        """Write the next range, if it is full and the two newest parts lie behind it."""
         if self._in_order:
-            stretch = next(_stretches(self.parts, self._written, self._piece_rows))
-            if all(stretch.end <= part.low for part in self.parts[-2:]):
-                self._write(stretch)
+            due = next(_ranges(self.parts, self._written, self._piece_rows))
+            if all(due.end <= part.low for part in self.parts[-2:]):
+                self._write(due)
 
-    def _write(self, stretch: Stretch) -> None:
+    def _write(self, due: SortRange) -> None:
         self._staging.mkdir(exist_ok=True)
         try:
-            for piece in canonical_pieces(self._table, stretch.rows(self._table), self._piece_rows):
+            for piece in canonical_pieces(self._table, due.rows(self._table), self._piece_rows):
                 self._hash.update(piece)
                 write_frame(self._staging / f"{self._pieces:06d}.parquet", piece)
                 self._pieces += 1
@@ -149,7 +149,7 @@ class TableWriter:
             shutil.rmtree(self._staging, ignore_errors=True)
             self._start_over()
             raise
-        self._written = stretch.end
+        self._written = due.end
 
     def finish(self, path: Path) -> TableDigest:
         """Write the rest and return the digest of all; the last call.
@@ -159,8 +159,8 @@ class TableWriter:
         """
         parts, self.parts = self.parts, []
         if parts:
-            for stretch in _stretches(parts, self._written, self._piece_rows):
-                self._write(stretch)
+            for due in _ranges(parts, self._written, self._piece_rows):
+                self._write(due)
             os.replace(self._staging if self._pieces > 1 else next(self._staging.iterdir()), path)
             sync_folder(path.parent)
         return self._hash.result()

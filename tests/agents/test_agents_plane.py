@@ -38,6 +38,14 @@ def transactions(arrivals: Any) -> tuple[p.Traffic, ...]:
     return (p.Traffic(kind=kind, arrivals=arrivals, size_bytes=5_120, signature_bytes=4_627),)
 
 
+def many_small_batches(retain_ns: int) -> AgentPlane:
+    batch = s.Batch(count=1, size_bytes=10**6, age_ns=MS)
+    small = replace(basic().dissemination, retain_ns=retain_ns, batch=batch)
+    return plane(
+        traffic=transactions(s.Poisson(kind="poisson", rate_nhz=30 * 10**9)), dissemination=small
+    )
+
+
 def digest(drained: Drained) -> str:
     """Digest over sorted rows of every table."""
     whole = hashlib.sha256()
@@ -109,14 +117,7 @@ def test_references_that_never_were_are_refused() -> None:
 
 
 def test_old_batches_leave_memory_but_can_still_be_pulled() -> None:
-    small = replace(
-        basic().dissemination,
-        retain_ns=100 * MS,
-        batch=s.Batch(count=1, size_bytes=10**6, age_ns=MS),
-    )
-    source = plane(
-        traffic=transactions(s.Poisson(kind="poisson", rate_nhz=30 * 10**9)), dissemination=small
-    )
+    source = many_small_batches(retain_ns=100 * MS)
     first = None
     for now in range(100 * MS, 3 * SECOND, 100 * MS):
         source.advance(now)
@@ -135,14 +136,7 @@ def test_old_batches_leave_memory_but_can_still_be_pulled() -> None:
 
 def test_a_batch_that_never_commits_keeps_no_other_in_memory() -> None:
     """Gateway 1 proposes nothing any more: its batches stay, those of the others leave."""
-    small = replace(
-        basic().dissemination,
-        retain_ns=100 * MS,
-        batch=s.Batch(count=1, size_bytes=10**6, age_ns=MS),
-    )
-    source = plane(
-        traffic=transactions(s.Poisson(kind="poisson", rate_nhz=30 * 10**9)), dissemination=small
-    )
+    source = many_small_batches(retain_ns=100 * MS)
     seen: dict[int, list[PayloadRef]] = {gateway: [] for gateway in range(5)}
     committed = 0
     for now in range(100 * MS, 5 * SECOND, 100 * MS):
@@ -397,14 +391,7 @@ def test_latency_buckets_are_the_recorder_s() -> None:
 
 def test_committed_batches_are_found_while_they_are_kept_and_have_no_objects_before() -> None:
     """Also after rows have moved up: a laggard asks for what others have long committed."""
-    small = replace(
-        basic().dissemination,
-        retain_ns=500 * MS,
-        batch=s.Batch(count=1, size_bytes=10**6, age_ns=MS),
-    )
-    source = plane(
-        traffic=transactions(s.Poisson(kind="poisson", rate_nhz=30 * 10**9)), dissemination=small
-    )
+    source = many_small_batches(retain_ns=500 * MS)
     book, moves = source._payload, set()
     for now in range(100 * MS, 4 * SECOND, 100 * MS):
         source.advance(now)

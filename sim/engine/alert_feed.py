@@ -25,7 +25,7 @@ from sim.record.histogram import bucket_edges
 from sim.scenario.alerts import rules_in_force
 from sim.scenario.model import Scenario
 from sim.settings.alerting import METRIC
-from sim.world.agents.kinds import KINDS, REASONS, STATIONS
+from sim.world.agents.kinds import KINDS, REASONS, STATION_CLASSES
 
 if TYPE_CHECKING:
     from sim.world.agents.plane import AgentPlane
@@ -292,7 +292,9 @@ class AlertFeed:
     def _consensus_traffic(self, rows: Sequence[Sequence[Any]]) -> None:
         sent = sent_bytes = lost = 0
         heard = self._heard
-        for _, _, _, source, target, outcome, reason, messages, size in rows:
+        for _, lane, _, source, target, outcome, reason, messages, size in rows:
+            if lane != "consensus":
+                continue
             if outcome == "dropped":
                 lost += messages * (reason in _SOURCE_LOSSES)
                 continue
@@ -326,6 +328,8 @@ class AlertFeed:
     # -- agents' rows ------------------------------------------------------------------------
 
     def _agent_traffic(self, columns: Mapping[str, Any]) -> None:
+        if columns["lane"] != "agents":
+            return
         outcome, messages = columns["outcome"], columns["messages"]
         kinds = columns["kind"]
         offered = outcome == _OFFERED
@@ -357,9 +361,9 @@ class AlertFeed:
     def _agent_stations(self, columns: Mapping[str, Any]) -> None:
         classes = columns["class"]
         for code in np.unique(classes):
-            name, mine = STATIONS[int(code)], classes == code
+            name, mine = STATION_CLASSES[int(code)], classes == code
             busy_ns = int(columns["busy_ns"][mine].max())
-            share = busy_ns * _PPM // (self._servers[name, "agents"] * GRID_NS)
+            share = busy_ns * _PPM // (self._servers[name, columns["lane"]] * GRID_NS)
             self._most("station_utilisation", share, name)
             self._most("station_queue", int(columns["queue_max"][mine].max()), name)
 

@@ -94,6 +94,7 @@ MONITORS = (
     "penalty",
     "reconciliation",
     "supply_conservation",
+    "byte_conservation",
     "no_lost_message",
     "no_lost_registration",
 )

@@ -18,7 +18,13 @@ from sim.monitor.base import (
     handlers_of,
     remember,
 )
-from sim.monitor.progress import Liveness, NoLostMessage, NoLostRegistration, SupplyConservation
+from sim.monitor.progress import (
+    ByteConservation,
+    Liveness,
+    NoLostMessage,
+    NoLostRegistration,
+    SupplyConservation,
+)
 from sim.protocol.chain import Chain
 from sim.protocol.effects import Committed, Observation
 from sim.protocol.messages import Message
@@ -42,7 +48,8 @@ class Monitors:
         self.messages = NoLostMessage(context)
         self.registrations = NoLostRegistration(context)
         self.supply = SupplyConservation(context)
-        counting: list[Monitor] = [self.messages, self.registrations, self.supply]
+        self.traffic = ByteConservation(context)
+        counting: list[Monitor] = [self.messages, self.registrations, self.supply, self.traffic]
         made = {type(monitor): monitor for monitor in counting}
         self.active = [
             made.get(kind) or kind(context) for kind in _kinds() if kind.applies(context)

@@ -1,7 +1,7 @@
 """Monitors of what must keep happening, and of what must add up.
 
-Owns: liveness, conservation of messages, of registrations, of stake. The engine hands in figures
-that no observation carries.
+Owns: liveness, and the conservation of messages, bytes, registrations and stake. The engine hands
+in values that no observation carries.
 """
 
 from __future__ import annotations
@@ -94,6 +94,18 @@ class NoLostMessage(Monitor):
                 dropped=dict(sorted(dropped.items())),
                 **held,
             )
+        self._since_ns = now_ns
+
+
+class ByteConservation(Monitor):
+    """Every byte that an uplink has sent is recorded in the table `traffic`, exactly once."""
+
+    name = "byte_conservation"
+
+    def compare(self, now_ns: int, *, sent: int, recorded: int) -> None:
+        """Compare the counters of all uplinks with the recorded rows, both since the start."""
+        if sent != recorded:
+            self._fire(NOBODY, now_ns, self._since_ns, sent_bytes=sent, recorded_bytes=recorded)
         self._since_ns = now_ns
 
 

@@ -58,7 +58,8 @@ class SteppedRecorder:
     def __init__(self, recorder: Sink, step_s: int) -> None:
         self._recorder, self._step_s = recorder, step_s
         self.keeps = recorder.keeps
-        self._open: dict[str, _CodedSums] = {}
+        self._open: dict[tuple[str, ...], _CodedSums] = {}
+        """By table, and by the words that stand for whole columns."""
         self._flows: list[dict[str, Any]] = []
         self._first = 0
         """The first second of the step that is open."""
@@ -82,10 +83,11 @@ class SteppedRecorder:
         if self._floor(second) != self._first:
             self.flush()
             self._first = self._floor(second)
-        if table not in self._open:
-            self._open[table] = _CodedSums(table_of(table), columns)
-        self._open[table].add(columns)
-        if table == "traffic":
+        key = (table, *(word for word in columns.values() if isinstance(word, str)))
+        if key not in self._open:
+            self._open[key] = _CodedSums(table_of(table), columns)
+        self._open[key].add(columns)
+        if table == "traffic" and columns["lane"] == "agents":
             flows = _CodedSums(table_of("flows"), {})
             flows.add(columns)
             self._flows.append(flows.columns(second))
@@ -118,7 +120,7 @@ class SteppedRecorder:
 
     def flush(self) -> None:
         """Hand the open step to the recorder, which merges it with any more that comes of it."""
-        for table, sums in self._open.items():
+        for (table, *_), sums in self._open.items():
             self._recorder.append(table, sums.columns(self._first))
         if flows := self._flows:
             joined = {name: np.concatenate([each[name] for each in flows]) for name in flows[0]}

@@ -18,7 +18,11 @@ class Payload(Protocol):
         """Return references held by `validator` by now and not yet handed to it."""
 
     def ready_ns(self, validator: int, refs: tuple[PayloadRef, ...], now_ns: int) -> int:
-        """Return when `validator` holds all of `refs`, pulling what would never come."""
+        """Return the earliest time at which `validator` can hold all of `refs`, or NEVER.
+
+        A time after `now_ns` is no promise: the caller asks again then. Batches that would never
+        come by themselves are pulled.
+        """
 
     def give_back(self, validator: int, refs: tuple[PayloadRef, ...]) -> None:
         """Take back references that overflowed the validator's mempool; they are told again."""

@@ -146,7 +146,6 @@ def planes(draw: DrawFn) -> p.PlaneParameters:
         admission=s.Admission(rate_nhz=pick(draw, 40, 5_000) * 10**9, burst=pick(draw, 3, 1_000)),
         capabilities=pick(draw, 1, 9),
         metered=pick(draw, False, True),
-        count_batches=True,
         relay=_relay(draw, scale),
     )
 
@@ -360,7 +359,6 @@ def relayed() -> p.PlaneParameters:
             downlink=p.Link(bits_per_s=20_000, queue=9),
         ),
         metered=True,
-        count_batches=True,
     )
 
 

@@ -5,30 +5,28 @@ from __future__ import annotations
 from collections import Counter
 from typing import Any, NamedTuple, Protocol
 
+import pytest
+
+from sim.engine.reference.plane import Reference
 from sim.protocol.types import PayloadRef
 from sim.world.agents import changes
-from sim.world.agents.kinds import GRID_NS, PPM, SECOND_NS
+from sim.world.agents.kinds import GRID_NS, PPM, SECOND_NS, UNDER_WAY
 from sim.world.agents.plane import AgentPlane
 from sim.world.agents.tables import Counters, Drained
 from sim.world.chance import Chance, mix
-from tests.agents.cases import Case, fixed_cases
+from tests.agents.cases import MS, Case, fixed_cases
 
 
 class Held(NamedTuple):
-    """When a validator holds a batch, None: nobody can serve it; as it was said at `now_ns`."""
+    """When a validator holds a batch, as it was said at `now_ns`."""
 
     now_ns: int
-    held_ns: int | None
+    held_ns: int
 
 
 def settled(answers: list[Any]) -> list[Any]:
     """Forget since when batches were held that were held already: columns do, after a while."""
-    return [
-        a._replace(held_ns=max(a.now_ns, a.held_ns))
-        if isinstance(a, Held) and a.held_ns is not None
-        else a
-        for a in answers
-    ]
+    return [a._replace(held_ns=max(*a)) if isinstance(a, Held) else a for a in answers]
 
 
 class Plane(Protocol):
@@ -37,8 +35,8 @@ class Plane(Protocol):
     def advance(self, now_ns: int, horizon_ns: int | None = None) -> None: ...
     def apply(self, change: changes.Change) -> None: ...
     def new_refs(self, validator: int, now_ns: int) -> tuple[PayloadRef, ...]: ...
-    def held_ns(self, validator: int, refs: tuple[PayloadRef, ...]) -> int | None: ...
-    def pull(self, validator: int, ref: PayloadRef, now_ns: int) -> int | None: ...
+    def held_by_all(self, refs: tuple[PayloadRef, ...]) -> Any: ...
+    def pull(self, validator: int, refs: tuple[PayloadRef, ...]) -> None: ...
     def commit(self, refs: tuple[PayloadRef, ...], now_ns: int) -> None: ...
     def take_use(self) -> Any: ...
     def drain(self, final: bool = False) -> Drained: ...
@@ -57,6 +55,7 @@ def run_script(
     answers: list[Any] = []
     now = 0
     committed: set[PayloadRef] = set()
+    lacking: list[PayloadRef] = []
     fault_times = [t for t, what in case.script if not isinstance(what, int)]
 
     def to(target_ns: int) -> None:
@@ -81,11 +80,7 @@ def run_script(
         if isinstance(what, int):
             refs = plane.new_refs(what, now)
             answers.append((now, what, refs))
-            other = (what + 1) % len(case.parameters.node_region)
-            for ref in refs:
-                held = plane.held_ns(other, (ref,))
-                held = held if held is not None else plane.pull(other, ref, now)
-                answers.append(Held(now, held))
+            lacking = pull_lacking(plane, [*lacking, *refs], what + 1, now, answers)
             fresh = tuple(r for r in refs if r not in committed)
             plane.commit(fresh, now)
             committed.update(fresh)
@@ -96,6 +91,22 @@ def run_script(
     assert counters.conserved(), counters
     answers.append(counters)
     return answers
+
+
+def pull_lacking(
+    plane: Plane, refs: list[PayloadRef], puller: int, now_ns: int, answers: list[Any]
+) -> list[PayloadRef]:
+    """Note when each validator holds each batch, and let one pull; return those that some lack."""
+    lacking = []
+    for ref in refs:
+        # Columns that have run ahead already know of arrivals and losses up to the end of the cell.
+        held = [int(ns) if ns <= now_ns else UNDER_WAY for ns in plane.held_by_all((ref,))]
+        answers += [Held(now_ns, held_ns) for held_ns in held]
+        if UNDER_WAY in held:
+            lacking.append(ref)
+            if now_ns % GRID_NS == 0:
+                plane.pull(puller % len(held), (ref,))
+    return lacking
 
 
 def lend(plane: Plane, case: Case, now_ns: int) -> list[list[int]]:
@@ -119,6 +130,40 @@ def rows(drained: Drained) -> dict[str, Counter[tuple[int, ...]]]:
         name: Counter(zip(*(column.tolist() for column in table.values()), strict=True))
         for name, table in drained._asdict().items()
     }
+
+
+WAYS = (
+    (0, False, False, 0),
+    (100 * MS, True, False, 2),
+    (0, True, True, 2),
+    (7 * MS + 1, False, False, 2),
+)
+
+
+def compare(case: Case, seen: Counter[str]) -> None:
+    """Run a case on the reference, and on the columns in several ways; all must agree."""
+    chance = Chance(case.seed, 0)
+    reference = Reference(case.parameters, case.network, chance)
+    expected = run_script(reference, case)
+    seen.update(reference.ledgers.notes)
+    tables = rows(reference.drain(final=True))
+    for slices_ns, ahead, thread, places in WAYS:
+        with pytest.MonkeyPatch.context() as patch:
+            if places:
+                # So few that they are used again and again.
+                patch.setattr("sim.world.agents.copies._FIRST_PLACES", places)
+                # Marks are set anew within a case, too.
+                patch.setattr("sim.world.agents.plane._HORIZON_S", 1)
+            plane = AgentPlane(case.parameters, case.network, chance)
+            answers = run_script(plane, case, slices_ns, ahead, thread)
+        seen["in_a_thread"] += plane._ahead_ns > 0
+        if places:
+            assert settled(answers) == settled(expected)
+        else:
+            assert answers == expected
+        found = rows(plane.drain(final=True))
+        for name, table in tables.items():
+            assert found[name] == table, name
 
 
 def compile_kernels() -> None:

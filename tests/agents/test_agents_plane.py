@@ -61,7 +61,7 @@ def test_ranges_are_handed_out_once_in_order_and_without_gaps() -> None:
         source.advance(now)
         for ref in source.new_refs(4, now):
             assert ref.first == following[ref.gateway]
-            assert source.held_ns(4, (ref,)) <= now
+            assert source.held_by_all((ref,))[4] <= now
             following[ref.gateway] = ref.last + 1
     assert sum(following.values()) > 10
 
@@ -113,10 +113,10 @@ def test_references_that_never_were_are_refused() -> None:
     with pytest.raises(ValueError, match="no batch of this run"):
         source.commit((ref._replace(last=ref.last + 1),), SECOND)
     with pytest.raises(ValueError, match="no batch of this run"):
-        source.held_ns(0, (ref._replace(first=10**6, last=10**6),))
+        source.held_by_all((ref._replace(first=10**6, last=10**6),))
 
 
-def test_old_batches_leave_memory_but_can_still_be_pulled() -> None:
+def test_old_batches_leave_memory_and_count_as_held() -> None:
     source = many_small_batches(retain_ns=100 * MS)
     first = None
     for now in range(100 * MS, 3 * SECOND, 100 * MS):
@@ -126,10 +126,7 @@ def test_old_batches_leave_memory_but_can_still_be_pulled() -> None:
         source.commit(refs, now)
     assert first is not None
     assert source._payload._base > 0
-    assert source.held_ns(3, (first,)) is None
-    ready = source.pull(3, first, 3 * SECOND)
-    assert ready is not None
-    assert ready > 3 * SECOND
+    assert source.held_by_all((first,)).tolist() == [0] * 5
     with pytest.raises(ValueError, match="committed before"):
         source.commit((first,), 3 * SECOND)
 
@@ -155,7 +152,7 @@ def test_a_batch_that_never_commits_keeps_no_other_in_memory() -> None:
     assert committed > 2 * waiting > 2048
     assert book._size < 2 * waiting + 600
     assert all(book._row(ref) is not None for ref in seen[1])
-    assert source.held_ns(2, (seen[0][-1],)) is not None
+    assert source.held_by_all((seen[0][-1],))[2] < kinds.NEVER
     source.commit(tuple(seen[1]), 5 * SECOND)
     with pytest.raises(ValueError, match="committed before"):
         source.commit(tuple(seen[1]), 5 * SECOND)

@@ -37,7 +37,6 @@ SIX = {
     "ingress": s.Station(servers=4, service_ns=20_000),
     "egress": s.Station(servers=4, service_ns=10_000),
     "batch": s.Batch(count=100, size_bytes=10**6, age_ns=10 * MS),
-    "count_batches": True,
     "store": s.Store(messages_per_agent=10**6),
 }
 

@@ -7,12 +7,9 @@ from collections import Counter
 import pytest
 from hypothesis import HealthCheck, given, settings
 
-from sim.engine.reference.plane import Reference
 from sim.world.agents import payload as book
-from sim.world.agents.plane import AgentPlane
-from sim.world.chance import Chance
-from tests.agents.cases import MS, Case, cases, fixed_cases
-from tests.agents.scripts import rows, run_script, settled
+from tests.agents.cases import Case, cases, fixed_cases
+from tests.agents.scripts import compare
 
 MUST_OCCUR = (
     "simultaneous_arrivals",
@@ -22,7 +19,8 @@ MUST_OCCUR = (
     "cache_joined",
     "cache_expired",
     "copy_lost",
-    "copy_revoked",
+    "relay_lost",
+    "crash_with_queue_at_copy_uplink",
     "pulled",
     "access_loss",
     "gateway_down",
@@ -71,37 +69,6 @@ MUST_OCCUR = (
     "in_a_thread",
 )
 """Counted by the reference over all cases; the last two by the columns."""
-WAYS = (
-    (0, False, False, 0),
-    (100 * MS, True, False, 2),
-    (0, True, True, 2),
-    (7 * MS + 1, False, False, 2),
-)
-
-
-def compare(case: Case, seen: Counter[str]) -> None:
-    chance = Chance(case.seed, 0)
-    reference = Reference(case.parameters, case.network, chance)
-    expected = run_script(reference, case)
-    seen.update(reference.ledgers.notes)
-    tables = rows(reference.drain(final=True))
-    for slices_ns, ahead, thread, places in WAYS:
-        with pytest.MonkeyPatch.context() as patch:
-            if places:
-                # So few that they are used again and again.
-                patch.setattr(book, "_FIRST_PLACES", places)
-                # Marks are set anew within a case, too.
-                patch.setattr("sim.world.agents.plane._HORIZON_S", 1)
-            plane = AgentPlane(case.parameters, case.network, chance)
-            answers = run_script(plane, case, slices_ns, ahead, thread)
-        seen["in_a_thread"] += plane._ahead_ns > 0
-        if places:
-            assert settled(answers) == settled(expected)
-        else:
-            assert answers == expected
-        found = rows(plane.drain(final=True))
-        for name, table in tables.items():
-            assert found[name] == table, name
 
 
 def test_columns_equal_the_reference(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -94,7 +94,6 @@ def plane_parameters(
         uplink=plane.Link(bits_per_s=straight),
         downlink=plane.Link(bits_per_s=straight),
         relay=relay,
-        count_batches=scenario.record.batches,
         directory=agents.directory,
         shards=shards,
         dht=_dht(agents.directory, gateways, census),

@@ -1,4 +1,4 @@
-"""Hand the agent plane's rows to the recorder: its tables have the recorder's names and codes."""
+"""Hand the agent model's rows to the recorder, under the recorder's tables, lanes and codes."""
 
 from __future__ import annotations
 
@@ -7,29 +7,67 @@ from typing import Any
 import numpy as np
 
 from sim.record.recorder import Sink
-from sim.world.agents.kinds import DELIVERED, KINDS, QUESTIONS, REASONS, STATIONS
-from sim.world.agents.tables import Drained
+from sim.world.agents.kinds import DELIVERED, KINDS, QUESTIONS, REASONS, STATION_CLASSES
+from sim.world.agents.tables import COPY_KINDS, REGIONS, Drained
 
-VOCABULARIES = {"kind": KINDS, "question": QUESTIONS, "reason": ("", *REASONS), "station": STATIONS}
+VOCABULARIES = {
+    "kind": (*KINDS, *COPY_KINDS),
+    "question": QUESTIONS,
+    "reason": ("", *REASONS),
+    "station": STATION_CLASSES,
+}
 """Words by code, for the recorder; the code of a reason is 1 or more."""
 _SAMPLED = ("delivered", "stored", "dropped")
 
+Columns = dict[str, Any]
 
-def record_rows(rows: Drained, recorder: Sink) -> None:
-    """Append everything that the plane has drained."""
-    for name, columns in rows._asdict().items():
-        if not len(next(iter(columns.values()))):
-            continue
-        if name == "samples":
-            if recorder.keeps(name):
-                recorder.append(name, columns | _sampled(columns))
-        elif name in ("traffic", "stations"):
-            recorder.append(name, {**columns, "lane": "agents"})
-        else:
+
+def record_rows(rows: Drained, recorder: Sink, *, record_bytes: int, batches: bool) -> None:
+    """Append everything that the agent model has drained.
+
+    `record_bytes`: the size of a record of the directory. `batches`: whether the table of that name
+    is kept.
+    """
+    checks = rows.copy_stations["class"] == STATION_CLASSES.index("cpu")
+    sent, lookups, moved = rows.batches, rows.lookups, rows.records["records"]
+    between_gateways = (
+        ("message_batch", sent, sent["batches"], sent["bytes"]),
+        ("directory_lookup", lookups, lookups["messages"], lookups["bytes"]),
+        ("directory_record", rows.records, moved, moved * record_bytes),
+    )
+    tables: list[tuple[str, Columns]] = [
+        ("traffic", {**rows.traffic, "lane": "agents"}),
+        ("traffic", {**rows.copies, "kind": rows.copies["kind"] + len(KINDS), "lane": "batches"}),
+        *(("traffic", _between_gateways(*each)) for each in between_gateways),
+        ("stations", {**rows.stations, "lane": "agents"}),
+        ("stations", {**_where(rows.copy_stations, checks), "lane": "agents"}),
+        ("stations", {**_where(rows.copy_stations, ~checks), "lane": "batches"}),
+        ("latency", rows.latency),
+        ("lookups", lookups),
+        ("lookup_latency", rows.lookup_latency),
+        ("registry", rows.registry),
+    ]
+    if batches:
+        tables.append(("batches", sent))
+    for name, columns in tables:
+        if len(columns["second"]):
             recorder.append(name, columns)
+    if len(rows.samples["message"]) and recorder.keeps("samples"):
+        recorder.append("samples", rows.samples | _sampled(rows.samples))
 
 
-def _sampled(samples: dict[str, Any]) -> dict[str, Any]:
+def _between_gateways(kind: str, rows: Columns, messages: Any, size_bytes: Any) -> Columns:
+    """Return rows of `traffic` for what gateways have sent each other."""
+    columns = {name: rows[name] for name in ("second", *REGIONS)}
+    columns = _where(columns | {"messages": messages, "bytes": size_bytes}, messages > 0)
+    return columns | {"lane": "gateways", "kind": kind, "outcome": "offered", "reason": ""}
+
+
+def _where(columns: Columns, chosen: Any) -> Columns:
+    return {name: column[chosen] for name, column in columns.items()}
+
+
+def _sampled(samples: Columns) -> Columns:
     """Return the columns of samples that the recorder keeps otherwise, and how messages ended."""
     delivered = samples["reason"] == DELIVERED
     return {

@@ -7,7 +7,7 @@ Must not know: which regions are lost, and how they recover.
 A block is a record of every region at its first commit anywhere; what the sender had of the chain
 then is what the record holds. Pieces of at most 100 ms of the stream's rate leave one after the
 other, so that consensus gets between them. A link that drops or corrupts is tried again later: the
-transport under the stream is reliable. Of the traffic tables it is in none; its link load shows.
+transport under the stream is reliable. In `traffic` its pieces have the kind `replication`.
 """
 
 from __future__ import annotations
@@ -133,6 +133,8 @@ class Replication:
         """Copy home what was written while the validators were away; then call `arrived`."""
         size, pair.unsaved_bytes = max(1, pair.unsaved_bytes), 0
         taken = serialisation_ns(size, self.bits_per_s) + self.delay_ns(pair)
+        ends = self._tables.index(pair.site), self._tables.index(pair.region)
+        self._transport.traffic.offer_other("services", "recovery", *ends, size)
         self._env.at(self._env.now + taken, lambda _: arrived(pair))
 
     def resume(self, pair: Pair) -> None:
@@ -212,6 +214,8 @@ class Replication:
             return
         leaves = now + serialisation_ns(size, self.bits_per_s)
         leaves = max(leaves, sender.uplink.send(now, size, pair.host))
+        site = self._tables.index(pair.site)
+        self._transport.traffic.offer_other("services", "replication", sender.region, site, size)
         due = (pair, sender, sender.life, size, bits, added_ns(verdict))
         self._env.at(leaves, self._left, due)
 

@@ -282,6 +282,8 @@ class Standby:
         if best is not None:
             fetched = sum(load(core, chain_of(best), None) for core in cores)
             taken += serialisation_ns(fetched, best.uplink.bits_per_s)
+            ends = best.region, self._transport.tables.index(pair.site)
+            self._transport.traffic.offer_other("services", "recovery", *ends, fetched)
         self._env.at(self._env.now + taken, self._come_up, (state, cores, copy.written_ns))
 
     def _come_up(self, due: tuple[RegionState, list[Validator], int]) -> None:

@@ -4,8 +4,8 @@ Owns: how an act is recorded and counted, and messages between regions. Must not
 parts do.
 
 Messages of compliance meet the run's link rules, loss and delay, and cost both ends encryption.
-They are few and small next to consensus: they are not queued on the links, and their bytes are not
-in the table `traffic` (their CPU time is in `stations`).
+They are few and small next to consensus: they are not queued on the links. Their bytes are in the
+table `traffic`, and their CPU time is in `stations`.
 """
 
 from __future__ import annotations
@@ -18,13 +18,14 @@ import numpy as np
 from sim.engine.loop import Loop
 from sim.engine.resolved import ResolvedScenario
 from sim.engine.validators.node import Node
+from sim.engine.validators.transport import Transport
 from sim.record.recorder import Sink
 from sim.world.chance import Chance, mix
 from sim.world.compliance.access_controller import AccessController
 from sim.world.compliance.audit_logger import AuditLogger, LogUnwritable, Outcome
 from sim.world.compliance.settings import Compliance, Transit
 from sim.world.crypto.costs import CostModel
-from sim.world.network.links import LinkRules, added_ns, stopped
+from sim.world.network.links import added_ns, stopped
 
 ALLOWED, DENIED, REFUSED = "", "denied", "refused"
 """Result of an act. Refused: it could not be recorded, so it did not happen."""
@@ -35,13 +36,13 @@ _KIB = 1024
 class ComplianceNetwork:
     """Hosts of compliance by region, and messages between them."""
 
-    def __init__(self, setting: ResolvedScenario, links: LinkRules, transit: Transit) -> None:
+    def __init__(self, setting: ResolvedScenario, transport: Transport, transit: Transit) -> None:
         self._env = setting.env
         self.nodes = setting.nodes
         self.regions = setting.regions
         """Region of each validator."""
         self._tables = setting.tables
-        self._links = links
+        self._links, self._traffic = transport.links, transport.traffic
         self._transit = transit
         self._key = setting.chance.key("compliance/messages")
         self._sent = 0
@@ -70,6 +71,8 @@ class ComplianceNetwork:
         left = source.cpu.serve(now, work_ns)
         if source is target:
             return left - now
+        ends = source.region, target.region
+        self._traffic.offer_other("services", "compliance", *ends, size_bytes)
         bits, more = mix(self._key, self._sent), mix(self._key, self._sent, 1)
         verdict = self._links.judge(source.id, target.id, now, bits)
         if stopped(verdict):

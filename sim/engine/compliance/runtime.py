@@ -25,6 +25,7 @@ from sim.engine.compliance.staff import LOG, Incidents, Staff
 from sim.engine.compliance.tree_heads import TreeHeads
 from sim.engine.genesis import Census
 from sim.engine.resolved import ResolvedScenario
+from sim.engine.validators.transport import Transport
 from sim.monitor.compliance import AuditLogIntact, ErasureComplete
 from sim.monitor.monitors import Monitors
 from sim.record.recorder import Sink
@@ -46,7 +47,6 @@ from sim.world.compliance.data_manager import DataManager
 from sim.world.compliance.head_keys import HeadKeys
 from sim.world.compliance.settings import Audit
 from sim.world.crypto.signer import RealSigner
-from sim.world.network.links import LinkRules
 
 _PPM = 1_000_000
 ACTIONS: Mapping[str, str] = {
@@ -62,7 +62,7 @@ REFUSING = (NOT_REGISTERED, RATE_LIMITED, GATEWAY_REGISTRATIONS, ALL_REGISTRATIO
 """Reasons of the agent plane for which a gateway refuses agents."""
 
 
-def _context(setting: ResolvedScenario, rows: Sink, links: LinkRules) -> ComplianceContext:
+def _context(setting: ResolvedScenario, rows: Sink, transport: Transport) -> ComplianceContext:
     settings = setting.scenario.compliance
     assert settings is not None
     log = AuditLogger(
@@ -72,7 +72,7 @@ def _context(setting: ResolvedScenario, rows: Sink, links: LinkRules) -> Complia
     return ComplianceContext(
         env=setting.env,
         settings=settings,
-        network=ComplianceNetwork(setting, links, settings.transit),
+        network=ComplianceNetwork(setting, transport, settings.transit),
         costs=setting.costs,
         chance=setting.chance,
         recorder=rows,
@@ -99,11 +99,11 @@ class ComplianceRuntime(CompliancePart):
         setting: ResolvedScenario,
         rows: Sink,
         monitors: Monitors,
-        links: LinkRules,
+        transport: Transport,
         signer: RealSigner | None,
         store: RocksStore | None,
     ) -> None:
-        context = _context(setting, rows, links)
+        context = _context(setting, rows, transport)
         super().__init__(context)
         settings = context.settings
         self._store = store

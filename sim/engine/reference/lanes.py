@@ -8,7 +8,6 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from sim.world.agents.kinds import GRID_NS, NEVER
-from sim.world.agents.state import CELLS
 
 UP, DOWN = range(2)
 
@@ -53,13 +52,6 @@ class MeterReference:
 
     def sends(self, sending: Sending) -> None:
         self.sendings.append(sending)
-
-    def reserve(
-        self, way: int, node: int, start_ns: int, end_ns: int, size_bytes: int, cell: int
-    ) -> None:
-        """Note a transmission that is fixed in `cell`, ahead of its time."""
-        last = cell + CELLS - 2
-        self.sends(Sending(way, node, start_ns, end_ns, size_bytes * 8, last))
 
     def crash(self, node: int, now_ns: int) -> None:
         """Cut what a node is sending; what was reserved for it counts to the end of the cell."""

@@ -20,6 +20,7 @@ from sim.world.agents.changes import LinkChange
 from sim.world.agents.draws import below, jittered, scaled
 from sim.world.agents.kinds import DELIVERED, GATEWAY_DOWN, NEVER, PPB, PPM, SECOND_NS
 from sim.world.agents.parameters import PlaneParameters
+from sim.world.agents.state import CELLS
 from sim.world.agents.tables import Counters, Drained, capped_bucket
 from sim.world.chance import I64, mix
 from sim.world.network.jitter import shape_table
@@ -111,6 +112,10 @@ class ReferenceStation:
         """Length of a service now, and at the rate that is the lane's own."""
         self.meter: MeterReference | None = None
         self.way = 0
+        self.of_copies = False
+        """Whether it serves copies of transaction batches, which have rows of their own."""
+        self.workers = 1
+        """How many workers each of its jobs keeps busy."""
         self.admit: Callable[[Job, int], int | None] | None = None
         self.arriving: list[Job] = []
         self.waiting: deque[Job] = deque()
@@ -171,7 +176,9 @@ class ReferenceStation:
             if service_ns < whole_ns:
                 self.ledgers.note("borrowed")
             now, bits = self.env.now, job.owner.size_bytes * 8
-            self.meter.sends(Sending(self.way, self.node, now, now + service_ns, bits))
+            # The bits of a copy are booked when it starts, as far ahead as cells are kept.
+            last = (now - 1) // kinds.GRID_NS + CELLS - 2 if self.of_copies else NEVER
+            self.meter.sends(Sending(self.way, self.node, now, now + service_ns, bits, last))
         self.serving.append(job)
         self.env.timeout(service_ns).callbacks.append(lambda _: self._end(job))
 
@@ -185,7 +192,8 @@ class ReferenceStation:
         """Lose what waits and what is in service."""
         if self.waiting:
             self.ledgers.note("crash_with_queue")
-            self.ledgers.note(f"crash_with_queue_at_{kinds.STATIONS[self.place]}")
+            lane = "copy_" if self.of_copies else ""
+            self.ledgers.note(f"crash_with_queue_at_{lane}{kinds.STATION_CLASSES[self.place]}")
         for job in [*self.serving, *self.waiting]:
             self.ledgers.station(self, dropped=1)
             job.done.fail(Lost(kinds.CRASH))
@@ -319,6 +327,9 @@ class Ledgers:
     answers: Counter[tuple[int, ...]] = field(default_factory=Counter)
     events: dict[tuple[int, int, int], list[int]] = field(default_factory=dict)
     batches: dict[tuple[int, int, int, int], list[int]] = field(default_factory=dict)
+    moved: Counter[tuple[int, int, int]] = field(default_factory=Counter)
+    copies: dict[tuple[int, ...], list[int]] = field(default_factory=dict)
+    copy_stations: dict[tuple[int, int, int], list[int]] = field(default_factory=dict)
 
     def note(self, what: str) -> None:
         """Count something that a test wants to have seen."""
@@ -348,14 +359,33 @@ class Ledgers:
             self.samples.append((*row, m.created_ns, now_ns, outcome, m.attempt + 1, m.size))
 
     def batch(self, batch: OpenBatch, now_ns: int, second: bool, ends: tuple[int, int]) -> None:
-        """Count a batch that its uplink has sent, where batches are counted."""
-        if not self.parameters.count_batches:
-            return
+        """Count a batch of messages that its uplink has sent."""
         source, target = (self.parameters.node_region[node] for node in ends)
         row = self.batches.setdefault((second_of(now_ns), int(second), source, target), [0, 0, 0])
         row[0] += 1
         row[1] += len(batch.members)
         row[2] += batch.size_bytes
+
+    def records(self, now_ns: int, source: int, target: int, count: int) -> None:
+        """Count records of the directory that one node sends to another."""
+        region = self.parameters.node_region
+        if count:
+            self.moved[second_of(now_ns), region[source], region[target]] += count
+
+    def copy(
+        self,
+        now_ns: int,
+        flow: tuple[int, int, int],
+        size_bytes: int,
+        outcome: int,
+        reason: int = 0,
+    ) -> None:
+        """Count a copy of a transaction batch. `flow`: its kind, its sender and its receiver."""
+        kind, region = flow[0], self.parameters.node_region
+        place = (second_of(now_ns), kind, region[flow[1]], region[flow[2]], outcome, reason)
+        row = self.copies.setdefault(place, [0, 0])
+        row[0] += 1
+        row[1] += size_bytes
 
     def station(
         self,
@@ -370,9 +400,10 @@ class Ledgers:
         if not (served or busy or waited or queue or dropped):
             return
         place = (second_of(at.env.now), at.place, at.node)
-        row = self.stations.setdefault(place, [0, 0, 0, 0, 0])
+        rows = self.copy_stations if at.of_copies else self.stations
+        row = rows.setdefault(place, [0, 0, 0, 0, 0])
         row[0] += served
-        row[1] += busy
+        row[1] += busy * at.workers
         row[2] += waited
         row[3] = max(row[3], queue)
         row[4] += dropped
@@ -437,8 +468,16 @@ class Ledgers:
         answers = [(*p, self.answers.pop(p)) for p in sorted(self.answers) if due(p[0])]
         events = [(*p, *self.events.pop(p)) for p in sorted(self.events) if due(p[0])]
         sent = [(*p, *self.batches.pop(p)) for p in sorted(self.batches) if due(p[0])]
+        moved = [(*p, self.moved.pop(p)) for p in sorted(self.moved) if due(p[0])]
+        copies = [(*p, *self.copies.pop(p)) for p in sorted(self.copies) if due(p[0])]
+        loads = [(p, self.copy_stations.pop(p)) for p in sorted(self.copy_stations) if due(p[0])]
+        queues = [
+            (*place, served, busy, waited, tables.NOT_MEASURED, dropped)
+            for place, (served, busy, waited, _, dropped) in loads
+            if served or dropped
+        ]
         rows = (traffic, latency, stations, samples, asked, answers, events, sent)
-        return Drained(*map(_columns, tables.COLUMNS, rows))
+        return Drained(*map(_columns, tables.COLUMNS, (*rows, moved, copies, queues)))
 
 
 def _columns(names: tuple[str, ...], rows: list[tuple[int, ...]]) -> dict[str, I64]:

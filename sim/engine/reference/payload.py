@@ -1,24 +1,28 @@
 """The reference's transaction batches: collected, sent to all validators, pulled, committed.
 
-Owns: one object a batch. Must not know: columns.
+Owns: one object per batch, and one SimPy process per copy. Must not know: columns.
 """
 
 from __future__ import annotations
 
+from bisect import insort
+from collections.abc import Generator
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import simpy
 
-from sim.engine.reference.lanes import DOWN, UP
-from sim.engine.reference.parts import Lost, Message, at_priority
+from sim.engine.reference.parts import Job, Lost, Message, at_priority
 from sim.protocol.types import PayloadRef
 from sim.world.agents import draws
-from sim.world.agents.kinds import CRASH, GRID_NS, NEVER, PPM
+from sim.world.agents.kinds import CRASH, GRID_NS, NEVER, UNDER_WAY
+from sim.world.agents.tables import DELIVERED, DROPPED, OFFERED
 from sim.world.chance import mix
 
 if TYPE_CHECKING:
     from sim.engine.reference.plane import Reference
+
+Steps = Generator[simpy.Event, Any, None]
 
 
 @dataclass(eq=False, slots=True)
@@ -29,10 +33,9 @@ class TransactionBatch:
     size_bytes: int
     members: list[tuple[Message, simpy.Event]] = field(default_factory=list)
     first: int = -1
+    closed_ns: int = NEVER
     before: TransactionBatch | None = None
     order: list[int] = field(default_factory=list)
-    sender: list[int] = field(default_factory=list)
-    depart_ns: list[int] = field(default_factory=list)
     held_ns: list[int] = field(default_factory=list)
     handed: list[bool] = field(default_factory=list)
     committed_ns: int = NEVER
@@ -50,31 +53,17 @@ class TransactionBatch:
 class PayloadReference:
     """All transaction batches of a run."""
 
-    def __init__(self, plane: Reference, priorities: tuple[int, int, int]) -> None:
+    def __init__(self, plane: Reference, priorities: tuple[int, int]) -> None:
         self.plane, self.p, self.env = plane, plane.p.dissemination, plane.env
-        self.adding, self.timing, self.copying = priorities
+        self.adding, self.timing = priorities
         self.nodes = len(plane.p.node_region)
         self.open: dict[int, TransactionBatch] = {}
         self.joining: list[tuple[Message, int, simpy.Event]] = []
-        self.closing: list[TransactionBatch] = []
+        self.wanted: list[tuple[TransactionBatch, int]] = []
         self.batches: list[TransactionBatch] = []
         self.by_first: dict[tuple[int, int], TransactionBatch] = {}
         self.newest: dict[int, TransactionBatch] = {}
         self.next_number = [0] * self.nodes
-        self.up_free = [0] * self.nodes
-        self.down_free = [0] * self.nodes
-        self.verify_free = [0] * self.nodes
-        self.pull_up_free = [0] * self.nodes
-        self.pull_down_free = [0] * self.nodes
-        self.service_ppm = [PPM] * self.nodes
-        self.links_ppm = [[PPM] * self.nodes, [PPM] * self.nodes]
-
-    def throttle(self, node: int, service_ppm: int, links_ppm: int) -> None:
-        self.service_ppm[node] = service_ppm
-        self.links_ppm[UP][node] = self.links_ppm[DOWN][node] = links_ppm
-
-    def set_rates(self, uplink_ppm: tuple[int, ...], downlink_ppm: tuple[int, ...]) -> None:
-        self.links_ppm = [list(uplink_ppm), list(downlink_ppm)]
 
     # -- collecting ---------------------------------------------------------------------------
 
@@ -105,100 +94,161 @@ class PayloadReference:
         if self.open.get(gateway) is not batch:
             return
         del self.open[gateway]
-        batch.first = self.next_number[gateway]
+        batch.first, batch.closed_ns = self.next_number[gateway], self.env.now
         self.next_number[gateway] += len(batch.members)
-        if not self.closing:
-            at_priority(self.env, self.copying).callbacks.append(lambda _: self._copy_all())
-        self.closing.append(batch)
         for _, event in batch.members:
             event.succeed()
-
-    # -- dissemination ------------------------------------------------------------------------
-
-    def _copy_all(self) -> None:
-        closing, self.closing = self.closing, []
-        for batch in sorted(closing, key=lambda b: (b.gateway, b.first)):
-            self._copy(batch)
-            batch.before = self.newest.get(batch.gateway)
-            if batch.before is not None:
-                for v, earlier in enumerate(batch.before.held_ns):
-                    if earlier != NEVER:
-                        batch.held_ns[v] = max(batch.held_ns[v], earlier)
-            self.newest[batch.gateway] = batch
-            self.batches.append(batch)
-            self.by_first[batch.gateway, batch.first] = batch
-
-    def _copy(self, batch: TransactionBatch) -> None:
-        """Fix when each validator holds the batch; reserve its stations."""
-        keys, links, root, uid = self.plane.keys, self.plane.links, batch.gateway, batch.uid
-        others = [v for v in range(self.nodes) if v != root]
-        for last in range(self.nodes - 1, 1, -1):
-            place = draws.scaled(mix(keys["copy_order"], uid, last), last)
-            others[last - 1], others[place] = others[place], others[last - 1]
-        batch.order = [root, *others]
-        received = [NEVER] * self.nodes
-        batch.sender, batch.depart_ns = [-1] * self.nodes, [NEVER] * self.nodes
-        received[root] = self.env.now
-        cell = (self.env.now - 1) // GRID_NS
-        for place in range(1, self.nodes):
-            v = batch.order[place]
-            s = batch.order[(place - 1) // self.p.fanout if self.p.fanout else 0]
-            if received[s] == NEVER:
-                continue
-            leave = self._pass(UP, s, max(received[s], self.up_free[s]), batch, cell)
-            self.up_free[s] = batch.depart_ns[v] = leave
-            batch.sender[v] = s
-            lost = links.verdict(s, v, mix(keys["copy_loss"], uid, v)) is not None
-            if lost or self.plane.down[v]:
-                self.plane.ledgers.note("copy_lost")
-                continue
-            arrive = leave + links.delay_ns(s, v, mix(keys["copy_delay"], uid, v))
-            begin = max(arrive, self.down_free[v])
-            received[v] = self.down_free[v] = self._pass(DOWN, v, begin, batch, cell)
-        batch.held_ns = [self._verified(v, received[v], batch) for v in range(self.nodes)]
-        batch.handed = [False] * self.nodes
-
-    def _verified(self, v: int, received_ns: int, batch: TransactionBatch) -> int:
-        if received_ns == NEVER:
-            return NEVER
-        start = max(received_ns, self.verify_free[v])
-        self.verify_free[v] = start + self._verify_ns(v, len(batch.members))
-        return self.verify_free[v]
-
-    def _pass(self, way: int, node: int, begin_ns: int, batch: TransactionBatch, cell: int) -> int:
-        """Reserve a link from `begin_ns` on; return when the batch is through."""
-        bps = self.p.downlink_bps if way == DOWN else self.p.uplink_bps
-        whole = -(-batch.size_bytes * 8 * 10**9 // bps)
-        end_ns = begin_ns + max(1, whole * self.links_ppm[way][node] // PPM)
-        if self.plane.meter is not None:
-            self.plane.meter.reserve(way, node, begin_ns, end_ns, batch.size_bytes, cell)
-        return end_ns
-
-    def _verify_ns(self, node: int, count: int) -> int:
-        whole = -(-count // self.p.workers) * self.p.verify_ns
-        return max(1, whole * self.service_ppm[node] // PPM)
+        batch.before, self.newest[gateway] = self.newest.get(gateway), batch
+        self.by_first[gateway, batch.first] = batch
+        # Batches that close at one instant are handed to validators gateway by gateway.
+        insort(self.batches, batch, key=lambda each: (each.closed_ns, each.gateway))
+        batch.order = self._order(batch)
+        batch.held_ns, batch.handed = [UNDER_WAY] * self.nodes, [False] * self.nodes
+        self.env.process(self._publish(batch))
 
     def crash(self, node: int) -> None:
-        """Lose the open batch, copies that had not left or were not held, and what was handed."""
+        """Lose the open batch, and what was handed to the validator."""
         batch = self.open.pop(node, None)
         for known in self.batches:
             known.handed[node] = False
         for _, event in batch.members if batch else ():
             event.fail(Lost(CRASH))
-        now = self.env.now
-        for closed in self.batches:
-            lost = set()
-            for v in closed.order[1:]:
-                unsent = closed.depart_ns[v] > now and (
-                    closed.sender[v] == node or closed.sender[v] in lost
-                )
-                if closed.held_ns[v] != NEVER and (
-                    unsent or (v == node and closed.held_ns[v] > now)
-                ):
-                    lost.add(v)
-                    closed.held_ns[v] = NEVER
-                    self.plane.ledgers.note("copy_revoked")
-        self.up_free[node] = self.down_free[node] = self.verify_free[node] = 0
+
+    # -- dissemination ------------------------------------------------------------------------
+
+    def _order(self, batch: TransactionBatch) -> list[int]:
+        """Return the validators by their rank in the batch's relay tree, its gateway first."""
+        others = [v for v in range(self.nodes) if v != batch.gateway]
+        for last in range(self.nodes - 1, 1, -1):
+            place = draws.scaled(mix(self.plane.keys["copy_order"], batch.uid, last), last)
+            others[last - 1], others[place] = others[place], others[last - 1]
+        return [batch.gateway, *others]
+
+    def _children(self, rank: int) -> range:
+        """Return the ranks to which the validator of a rank passes a batch on."""
+        fanout = self.p.fanout or self.nodes
+        return range(rank * fanout + 1, min((rank + 1) * fanout + 1, self.nodes))
+
+    def _publish(self, batch: TransactionBatch) -> Steps:
+        """Send out a closed batch. Its gateway checks it once the last copy has left."""
+        try:
+            if left := self._pass_on(batch, 0):
+                yield left[-1]
+            yield self._check(batch, batch.gateway)
+        except Lost:
+            self.plane.ledgers.note("kept_through_a_crash")
+        batch.held_ns[batch.gateway] = self.env.now
+
+    def _pass_on(self, batch: TransactionBatch, rank: int) -> list[simpy.Event]:
+        """Hand the copies for a validator's children to its uplink; return when each has left."""
+        sender, events = batch.order[rank], []
+        for child in self._children(rank):
+            events.append(self._send(batch, sender, child))
+            self.env.process(self._follow(batch, sender, child, events[-1]))
+        return events
+
+    def _follow(self, batch: TransactionBatch, sender: int, rank: int, left: simpy.Event) -> Steps:
+        """Take a copy to the validator of a rank, which passes it on before it checks it."""
+        receiver = batch.order[rank]
+        try:
+            yield left
+            yield from self._cross(batch, sender, receiver, receiver)
+        except Lost:
+            self._lose(batch, rank)
+        else:
+            self._pass_on(batch, rank)
+            yield from self._keep(batch, receiver)
+
+    def _lose(self, batch: TransactionBatch, rank: int) -> None:
+        """Lose the copy for a rank, and all that would have been relayed from it."""
+        batch.held_ns[batch.order[rank]] = NEVER
+        for child in self._children(rank):
+            self.plane.ledgers.note("relay_lost")
+            self._lose(batch, child)
+
+    def _send(self, batch: TransactionBatch, sender: int, rank: int) -> simpy.Event:
+        """Hand a copy to an uplink; `rank` orders those of a batch that reach it together."""
+        up_ns = -(-batch.size_bytes * 8 * 10**9 // self.p.uplink_bps)
+        return self.plane.stations.copy_uplink[sender].serve(Job(batch.uid, rank, up_ns, batch))
+
+    def _cross(self, batch: TransactionBatch, sender: int, receiver: int, number: int) -> Steps:
+        """Take a copy that has left over the wire and a downlink; `number` keys its draws.
+
+        Raises Lost.
+        """
+        flow = (int(number != receiver), sender, receiver)
+
+        def count(outcome: int, reason: int = 0) -> None:
+            self.plane.ledgers.copy(self.env.now, flow, batch.size_bytes, outcome, reason)
+
+        down_ns = -(-batch.size_bytes * 8 * 10**9 // self.p.downlink_bps)
+        count(OFFERED)
+        try:
+            crossing_ns = self.plane.crossing_ns(sender, receiver, batch.uid, number, "copy")
+            yield self.env.timeout(crossing_ns)
+            yield self.plane.stations.copy_downlink[receiver].serve(
+                Job(batch.uid, 0, down_ns, batch)
+            )
+        except Lost as loss:
+            self.plane.ledgers.note("copy_lost")
+            count(DROPPED, loss.reason)
+            raise
+        count(DELIVERED)
+
+    def _check(self, batch: TransactionBatch, node: int) -> simpy.Event:
+        """Hand a batch to a validator's workers, which all share its signatures."""
+        work_ns = -(-len(batch.members) // self.p.workers) * self.p.verify_ns
+        return self.plane.stations.copy_cpu[node].serve(Job(batch.uid, 0, work_ns, batch))
+
+    def _keep(self, batch: TransactionBatch, node: int) -> Steps:
+        """Check a batch that a validator has received; it holds the batch from then on."""
+        try:
+            yield self._check(batch, node)
+        except Lost:
+            batch.held_ns[node] = NEVER
+        else:
+            batch.held_ns[node] = self.env.now
+
+    # -- pulls --------------------------------------------------------------------------------
+
+    def pull(self, validator: int, refs: tuple[PayloadRef, ...]) -> None:
+        for batch in map(self._find, refs):
+            if batch.held_ns[validator] == NEVER:
+                batch.held_ns[validator] = UNDER_WAY
+                self.wanted.append((batch, validator))
+
+    def request_wanted(self) -> None:
+        """Send the requests for all wanted copies, at a grid boundary."""
+        wanted, self.wanted = self.wanted, []
+        for batch, node in wanted:
+            holders = [] if self.plane.down[node] else self._nearest_holders(batch, node)
+            if holders:
+                self.env.process(self._fetch(batch, node, holders))
+            else:
+                batch.held_ns[node] = NEVER
+
+    def _nearest_holders(self, batch: TransactionBatch, node: int) -> list[int]:
+        links, trips = self.plane.links, {}
+        for other, held_ns in enumerate(batch.held_ns):
+            cut = links.blocked(node, other) or links.blocked(other, node)
+            if held_ns <= self.env.now and not self.plane.down[other] and not cut:
+                here, there = links.region[node], links.region[other]
+                trips[other] = links.median[here][there] + links.median[there][here]
+        return [other for other, trip_ns in trips.items() if trip_ns == min(trips.values())]
+
+    def _fetch(self, batch: TransactionBatch, node: int, holders: list[int]) -> Steps:
+        keys, number = self.plane.keys, (1 + self.env.now // GRID_NS) * self.nodes + node
+        holder = holders[draws.scaled(mix(keys["pull_holder"], batch.uid, number), len(holders))]
+        bits = mix(keys["pull_delay"], batch.uid, number)
+        yield self.env.timeout(self.plane.links.delay_ns(node, holder, bits))
+        try:
+            yield self._send(batch, holder, self.nodes + node)
+            yield from self._cross(batch, holder, node, number)
+        except Lost:
+            batch.held_ns[node] = NEVER
+        else:
+            self.plane.ledgers.note("pulled")
+            yield from self._keep(batch, node)
 
     # -- validators ask -----------------------------------------------------------------------
 
@@ -214,37 +264,9 @@ class PayloadReference:
                 refs.append(batch.ref)
         return tuple(refs)
 
-    def held_ns(self, validator: int, refs: tuple[PayloadRef, ...]) -> int | None:
-        latest = max((self._find(ref).held_ns[validator] for ref in refs), default=0)
-        return None if latest == NEVER else latest
-
-    def pull(self, validator: int, ref: PayloadRef, now_ns: int) -> int | None:
-        batch, links = self._find(ref), self.plane.links
-        if batch.held_ns[validator] != NEVER:
-            return batch.held_ns[validator]
-        me = links.region[validator]
-        holders = []
-        for u in range(self.nodes):
-            blocked = [links.changed.get(pair) for pair in ((validator, u), (u, validator))]
-            cut = any(change and change.blocked for change in blocked)
-            if batch.held_ns[u] <= now_ns and not self.plane.down[u] and not cut:
-                it = links.region[u]
-                holders.append((links.median[me][it] + links.median[it][me], u))
-        if not holders:
-            return None
-        holder = min(holders)[1]
-        key, uid, n = self.plane.keys["copy_delay"], batch.uid, self.nodes
-        at = now_ns + links.delay_ns(validator, holder, mix(key, uid, n + validator))
-        cell = now_ns // GRID_NS
-        at = self._pass(UP, holder, max(at, self.pull_up_free[holder]), batch, cell)
-        self.pull_up_free[holder] = at
-        at += links.delay_ns(holder, validator, mix(key, uid, 2 * n + validator))
-        at = self._pass(DOWN, validator, max(at, self.pull_down_free[validator]), batch, cell)
-        self.pull_down_free[validator] = at
-        batch.held_ns[validator] = at + self._verify_ns(validator, len(batch.members))
-        batch.sender[validator], batch.depart_ns[validator] = -1, 0
-        self.plane.ledgers.note("pulled")
-        return batch.held_ns[validator]
+    def held_by_all(self, refs: tuple[PayloadRef, ...]) -> list[int]:
+        batches = [self._find(ref) for ref in refs]
+        return [max((b.held_ns[v] for b in batches), default=0) for v in range(self.nodes)]
 
     def commit(self, ref: PayloadRef, now_ns: int) -> list[Message]:
         batch = self._find(ref)

@@ -31,7 +31,6 @@ from sim.engine.reference.stations import (
     BATCH,
     BATCH_TIMER,
     CACHE,
-    COPIES,
     DESK,
     FAULTS,
     PAYLOAD,
@@ -100,7 +99,7 @@ class Reference:
         self.registry = RegistryReference(self, DESK)
         self.transit = TransitReference(self, (BATCH, BATCH_TIMER), second=False)
         self.onward = TransitReference(self, (REBATCH, REBATCH_TIMER), second=True)
-        self.payload = PayloadReference(self, (PAYLOAD, PAYLOAD_TIMER, COPIES))
+        self.payload = PayloadReference(self, (PAYLOAD, PAYLOAD_TIMER))
         self.next_cell = 0
         self.sessions = SessionsReference(self)
         self._start_loops()
@@ -114,6 +113,7 @@ class Reference:
             self._run_to(start_ns)
             self._expire(start_ns)
             self.registry.publish(start_ns)
+            self.payload.request_wanted()
             cell = self.workload.cell(self.next_cell)
             rows = zip(*(column.tolist() for column in cell), strict=True)
             first = self.next_cell << kinds.ID_INDEX_BITS
@@ -135,10 +135,8 @@ class Reference:
                 self.down[node] = False
             case ServiceRate():
                 self.stations.throttle(change.node, change.service_ppm, change.links_ppm)
-                self.payload.throttle(change.node, change.service_ppm, change.links_ppm)
             case LinkRates():
                 self.stations.set_rates(change.uplink_ppm, change.downlink_ppm)
-                self.payload.set_rates(change.uplink_ppm, change.downlink_ppm)
             case LinkChange():
                 self.links.change(change)
                 self.registry.links_changed(change)
@@ -157,11 +155,11 @@ class Reference:
     def new_refs(self, validator: int, now_ns: int) -> tuple[PayloadRef, ...]:
         return self.payload.new_refs(validator, now_ns)
 
-    def held_ns(self, validator: int, refs: tuple[PayloadRef, ...]) -> int | None:
-        return self.payload.held_ns(validator, refs)
+    def held_by_all(self, refs: tuple[PayloadRef, ...]) -> list[int]:
+        return self.payload.held_by_all(refs)
 
-    def pull(self, validator: int, ref: PayloadRef, now_ns: int) -> int | None:
-        return self.payload.pull(validator, ref, now_ns)
+    def pull(self, validator: int, refs: tuple[PayloadRef, ...]) -> None:
+        self.payload.pull(validator, refs)
 
     def commit(self, refs: tuple[PayloadRef, ...], now_ns: int) -> None:
         for ref in refs:

@@ -207,6 +207,8 @@ class RegistryReference:
             missed = [rank for rank, node in others if links.blocked(host, node)]
             held_back = sum(1 << rank for rank in missed)
             confirmed = tuple(witnesses[1:])
+            for source, target in ((query.gateway, host), *((host, node) for _, node in others)):
+                ledgers.records(self.env.now, source, target, int(source != target))
             self.written.append(Write(self.env.now, query, host, held_back, confirmed))
 
     def _others(self, key: int, node: int) -> list[tuple[int, int]]:
@@ -335,6 +337,7 @@ class RegistryReference:
             plane.ledgers.registry(
                 self.env.now, move.target, tables.MOVED_IN, move.records, move.size_bytes
             )
+            plane.ledgers.records(self.env.now, move.source, move.target, move.records)
         changed = [old != new for old, new in zip(self.hosts, after, strict=True)]
         for agent, record in enumerate(self.records):
             if changed[self.shard_of(agent)]:
@@ -431,6 +434,7 @@ class RegistryReference:
                     self.plane.ledgers.registry(
                         self.env.now, host, tables.MOVED_IN, records[shard], size
                     )
+                    self.plane.ledgers.records(self.env.now, copies[0], host, records[shard])
                     self.plane.ledgers.note("copied_anew")
 
     def _roll_back(self, agent: int) -> None:

@@ -6,6 +6,8 @@ Must not know: what they serve, columns.
 
 from __future__ import annotations
 
+from itertools import chain
+
 from sim.engine.reference.lanes import DOWN, UP, MeterReference
 from sim.engine.reference.parts import Clock, Ledgers, ReferenceStation
 from sim.world.agents import kinds
@@ -14,7 +16,7 @@ from sim.world.agents.parameters import Link, PlaneParameters, Workers
 # Order inside an instant; SimPy's own events have 0 (urgent) and 1 (normal).
 INGRESS, DESK, CACHE, SHARD, BATCH, BATCH_TIMER, UPLINK, DOWNLINK = range(11, 19)
 RELAY, REBATCH, REBATCH_TIMER, RELAY_UPLINK, RELAY_DOWNLINK, EGRESS, STORE = range(19, 26)
-PAYLOAD, PAYLOAD_TIMER, COPIES, FAULTS = range(26, 30)
+PAYLOAD, PAYLOAD_TIMER, COPY_UPLINK, COPY_DOWNLINK, COPY_CPU, FAULTS = range(26, 32)
 
 
 class StationsReference:
@@ -41,11 +43,19 @@ class StationsReference:
         self.relay_downlink = make(
             "relay_downlink", RELAY_DOWNLINK, p.onward.downlink, kinds.DOWNLINK_FULL
         )
-        self._ups = (self.uplink, self.relay_uplink)
-        self._downs = (self.downlink, self.relay_downlink)
-        self._workers = (self.ingress, self.shard, self.egress, self.relay)
+        endless = Link(bits_per_s=1, queue=kinds.NEVER)
+        self.copy_uplink = make("uplink", COPY_UPLINK, endless, 0)
+        self.copy_downlink = make("downlink", COPY_DOWNLINK, endless, 0)
+        self.copy_cpu = make("cpu", COPY_CPU, endless, 0)
+        for station in (*self.copy_uplink, *self.copy_downlink, *self.copy_cpu):
+            station.of_copies = True
+        for station in self.copy_cpu:
+            station.workers = p.dissemination.workers
+        self._ups = (self.uplink, self.relay_uplink, self.copy_uplink)
+        self._downs = (self.downlink, self.relay_downlink, self.copy_downlink)
+        self._workers = (self.ingress, self.shard, self.egress, self.relay, self.copy_cpu)
         for way, links in ((UP, self._ups), (DOWN, self._downs)):
-            for station in (*links[0], *links[1]):
+            for station in chain(*links):
                 station.meter, station.way = meter, way
 
     def _class(
@@ -56,7 +66,7 @@ class StationsReference:
             ReferenceStation(
                 env,
                 ledgers,
-                place=kinds.STATIONS.index(name),
+                place=kinds.STATION_CLASSES.index(name),
                 node=node,
                 priority=priority,
                 servers=1 if isinstance(what, Link) else what.servers,

@@ -13,6 +13,7 @@ from sim.engine.resolved import ResolvedScenario
 from sim.engine.row_stream import RowStream
 from sim.engine.validators.clients import ClientPayload
 from sim.engine.validators.node import Node
+from sim.engine.validators.traffic import ConsensusTraffic
 from sim.protocol.types import Block, PayloadRef
 from sim.scenario.protocols import ClientBatches, Clients
 from sim.world.agents.kinds import NEVER
@@ -25,6 +26,7 @@ _NS_NHZ = 10**18
 _PARTS = 16
 """Parts of a batch whose latencies are told apart."""
 _LOSS_BITS = 30
+_KIND = "transaction_batch"
 
 
 class _Batch(NamedTuple):
@@ -37,13 +39,19 @@ class BatchedPayload(ClientPayload):
     """The batches of all validators, from their close to their commit."""
 
     def __init__(
-        self, clients: Clients, batches: ClientBatches, resolved: ResolvedScenario, rows: RowStream
+        self,
+        clients: Clients,
+        batches: ClientBatches,
+        resolved: ResolvedScenario,
+        rows: RowStream,
+        traffic: ConsensusTraffic,
     ) -> None:
         limits, count = resolved.scenario.consensus, len(resolved.nodes)
         super().__init__(clients, limits, resolved.regions, rows)
         # Validators take turns by the transaction, so `_full` and `_ended` count transactions.
         self._batch = 1
         self._env, self._nodes, self._tables = resolved.env, resolved.nodes, resolved.tables
+        self._traffic = traffic
         self._key = resolved.chance.key("clients/batches")
         self._acknowledged = batches.acknowledged
         self._most = min(batches.size_bytes // clients.size_bytes, limits.max_block_transactions)
@@ -84,6 +92,7 @@ class BatchedPayload(ClientPayload):
         for peer in self._nodes[me + 1 :] + self._nodes[:me]:
             to, back_ns, bits = peer.id, medians[peer.region], proceed(begun, peer.id)
             left_ns = uplink.send(now_ns, size, to)
+            self._traffic.offer_other("batches", _KIND, source.region, peer.region, size)
             if self._connections:
                 let_ns = self._connections[me][to].send(now_ns, size, 2 * back_ns, filled_ns)
                 left_ns = max(left_ns, let_ns)

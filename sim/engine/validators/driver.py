@@ -323,11 +323,14 @@ class Driver(MessageReceiver):
             self._answers.append((node, PayloadReady(refs, effect.request_id)))
             return
         ready = self.payload.ready_ns(node.id, effect.refs, now)
-        answer = PayloadReady(effect.refs, effect.request_id)
         if ready <= now:
-            self._answers.append((node, answer))
+            self._answers.append((node, PayloadReady(effect.refs, effect.request_id)))
         elif ready < NEVER:
-            self._later(node, ready, self.handle, answer)
+            self._later(node, ready, self._request_payload_again, effect)
+
+    def _request_payload_again(self, node: Node, effect: RequestPayload) -> None:
+        self._request_payload(node, effect)
+        self._answer(self.queue.now_ns)
 
     def _request_blocks(self, node: Node, effect: RequestBlocks) -> None:
         request = BlocksRequest(effect.wanted, effect.above_height, effect.epoch)

@@ -10,12 +10,10 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from sim.protocol.types import Block, PayloadRef
-from sim.world.agents.kinds import NEVER
+from sim.world.agents.kinds import NEVER, UNDER_WAY
 
 if TYPE_CHECKING:
     from sim.world.agents.plane import AgentPlane
-
-_ANSWERS_KEPT = 16
 
 
 class PlanePayload:
@@ -30,7 +28,8 @@ class PlanePayload:
         self._returned: dict[int, list[PayloadRef]] = {}
         self._held: dict[int, tuple[tuple[PayloadRef, ...], list[int] | None]] = {}
         """By reference list: when each validator holds all of it; None if some is made up."""
-        self._version = 0
+        self._solved_ns = 0
+        """How far the plane was solved when those were computed."""
         self._ended: dict[int, int] = {}
         """By gateway: the transactions below this number are committed."""
 
@@ -50,33 +49,26 @@ class PlanePayload:
         if known is None:
             return NEVER
         held = known[validator]
-        if held != NEVER:
+        if held < UNDER_WAY:
             return held
-        plane = self._plane
-        ready = now_ns
-        for ref in refs:
-            one = plane.held_ns(validator, (ref,))
-            pulled = plane.pull(validator, ref, now_ns) if one is None else one
-            if pulled is None:
-                return NEVER
-            ready = max(ready, pulled)
-        return ready
+        if held == NEVER:
+            self._plane.pull(validator, refs)
+        # The rest arrives after the time up to which the plane is solved.
+        return self._plane.now_ns + 1
 
     def _all_held(self, refs: tuple[PayloadRef, ...]) -> list[int] | None:
-        """Return when each validator holds all of `refs`: computed once a block, not a voter.
+        """Return when each validator holds all of `refs`: computed per block, not per voter.
 
         None if a member made some of them up: nobody will ever hold those.
         """
-        if self._plane.payload_version != self._version:
-            self._version = self._plane.payload_version
+        if self._plane.now_ns != self._solved_ns:
+            self._solved_ns = self._plane.now_ns
             self._held.clear()
         found = self._held.get(id(refs))
         if found is None or found[0] is not refs:
             made = len(self._plane.made(refs)) == len(refs)
             found = (refs, self._plane.held_by_all(refs).tolist() if made else None)
             self._held[id(refs)] = found
-            if len(self._held) > _ANSWERS_KEPT:
-                del self._held[next(iter(self._held))]
         return found[1]
 
     def give_back(self, validator: int, refs: tuple[PayloadRef, ...]) -> None:

@@ -15,10 +15,11 @@ _SECOND = 1_000_000_000
 class StationSums:
     """A station of a validator, and how much of its running sums is written."""
 
-    __slots__ = ("busy_ns", "name", "node", "served", "servers", "station", "wait_ns")
+    __slots__ = ("busy_ns", "lane", "name", "node", "served", "servers", "station", "wait_ns")
 
-    def __init__(self, name: str, node: int, station: Lane | Cpu, servers: int) -> None:
-        self.name, self.node, self.station, self.servers = name, node, station, servers
+    def __init__(self, name: str, lane: str, node: int, station: Lane | Cpu, servers: int) -> None:
+        self.name, self.lane, self.node = name, lane, node
+        self.station, self.servers = station, servers
         self.served = self.busy_ns = self.wait_ns = 0
 
 
@@ -34,9 +35,11 @@ class StationRows:
             sums
             for node in nodes
             for sums in (
-                StationSums("uplink", node.id, node.uplink, 1),
-                StationSums("downlink", node.id, node.downlink, 1),
-                StationSums("cpu", node.id, node.cpu, node.cpu.workers),
+                StationSums("uplink", "consensus", node.id, node.uplink, 1),
+                StationSums("downlink", "consensus", node.id, node.downlink, 1),
+                StationSums("cpu", "consensus", node.id, node.cpu, node.cpu.workers),
+                # Only batches of clients use this lane: the agent model has its own.
+                StationSums("uplink", "batches", node.id, node.links[0].agents, 1),
             )
         ]
         self._closed_ns = 0
@@ -52,9 +55,7 @@ class StationRows:
             done = min(max(0, done), sums.servers * span_ns)
             served, waited = station.served - sums.served, station.wait_ns - sums.wait_ns
             if served or done:
-                rows.append(
-                    (second, sums.name, "consensus", sums.node, served, done, waited, -1, 0)
-                )
+                rows.append((second, sums.name, sums.lane, sums.node, served, done, waited, -1, 0))
                 sums.served, sums.wait_ns = station.served, station.wait_ns
                 sums.busy_ns += done
         self._rows.append_rows("stations", table_of("stations").names, rows)
@@ -63,9 +64,10 @@ class StationRows:
 def servers_of(scenario: Scenario) -> dict[tuple[str, str], int]:
     """Return how many servers a station of a (class, lane) has."""
     found = {("cpu", "consensus"): scenario.validators.workers.consensus}
-    for lane in ("consensus", "agents"):
+    for lane in ("consensus", "agents", "batches"):
         found["uplink", lane] = found["downlink", lane] = 1
     if scenario.agents is not None:
+        found["cpu", "agents"] = scenario.validators.workers.agents
         found["ingress", "agents"] = scenario.agents.ingress.servers
         found["egress", "agents"] = scenario.agents.egress.servers
         hop = scenario.agents.next_hop

@@ -49,7 +49,7 @@ class ConsensusTraffic:
     `delivered`: messages handed to cores in the whole run, up to the last closed second.
     """
 
-    __slots__ = ("_closed", "_flows", "_lost", "_names", "_rows", "delivered", "regions")
+    __slots__ = ("_closed", "_flows", "_lost", "_names", "_other", "_rows", "delivered", "regions")
 
     def __init__(self, rows: RowStream, regions: tuple[str, ...]) -> None:
         self._rows = rows
@@ -57,6 +57,7 @@ class ConsensusTraffic:
         self.regions = len(regions)
         self._flows: dict[type, Flow] = {}
         self._lost: dict[tuple[str, type, int], list[int]] = {}
+        self._other: dict[tuple[str, str, int], list[int]] = {}
         self.delivered = 0
         self._closed = (0, 0)
         """Messages and bytes offered in the seconds that are closed."""
@@ -85,6 +86,12 @@ class ConsensusTraffic:
         cell[0] += 1
         cell[1] += size_bytes
 
+    def offer_other(self, lane: str, kind: str, source: int, target: int, size_bytes: int) -> None:
+        """Count something that a validator sends beside consensus, from one region to another."""
+        cell = self._other.setdefault((lane, kind, source * self.regions + target), [0, 0])
+        cell[0] += 1
+        cell[1] += size_bytes
+
     def close_second(self, now_ns: int) -> None:
         """Write the second that ends with `now_ns`, that instant included."""
         second, names, regions = (now_ns - 1) // _SECOND, self._names, self.regions
@@ -107,4 +114,8 @@ class ConsensusTraffic:
         for (reason, kind, pair), (count, size) in self._lost.items():
             add(kind_of(kind), pair, "dropped", reason, count, size)
         self._lost.clear()
+        for (lane, kind, pair), (count, size) in self._other.items():
+            ends = names[pair // regions], names[pair % regions]
+            rows.append((second, lane, kind, *ends, "offered", "", count, size))
+        self._other.clear()
         self._rows.append_rows("traffic", table_of("traffic").names, rows)

@@ -271,7 +271,9 @@ class Transport:
             key = chance.key("validators/mesh")
             self._mesh = PeerGraph(len(nodes), dissemination.fanout, pauses, key)
         self._members = list(range(len(nodes)))
-        self._traffic = traffic
+        self.traffic = traffic
+        self.multiplied_bytes = 0
+        """Bytes of copies that pass no uplink: duplicates, and those that a mesh of peers makes."""
         self._own = Flow("own", 1)
         """Where messages to oneself are counted: nowhere."""
         self._statements: dict[type, tuple[int, Flow, int]] = {}
@@ -312,7 +314,7 @@ class Transport:
         load = load_of(message)
         costs = self.costs
         work = load.loose * costs.verify_ns + costs.decode_ns(size_bytes)
-        flow = self._traffic.flow(message)
+        flow = self.traffic.flow(message)
         risk_ppb = self._worst_loss * -(-size_bytes // _PACKET_BYTES)
         risk = -(-(risk_ppb << LOSS_BITS) // 1_000_000_000)
         if is_statement(message):
@@ -382,6 +384,7 @@ class Transport:
         draws = self._draws[source.id]
         for to, delay in enumerate(delays):
             if to != source.id and delay < UNREACHED:
+                self.multiplied_bytes += size
                 self._launch(source, sent, to, ready_ns, delay, draws.bits(to, source.sequence))
 
     def fan_out(self, source: Node, sent: Transmission, targets: list[int], ready_ns: int) -> None:
@@ -455,6 +458,7 @@ class Transport:
             twin = QueuedCopy(self, target, event.pair, sent, ARRIVING)
             service = target.downlink.service_ns(sent.size_bytes)
             sent.flow.offer(event.pair, sent.size_bytes)
+            self.multiplied_bytes += sent.size_bytes
             if self.trace is not None:
                 self.trace.sent(twin, source, self.queue.now_ns, departed)
             if self._revocable:
@@ -491,7 +495,7 @@ class Transport:
             return
         if self.trace is not None:
             self.trace.ended(event, self.queue.now_ns, "dropped", reason)
-        self._traffic.lost(reason, sent.message, event.pair, sent.size_bytes)
+        self.traffic.lost(reason, sent.message, event.pair, sent.size_bytes)
 
     def retransmission(self, source: int, target: int, size: int, delay: int, bits: int) -> int:
         """Return the delay of repairing packets lost between two regions."""

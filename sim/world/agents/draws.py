@@ -18,7 +18,7 @@ PURPOSES = (
     *("access_delay", "access_loss", "last_delay", "last_loss", "shard", "cache"),
     *("query_delay", "query_loss", "answer_delay", "answer_loss", "replica_trip", "replica_copy"),
     *("transit_delay", "transit_loss", "entry", "relay_delay", "relay_loss"),
-    *("copy_delay", "copy_loss", "copy_order"),
+    *("copy_delay", "copy_loss", "copy_order", "pull_holder", "pull_delay"),
 )
 """What keys are for; `PlaneState.draw` has a field for each."""
 

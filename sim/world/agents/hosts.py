@@ -61,19 +61,24 @@ class Hosts:
         lose_shards(state, struck, nodes, now_ns)
         records = self._records(state, now_ns)
         for shard in np.flatnonzero(struck == 1).tolist():
+            source = int(hosts[shard][~hit[shard]][0])
             for host in hosts[shard][hit[shard]].tolist():
-                size = int(records[shard])
-                state.counts.registry[host, MOVED_IN] += (size, size * self._record_bytes)
+                self._count_move(state, source, host, int(records[shard]))
+
+    def _count_move(self, state: PlaneState, source: int, target: int, records: int) -> None:
+        """Count the records of a shard that one host sends to another."""
+        region = self._p.node_region
+        state.counts.registry[target, MOVED_IN] += (records, records * self._record_bytes)
+        state.counts.records[region[source], region[target]] += records
 
     def _rebalance(self, state: PlaneState, boundary_ns: int) -> None:
         p, before = self._p, self._current
         down = np.flatnonzero(state.registry.known_down).tolist()
         after = repaired(before, self._base, p.gateways, p.node_region, down=down)
         records = self._records(state, boundary_ns).tolist()
-        events = state.counts.registry
         for move in hand_over(before, after, records, self._record_bytes, down=down):
-            events[move.target, TAKEN_OVER, 0] += 1
-            events[move.target, MOVED_IN] += (move.records, move.size_bytes)
+            state.counts.registry[move.target, TAKEN_OVER, 0] += 1
+            self._count_move(state, move.source, move.target, move.records)
         changed = np.array([a != b for a, b in zip(before, after, strict=True)], dtype=np.uint8)
         state.registry.hosts[:] = hosts_array(after, p.directory.replicas)
         forget_missed(state, changed)

@@ -7,6 +7,8 @@ GRID_NS = 100_000_000
 SECOND_NS = 1_000_000_000
 NEVER = 1 << 62
 """A time that does not come."""
+UNDER_WAY = NEVER - 1
+"""Stands for the time at which a copy of a batch is held, while that copy is still on its way."""
 
 MESSAGE, LOOKUP_ID, LOOKUP_CAPABILITY, TRANSACTION, REGISTRATION, RENEWAL = range(6)
 KINDS = ("message", "lookup_id", "lookup_capability", "transaction", "registration", "renewal")
@@ -76,6 +78,8 @@ STATIONS = (
     *("ingress", "shard", "uplink", "downlink", "egress"),
     *("relay", "relay_uplink", "relay_downlink"),
 )
+STATION_CLASSES = (*STATIONS, "cpu")
+"""By code in tables: the stations of messages, then the signature checks of transaction batches."""
 
 LOOP_ID_BIT = 1 << 61
 RETURN_ID_BIT = 1 << 60

@@ -111,7 +111,7 @@ class Dissemination:
     header_bytes: int = 64
     fanout: int = 0
     retain_ns: int = 60_000_000_000
-    """Committed batches older than this leave memory; whoever still lacks one may pull it."""
+    """Committed batches older than this leave memory, and then count as held by everyone."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -232,8 +232,6 @@ class PlaneParameters:
     relay: RelayParameters | None = None
     """How messages go on from the gateway at which they enter another region; None: they go
     straight to their receiver's."""
-    count_batches: bool = False
-    """Whether batches that are sent are counted by pair of regions."""
     sample_ppm: int = 0
     """Share of messages whose exact times are kept as rows."""
     metered: bool = False

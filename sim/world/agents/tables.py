@@ -64,7 +64,21 @@ BATCHES = ("second", "leg", *REGIONS, "batches", "messages", "bytes")
 """Batches between gateways by the second in which they left. `leg`: 0, or 1 for those that go on
 from where messages entered a region; `bytes`: on the wire."""
 
-COLUMNS = (TRAFFIC, LATENCY, STATION, SAMPLES, LOOKUPS, LOOKUP_LATENCY, REGISTRY, BATCHES)
+RECORDS = ("second", *REGIONS, "records")
+"""Records of the directory that went from node to node: written, copied or handed over."""
+
+COPY_KINDS = ("transaction_batch", "pulled_batch")
+COPIES = TRAFFIC
+"""Copies of transaction batches; `kind`: of `COPY_KINDS`. They are offered when they have left
+their sender's uplink, and delivered when they are through their receiver's downlink."""
+COPY_STATIONS = STATION
+"""The uplinks, downlinks and signature checks of those copies; `queue_max` is `NOT_MEASURED`."""
+NOT_MEASURED = -1
+
+COLUMNS = (
+    *(TRAFFIC, LATENCY, STATION, SAMPLES, LOOKUPS, LOOKUP_LATENCY, REGISTRY, BATCHES),
+    *(RECORDS, COPIES, COPY_STATIONS),
+)
 """By table, as in `Drained`: named as the recorder names them."""
 
 BUCKETS = (45 - SUB_BITS + 1) << SUB_BITS
@@ -82,6 +96,9 @@ class Drained(NamedTuple):
     lookup_latency: dict[str, I64]
     registry: dict[str, I64]
     batches: dict[str, I64]
+    records: dict[str, I64]
+    copies: dict[str, I64]
+    copy_stations: dict[str, I64]
 
 
 class Counters(NamedTuple):

@@ -64,27 +64,28 @@ class TrafficRows:
         rows, stations = message_rows(counts, second, self._totals), []
         for place, name in enumerate(STATIONS):
             words = np.asarray(getattr(state, name).state).view(np.int64)
-            stations.append(_taken(words.reshape(1, len(state.down), -1), second, SUMS))
+            stations.append(taken(words.reshape(1, len(state.down), -1), second, SUMS))
             stations[-1][1] = place
         rows["stations"] = np.concatenate(stations, axis=1)
         self._lost_writes += counts.registry[:, tables.LOST_WRITE, 0]
         rows["lookup_latency"] = _met(counts.answers, regions, second)
-        rows["registry"] = _taken(counts.registry, second)
-        rows["batches"] = _taken(counts.batches, second)
-        rows["lookups"] = _taken(
+        rows["registry"] = taken(counts.registry, second)
+        rows["batches"] = taken(counts.batches, second)
+        rows["records"] = taken(counts.records, second)
+        rows["lookups"] = taken(
             counts.lookups if self._dht else _by_flow(counts.asked, regions), second
         )
         self._closed.append((second, rows))
 
     def take(self, before: int) -> list[Rows]:
         """Hand out the rows of the closed seconds before one, and forget them."""
-        taken = []
+        seconds = []
         while self._closed and self._closed[0][0] < before:
             _, rows = self._closed.popleft()
             if not self._dht:
                 rows["lookups"] = _as_lookups(rows["lookups"], self._query_bytes)
-            taken.append(rows)
-        return taken
+            seconds.append(rows)
+        return seconds
 
     def lost_writes(self, state: PlaneState) -> I64:
         """Return the acknowledged writes lost since the start, by node."""
@@ -111,7 +112,7 @@ class TrafficRows:
 def message_rows(counts: TrafficCounts, second: int, totals: I64) -> Rows:
     """Take traffic, latencies and samples out of `counts`; add to `totals`, by kind and column."""
     regions = counts.lookups.shape[1]
-    traffic = _taken(_by_flow(counts.traffic, regions), second)
+    traffic = taken(_by_flow(counts.traffic, regions), second)
     np.add.at(totals, (traffic[2], traffic[1]), traffic[5])
     samples = counts.samples[: counts.sampled.item()].T.copy()
     counts.sampled[0] = 0
@@ -125,10 +126,11 @@ def message_rows(counts: TrafficCounts, second: int, totals: I64) -> Rows:
 def drained(seconds: list[Rows]) -> Drained:
     """Return rows as tables."""
     parts = {name: [rows[name] for rows in seconds if name in rows] for name in Drained._fields}
-    parts["traffic"] = [
-        np.stack((second, *flow, _OUTCOME[column], _REASON[column], messages, size))
-        for second, column, *flow, messages, size in parts["traffic"]
-    ]
+    for name in ("traffic", "copies"):
+        parts[name] = [
+            np.stack((second, *flow, _OUTCOME[column], _REASON[column], messages, size))
+            for second, column, *flow, messages, size in parts[name]
+        ]
     return Drained(*map(_table, tables.COLUMNS, parts.values()))
 
 
@@ -160,7 +162,7 @@ def _by_flow(sums: NDArray[Any], regions: int) -> I64:
     return np.asarray(sums).view(np.int64).reshape(*sums.shape[:-1], -1, regions, regions, 2)
 
 
-def _taken(table: I64, second: int, columns: range | None = None) -> I64:
+def taken(table: I64, second: int, columns: range | None = None) -> I64:
     """Take what is not zero out of a table of sums, int64[.., sums], as (second, indices, sums).
 
     `columns`: those that are sums; if not given all are, and the first tells whether any is set.

@@ -11,6 +11,7 @@ from sim.world.agents import kinds, state
 from sim.world.agents.kernels.outcomes import count_latencies, flow_of
 from sim.world.agents.kernels.replicas import (
     confirming,
+    count_records,
     missed_copies,
     read,
     wait_for_quorum,
@@ -209,6 +210,7 @@ def acknowledge(plane: Any, query: int, t: int) -> None:
     question.missed = 0
     if plane.constants[0].recorded:
         question.missed = missed_copies(plane, question.key, question.station)
+    count_records(plane, question.key, question.gateway, question.station)
     schedule(plane.pending, state.WRITES, t, query, 0, 0)
 
 

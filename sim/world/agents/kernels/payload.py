@@ -1,36 +1,21 @@
-"""Transactions into batches, batches to all validators, commits.
+"""Transactions collected into batches, batches handed to validators, and their commits.
 
-Owns: when each validator holds a batch. Must not know: blocks, mempools.
+Must not know: how batches reach the validators (`copies.py`), blocks, mempools.
 """
 
 from __future__ import annotations
 
-from typing import Any, NamedTuple
-
-import numpy as np
+from typing import Any
 
 from sim.world.agents import state
-from sim.world.agents.kernels.lanes import book_ahead
 from sim.world.agents.kernels.outcomes import count_delivered
 from sim.world.agents.kernels.requests import lose
-from sim.world.agents.kernels.transit import inlined_wire_ns, wire_bytes
-from sim.world.agents.kernels.ways import most_of, over_links
-from sim.world.agents.kinds import CRASH, GRID_NS, NEVER, PPM, TRANSACTION
-from sim.world.chance import I64
+from sim.world.agents.kernels.transit import wire_bytes
+from sim.world.agents.kernels.ways import most_of
+from sim.world.agents.kinds import CRASH, NEVER, TRANSACTION
 from sim.world.kernels.compiler import kept
 from sim.world.kernels.events import SLOT, TIME_SHIFT, order_keys
-from sim.world.kernels.shared import (
-    BLOCK,
-    apart,
-    brief,
-    choose,
-    compiled,
-    inlined,
-    mix64,
-    passed,
-    prefetch,
-    scaled64,
-)
+from sim.world.kernels.shared import brief, compiled, inlined, passed, prefetch
 
 GATEWAY, FIRST, LAST, SIZE, COUNT, CLOSED, HEAD = COLUMNS = range(7)
 """Columns of a closed batch; the first four are its reference."""
@@ -97,125 +82,22 @@ def close(batches: Any, node: int, t: int, closed: Any, count: int) -> int:
     return count + 1
 
 
-def checking_ns(verify_ns: int, workers: int, count: int) -> int:
-    """Time unthrottled workers need for a batch's signatures."""
-    return (count + workers - 1) // workers * verify_ns
-
-
-def at_rate(whole_ns: int, ppm: int) -> int:
-    """Time of a piece of work at `ppm` / 10**6 of its length."""
-    return max(1, whole_ns if ppm == PPM else whole_ns * ppm // PPM)
-
-
-_checking_ns, _at_rate = inlined(checking_ns), inlined(at_rate)
-
-
-@apart
-def shuffle(key: Any, uid: int, root: int, order: Any, drawn: Any) -> None:
-    """Fill `order` with the validators, `root` first, the others as a batch's draws order them.
-
-    Source: R. A. Fisher and F. Yates' shuffle in place: R. Durstenfeld, Algorithm 235,
-    Communications of the ACM 7(7), 1964.
-    """
-    for place in range(len(order)):
-        drawn[place] = 1 + scaled64(mix64(key, uid, place), place)
-    for place in range(len(order)):
-        order[place] = place - (place <= root)
-    order[0] = root
-    for last in range(len(order) - 1, 1, -1):
-        other = drawn[last]
-        order[last], order[other] = order[other], order[last]
-
-
-class Copies(NamedTuple):
-    """Of one batch, by validator: when it holds it, when its copy leaves whom (ns, ns, node)."""
-
-    held: I64
-    depart: I64
-    sender: Any
-
-
-@passed
-def copy(plane: Any, lanes: Any, batch: Any, copies: Any, before: Any) -> None:
-    """Fix when each validator holds a closed batch; reserve the stations of its lane.
-
-    `copies` are filled; NEVER where no copy comes, sender -1 where none is sent. `before`: `held`
-    of the gateway's batch before, or NEVERs.
-    """
-    held, order, root = copies.held, lanes.order, batch[GATEWAY]
-    shuffle(plane.draw[0].copy_order, (root << 40) | batch[FIRST], root, order, lanes.drawn)
-    held[:] = NEVER
-    copies.depart[:] = NEVER
-    copies.sender[:] = -1
-    held[root] = batch[CLOSED]
-    fanout = lanes.fanout if lanes.fanout > 0 else len(order)
-    for above, first in enumerate(range(1, len(order), fanout)):
-        last = min(first + fanout, len(order))
-        for low in range(first, last if held[order[above]] != NEVER else first, BLOCK):
-            pass_on(plane, lanes, batch, copies, order[above], order[low : min(low + BLOCK, last)])
-    check_ns = _checking_ns(lanes.verify_ns, lanes.workers, batch[COUNT])
-    for validator in range(len(held)):
-        done = held[validator]
-        if done != NEVER:
-            done = max(done, lanes.verify_free_ns[validator])
-            done += _at_rate(check_ns, lanes.service_ppm[validator])
-            lanes.verify_free_ns[validator] = done
-        held[validator] = max(done, choose(before[validator] == NEVER, 0, before[validator]))
-
-
-@apart
-def pass_on(plane: Any, lanes: Any, batch: Any, copies: Any, parent: int, children: Any) -> None:
-    """Send a batch from one who holds it to up to a block of others, one after the other."""
-    block, draws, count, size = lanes.block, plane.draw[0], len(children), batch[SIZE]
-    metered, cell = plane.constants[0].metered, (batch[CLOSED] - 1) // GRID_NS
-    up_ns = _at_rate(inlined_wire_ns(lanes.uplink_bps, size), lanes.uplink_ppm[parent])
-    down_ns, uid = inlined_wire_ns(lanes.downlink_bps, size), batch[GATEWAY] << 40 | batch[FIRST]
-    first_ns = max(copies.held[parent], lanes.up_free_ns[parent])
-    lanes.up_free_ns[parent] = first_ns + count * up_ns
-    for j in range(count):
-        block.ident[j], block.time_ns[j] = uid, first_ns + (j + 1) * up_ns
-        block.attempt[j] = block.to[j] = children[j]
-    for j in range(count):
-        copies.depart[block.to[j]], copies.sender[block.to[j]] = block.time_ns[j], parent
-    for leave in block.time_ns[: count if metered else 0]:
-        book_ahead(plane.use.bits, state.UP, parent, leave - up_ns, leave, size * 8, cell)
-    for j in range(
-        over_links(plane.links, block, parent, count, draws.copy_loss, draws.copy_delay)
-    ):
-        child = block.to[j]
-        if not plane.down[child]:
-            begin = max(block.time_ns[j] + block.delay[j], lanes.down_free_ns[child])
-            end = begin + _at_rate(down_ns, lanes.downlink_ppm[child])
-            copies.held[child] = lanes.down_free_ns[child] = end
-            if metered:
-                book_ahead(plane.use.bits, state.DOWN, child, begin, end, size * 8, cell)
-
-
-@compiled
-def copy_all(plane: Any, lanes: Any, book: Any, closed: Any, free: Any, base: int, n: int) -> None:
-    """Send out closed batches in the order given, into the book's rows from the n-th on.
-
-    `free`: a place for each. Numbers are rows plus `base`.
-    """
+@brief
+def enter_all(book: Any, closed: Any, places: Any, base: int, n: int) -> None:
+    """Enter closed batches into the book's rows from the n-th on. Numbers are rows plus `base`."""
     for i in range(len(closed)):
-        row, gateway, place = n + i, closed[i, GATEWAY], free[i]
+        row, gateway = n + i, closed[i, GATEWAY]
         for column in range(closed.shape[1]):
             book.batch[row, column] = closed[i, column]
-        before = book.newest[gateway]
-        book.place[row], book.before[row], book.committed[row] = place, before, NEVER
+        book.place[row], book.committed[row] = places[i], NEVER
         book.handed[row, :] = False
-        book.newest[gateway] = base + row
+        book.before[row], book.newest[gateway] = book.newest[gateway], base + row
         book.ends[gateway] = max(book.ends[gateway], closed[i, LAST] + 1)
-        # Whoever has held the one before for long does not wait for it.
-        known = before >= base and book.place[before - base] >= 0
-        earlier = book.held[book.place[before - base]] if known else book.nevers
-        copies = Copies(book.held[place], book.depart[place], book.sender[place])
-        copy(plane, lanes, closed[i], copies, earlier)
 
 
 @brief
 def hand_over(
-    book: Any, validator: int, base: int, start: int, now_ns: int, rows: Any
+    book: Any, held: Any, validator: int, base: int, start: int, now_ns: int, rows: Any
 ) -> tuple[int, int]:
     """Hand a validator what it holds of `len(rows)` batches from row `start` on, if it has their
     gateways' batches before. Begins `rows` with them; returns how many, and the first row left."""
@@ -224,8 +106,8 @@ def hand_over(
         if settled(book, row, validator):
             continue
         place, before = book.place[row], book.before[row] - base
-        held = place < 0 or book.held[place, validator] <= now_ns
-        if held and (before < 0 or settled(book, before, validator)):
+        holds = place < 0 or held[place, validator] <= now_ns
+        if holds and (before < 0 or settled(book, before, validator)):
             book.handed[row, validator], rows[count] = True, row
             count += 1
         else:
@@ -240,7 +122,7 @@ def settled(book: Any, row: int, validator: int) -> bool:
 
 
 @brief
-def release_places(book: Any, rows: int, before_ns: int, freed: Any) -> int:
+def release_places(book: Any, held: Any, rows: int, before_ns: int, freed: Any) -> int:
     """Take their places from the batches that all hold since `before_ns`, and begin `freed` with
     them; return how many. `freed` is as long as places are taken: mostly by the last of `rows`."""
     count, left = 0, len(freed)
@@ -249,7 +131,7 @@ def release_places(book: Any, rows: int, before_ns: int, freed: Any) -> int:
         place = book.place[rows]
         if place >= 0:
             left -= 1
-            if most_of(book.held[place]) <= before_ns:
+            if most_of(held[place]) <= before_ns:
                 freed[count], book.place[rows] = place, -1
                 count += 1
     return count
@@ -265,26 +147,6 @@ def keep(column: Any, stays: Any) -> None:
                 for j in range(column.shape[1]):
                     column[kept_rows, j] = column[row, j]
             kept_rows += 1
-
-
-@kept()
-def revoke(root: int, node: int, now_ns: int, held: Any, depart: Any, sender: Any) -> None:
-    """Take back the copies of one batch that a node's crash after `now_ns` keeps from coming."""
-    changed = True
-    lost = np.zeros(len(held), dtype=np.uint8)
-    while changed:
-        changed = False
-        for validator in range(len(held)):
-            if validator == root or lost[validator] or held[validator] == NEVER:
-                continue
-            parent = sender[validator]
-            unsent = depart[validator] > now_ns and (
-                parent == node or (parent >= 0 and lost[parent])
-            )
-            if unsent or (validator == node and held[validator] > now_ns):
-                lost[validator] = 1
-                held[validator] = NEVER
-                changed = True
 
 
 @compiled

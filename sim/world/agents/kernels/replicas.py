@@ -168,6 +168,18 @@ def missed_copies(plane: Any, key: int, node: int) -> int:
 
 
 @passed
+def count_records(plane: Any, key: int, gateway: int, node: int) -> None:
+    """Count the ways of a written record: from its gateway to `node`, and on to each replica."""
+    places, region = others_of(plane, key, node), plane.links.region
+    hosts = plane.registry.hosts[row_of(plane, key)]
+    if gateway != node:
+        plane.counts.records[region[gateway], region[node], 0] += 1
+    for rank in range(len(hosts)):
+        if (places >> rank) & 1:
+            plane.counts.records[region[node], region[hosts[rank]], 0] += 1
+
+
+@passed
 def successor(plane: Any, region: int, gateway: int, left: int) -> int:
     """Return the next secondary of an agent that moves: `population.Neighbours.after`."""
     registry = plane.registry

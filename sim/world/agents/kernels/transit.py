@@ -206,8 +206,8 @@ def take_open(plane: Any, node: int, first: int, size: int) -> int:
     return n
 
 
-def wire_ns(bps: int, size: int) -> int:
-    """Time an unthrottled link needs for a batch."""
+def wire_ns(bps: int, size: Any) -> Any:
+    """Return the time that an unthrottled link needs for a batch, or for an array of them."""
     return (size * NS_BITS + bps - 1) // bps
 
 
@@ -253,19 +253,25 @@ def depart_all(plane: Any, leg: int, node: int, keys: Any, t0: int) -> None:
     row, block, constants, draws = plane.batches.row, plane.block, plane.constants[0], plane.draw[0]
     up_bps = constants.relay_uplink_bps if leg else constants.uplink_bps
     bps = constants.relay_downlink_bps if leg else constants.downlink_bps
-    if constants.metered or constants.counts_batches:
-        book_departures(plane, keys, t0)
+    counts, region = plane.counts.batches[leg, plane.links.region[node]], plane.links.region
+    for key in keys[: len(keys) if constants.metered else 0]:
+        book_through(plane.use, state.UP, node, row[key & SLOT], t0 + (key >> TIME_SHIFT), t0)
     for low in range(0, len(keys), BLOCK):
-        count = min(BLOCK, len(keys) - low)
+        count, sent_bytes = min(BLOCK, len(keys) - low), np.int64(0)
         for j in range(count):
             key = keys[low + j]
             block.slot[j], block.time_ns[j] = key & SLOT, t0 + (key >> TIME_SHIFT)
         for j in range(count):
             batch_row = row[block.slot[j]]
             enter(block, j, batch_row)
-            block.to[j] = batch_row.host
+            block.to[j], there = batch_row.host, region[batch_row.host]
+            counts[there, 0] += 1
+            counts[there, 1] += batch_row.count
+            counts[there, 2] += batch_row.size_bytes
+            sent_bytes += batch_row.size_bytes
             if bps != up_bps:
                 batch_row.work_ns = inlined_wire_ns(bps, np.int64(batch_row.size_bytes))
+        plane.counts.sent_bytes[node] += sent_bytes
         loss = draws.relay_loss if leg else draws.transit_loss
         jitter = draws.relay_delay if leg else draws.transit_delay
         sent = over_links(plane.links, block, node, count, loss, jitter)
@@ -273,21 +279,6 @@ def depart_all(plane: Any, leg: int, node: int, keys: Any, t0: int) -> None:
         for j in range(sent, count):
             reason = kinds.LINK_BLOCKED if block.delay[j] == state.BLOCKED else kinds.LINK_LOSS
             lose_batch(plane, block.slot[j], block.time_ns[j], reason)
-
-
-@apart
-def book_departures(plane: Any, keys: Any, t0: int) -> None:
-    """Book the bits of batches that are through an uplink, and count them, where that is asked."""
-    constants, region = plane.constants[0], plane.links.region
-    for key in keys:
-        batch_row, t = plane.batches.row[key & SLOT], t0 + (key >> TIME_SHIFT)
-        if constants.metered:
-            book_through(plane.use, state.UP, batch_row.gateway, batch_row, t, t0)
-        if constants.counts_batches:
-            here, there = region[batch_row.gateway], region[batch_row.host]
-            plane.counts.batches[batch_row.leg, here, there, 0] += 1
-            plane.counts.batches[batch_row.leg, here, there, 1] += batch_row.count
-            plane.counts.batches[batch_row.leg, here, there, 2] += batch_row.size_bytes
 
 
 @apart

@@ -1,0 +1,174 @@
+"""The network of transaction batches: its queues, and when each validator holds each batch.
+
+A batch has a *place*, a row of the tables here, for as long as some validator lacks it.
+Must not know: how batches are filled, which were handed to validators or committed.
+"""
+
+from __future__ import annotations
+
+from typing import Any, NamedTuple
+
+import numpy as np
+from numpy.typing import NDArray
+
+from sim.world.agents import state, tables
+from sim.world.agents.kernels import copies
+from sim.world.agents.kernels.copies import CPU, DOWNLINK, NONE, QUEUE_SUMS, QUEUES, UPLINK
+from sim.world.agents.kernels.payload import CLOSED, COUNT, FIRST, GATEWAY, SIZE
+from sim.world.agents.kernels.transit import wire_ns
+from sim.world.agents.kinds import PPM, STATION_CLASSES
+from sim.world.agents.parameters import Dissemination
+from sim.world.agents.state import I32, JobBlock, PlaneState
+from sim.world.agents.traffic_rows import Rows, taken
+from sim.world.chance import I64
+from sim.world.kernels.compiler import by_address
+from sim.world.kernels.shared import aligned_rows, records
+
+_FIRST_PLACES = 256
+"""Few enough to stay in the processor's cache."""
+_CLASS_OF_QUEUE = np.array([STATION_CLASSES.index(name) for name in ("uplink", "downlink", "cpu")])
+
+
+@by_address
+class Network(NamedTuple):
+    """The tables that `kernels.copies` works on; their rows are described there."""
+
+    batches: Any
+    held: I64
+    """[place, validator]: from when it holds the batch; UNDER_WAY or NEVER while it does not."""
+    copies: Any
+    unused: I32
+    """A stack of the rows of `copies` that are free."""
+    buckets: I32
+    heap: I32
+    lists: Any
+    queues: Any
+    """[queue, validator]."""
+    traffic: Any
+    """[column of `TrafficCounts.traffic`, pulled, source region, target region]."""
+    order: I64
+    drawn: I64
+    block: JobBlock
+    """Scratch space, like `order` and `drawn`."""
+    fanout: int
+
+
+class BatchNetwork:
+    """All copies of transaction batches that are under way."""
+
+    def __init__(self, parameters: Dissemination, nodes: int, regions: int) -> None:
+        self._parameters = parameters
+        queues = aligned_rows(copies.QUEUE_ROW, QUEUES * nodes).reshape(QUEUES, nodes)
+        queues["factor_ppm"], queues["head"] = PPM, NONE
+        lists = records(np.zeros(1, copies.LISTS_ROW))
+        lists["later"] = lists["wanted"] = NONE
+        flows = (state.TRAFFIC_COLUMNS, len(tables.COPY_KINDS), regions, regions)
+        self._net = Network(
+            batches=records(np.zeros(_FIRST_PLACES, copies.BATCH_ROW)),
+            held=np.zeros((_FIRST_PLACES, nodes), np.int64),
+            copies=aligned_rows(copies.COPY_ROW, 0),
+            unused=np.zeros(0, np.int32),
+            buckets=np.zeros(0, np.int32),
+            heap=np.zeros(0, np.int32),
+            lists=lists,
+            queues=queues,
+            traffic=records(np.zeros(flows, state.SUMS_ROW)),
+            order=np.zeros(nodes, np.int64),
+            drawn=np.zeros(nodes, np.int64),
+            block=state.empty_block(),
+            fanout=parameters.fanout or nodes,
+        )
+        self._closed: list[Rows] = []
+
+    @property
+    def held(self) -> I64:
+        """When each validator holds each batch, int64[place, validator]."""
+        return self._net.held
+
+    def is_settled(self, places: I32) -> NDArray[np.bool_]:
+        """Return for each place whether no copy of its batch is under way."""
+        return np.asarray(self._net.batches["under_way"][places] == 0)
+
+    def add_places(self, count: int) -> None:
+        """Make room for `count` more batches."""
+        net = self._net
+        held = np.concatenate((net.held, np.zeros((count, net.held.shape[1]), np.int64)))
+        batches = records(np.zeros(len(held), copies.BATCH_ROW))
+        batches[: len(net.batches)] = net.batches
+        self._net = net._replace(held=held, batches=batches)
+
+    def _make_room(self, count: int) -> None:
+        """Make sure that `count` rows of copies are free."""
+        net = self._net
+        free, old = int(net.lists["free"][0]), len(net.copies)
+        if free >= count:
+            return
+        size = 2 * old + count
+        rows, unused = aligned_rows(copies.COPY_ROW, size), np.zeros(size, np.int32)
+        rows[:old] = net.copies
+        # The rows that were used last stay on top of the stack: they are in the processor's cache.
+        unused[: size - old] = np.arange(size - 1, old - 1, -1)
+        unused[size - old :][:free] = net.unused[:free]
+        net.lists["free"] = free + size - old
+        buckets, heap = np.full(size, NONE, np.int32), np.zeros(size, np.int32)
+        self._net = net._replace(copies=rows, unused=unused, buckets=buckets, heap=heap)
+
+    def solve(self, plane: PlaneState, closed: I64, places: I32, t0: int, t1: int) -> None:
+        """Solve the slice (t0, t1], in which the batches `closed` take their `places`."""
+        self._make_room(len(closed) * len(self._net.order))
+        net, p = self._net, self._parameters
+        if not len(closed) and net.lists["free"][0] == len(net.copies):
+            return
+        gateways, sizes = closed[:, GATEWAY].copy(), closed[:, SIZE]
+        net.batches["ident"][places] = gateways << 40 | closed[:, FIRST]
+        net.batches["size_bytes"][places] = sizes
+        work_ns = net.batches["work_ns"]
+        work_ns[places, UPLINK] = wire_ns(p.uplink_bps, sizes)
+        work_ns[places, DOWNLINK] = wire_ns(p.downlink_bps, sizes)
+        # All workers share one batch, and are held until its last signature is checked.
+        work_ns[places, CPU] = np.maximum(1, -(-closed[:, COUNT] // p.workers) * p.verify_ns)
+        copies.solve(plane, net, places, gateways, closed[:, CLOSED].copy(), t0, t1)
+
+    def pull(self, validator: int, places: I32) -> None:
+        """Request, at the next grid boundary, those batches that are not on their way."""
+        self._make_room(len(places))
+        copies.want(self._net, places, validator)
+
+    def throttle(self, node: int, service_ppm: int, links_ppm: int) -> None:
+        """Stretch a validator's signature checks and transmissions, from the next start."""
+        self._net.queues["factor_ppm"][:, node] = links_ppm, links_ppm, service_ppm
+
+    def set_rates(self, uplink_ppm: I64, downlink_ppm: I64) -> None:
+        """Set by node how long transmissions take from the next start, in ppm of their time."""
+        self._net.queues["factor_ppm"][UPLINK] = uplink_ppm
+        self._net.queues["factor_ppm"][DOWNLINK] = downlink_ppm
+
+    def crash(self, plane: PlaneState, node: int, now_ns: int) -> None:
+        """Lose the copies in the queues of a validator that goes down."""
+        if len(self._net.copies):
+            copies.crash(plane, self._net, node, now_ns)
+
+    def sent_bytes(self) -> int:
+        """Return the bytes that all uplinks have sent since the start."""
+        return int(self._net.queues["sent_bytes"].sum())
+
+    def close_second(self, second: int) -> None:
+        """Turn the running sums into rows of `second`, and start again from zero."""
+        net = self._net
+        if not len(net.copies):
+            return
+        words = np.asarray(net.queues).view(np.int64).reshape(*net.queues.shape, -1)
+        at, queue, node, served, busy_ns, waited_ns, dropped = taken(words, second, QUEUE_SUMS)
+        busy_ns *= np.where(queue == CPU, self._parameters.workers, 1)
+        loads = (served, busy_ns, waited_ns, np.full(len(at), tables.NOT_MEASURED), dropped)
+        sums = np.asarray(net.traffic).view(np.int64).reshape(*net.traffic.shape, -1)
+        stations = np.stack((at, _CLASS_OF_QUEUE[queue], node, *loads))
+        self._closed.append({"copies": taken(sums, second), "copy_stations": stations})
+
+    def take(self) -> list[Rows]:
+        """Hand out the rows of closed seconds and forget them."""
+        rows, self._closed = self._closed, []
+        return rows
+
+    def memory_bytes(self) -> int:
+        return state.bytes_of(self._net)

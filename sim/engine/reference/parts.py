@@ -476,7 +476,7 @@ class Ledgers:
             for place, (served, busy, waited, _, dropped) in loads
             if served or dropped
         ]
-        rows = (traffic, latency, stations, samples, asked, answers, events, sent)
+        rows: list[Any] = [traffic, latency, stations, samples, asked, answers, events, sent]
         return Drained(*map(_columns, tables.COLUMNS, (*rows, moved, copies, queues)))
 
 

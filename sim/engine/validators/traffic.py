@@ -114,8 +114,8 @@ class ConsensusTraffic:
         for (reason, kind, pair), (count, size) in self._lost.items():
             add(kind_of(kind), pair, "dropped", reason, count, size)
         self._lost.clear()
-        for (lane, kind, pair), (count, size) in self._other.items():
+        for (lane, name, pair), (count, size) in self._other.items():
             ends = names[pair // regions], names[pair % regions]
-            rows.append((second, lane, kind, *ends, "offered", "", count, size))
+            rows.append((second, lane, name, *ends, "offered", "", count, size))
         self._other.clear()
         self._rows.append_rows("traffic", table_of("traffic").names, rows)

@@ -15,7 +15,8 @@ import simpy
 from sim.engine.reference.parts import Job, Lost, Message, at_priority
 from sim.protocol.types import PayloadRef
 from sim.world.agents import draws
-from sim.world.agents.kinds import CRASH, GRID_NS, NEVER, UNDER_WAY
+from sim.world.agents.kernels.copies import pull_attempt
+from sim.world.agents.kinds import CRASH, NEVER, UNDER_WAY
 from sim.world.agents.tables import DELIVERED, DROPPED, OFFERED
 from sim.world.chance import mix
 
@@ -237,12 +238,12 @@ class PayloadReference:
         return [other for other, trip_ns in trips.items() if trip_ns == min(trips.values())]
 
     def _fetch(self, batch: TransactionBatch, node: int, holders: list[int]) -> Steps:
-        keys, number = self.plane.keys, (1 + self.env.now // GRID_NS) * self.nodes + node
+        keys, number = self.plane.keys, pull_attempt(node, self.nodes, self.env.now)
         holder = holders[draws.scaled(mix(keys["pull_holder"], batch.uid, number), len(holders))]
         bits = mix(keys["pull_delay"], batch.uid, number)
         yield self.env.timeout(self.plane.links.delay_ns(node, holder, bits))
         try:
-            yield self._send(batch, holder, self.nodes + node)
+            yield self._send(batch, holder, number)
             yield from self._cross(batch, holder, node, number)
         except Lost:
             batch.held_ns[node] = NEVER

@@ -14,14 +14,13 @@ from numpy.typing import NDArray
 from sim.world.agents import state, tables
 from sim.world.agents.kernels import copies
 from sim.world.agents.kernels.copies import CPU, DOWNLINK, NONE, QUEUE_SUMS, QUEUES, UPLINK
-from sim.world.agents.kernels.payload import CLOSED, COUNT, FIRST, GATEWAY, SIZE
-from sim.world.agents.kernels.transit import wire_ns
 from sim.world.agents.kinds import PPM, STATION_CLASSES
 from sim.world.agents.parameters import Dissemination
 from sim.world.agents.state import I32, JobBlock, PlaneState
 from sim.world.agents.traffic_rows import Rows, taken
 from sim.world.chance import I64
 from sim.world.kernels.compiler import by_address
+from sim.world.kernels.events import Order, Pending, empty_pending, orders, widened
 from sim.world.kernels.shared import aligned_rows, records
 
 _FIRST_PLACES = 256
@@ -39,9 +38,10 @@ class Network(NamedTuple):
     copies: Any
     unused: I32
     """A stack of the rows of `copies` that are free."""
-    buckets: I32
+    pending: Pending
+    due: Order
     heap: I32
-    lists: Any
+    cursor: Any
     queues: Any
     """[queue, validator]."""
     traffic: Any
@@ -51,32 +51,40 @@ class Network(NamedTuple):
     block: JobBlock
     """Scratch space, like `order` and `drawn`."""
     fanout: int
+    uplink_bps: int
+    downlink_bps: int
+    verify_ns: int
+    workers: int
 
 
 class BatchNetwork:
     """All copies of transaction batches that are under way."""
 
     def __init__(self, parameters: Dissemination, nodes: int, regions: int) -> None:
-        self._parameters = parameters
         queues = aligned_rows(copies.QUEUE_ROW, QUEUES * nodes).reshape(QUEUES, nodes)
         queues["factor_ppm"], queues["head"] = PPM, NONE
-        lists = records(np.zeros(1, copies.LISTS_ROW))
-        lists["later"] = lists["wanted"] = NONE
+        cursor = records(np.zeros(1, copies.CURSOR_ROW))
+        cursor["wanted"] = NONE
         flows = (state.TRAFFIC_COLUMNS, len(tables.COPY_KINDS), regions, regions)
         self._net = Network(
             batches=records(np.zeros(_FIRST_PLACES, copies.BATCH_ROW)),
             held=np.zeros((_FIRST_PLACES, nodes), np.int64),
             copies=aligned_rows(copies.COPY_ROW, 0),
             unused=np.zeros(0, np.int32),
-            buckets=np.zeros(0, np.int32),
+            pending=empty_pending(copies.STAGES, 0),
+            due=orders(nodes, 0, 1)[0],
             heap=np.zeros(0, np.int32),
-            lists=lists,
+            cursor=cursor,
             queues=queues,
             traffic=records(np.zeros(flows, state.SUMS_ROW)),
             order=np.zeros(nodes, np.int64),
             drawn=np.zeros(nodes, np.int64),
             block=state.empty_block(),
             fanout=parameters.fanout or nodes,
+            uplink_bps=parameters.uplink_bps,
+            downlink_bps=parameters.downlink_bps,
+            verify_ns=parameters.verify_ns,
+            workers=parameters.workers,
         )
         self._closed: list[Rows] = []
 
@@ -100,7 +108,7 @@ class BatchNetwork:
     def _make_room(self, count: int) -> None:
         """Make sure that `count` rows of copies are free."""
         net = self._net
-        free, old = int(net.lists["free"][0]), len(net.copies)
+        free, old = int(net.cursor["free"][0]), len(net.copies)
         if free >= count:
             return
         size = 2 * old + count
@@ -109,25 +117,20 @@ class BatchNetwork:
         # The rows that were used last stay on top of the stack: they are in the processor's cache.
         unused[: size - old] = np.arange(size - 1, old - 1, -1)
         unused[size - old :][:free] = net.unused[:free]
-        net.lists["free"] = free + size - old
-        buckets, heap = np.full(size, NONE, np.int32), np.zeros(size, np.int32)
-        self._net = net._replace(copies=rows, unused=unused, buckets=buckets, heap=heap)
+        net.cursor["free"] = free + size - old
+        self._net = net._replace(
+            copies=rows,
+            unused=unused,
+            pending=widened(net.pending, size),
+            due=orders(len(net.order), size, 1)[0],
+            heap=np.zeros(size, np.int32),
+        )
 
     def solve(self, plane: PlaneState, closed: I64, places: I32, t0: int, t1: int) -> None:
         """Solve the slice (t0, t1], in which the batches `closed` take their `places`."""
         self._make_room(len(closed) * len(self._net.order))
-        net, p = self._net, self._parameters
-        if not len(closed) and net.lists["free"][0] == len(net.copies):
-            return
-        gateways, sizes = closed[:, GATEWAY].copy(), closed[:, SIZE]
-        net.batches["ident"][places] = gateways << 40 | closed[:, FIRST]
-        net.batches["size_bytes"][places] = sizes
-        work_ns = net.batches["work_ns"]
-        work_ns[places, UPLINK] = wire_ns(p.uplink_bps, sizes)
-        work_ns[places, DOWNLINK] = wire_ns(p.downlink_bps, sizes)
-        # All workers share one batch, and are held until its last signature is checked.
-        work_ns[places, CPU] = np.maximum(1, -(-closed[:, COUNT] // p.workers) * p.verify_ns)
-        copies.solve(plane, net, places, gateways, closed[:, CLOSED].copy(), t0, t1)
+        if len(closed) or self._net.cursor["free"][0] < len(self._net.copies):
+            copies.solve(plane, self._net, closed, places, t0, t1)
 
     def pull(self, validator: int, places: I32) -> None:
         """Request, at the next grid boundary, those batches that are not on their way."""
@@ -159,7 +162,7 @@ class BatchNetwork:
             return
         words = np.asarray(net.queues).view(np.int64).reshape(*net.queues.shape, -1)
         at, queue, node, served, busy_ns, waited_ns, dropped = taken(words, second, QUEUE_SUMS)
-        busy_ns *= np.where(queue == CPU, self._parameters.workers, 1)
+        busy_ns *= np.where(queue == CPU, net.workers, 1)
         loads = (served, busy_ns, waited_ns, np.full(len(at), tables.NOT_MEASURED), dropped)
         sums = np.asarray(net.traffic).view(np.int64).reshape(*net.traffic.shape, -1)
         stations = np.stack((at, _CLASS_OF_QUEUE[queue], node, *loads))

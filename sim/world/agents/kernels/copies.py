@@ -1,9 +1,11 @@
 """Copies of transaction batches on their way to every validator.
 
 A copy passes three single-server FIFO queues: its sender's uplink, its receiver's downlink and its
-receiver's signature check. Relay trees and pulls feed a downlink back into an uplink, so the copies
-of a slice are simulated event by event, in the order of time. Only arrivals are events: when a job
-arrives, the jobs ahead of it determine its end, so it is served at once if it ends in the slice.
+receiver's signature check. Only arrivals are events: when a copy arrives at a queue, the copies
+ahead of it determine its end, so it is served at once if it ends in the slice.
+
+Where gateways send to everyone, a slice is solved stage after stage. In a relay tree, downlinks
+feed uplinks, so the same events are taken one by one from a heap, which is several times slower.
 Must not know: how batches are filled, blocks, mempools.
 """
 
@@ -15,9 +17,13 @@ import numpy as np
 
 from sim.world.agents import kinds, state
 from sim.world.agents.kernels.lanes import book_ahead
+from sim.world.agents.kernels.payload import CLOSED, COUNT, FIRST, GATEWAY, SIZE
 from sim.world.agents.kernels.replicas import blocked
+from sim.world.agents.kernels.transit import wire_ns
 from sim.world.agents.kernels.ways import link_delay, over_links
 from sim.world.agents.kinds import GRID_NS, NEVER, PPM, UNDER_WAY
+from sim.world.kernels import events
+from sim.world.kernels.events import SLOT, ask_near, take_by_station, take_due
 from sim.world.kernels.shared import (
     BLOCK,
     apart,
@@ -35,30 +41,34 @@ UPLINK, DOWNLINK, CPU = range(QUEUES)
 """The queues of a validator. The first two are also the directions of `state.Use`."""
 assert (UPLINK, DOWNLINK) == (state.UP, state.DOWN)
 
-ARRIVES, RECEIVED, CLOSES, REQUESTED = range(4)
-"""Events of a copy: it reaches its receiver's downlink; it is through that downlink; its batch
-closes (the gateway's own copy only); the request for it reaches the validator that holds it."""
+STAGES = 3
+SENDS, ARRIVES, RECEIVED = range(STAGES)
+"""Events of a copy. SENDS: its batch closes (the gateway's own copy), or the request for it reaches
+a validator that holds it. ARRIVES: at its receiver's downlink. RECEIVED: through that downlink."""
 
 NONE = -1
 """The end of a linked list."""
 
 COPY_ROW = line_dtype(
     ("time_ns", np.int64),
+    ("ident", np.int64),
+    ("attempt", np.int32),
     ("place", np.int32),
     ("following", np.int32),
     ("child", np.int32),
-    ("pull", np.int32),
     ("receiver", np.uint16),
     ("sender", np.uint16),
-    ("event", np.uint8),
+    ("stage", np.uint8),
     ("is_last", np.uint8),
-    itemsize=32,
+    itemsize=40,
 )
-"""One batch on its way to one validator. `time_ns`: of its next event, or of its arrival at the
-queue that it is in. `place`: the batch's row of `Network.batches`. `following`: the next copy in
-its queue or list. `child`: the first of the copies that its receiver is to pass on. `pull`: 0, or
-for a pulled copy 1 + the grid cell in which its request was sent. `is_last`: no other copy of its
-batch leaves the gateway after it."""
+"""One batch on its way to one validator.
+
+`time_ns`, `stage`: of its next event, or of its arrival at the queue that it is in. `ident` (of the
+batch) and `attempt` key its draws, and order simultaneous arrivals; `attempt` is its receiver, or
+for a pulled copy `pull_attempt`. `place`: the batch's row of `Network.batches`. `following`: the
+next copy in its queue or list. `child`: the first of the copies that its receiver is to pass on.
+`is_last`: no other copy of its batch leaves the gateway after it."""
 
 BATCH_ROW = np.dtype(
     [
@@ -83,63 +93,63 @@ solved. `sent_bytes`: all that an uplink has sent since the start."""
 QUEUE_SUMS = range(4)
 """The words of `QUEUE_ROW` that are sums of the running second."""
 
-LISTS_ROW = np.dtype(
-    [
-        (name, np.int64)
-        for name in ("free", "later", "wanted", "t0", "t1", "shift", "bucket", "heaped")
-    ]
-)
-"""`free`: how many rows of copies are unused. `later`: the first of the copies whose event comes
-after the slice. `wanted`: the first of those to request at the next grid boundary. The rest is the
-calendar of the slice (t0, t1]: buckets of 2**`shift` ns, of which `bucket` is in the heap."""
+CURSOR_ROW = np.dtype([(name, np.int64) for name in ("free", "wanted", "t1", "heaped", "heap_ns")])
+"""`free`: how many rows of copies are unused. `wanted`: the first of the copies to request at the
+next grid boundary. `t1`: the end of the slice. Events up to `heap_ns` go to the heap, which holds
+`heaped` of them."""
+
+_PULL_CELLS = 1 << 14
+"""Grid cells after which the draws of a pull repeat: few enough for `attempt` to fit its column."""
 
 
-# -- the calendar ---------------------------------------------------------------------------------
-# Source: R. Brown, "Calendar queues", Communications of the ACM 31(10), 1988. The running bucket is
-# a binary heap, so that a burst of simultaneous events costs n log n.
+def pull_attempt(validator: int, validators: int, now_ns: int) -> int:
+    """Return what keys the draws of a pull that is requested now: a lost one is drawn anew."""
+    return (1 + now_ns // GRID_NS % _PULL_CELLS) * validators + validator
+
+
+_pull_attempt = inlined(pull_attempt)
+
+
+# -- events ---------------------------------------------------------------------------------------
 
 
 @inlined
-def schedule(net: Any, copy: int, time_ns: int, event: int) -> None:
-    """Enter the next event of a copy into the calendar."""
-    lists, row = net.lists[0], net.copies[copy]
-    row.time_ns, row.event = time_ns, event
-    if time_ns > lists.t1:
-        row.following, lists.later = lists.later, copy
-        return
-    bucket = (time_ns - lists.t0) >> lists.shift
-    if bucket == lists.bucket:
+def schedule(net: Any, copy: int, time_ns: int, stage: int, node: int) -> None:
+    """Schedule the next event of a copy, which happens at `node`."""
+    row = net.copies[copy]
+    row.time_ns, row.stage = time_ns, stage
+    if time_ns <= net.cursor[0].heap_ns:
         push(net, copy)
     else:
-        row.following, net.buckets[bucket] = net.buckets[bucket], copy
+        events.schedule(net.pending, stage, time_ns, copy, node, 0)
 
 
 @inlined
 def precedes(net: Any, a: int, b: int) -> bool:
-    """Return whether the event of copy `a` comes before that of `b`: by time, batch, receiver."""
+    """Return whether the event of copy `a` comes before that of copy `b`."""
     one, other = net.copies[a], net.copies[b]
     if one.time_ns != other.time_ns:
         return bool(one.time_ns < other.time_ns)
-    if one.place != other.place:
-        return bool(net.batches[one.place].ident < net.batches[other.place].ident)
-    return bool(one.receiver < other.receiver)
+    if one.ident != other.ident:
+        return bool(one.ident < other.ident)
+    return bool(one.attempt < other.attempt)
 
 
-@passed
+@apart
 def push(net: Any, copy: int) -> None:
-    """Add a copy to the heap of the running bucket."""
-    heap, i = net.heap, net.lists[0].heaped
-    net.lists[0].heaped = i + 1
+    """Add a copy to the binary heap of events."""
+    heap, i = net.heap, net.cursor[0].heaped
+    net.cursor[0].heaped = i + 1
     while i > 0 and precedes(net, copy, heap[(i - 1) >> 1]):
         heap[i], i = heap[(i - 1) >> 1], (i - 1) >> 1
     heap[i] = copy
 
 
-@inlined
+@apart
 def pop(net: Any) -> int:
-    """Remove the earliest copy from the heap of the running bucket, and return it."""
-    heap, size = net.heap, net.lists[0].heaped - 1
-    net.lists[0].heaped = size
+    """Remove the copy with the earliest event from the heap, and return it."""
+    heap, size = net.heap, net.cursor[0].heaped - 1
+    net.cursor[0].heaped = size
     first, last, i = heap[0], heap[size], 0
     while 2 * i + 1 < size:
         child = 2 * i + 1
@@ -152,34 +162,17 @@ def pop(net: Any) -> int:
     return int(first)
 
 
-@passed
-def open_calendar(net: Any, t0: int, t1: int) -> int:
-    """Begin the slice (t0, t1] with about a bucket per copy; return how many buckets it has."""
-    lists = net.lists[0]
-    in_use = len(net.copies) - lists.free
-    lists.t0, lists.t1, lists.shift, lists.bucket = t0, t1, 0, NONE
-    while (t1 - t0) >> lists.shift >= min(in_use + 1, len(net.buckets)):
-        lists.shift += 1
-    copy, lists.later = lists.later, NONE
-    while copy != NONE:
-        row = net.copies[copy]
-        following = row.following
-        schedule(net, copy, row.time_ns, row.event)
-        copy = following
-    return int(((t1 - t0) >> lists.shift) + 1)
-
-
 # -- the life of a copy ---------------------------------------------------------------------------
 
 
 @inlined
 def new_copy(net: Any, place: int, receiver: int) -> int:
     """Take an unused row for a copy; the caller has made room."""
-    net.lists[0].free -= 1
-    copy = net.unused[net.lists[0].free]
+    net.cursor[0].free -= 1
+    copy = net.unused[net.cursor[0].free]
     row = net.copies[copy]
     row.place, row.receiver, row.following, row.child = place, receiver, NONE, NONE
-    row.pull = row.is_last = 0
+    row.ident, row.attempt, row.is_last = net.batches[place].ident, receiver, 0
     net.held[place, receiver] = UNDER_WAY
     net.batches[place].under_way += 1
     return int(copy)
@@ -191,8 +184,8 @@ def finish(net: Any, copy: int, held_ns: int) -> None:
     row = net.copies[copy]
     net.held[row.place, row.receiver] = held_ns
     net.batches[row.place].under_way -= 1
-    net.unused[net.lists[0].free] = copy
-    net.lists[0].free += 1
+    net.unused[net.cursor[0].free] = copy
+    net.cursor[0].free += 1
 
 
 @seldom
@@ -213,7 +206,7 @@ def lose(net: Any, copy: int) -> None:
 def count(plane: Any, net: Any, copy: int, column: int) -> None:
     """Count a copy in a column of the traffic sums."""
     row, region = net.copies[copy], plane.links.region
-    pulled = 1 if row.pull else 0
+    pulled = int(row.attempt != row.receiver)
     sums = net.traffic[column, pulled, region[row.sender], region[row.receiver]]
     sums.messages += 1
     sums.size_bytes += net.batches[row.place].size_bytes
@@ -224,13 +217,6 @@ def drop(plane: Any, net: Any, copy: int, reason: int) -> None:
     """Lose a copy that was sent and is not yet through its receiver's downlink."""
     count(plane, net, copy, state.DROPPED_COLUMN + reason)
     lose(net, copy)
-
-
-@inlined
-def draw_number(net: Any, copy: int) -> int:
-    """Return what keys the draws of a copy beside its batch: each pull has draws of its own."""
-    row = net.copies[copy]
-    return int(np.int64(row.pull) * net.held.shape[1] + row.receiver)
 
 
 # -- queues ---------------------------------------------------------------------------------------
@@ -260,7 +246,7 @@ def passes(plane: Any, net: Any, queue: int, node: int, copy: int) -> bool:
     server = net.queues[queue, node]
     if server.head == NONE:
         start(plane, net, queue, node, copy)
-        if server.free_ns <= net.lists[0].t1:
+        if server.free_ns <= net.cursor[0].t1:
             return True
         server.head = copy
     else:
@@ -290,18 +276,18 @@ def put_on_wire(plane: Any, net: Any, node: int, sent: int) -> None:
     block, draws = net.block, plane.draw[0]
     for j in range(sent):
         copy = block.slot[j]
-        batch = net.batches[net.copies[copy].place]
-        block.ident[j], block.attempt[j] = batch.ident, draw_number(net, copy)
-        block.to[j] = net.copies[copy].receiver
+        row = net.copies[copy]
+        batch = net.batches[row.place]
+        block.ident[j], block.attempt[j], block.to[j] = row.ident, row.attempt, row.receiver
         net.queues[UPLINK, node].sent_bytes += batch.size_bytes
         count(plane, net, copy, state.OFFERED_COLUMN)
-        if net.copies[copy].is_last:
+        if row.is_last:
             # A gateway takes up its own batch only now. If it proposed batches that still wait in
             # its uplink, no voter would have them, and its backlog would stall the whole chain.
-            schedule(net, batch.own, block.time_ns[j], RECEIVED)
+            schedule(net, batch.own, block.time_ns[j], RECEIVED, node)
     arriving = over_links(plane.links, block, node, sent, draws.copy_loss, draws.copy_delay)
     for j in range(arriving):
-        schedule(net, block.slot[j], block.time_ns[j] + block.delay[j], ARRIVES)
+        schedule(net, block.slot[j], block.time_ns[j] + block.delay[j], ARRIVES, block.to[j])
     for j in range(arriving, sent):
         reason = kinds.LINK_BLOCKED if block.delay[j] == state.BLOCKED else kinds.LINK_LOSS
         drop(plane, net, block.slot[j], reason)
@@ -311,14 +297,14 @@ def put_on_wire(plane: Any, net: Any, node: int, sent: int) -> None:
 def receive(plane: Any, net: Any, copy: int, end_ns: int) -> None:
     """Count a copy whose last byte is through its receiver's downlink at `end_ns`."""
     count(plane, net, copy, state.DELIVERED_COLUMN)
-    schedule(net, copy, end_ns, RECEIVED)
+    schedule(net, copy, end_ns, RECEIVED, net.copies[copy].receiver)
 
 
 @apart
 def resume(plane: Any, net: Any, queue: int, node: int) -> None:
     """Serve the copies that earlier slices left in a queue, as far as they end in this slice."""
     server, block, sent = net.queues[queue, node], net.block, 0
-    while server.head != NONE and server.free_ns <= net.lists[0].t1:
+    while server.head != NONE and server.free_ns <= net.cursor[0].t1:
         copy, end_ns = server.head, server.free_ns
         server.head = net.copies[copy].following
         if server.head != NONE:
@@ -337,33 +323,72 @@ def resume(plane: Any, net: Any, queue: int, node: int) -> None:
         put_on_wire(plane, net, node, sent)
 
 
-@inlined
-def handle(plane: Any, net: Any, copy: int) -> None:
-    """Carry out the event of a copy."""
+@apart
+def on_send(plane: Any, net: Any, copy: int) -> None:
+    """Send out a batch that closes, or the copy for which a request has come."""
     row = net.copies[copy]
-    node = row.receiver
-    if row.event == RECEIVED:
-        # A relay passes a batch on before it checks the signatures.
-        if row.child != NONE:
-            send(plane, net, node, row.child, row.time_ns)
-            row.child = NONE
-        if passes(plane, net, CPU, node, copy):
-            finish(net, copy, net.queues[CPU, node].free_ns)
-    elif row.event == ARRIVES:
-        if plane.down[node]:
-            net.queues[DOWNLINK, node].dropped += 1
-            drop(plane, net, copy, kinds.GATEWAY_DOWN)
-        elif passes(plane, net, DOWNLINK, node, copy):
-            receive(plane, net, copy, net.queues[DOWNLINK, node].free_ns)
-    elif row.event == CLOSES:
+    if row.child != NONE:
         child, row.child = row.child, NONE
-        send(plane, net, node, child, row.time_ns)
+        send(plane, net, row.sender, child, row.time_ns)
     elif plane.down[row.sender]:
         net.queues[UPLINK, row.sender].dropped += 1
         lose(net, copy)
     else:
         row.following = NONE
         send(plane, net, row.sender, copy, row.time_ns)
+
+
+@inlined
+def on_arrival(plane: Any, net: Any, copy: int) -> None:
+    """Take a copy over its receiver's downlink."""
+    node = net.copies[copy].receiver
+    if plane.down[node]:
+        net.queues[DOWNLINK, node].dropped += 1
+        drop(plane, net, copy, kinds.GATEWAY_DOWN)
+    elif passes(plane, net, DOWNLINK, node, copy):
+        receive(plane, net, copy, net.queues[DOWNLINK, node].free_ns)
+
+
+@inlined
+def on_received(plane: Any, net: Any, copy: int) -> None:
+    """Check the signatures of a batch. A relay passes it on first."""
+    row = net.copies[copy]
+    if row.child != NONE:
+        child, row.child = row.child, NONE
+        send(plane, net, row.receiver, child, row.time_ns)
+    if passes(plane, net, CPU, row.receiver, copy):
+        finish(net, copy, net.queues[CPU, row.receiver].free_ns)
+
+
+@apart
+def run_by_stage(plane: Any, net: Any, t0: int, t1: int) -> None:
+    """Carry out the events of a slice stage after stage, and at each node in the order of time."""
+    keys, nodes = net.due.keys, len(net.order)
+    for i in range(take_by_station(net.pending, SENDS, net.copies, t0, t1, nodes, net.due)):
+        on_send(plane, net, keys[i] & SLOT)
+    for i in range(take_by_station(net.pending, ARRIVES, net.copies, t0, t1, nodes, net.due)):
+        ask_near(net.copies, keys, i)
+        on_arrival(plane, net, keys[i] & SLOT)
+    for i in range(take_by_station(net.pending, RECEIVED, net.copies, t0, t1, nodes, net.due)):
+        ask_near(net.copies, keys, i)
+        on_received(plane, net, keys[i] & SLOT)
+
+
+@apart
+def run_by_time(plane: Any, net: Any, t0: int, t1: int) -> None:
+    """Carry out all events of a slice in the order of time."""
+    for stage in range(STAGES):
+        for i in range(take_due(net.pending, stage, t0, t1, net.due.keys)):
+            push(net, net.due.keys[i] & SLOT)
+    net.cursor[0].heap_ns = t1
+    while net.cursor[0].heaped > 0:
+        copy = pop(net)
+        if net.copies[copy].stage == SENDS:
+            on_send(plane, net, copy)
+        elif net.copies[copy].stage == ARRIVES:
+            on_arrival(plane, net, copy)
+        else:
+            on_received(plane, net, copy)
 
 
 # -- new batches and pulls ------------------------------------------------------------------------
@@ -387,10 +412,15 @@ def shuffle(key: Any, ident: int, root: int, order: Any, drawn: Any) -> None:
 
 
 @apart
-def launch(plane: Any, net: Any, place: int, gateway: int, closed_ns: int) -> None:
+def launch(plane: Any, net: Any, place: int, closed: Any) -> None:
     """Create a copy of a closed batch for each validator, linked as the batch's relay tree."""
-    order, made = net.order, net.drawn
-    shuffle(plane.draw[0].copy_order, net.batches[place].ident, gateway, order, net.drawn)
+    batch, gateway, order, made = net.batches[place], closed[GATEWAY], net.order, net.drawn
+    batch.ident, batch.size_bytes = gateway << 40 | closed[FIRST], closed[SIZE]
+    batch.work_ns[UPLINK] = wire_ns(net.uplink_bps, closed[SIZE])
+    batch.work_ns[DOWNLINK] = wire_ns(net.downlink_bps, closed[SIZE])
+    # All workers share one batch, and are held until its last signature is checked.
+    batch.work_ns[CPU] = max(1, (closed[COUNT] + net.workers - 1) // net.workers * net.verify_ns)
+    shuffle(plane.draw[0].copy_order, batch.ident, gateway, order, net.drawn)
     for i in range(len(order)):
         made[i] = new_copy(net, place, order[i])
     net.copies[made[0]].sender = gateway
@@ -401,18 +431,18 @@ def launch(plane: Any, net: Any, place: int, gateway: int, closed_ns: int) -> No
             if i > first:
                 net.copies[made[i - 1]].following = made[i]
     last = min(net.fanout, len(order) - 1)
-    net.batches[place].own, net.copies[made[last]].is_last = made[0], last > 0
-    schedule(net, made[0], closed_ns, CLOSES if last > 0 else RECEIVED)
+    batch.own, net.copies[made[last]].is_last = made[0], last > 0
+    schedule(net, made[0], closed[CLOSED], SENDS if last > 0 else RECEIVED, gateway)
 
 
 @compiled
 def want(net: Any, places: Any, validator: int) -> None:
     """Note that a validator will pull those batches of which no copy is on its way to it."""
-    lists = net.lists[0]
+    cursor = net.cursor[0]
     for place in places:
         if net.held[place, validator] == NEVER:
             copy = new_copy(net, place, validator)
-            net.copies[copy].following, lists.wanted = lists.wanted, copy
+            net.copies[copy].following, cursor.wanted = cursor.wanted, copy
 
 
 @passed
@@ -437,47 +467,38 @@ def nearest_holders(plane: Any, net: Any, place: int, node: int, now_ns: int) ->
 @seldom
 def request_wanted(plane: Any, net: Any, now_ns: int) -> None:
     """Send the requests for all wanted copies, at a grid boundary."""
-    draws, lists = plane.draw[0], net.lists[0]
-    copy, lists.wanted = lists.wanted, NONE
+    draws, cursor = plane.draw[0], net.cursor[0]
+    copy, cursor.wanted = cursor.wanted, NONE
     while copy != NONE:
         row = net.copies[copy]
-        following, node, ident = row.following, row.receiver, net.batches[row.place].ident
+        following, node, ident = row.following, row.receiver, row.ident
         holders = 0 if plane.down[node] else nearest_holders(plane, net, row.place, node, now_ns)
         if holders == 0:
             lose(net, copy)
         else:
-            row.pull = 1 + now_ns // GRID_NS
-            number = draw_number(net, copy)
-            row.sender = net.order[scaled64(mix64(draws.pull_holder, ident, number), holders)]
-            bits = mix64(draws.pull_delay, ident, number)
-            schedule(net, copy, now_ns + link_delay(plane.links, node, row.sender, bits), REQUESTED)
+            attempt = row.attempt = _pull_attempt(int(node), len(net.order), now_ns)
+            holder = net.order[scaled64(mix64(draws.pull_holder, ident, attempt), holders)]
+            row.sender, bits = holder, mix64(draws.pull_delay, ident, attempt)
+            schedule(net, copy, now_ns + link_delay(plane.links, node, holder, bits), SENDS, holder)
         copy = following
 
 
 @compiled
-def solve(
-    plane: Any, net: Any, places: Any, gateways: Any, closed_ns: Any, t0: int, t1: int
-) -> None:
-    """Move all copies through the slice (t0, t1], in which the batches at `places` close."""
-    lists = net.lists[0]
-    # Until the calendar is open, every event goes to the list `later`.
-    lists.t1 = -1
+def solve(plane: Any, net: Any, closed: Any, places: Any, t0: int, t1: int) -> None:
+    """Move all copies through the slice (t0, t1], in which the batches `closed` take `places`."""
+    net.cursor[0].t1 = t1
     if t0 % GRID_NS == 0:
         request_wanted(plane, net, t0)
     for i in range(len(places)):
-        launch(plane, net, places[i], gateways[i], closed_ns[i])
-    buckets = open_calendar(net, t0, t1)
+        launch(plane, net, places[i], closed[i])
     for queue in range(QUEUES):
         for node in range(len(net.order)):
             if net.queues[queue, node].head != NONE:
                 resume(plane, net, queue, node)
-    for bucket in range(buckets):
-        copy, net.buckets[bucket], lists.bucket = net.buckets[bucket], NONE, bucket
-        while copy != NONE:
-            push(net, copy)
-            copy = net.copies[copy].following
-        while lists.heaped > 0:
-            handle(plane, net, pop(net))
+    if net.fanout < len(net.order) - 1:
+        run_by_time(plane, net, t0, t1)
+    else:
+        run_by_stage(plane, net, t0, t1)
 
 
 @compiled

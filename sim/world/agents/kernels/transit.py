@@ -206,12 +206,10 @@ def take_open(plane: Any, node: int, first: int, size: int) -> int:
     return n
 
 
-def wire_ns(bps: int, size: Any) -> Any:
-    """Return the time that an unthrottled link needs for a batch, or for an array of them."""
+@inlined
+def wire_ns(bps: int, size: int) -> int:
+    """Return the time that an unthrottled link needs for a batch."""
     return (size * NS_BITS + bps - 1) // bps
-
-
-inlined_wire_ns = inlined(wire_ns)
 
 
 @apart
@@ -236,7 +234,7 @@ def send_off(plane: Any, leg: int, node: int, old: int, n: int, t0: int, t1: int
             schedule(pending, state.OPEN + leg * state.LEG, t, batch, node, 0)
         else:
             size = np.int64(batch_row.size_bytes)
-            batch_row.work_ns = size * whole if whole else inlined_wire_ns(bps, size)
+            batch_row.work_ns = size * whole if whole else wire_ns(bps, size)
             keys[closed] = ((t - t0) << TIME_SHIFT) | batch
             closed += 1
     order_keys(keys, 0, closed, row)
@@ -270,7 +268,7 @@ def depart_all(plane: Any, leg: int, node: int, keys: Any, t0: int) -> None:
             counts[there, 2] += batch_row.size_bytes
             sent_bytes += batch_row.size_bytes
             if bps != up_bps:
-                batch_row.work_ns = inlined_wire_ns(bps, np.int64(batch_row.size_bytes))
+                batch_row.work_ns = wire_ns(bps, np.int64(batch_row.size_bytes))
         plane.counts.sent_bytes[node] += sent_bytes
         loss = draws.relay_loss if leg else draws.transit_loss
         jitter = draws.relay_delay if leg else draws.transit_delay

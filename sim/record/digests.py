@@ -133,7 +133,7 @@ class TableHash:
         for name, (word, length) in self._runs.items():
             self._hashes[name].update(_run_bytes(word, length))
         content = tuple(
-            (c.name, c.dtype, c.values, self._hashes[c.name].digest()) for c in self._columns
+            (c.name, c.dtype, c.first_values, self._hashes[c.name].digest()) for c in self._columns
         )
         return TableDigest(self._rows, digest("table", self._table.name, self._rows, content).hex())
 

@@ -26,6 +26,8 @@ class Column:
     meaning: str
     values: tuple[str, ...] = ()
     """The whole vocabulary of an `enum`, in the order of its integer codes."""
+    first_values: tuple[str, ...] = ()
+    """Those of `values` that the column had from the start, which a digest names."""
     vocabulary: str = ""
     """The recorder's vocabulary that turns integer codes of a `label` into words."""
     merge: str = "key"
@@ -85,7 +87,8 @@ def _column(name: str, stated: list[str]) -> Column:
         case "int" | "uint" | "id":
             return Column(name, kind, meaning)
         case "enum":
-            return Column(name, kind, meaning, values=tuple(words.split()))
+            values, first = words.replace("|", "").split(), words.partition("|")[0].split()
+            return Column(name, kind, meaning, tuple(values), tuple(first))
         case "label":
             return Column(name, kind, meaning, vocabulary=words)
         case "sum" | "min" | "max":

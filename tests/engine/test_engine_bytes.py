@@ -9,6 +9,7 @@ import pytest
 
 import sim
 from sim.engine import build
+from sim.record.compare import check_digests
 from sim.record.histogram import bucket_edges
 from tests.engine.worlds import AGENTS, EAST, EUROPE, SECOND, WEST, crash, ran
 
@@ -166,3 +167,11 @@ def test_services_beside_consensus_are_recorded(tmp_path, name, kind):
     run = sim.open_run(sim.run(scenario, tmp_path).path)
     assert run.table("violations").collect().is_empty()
     assert run.table("traffic").filter(lane="services", kind=kind).collect()["bytes"].sum() > 0
+
+
+def test_a_run_of_the_last_release_opens_with_the_new_lanes_and_keeps_its_digests():
+    run = sim.open_run("tests/release/stored/smoke")
+    lanes = run.table("traffic").select("lane").unique().collect()["lane"]
+    assert set(lanes) == {"consensus", "agents"}
+    assert run.table("stations").filter(lane="batches").collect().is_empty()
+    assert check_digests(run) == []

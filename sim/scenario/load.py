@@ -13,10 +13,10 @@ from pathlib import Path as FilePath
 from typing import Any
 
 from sim.scenario import own
-from sim.scenario.model import DURATION_NS, Point, Scenario, validate, with_values
+from sim.scenario.model import DURATION_NS, Point, Scenario, checked_points, validate
 from sim.scenario.naming import own_name
 from sim.scenario.settle import Settler, settled
-from sim.scenario.sweep import MAX_POINTS, values_at
+from sim.scenario.sweep import MAX_POINTS
 from sim.settings.document import (
     MAX_CHARACTERS,
     REFUSED,
@@ -278,35 +278,35 @@ def _sweep_errors(root: YamlNode, scenario: Scenario) -> list[ScenarioError]:
         return [place.error("sweep.zip: all lists must have the same length")]
     if sweep.size > MAX_POINTS:
         return [place.error(f"sweep: {sweep.size} points; at most {MAX_POINTS}")]
-    errors: list[ScenarioError] = []
-    said: set[tuple[Path, SourcePlace]] = set()
-    for index, ranks in enumerate(sweep.indices()):
+    try:
+        _, wrong = checked_points(scenario)
+    except QuantityError as error:
+        return [place.error(f"sweep: {error}")]
+    axes, ranks = [("sweep", kind, path) for path, _ in sweep.axes], list(sweep.indices())
+    mistakes: dict[tuple[SourcePlace, Path, str], list[tuple[int, str]]] = {}
+    for index, paths, findings in wrong:
         # The values of a range are drawn: all of them stand where its two ends do.
-        nodes: list[tuple[str | int, ...]] = [
-            ("sweep", kind, path) if kind == "sobol" else ("sweep", kind, path, rank)
-            for (path, _), rank in zip(sweep.axes, ranks, strict=True)
-        ]
-        try:
-            plain, paths = with_values(scenario, values_at(sweep, ranks))
-        except QuantityError as error:
-            return [place.error(f"sweep: {error}")]
-        _, findings = validate(plain)
+        pairs = zip(axes, ranks[index], strict=True)
+        nodes: list[Path] = [axis if kind == "sobol" else (*axis, rank) for axis, rank in pairs]
         for path, message in findings:
             where = _swept_place(root, path, paths, nodes) or place
-            if kind == "sobol":
-                # Hundreds of points have one range: the first that is wrong tells.
-                if (path, where) in said:
-                    continue
-                said.add((path, where))
-            name = ".".join(str(step) for step in path)
-            errors.append(where.error(f"point {index}: {name}: {message}"))
+            same = "" if kind == "sobol" else message
+            mistakes.setdefault((where, path, same), []).append((index, message))
+    errors = []
+    for (where, path, _), [(index, message), *others] in mistakes.items():
+        more = f" and {len(others):,} more" if others else ""
+        errors.append(where.error(f"point {index}{more}: {'.'.join(map(str, path))}: {message}"))
     return errors
 
 
 def _swept_place(
-    root: YamlNode, path: Path, paths: list[Path], nodes: list[Any]
+    root: YamlNode, path: Path, paths: list[Path], nodes: list[Path]
 ) -> SourcePlace | None:
+    """Return the place in a sweep of a finding at `path`; `nodes`: where the point's values are."""
     for swept, node in zip(paths, nodes, strict=True):
+        if path and isinstance(path[-1], Key) and swept[: len(path)] == path:
+            # The name of the setting is wrong, whatever its value.
+            return _place(root, (*node[:2], Key(node[2])))
         if path[: len(swept)] == swept:
             return _place(root, (*node, *path[len(swept) :]))
     for swept, node in zip(paths, nodes, strict=True):

@@ -9,7 +9,7 @@ import hashlib
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass, fields, replace
-from typing import Annotated, Any, Literal
+from typing import Annotated, Any, Literal, NamedTuple, TypeAlias
 
 from sim.attacks.kinds import Attack
 from sim.faults.kinds import AnyFault
@@ -41,7 +41,7 @@ from sim.world.cloud.settings import Clouds
 from sim.world.compliance.settings import Compliance
 from sim.world.crypto.schemes import Scheme
 
-__all__ = ["Network", "Point", "Scenario", "validate", "with_values"]
+__all__ = ["Network", "Point", "Scenario", "checked_points", "validate"]
 
 DURATION_NS = 60_000_000_000
 
@@ -149,9 +149,8 @@ class Scenario:
 
     def plain_points(self) -> list[dict[str, Any]]:
         """Return the plain YAML values of each point, unchecked."""
-        sweep = self.sweep
-        varied = [{}] if sweep is None else [values_at(sweep, ranks) for ranks in sweep.indices()]
-        return [with_values(self, values)[0] for values in varied]
+        base = to_plain(replace(self, sweep=None))
+        return [_changed(base, values)[0] for values in _values_by_point(self)]
 
     def points(self) -> tuple[Point, ...]:
         """Return one scenario for each point of the sweep, or this one if there is no sweep.
@@ -160,16 +159,10 @@ class Scenario:
         """
         if self.sweep is None:
             return (Point(0, (), self),)
-        found = []
-        for index, ranks in enumerate(self.sweep.indices()):
-            values = values_at(self.sweep, ranks)
-            plain, _ = with_values(self, values)
-            scenario, findings = validate(plain)
-            if scenario is None:
-                raise ValueError(f"point {index}: {findings}")
-            settings = tuple((path, value_text(value)) for path, value in values.items())
-            found.append(Point(index, settings, scenario))
-        return tuple(found)
+        points, wrong = checked_points(self)
+        if wrong:
+            raise ValueError(f"point {wrong[0].point}: {wrong[0].findings}")
+        return points
 
 
 @dataclass(frozen=True, slots=True)
@@ -181,18 +174,71 @@ class Point:
     scenario: Scenario
 
 
-def with_values(scenario: Scenario, values: Mapping[str, Any]) -> tuple[dict[str, Any], list[Path]]:
-    """Return the plain values of a scenario without its sweep, changed at some paths, and these.
+class WrongPoint(NamedTuple):
+    """A point of a sweep that is not valid. `paths`: those of the settings that vary."""
 
-    Raise QuantityError if a path leads nowhere.
+    point: int
+    paths: list[Path]
+    findings: list[Finding]
+
+
+_Checked: TypeAlias = tuple[tuple[Point, ...], list[WrongPoint]]
+_LAST_CHECKED: list[tuple[Scenario, _Checked]] = []
+"""The sweep that was checked last: one command asks for the same points many times."""
+
+
+def checked_points(scenario: Scenario) -> _Checked:
+    """Return the valid points of a sweep, and the others with what is wrong with them.
+
+    Only the sections that the sweep varies are read again; the rules between sections run for every
+    point. Raise QuantityError if the path of a setting leads nowhere.
     """
-    plain = to_plain(replace(scenario, sweep=None))
-    return plain, [set_path(plain, path, value) for path, value in values.items()]
+    for known, checked in _LAST_CHECKED:
+        if known is scenario:
+            return checked
+    assert scenario.sweep is not None
+    rest, points, wrong = replace(scenario, sweep=None), [], []
+    varied = {path.partition(".")[0] for path, _ in scenario.sweep.axes}
+    base = {key: section for key, section in to_plain(rest).items() if key in varied}
+    for index, values in enumerate(_values_by_point(scenario)):
+        plain, paths = _changed(base, values)
+        valid, findings = validate(plain, rest)
+        if valid is None:
+            wrong.append(WrongPoint(index, paths, findings))
+        else:
+            texts = tuple((path, value_text(value)) for path, value in values.items())
+            points.append(Point(index, texts, valid))
+    checked = tuple(points), wrong
+    _LAST_CHECKED[:] = [(scenario, checked)]
+    return checked
 
 
-def validate(plain: Mapping[str, Any]) -> tuple[Scenario | None, list[Finding]]:
-    """Return the scenario of plain YAML values, or None and everything that is wrong with them."""
-    valid, findings = read_fields(Scenario, plain)
+def _values_by_point(scenario: Scenario) -> list[dict[str, Any]]:
+    sweep = scenario.sweep
+    return [{}] if sweep is None else [values_at(sweep, ranks) for ranks in sweep.indices()]
+
+
+def _changed(base: dict[str, Any], values: Mapping[str, Any]) -> tuple[dict[str, Any], list[Path]]:
+    """Return a copy of plain values that is changed at some paths, and these paths."""
+    plain = _copied(base)
+    return plain, [set_path(plain, path, _copied(value)) for path, value in values.items()]
+
+
+def _copied(plain: Any) -> Any:
+    """Copy the maps and lists of plain values; several times as fast as `copy.deepcopy`."""
+    if isinstance(plain, dict):
+        return {key: _copied(value) for key, value in plain.items()}
+    return [_copied(item) for item in plain] if isinstance(plain, list) else plain
+
+
+def validate(
+    plain: Mapping[str, Any], rest: Scenario | None = None
+) -> tuple[Scenario | None, list[Finding]]:
+    """Return the scenario of plain YAML values, or None and everything that is wrong with them.
+
+    `rest`: a scenario that supplies the sections that `plain` lacks.
+    """
+    valid, findings = read_fields(Scenario, plain, rest)
     whole = dict(valid)
     if valid.get("shortened_from") and "duration" in valid:
         whole["duration"] = max(valid["duration"], valid["shortened_from"])

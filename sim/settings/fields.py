@@ -44,6 +44,7 @@ RENAMED = {
 """Fields whose YAML key is a Python keyword or a method name."""
 
 
+@cache
 def yaml_key(name: str) -> str:
     """Return the YAML key of the dataclass field `name`."""
     for suffix in UNIT_SUFFIXES:

@@ -42,8 +42,13 @@ def _reader(kind: Any, key: str) -> Any:
     return TypeAdapter(members_of(kind)[key])
 
 
-def read_fields(kind: Any, plain: Mapping[str, Any]) -> tuple[dict[str, Any], list[Finding]]:
-    """Return the valid values of a class of settings by key, and what is wrong with the others."""
+def read_fields(
+    kind: Any, plain: Mapping[str, Any], rest: Any = None
+) -> tuple[dict[str, Any], list[Finding]]:
+    """Return the valid values of a class of settings by key, and what is wrong with the others.
+
+    `rest`: an instance that supplies the keys that `plain` lacks, in place of the defaults.
+    """
     from pydantic import ValidationError
 
     plain = _completed(plain, kind)
@@ -57,6 +62,8 @@ def read_fields(kind: Any, plain: Mapping[str, Any]) -> tuple[dict[str, Any], li
             except ValidationError as errors:
                 for error in errors.errors():
                     findings += _in_words(kind, (key, *error["loc"]), error)
+        elif rest is not None:
+            valid[key] = getattr(rest, item.name)
         elif item.default is not dataclasses.MISSING:
             valid[key] = item.default
         else:
@@ -71,13 +78,21 @@ def _completed(plain: Mapping[str, Any], kind: Any) -> dict[str, Any]:
     the default of any batch.
     """
     completed = dict(plain)
-    for item in dataclasses.fields(kind):
-        key = yaml_key(item.name)
-        inner, given = without_none(members_of(kind)[key]), completed.get(key)
-        if is_settings(inner) and isinstance(given, Mapping):
-            default = to_plain(item.default) if is_settings(type(item.default)) else {}
+    for key, (inner, default) in _inner_settings(kind).items():
+        if isinstance(given := completed.get(key), Mapping):
             completed[key] = _completed({**default, **given}, inner)
     return completed
+
+
+@cache
+def _inner_settings(kind: Any) -> dict[str, tuple[Any, dict[str, Any]]]:
+    """Return the class and the plain default of each field of `kind` that holds settings."""
+    found = {}
+    for item in dataclasses.fields(kind):
+        key = yaml_key(item.name)
+        if is_settings(inner := without_none(members_of(kind)[key])):
+            found[key] = inner, to_plain(item.default) if is_settings(type(item.default)) else {}
+    return found
 
 
 def _in_words(kind: Any, location: tuple[str | int, ...], error: Any) -> list[Finding]:

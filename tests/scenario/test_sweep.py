@@ -6,6 +6,7 @@ from collections.abc import Callable
 
 import pytest
 
+from sim.scenario import model
 from sim.scenario.model import Scenario
 
 Load = Callable[..., Scenario]
@@ -89,7 +90,7 @@ def test_a_sobol_sweep_is_saltellis_design(loaded: Load, minimal: str) -> None:
             "{grid: {consensus.timer_base: [1 s, 5]}}",
             "9:44: point 1: consensus.timer_base: 5 is a bare number",
         ),
-        ("{grid: {consensus.timr: [1 s]}}", "9:33: point 0: consensus.timr: `consensus`"),
+        ("{grid: {consensus.timr: [1 s]}}", "9:16: point 0: consensus.timr: `consensus`"),
         ("{grid: {title.x: [1]}}", "9:16: sweep.grid.title.x: a sweep cannot vary `title.x`"),
         ("{grid: {seed: [1, 2]}}", "9:16: sweep.grid.seed: a sweep cannot vary `seed`"),
         ("{grid: {expect.5.safety: [held]}}", "9:9: sweep: `expect.5.safety` leads nowhere"),
@@ -99,7 +100,7 @@ def test_a_sobol_sweep_is_saltellis_design(loaded: Load, minimal: str) -> None:
         ("{grd: {}}", "9:1: sweep: expected a sweep: one of `grid`, `zip`, `sobol`"),
         (
             "{sobol: {consensus.timr: [1 s, 2 s]}, base: 2}",
-            "9:33: point 0: consensus.timr: `consensus`",
+            "9:17: point 0 and 5 more: consensus.timr: `consensus`",
         ),
         (
             "{base: 4, sobol: {validators.count: [2, 3]}}",
@@ -125,6 +126,23 @@ def test_mistakes_stand_at_their_values(
     found = found.replace("`consensus`", "`timr` is not known here; did you mean `timer_max`?")
     assert any(found in error for error in errors), errors
     assert len(errors) <= 2, errors
+
+
+def test_a_mistake_that_many_points_share_is_reported_once(errors_of, minimal) -> None:
+    axes = "consensus.timr: [1 s, 2 s, 3 s], consensus.epoch_blocks: [10, 11, ten, 13]"
+    typo, value = errors_of(minimal + f"sweep: {{grid: {{{axes}}}}}\n")
+    assert typo.startswith("9:16: point 0 and 11 more: consensus.timr: `timr` is not known here")
+    assert value.startswith("9:82: point 2 and 2 more: consensus.epoch_blocks:")
+
+
+def test_points_are_validated_once_and_equal_their_own_files(loaded, minimal, monkeypatch) -> None:
+    calls, validate = [], model.validate
+    monkeypatch.setattr(model, "validate", lambda *given: calls.append(given) or validate(*given))
+    axes = "consensus.epoch_blocks: [10, 11, 12], quorum: [{initial_level: 1}, {}]"
+    scenario = loaded(minimal + f"sweep: {{grid: {{{axes}}}}}\n")
+    points = [point.scenario for point in (*scenario.points(), *scenario.points())]
+    assert len(calls) == 6
+    assert points[:6] == [validate(plain)[0] for plain in scenario.plain_points()]
 
 
 def test_the_number_of_points_is_bounded(errors_of: Errors, minimal: str) -> None:

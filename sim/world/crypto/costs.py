@@ -94,6 +94,7 @@ class CostModel:
         return -(-size_bytes * self.decode_ns_per_kib // KIB)
 
 
+@cache
 def known_costs() -> Mapping[str, CostModel]:
     """Return the committed cost models by suite name."""
     path = resources.files("sim.world.crypto") / "data" / "costs.json"

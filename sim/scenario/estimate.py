@@ -19,7 +19,7 @@ from sim.scenario import protocols
 from sim.scenario.model import Scenario
 from sim.scenario.offered import mean_rate_per_s, offered, online_share
 from sim.scenario.sections import Star
-from sim.world.agents.directory_settings import OneHop
+from sim.world.agents.directory_settings import AgentNodes, OneHop
 from sim.world.crypto import schemes
 from sim.world.crypto.costs import load_costs
 from sim.world.memory import machine_memory_bytes
@@ -81,10 +81,17 @@ _INTERPRETED = 2.2
 _AGENTS_SECOND_S, _AGENT_S, _OFFERED_S, _DHT_OFFERED_S = 0.02, 1e-6, 0.5e-6, 3e-6
 _PAIR_BYTES, _COPY_BYTES, _BLOCK_BYTES = 75, 300, 1_000
 """Of a pair of validators, of a message under way, of a block that one validator keeps."""
-_KERNELS_BYTES, _AGENT_BYTES, _RATE_BYTES = 150 << 20, 150, 2_000
-"""Of the agents' machine code, of an agent with its tables, of one message a second."""
+_KERNELS_BYTES, _AGENT_BYTES, _RATE_BYTES = 215 << 20, 80, 100
+"""Of the agents' machine code, of an agent with its tables, and of one request per second. Fitted
+to runs of 100,000 to 10 million agents, from 3 s to an hour."""
+_NODE_BYTES = 150
+"""Of an agent that is a node of the DHT."""
+_ROWS_BYTES, _REQUEST_ROWS_BYTES = 100 << 20, 10
+"""Of the recorder's buffers when they are full, and what one request adds to them until then."""
 _STORED_BYTES = 48
 _NS = 1e9
+_FAR_ABOVE = 1.5
+_TIMES, _SIZES = {"s": 1, "min": 60, "h": 3_600, "d": 86_400}, {"MiB": 2**20, "GiB": 2**30}
 
 
 class Estimate(typing.NamedTuple):
@@ -156,11 +163,29 @@ def estimate(scenario: Scenario) -> Estimate:
         each_s = _OFFERED_S if isinstance(agents.directory.routing, OneHop) else _DHT_OFFERED_S
         cpu_s += seconds * _AGENTS_SECOND_S + agents.count * _AGENT_S + sent * each_s
         memory += _KERNELS_BYTES + agents.count * _AGENT_BYTES + sent / seconds * _RATE_BYTES
+        memory += min(_ROWS_BYTES, sent * _REQUEST_ROWS_BYTES)
+        if isinstance(getattr(agents.directory.routing, "nodes", None), AgentNodes):
+            memory += agents.count * _NODE_BYTES
         kept_s = min(seconds, agents.store.ttl_ns / _NS or seconds)
         each = load.get("messages", 0) / agents.count * kept_s / seconds
         away = agents.count * (1 - online_share(agents))
         memory += away * min(each, agents.store.messages_per_agent) * _STORED_BYTES
     return Estimate(_RUN_S + seconds * _SECOND_S + cpu_s, memory)
+
+
+def memory_excess(scenario: Scenario, available_bytes: int) -> str | None:
+    """Return why a run will probably not fit into `available_bytes`; None if it may.
+
+    The estimate can be off by a third, so only one far above the machine's memory counts.
+    """
+    needed = max(estimate(point.scenario).memory_bytes for point in scenario.points())
+    if needed <= _FAR_ABOVE * available_bytes:
+        return None
+    fewer = "validators" if scenario.agents is None else "agents, requests or validators"
+    return (
+        f"this run needs roughly {_rough(needed, _SIZES)} of memory, and this machine has "
+        f"{_rough(available_bytes, _SIZES)}: simulate fewer {fewer}, or use a larger machine"
+    )
 
 
 def estimate_text(scenario: Scenario) -> str:
@@ -169,11 +194,10 @@ def estimate_text(scenario: Scenario) -> str:
     each = [estimate(point) for point in points]
     cpu_s = max(1, sum(one.cpu_s for one in each) * scenario.replicates)
     memory, available = max(one.memory_bytes for one in each), machine_memory_bytes()
-    times, sizes = {"s": 1, "min": 60, "h": 3_600, "d": 86_400}, {"MiB": 2**20, "GiB": 2**30}
-    over = f" (this machine has only {_rough(available, sizes)})" if memory > available else ""
+    over = f" (this machine has only {_rough(available, _SIZES)})" if memory > available else ""
     suites = dict.fromkeys(map(_signer, points))
     return (
-        f"roughly {_rough(cpu_s, times)} of CPU and {_rough(memory, sizes)}{over}, "
+        f"roughly {_rough(cpu_s, _TIMES)} of CPU and {_rough(memory, _SIZES)}{over}, "
         f"signature costs of {' and '.join(suites)}"
     )
 

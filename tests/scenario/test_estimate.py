@@ -63,6 +63,23 @@ def test_runs_that_were_measured_with_compiled_validators(
     assert found.memory_bytes / 2**20 == pytest.approx(mib, rel=0.2)
 
 
+@pytest.mark.parametrize(
+    ("name", "settings", "mib"),
+    [
+        ("million_agents", [], 690),
+        ("million_agents", ["duration=1 h"], 1_142),
+        ("million_agents", ["duration=3 s", "agents.count=100000"], 390),
+        ("million_agents", ["duration=3 s", "agents.count=3000000"], 758),
+        ("million_agents", ["duration=3 s", "agents.count=10000000"], 1_273),
+        ("million_agents", ["duration=3 s", "agents.workload.messages.arrivals.rate=2.2/s"], 651),
+        ("million_agents_dht", [], 839),
+    ],
+)
+def test_memory_of_runs_with_agents_that_were_measured(name, settings, mib) -> None:
+    found = estimate(load_scenario(find(name), settings))
+    assert found.memory_bytes / 2**20 == pytest.approx(mib, rel=0.15)
+
+
 def test_what_is_large_or_long_is_said(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("sim.scenario.estimate.machine_memory_bytes", lambda: 4 << 30)
     for setting, words in (

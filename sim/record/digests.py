@@ -105,6 +105,8 @@ class TableHash:
         self._hashes = {c.name: hashlib.sha256() for c in self._columns}
         self._runs: dict[str, tuple[str, int]] = {}
         self._rows = 0
+        self._words = {c.name: len(c.values) - c.added for c in self._columns}
+        """How much of each enumeration is hashed: a word added later counts only once it occurs."""
 
     def update(self, piece: pl.DataFrame) -> None:
         """Add rows; pieces must continue the canonical order."""
@@ -115,6 +117,9 @@ class TableHash:
                 self._update_runs(column.name, values)
             else:
                 self._hashes[column.name].update(_bytes(column, values))
+            if column.added:
+                used = int(values.to_physical().to_numpy().max(initial=0)) + 1
+                self._words[column.name] = max(self._words[column.name], used)
 
     def _update_runs(self, name: str, words: pl.Series) -> None:
         """Hash words as runs, which sorted tables are full of; the last one stays open."""
@@ -133,7 +138,8 @@ class TableHash:
         for name, (word, length) in self._runs.items():
             self._hashes[name].update(_run_bytes(word, length))
         content = tuple(
-            (c.name, c.dtype, c.values, self._hashes[c.name].digest()) for c in self._columns
+            (c.name, c.dtype, c.values[: self._words[c.name]], self._hashes[c.name].digest())
+            for c in self._columns
         )
         return TableDigest(self._rows, digest("table", self._table.name, self._rows, content).hex())
 

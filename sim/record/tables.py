@@ -31,6 +31,8 @@ class Column:
     merge: str = "key"
     wall: bool = False
     """Measured on the machine that ran: never part of a digest."""
+    added: int = 0
+    """How many of the last `values` were added after the column was released."""
 
     @property
     def storage(self) -> Any:
@@ -85,7 +87,8 @@ def _column(name: str, stated: list[str]) -> Column:
         case "int" | "uint" | "id":
             return Column(name, kind, meaning)
         case "enum":
-            return Column(name, kind, meaning, values=tuple(words.split()))
+            first, added = (part.split() for part in words.partition("+")[::2])
+            return Column(name, kind, meaning, values=(*first, *added), added=len(added))
         case "label":
             return Column(name, kind, meaning, vocabulary=words)
         case "sum" | "min" | "max":

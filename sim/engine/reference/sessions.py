@@ -13,6 +13,7 @@ from sim.world.agents.changes import Disconnect
 from sim.world.agents.draws import scaled
 from sim.world.agents.kinds import GRID_NS, PPM
 from sim.world.agents.population import session_tables
+from sim.world.agents.tables import RELEASED
 from sim.world.chance import mix
 
 if TYPE_CHECKING:
@@ -54,10 +55,11 @@ class SessionsReference:
     def _returned(self, agent: int) -> None:
         """Release what is stored for an agent that came back, and renew its lease."""
         now, ttl = self.env.now, self.p.store.ttl_ns
-        for _, _, stored_ns, event in self.plane.stored.pop(agent, []):
+        for stored, _, stored_ns, event in self.plane.stored.pop(agent, []):
             if ttl and now - stored_ns > ttl:
                 event.fail(Lost(kinds.EXPIRED))
             else:
+                self.plane.ledgers.count(stored, now, RELEASED)
                 event.succeed()
         sessions = self.p.sessions
         if sessions and sessions.renew_within_ns:

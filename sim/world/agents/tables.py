@@ -11,8 +11,8 @@ from typing import NamedTuple
 from sim.world.chance import I64
 from sim.world.latency_buckets import SUB_BITS, bucket_of
 
-OUTCOMES = ("offered", "delivered", "stored", "retried", "dropped")
-OFFERED, DELIVERED, STORED, RETRIED, DROPPED = range(len(OUTCOMES))
+OUTCOMES = ("offered", "delivered", "stored", "retried", "dropped", "released")
+OFFERED, DELIVERED, STORED, RETRIED, DROPPED, RELEASED = range(len(OUTCOMES))
 
 REGIONS = ("source_region", "destination_region")
 TRAFFIC = ("second", "kind", *REGIONS, "outcome", "reason", "messages", "bytes")

@@ -36,8 +36,9 @@ from sim.world.agents.tables import Counters, Drained
 from sim.world.chance import I64
 
 _REASONS = np.arange(1, len(REASONS) + 1)
-_OUTCOME = np.repeat(np.arange(len(tables.OUTCOMES)), [1, 1, 1, len(REASONS), len(REASONS)])
-_REASON = np.concatenate(([0, 0, 0], _REASONS, _REASONS))
+_COLUMNS = ("offered", "delivered", "stored", "released", "retried", "dropped")
+_OUTCOME = np.repeat([*map(tables.OUTCOMES.index, _COLUMNS)], [1] * 4 + [len(REASONS)] * 2)
+_REASON = np.concatenate(([0, 0, 0, 0], _REASONS, _REASONS))
 """By column of `TrafficCounts.traffic`."""
 
 

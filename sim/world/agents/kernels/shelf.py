@@ -66,6 +66,7 @@ def release(plane: Any, index: int, t: int) -> None:
         if expired:
             lose(plane, slot, t, kinds.EXPIRED)
         else:
+            count_message(plane, plane.messages.row[slot], state.RELEASED_COLUMN)
             due = t + constants.release_delay_ns
             schedule(plane.pending, state.EGRESS, due, slot, kept.station, 0)
 

@@ -60,6 +60,9 @@ app = typer.Typer()
 
 ROWS = 40
 """Points that a table shows; the datasets have all."""
+ENDINGS = {"died": "died", "interrupted": "was interrupted", "failed": "did not finish"}
+"""By the state of a run that is not complete: the end of a sentence that begins with "the run"."""
+TROUBLE_STYLES = {"forked": "red", "halted": "red", "stalled": "yellow", "overloaded": "yellow"}
 HASH_SEED = "4211"
 """PYTHONHASHSEED of a run that verifies another: fixed, and unlike the usual random or zero one."""
 
@@ -183,14 +186,16 @@ def _supervise(
         print_error(own.partition("AuthorError: ")[2])
         screen.out(outcome.path)
         return USAGE
-    if len(outcome.results) == 1:
+    if _is_single(run):
         _print_stored_headlines(screen, run)
+    else:
+        _print_study_troubles(screen, run)
     print_verdict(screen, outcome)
     if not _is_single(run):
         screen.out(supervision_line(run.summary["supervision"]), style="dim")
         _print_points(screen, run, (), 0.95)
     if "error" in run.manifest:
-        screen.out(f"failed: {run.manifest['error']}")
+        screen.out(f"not finished: {run.manifest['error']}")
     _print_end(screen, outcome)
     return outcome.exit_code
 
@@ -220,12 +225,23 @@ def print_banner(screen: Console, scenario: Scenario) -> None:
 def _print_headlines(
     screen: Console, run: Run, scenario: Scenario, result: ReplicateResult
 ) -> None:
-    """Print throughput, latency and the busiest station of a replicate, and what went wrong."""
+    """Print what went wrong in a replicate, then its throughput, outcomes and latency."""
     from sim.study.headlines import headlines
 
-    for what, text in headlines(run, scenario, result):
-        style = "yellow" if what in ("halted", "overloaded") else None
-        print_hanging(screen, f"{what:<13}", text, style)
+    _print_labelled(screen, headlines(run, scenario, result))
+
+
+def _print_study_troubles(screen: Console, run: Run) -> None:
+    """Print in how many runs of a study the chain forked, halted, stalled or was overloaded."""
+    from sim.study.headlines import study_headlines
+
+    if (scenario := _stored_scenario(run)) is not None:
+        _print_labelled(screen, study_headlines(run, scenario))
+
+
+def _print_labelled(screen: Console, lines: Sequence[tuple[str, str]]) -> None:
+    for label, text in lines:
+        print_hanging(screen, f"{label:<14}", text, TROUBLE_STYLES.get(label))
 
 
 def print_verdict(screen: Console, outcome: RunOutcome) -> None:
@@ -233,7 +249,6 @@ def print_verdict(screen: Console, outcome: RunOutcome) -> None:
     from sim.monitor.verdict import tally
 
     verdict = outcome.verdict
-    word = verdict.outcome if outcome.state == "complete" else outcome.state
     shown = list(verdict.lines)
     if verdict.points and len(shown) > ROWS:
         shown = [line for line in shown if line.outcome == verdict.outcome][:ROWS]
@@ -251,7 +266,8 @@ def print_verdict(screen: Console, outcome: RunOutcome) -> None:
         screen.out(f"{plural(left, 'more line')} in summary.json", style="dim")
     if verdict.points:
         screen.out(f"points: {tally([each.outcome for each in verdict.points])}; the worst decides")
-    screen.out(f"verdict: {word}", style=f"bold {COLOURS.get(word, 'magenta')}")
+    ending = "" if outcome.state == "complete" else f" (the run {ENDINGS[outcome.state]})"
+    screen.out(f"verdict: {verdict.outcome}{ending}", style=f"bold {COLOURS[verdict.outcome]}")
     peak_bytes = max((result.peak_memory_bytes for result in outcome.results), default=0)
     taken = join(
         f"{outcome.wall_ns / 1e9:.1f} s wall clock",
@@ -332,6 +348,8 @@ def _show_run(path: Path, metrics: Sequence[str], confidence: float) -> None:
         screen.out(run.manifest["error"])
     if saved := len(list(run.path.glob("checkpoints/*/world"))):
         screen.out(f"{plural(saved, 'checkpoint')} to go on from")
+    if not _is_single(run):
+        _print_study_troubles(screen, run)
     if len(run.settings) == 1:
         _print_stored_headlines(screen, run)
     _print_points(screen, run, metrics, confidence)
@@ -345,20 +363,26 @@ def _show_run(path: Path, metrics: Sequence[str], confidence: float) -> None:
         _print_indices(screen, study, confidence)
 
 
-def _print_stored_headlines(screen: Console, run: Run) -> None:
-    """Print the headlines of a run's first replicate, if it is whole and can be read."""
+def _stored_scenario(run: Run) -> Scenario | None:
+    """Return the scenario of a run; None if it is of a version that this one cannot read."""
     from sim.scenario.load import load_scenario
     from sim.settings.errors import ScenarioErrors
+
+    try:
+        return load_scenario(run.path / "scenario.yaml")
+    except (ScenarioErrors, OSError):
+        return None
+
+
+def _print_stored_headlines(screen: Console, run: Run) -> None:
+    """Print the headlines of a run's first replicate, if it is whole and can be read."""
     from sim.study.overview import results_of
 
     stored = results_of(run).by_place.get((0, 0))
-    if stored is None:
-        return
-    try:
-        scenario = load_scenario(run.path / "scenario.yaml")
-    except (ScenarioErrors, OSError):  # of another version: its points are all that can be read
-        return
-    _print_headlines(screen, run, scenario, stored.result)
+    if stored is not None and (scenario := _stored_scenario(run)) is not None:
+        if not _is_single(run):
+            screen.out("replicate 0:", style="dim")
+        _print_headlines(screen, run, scenario, stored.result)
 
 
 def _print_directory(screen: Console, run: Run) -> None:
@@ -399,21 +423,16 @@ def _print_points(screen: Console, run: Run, metrics: Sequence[str], confidence:
         _print_point_table(screen, rows, [metric.name for metric in chosen], confidence, results)
     for (point, number), why in sorted(results.damaged.items()):
         screen.out(f"point {point}, replicate {number} is left out: {why}")
-    ended = {"died": "died", "interrupted": "was interrupted", "failed": "failed"}.get(run.state)
-    if ended is not None:
+    if ended := ENDINGS.get(run.state):
         screen.out(f"the run {ended}; {command_line('resume', run.path)} runs what is missing")
 
 
 def _default_metrics(run: Run) -> Sequence[str]:
     """Return the metrics that the scenario names, or the headlines."""
-    from sim.scenario.load import load_scenario
-    from sim.settings.errors import ScenarioErrors
     from sim.study.overview import HEADLINES, metrics_asked
 
-    try:
-        return metrics_asked(load_scenario(run.path / "scenario.yaml"))[:4]
-    except (ScenarioErrors, OSError):  # of another version: its results can be read all the same
-        return HEADLINES
+    scenario = _stored_scenario(run)
+    return HEADLINES if scenario is None else metrics_asked(scenario)[:4]
 
 
 def settings_cell(settings: Sequence[tuple[str, str]]) -> Text:

@@ -6,6 +6,7 @@ import codecs
 import errno
 import io
 import os
+import re
 import sys
 from collections.abc import Iterable
 from math import floor, log10
@@ -24,6 +25,7 @@ WIDEST = 110
 """Lines longer than this are hard to read, whatever the terminal is."""
 COLOURS = {"met": "green", "missed": "yellow", "violated": "red", "inconclusive": "magenta"}
 COLOURS["not tested"] = "cyan"
+_BEFORE_UNIT = re.compile(r"(?<=\d) (?=%|(?:[num]?s|min|h)\b)")
 _SCALES = {
     "ns": ((1e9, "s"), (1e6, "ms"), (1e3, "us"), (1, "ns")),
     "ppm": ((1e4, "%"),),
@@ -46,7 +48,11 @@ def console() -> Console:
 def print_hanging(screen: Console, label: str, text: str, style: str | None = None) -> None:
     """Print lines of text beside a label, wrapped to the screen."""
     width = max(20, screen.width - len(label))
-    lines = [part for line in text.splitlines() for part in wrap(line, width)]
+    # A no-break space keeps a number on one line with its unit.
+    glued = _BEFORE_UNIT.sub("\N{NO-BREAK SPACE}", text).splitlines()
+    lines = [
+        part.replace("\N{NO-BREAK SPACE}", " ") for line in glued for part in wrap(line, width)
+    ]
     screen.out(label + f"\n{' ' * len(label)}".join(lines), style=style)
 
 

@@ -54,9 +54,15 @@ SAFETY = CONFLICT | {"conflict_noticed", "vote_safety"}
 """What `safety: held` asks to hold. However many are dishonest, no honest one may break the rules
 of voting, and no monitor may miss a conflict: `safety: violated` does not ask for that."""
 
-_ACHIEVED = ("_committed", "_delivered", "_share", "_success", "epochs")
+_ACHIEVED = (
+    *("_committed", "_delivered", "_served", "_success", "epochs"),
+    *("commit_share", "delivery_share", "signing_weight"),
+)
 """Endings of the metrics that a fault lowers; it raises the others, if anything."""
-_AT_THE_END = ("_last", "_pending", "_open", "_unseen", "_unused", "_left", "_incomplete", "_since")
+_AT_THE_END = (
+    *("_last", "_pending", "_open", "_unseen", "_unused", "_left", "_incomplete", "_since"),
+    *("_waiting", "_held", "_expiring", "_weight"),
+)
 """Endings of the metrics that describe the end of a run: they may fall as it goes on."""
 
 
@@ -147,7 +153,7 @@ def judge(
                 lines.append(_safety(check, violations, complete))
             case Liveness():
                 expected.add(LivenessMonitor.name)
-                lines.append(_liveness(check, violations, complete))
+                lines.append(_liveness(check, violations, complete, _halt(metrics)))
             case Level():
                 lines.append(_level(check, levels, complete))
             case CountCheck() | DurationCheck() | SizeCheck() | ShareCheck():
@@ -178,10 +184,11 @@ def _why_untested(
         return f"without {first}" + (f" and {len(more)} more" if more else "")
     if not isinstance(check, Liveness):
         return "the run was shortened" if coverage.shortened and outcome != "met" else ""
-    halted = metrics.get("halted_since_ns") is not None
+    signing, quorum = (metrics.get(f"{name}_weight_ppm") or 0 for name in ("signing", "quorum"))
+    stopped = metrics.get("stalled_since_ns") is not None or signing < quorum
     waits = {
         "the last heal": coverage.open_heal_ns,
-        "the last fault began": coverage.struck_ns if halted else None,
+        "the last fault began": coverage.struck_ns if stopped else None,
         "the bound's start": check.liveness.after_ns or 0,
     }
     for what, since_ns in waits.items():
@@ -204,6 +211,8 @@ def _stands(check: Any, outcome: str, metrics: Mapping[str, int | None], shorten
         return shortened and _bounds(check, metrics, complete=False).outcome == "met"
     if outcome != "missed":
         return False
+    if check.metric == "longest_commit_gap" and _halt(metrics):
+        return True
     low = (metrics[summary_name(check)] or 0) < (bounds(check)[0] or 0)
     if check.metric.endswith(_ACHIEVED):
         return low and not shortened
@@ -229,7 +238,17 @@ def _safety(check: Safety, violations: Sequence[Violation], complete: bool) -> V
     return VerdictLine(words, "missed" if complete else "inconclusive", "no two final histories")
 
 
-def _liveness(check: Liveness, violations: Sequence[Violation], complete: bool) -> VerdictLine:
+def _halt(metrics: Mapping[str, int | None]) -> str:
+    """Return the words that say that the chain has halted; nothing if it has not."""
+    since_ns = metrics.get("halted_since_ns")
+    if since_ns is None:
+        return ""
+    return f"the chain halted at {DURATION.approximate(since_ns, 3)} and cannot commit again"
+
+
+def _liveness(
+    check: Liveness, violations: Sequence[Violation], complete: bool, halt: str
+) -> VerdictLine:
     within_ns, after_ns = check.liveness.commit_within_ns, check.liveness.after_ns or 0
     words = f"a commit within {DURATION.format(within_ns)}"
     if after_ns:
@@ -239,7 +258,11 @@ def _liveness(check: Liveness, violations: Sequence[Violation], complete: bool) 
         if each.monitor == LivenessMonitor.name and ours and each.window_from_ns >= after_ns:
             # A chain that waited for a heal, and no longer than its bound after it, is not broken.
             back = "healed_ns" in each.proof and each.time_ns - each.proof["healed_ns"] <= within_ns
+            if halt:
+                return VerdictLine(words, "violated", f"{halt}; {each}")
             return VerdictLine(words, "missed" if back else "violated", str(each))
+    if halt:
+        return VerdictLine(words, "violated", halt)
     if complete:
         return VerdictLine(words, "met", "never longer")
     return VerdictLine(words, "inconclusive", "never longer so far")
@@ -281,8 +304,13 @@ def _bounds(check: MetricCheck, metrics: Mapping[str, int | None], complete: boo
     found = "> " * isinstance(value, AtLeast) + _text(check, value, digits=6)
     low = at_least is not None and value < at_least
     high = at_most is not None and value > at_most
+    halt = _halt(metrics)
+    if halt and name == "longest_commit_gap_ns":
+        # The last gap of a halted chain never ends: it is above any bound.
+        return VerdictLine(words, "met" if at_most is None else "missed", f"> {found}: {halt}")
     # A chain that goes on always has blocks under way, and one of them may be its slowest.
-    goes_on = name.startswith("block_latency") and metrics.get("halted_since_ns") is None
+    stopped = bool(halt) or metrics.get("stalled_since_ns") is not None
+    goes_on = name.startswith("block_latency") and not stopped
     is_open = isinstance(value, AtLeast) and not goes_on
     if complete and is_open and not high and (low or at_most is not None):
         return VerdictLine(words, NOT_TESTED, f"{found} when the run ended")
@@ -306,15 +334,18 @@ def _text(check: MetricCheck, value: int, digits: int | None = None) -> str:
     return dimension.format(value) if digits is None else dimension.approximate(value, digits)
 
 
-def by_point(verdicts: Iterable[tuple[int, Verdict]], points: int) -> Verdict:
+def by_point(
+    verdicts: Iterable[tuple[int, Verdict]], points: int, wanted: Sequence[int] | None = None
+) -> Verdict:
     """Judge each point by its own replicates, which are given as (point, verdict).
 
-    Runs of different points are no draws of one chance: no line counts them together.
+    Runs of different points are no draws of one chance: no line counts them together. `wanted`:
+    the replicates that each point should have. A point with fewer is inconclusive at best.
     """
     groups: list[list[Verdict]] = [[] for _ in range(points)]
     for point, verdict in verdicts:
         groups[point].append(verdict)
-    each = tuple(map(combine, groups))
+    each = tuple(map(combine, groups, wanted or [0] * points))
     if points == 1:
         return each[0]
     lines = []
@@ -325,17 +356,20 @@ def by_point(verdicts: Iterable[tuple[int, Verdict]], points: int) -> Verdict:
     return Verdict(_worst([verdict.outcome for verdict in each]), tuple(lines), each)
 
 
-def combine(verdicts: Sequence[Verdict]) -> Verdict:
+def combine(verdicts: Sequence[Verdict], wanted: int = 0) -> Verdict:
     """Join the verdicts of one point's replicates: the worst decides, what was met becomes a bound.
 
-    What many runs miss alike is one line, which names the first of them.
+    What many runs miss alike is one line, which names the first of them. With fewer verdicts than
+    `wanted`, the point is inconclusive unless a run has already failed it.
     """
     if not verdicts:
         return Verdict("inconclusive", (VerdictLine("a run", "inconclusive", "no replicate ran"),))
-    if len(verdicts) == 1:
+    is_short = len(verdicts) < wanted
+    if len(verdicts) == 1 and not is_short:
         return verdicts[0]
-    outcome = _worst([verdict.outcome for verdict in verdicts])
-    lines = [VerdictLine("every replicate meets it", outcome, bound_line(verdicts))]
+    outcome = _worst([verdict.outcome for verdict in verdicts] + ["inconclusive"] * is_short)
+    found = f"only {len(verdicts):,} of {wanted:,} replicates ran; " if is_short else ""
+    lines = [VerdictLine("every replicate meets it", outcome, found + bound_line(verdicts))]
     alike: dict[tuple[str, str], list[tuple[int, str]]] = {}
     for number, verdict in enumerate(verdicts):
         for line in verdict.lines:

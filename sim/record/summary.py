@@ -7,17 +7,18 @@ what it measures had not ended when the run did.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from functools import partial
-from typing import Any, TypeAlias
+from typing import Any, NamedTuple, TypeAlias
 
 import polars as pl
 
 from sim.record import unfinished
 from sim.record.histogram import AtLeast, open_quantile_ns, quantile_ns
-from sim.record.unfinished import Tables
+from sim.record.outcomes import GROUPS, Outcomes, Requests, Tables
 
 Metrics: TypeAlias = dict[str, int | None]
 
@@ -49,8 +50,50 @@ class TableFigure:
         return None if value is None else int(value)
 
 
+class Standing(NamedTuple):
+    """Whether a chain can still commit when its run ends; `sim.engine.halts` finds out."""
+
+    signing_ppm: int
+    """At most this share of the voting weight can still sign together."""
+    quorum_ppm: int
+    halted_since_ns: int | None
+    """The last commit of a chain that can never commit again; None for any other."""
+
+
+class Shared:
+    """What many metrics of one replicate are derived from, each part read once."""
+
+    def __init__(self, tables: Tables, halted_since_ns: int | None = None) -> None:
+        self.tables = tables
+        self.outcomes = Outcomes(tables)
+        sums = tables("latency").group_by("kind", "bucket").agg(pl.col("count").sum())
+        self._latencies = sums.collect(engine="streaming").rows()
+        self.blocks = unfinished.block_times(tables)
+        has_halted = halted_since_ns is not None
+        self.stalled_since_ns = None if has_halted else unfinished.stalled_since_ns(tables)
+        self.stopped_since_ns = halted_since_ns or self.stalled_since_ns
+
+    def latency_ns(self, kinds: tuple[str, ...], ppm: int) -> int | None:
+        """Return a latency quantile of the admitted requests of some kinds."""
+        served: Counter[int] = Counter()
+        for kind, bucket, count in self._latencies:
+            if kind in kinds:
+                served[bucket] += count
+        return self.outcomes.of(*kinds).latency_ns(served, ppm)
+
+
+@dataclass(frozen=True, slots=True)
+class SharedFigure:
+    """A metric that needs no query of its own: `metrics_of` makes one `Shared` for all of them."""
+
+    derive: Callable[[Shared], int | None]
+
+    def __call__(self, tables: Tables) -> int | None:
+        return self.derive(Shared(tables))
+
+
 Measure: TypeAlias = Callable[[Tables], int | None]
-"""A `TableFigure`, or a function of several tables."""
+"""A `TableFigure`, a `SharedFigure`, or a function of several tables."""
 Stated: TypeAlias = tuple[str, Measure | None]
 """Meaning and figure of a metric. None: the engine passes the value."""
 _TAIL_PPM = 990_000
@@ -110,28 +153,53 @@ def _buckets(tables: Tables, table: str, *conditions: pl.Expr, **words: Words) -
     return dict(rows.agg(pl.col("count").sum()).collect(engine="streaming").iter_rows())
 
 
-def _agents_latency(kind: str, ppm: int, tables: Tables) -> int | None:
-    """Return a quantile of the latencies of all that agents submitted of a kind, ended or not.
-
-    Under an overload each waits longer than the one before: what has ended says too little.
-    """
-    ended = _buckets(tables, "latency", kind=kind)
-    found = open_quantile_ns(ended, unfinished.open_ages_ns(tables, kind), ppm)
-    overloaded = unfinished.overloaded_since_ns(tables, kind) is not None
-    return found if found is None or not overloaded else AtLeast(found)
+def _of_requests(group: str, value: Callable[[Requests], int | None]) -> SharedFigure:
+    """Return a metric of the requests of one group."""
+    return SharedFigure(lambda shared: value(shared.outcomes.of(*GROUPS[group])))
 
 
-def _block_latency(ppm: int, tables: Tables) -> int | None:
+def _pending(requests: Requests) -> int:
+    return requests.count("waiting") + requests.count("held")
+
+
+def _outcomes(group: str, what: str, served: str, *more: str) -> dict[str, Stated]:
+    """Return the metrics of the outcomes that every group has, and of `more` outcomes."""
+    meanings = {
+        "offered": "that were offered: the sum of their outcomes",
+        "served": served,
+        "waiting": "that still waited in the network when the run ended",
+        "held": "that were held for offline agents when the run ended",
+        "refused": "that a gateway refused: over a limit, or from or to an unregistered agent",
+        "expired": "that were given up because their receiver stayed offline",
+        "failed": "that were lost and not tried again",
+    }
+    stated: dict[str, Stated] = {
+        f"{group}_{outcome}": (
+            f"{what} {meaning}",
+            _of_requests(group, partial(Requests.count, outcome=outcome)),
+        )
+        for outcome, meaning in meanings.items()
+        if outcome in more or outcome not in ("held", "expired")
+    }
+    share = _of_requests(group, partial(Requests.share_ppm, outcome="refused"))
+    return stated | {f"{group}_refused_share_ppm": (f"share of the {what} that was refused", share)}
+
+
+def _request_latency(kinds: tuple[str, ...], ppm: int, shared: Shared) -> int | None:
+    return shared.latency_ns(kinds, ppm)
+
+
+def _block_latency(ppm: int, shared: Shared) -> int | None:
     """Return a quantile of the latencies of all proposed blocks; None before the first commit.
 
-    A chain that stands still owes a block. Where its waits take a larger share of the run than may
-    take longer than the quantile, that counts, however many blocks came before.
+    A chain that has stalled or halted owes a block. Where its waits take a larger share of the run
+    than may take longer than the quantile, that counts, however many blocks came before.
     """
-    ended, waiting = unfinished.block_times(tables)
+    ended, waiting = shared.blocks
     if not ended:
         return None
-    found = open_quantile_ns(ended, waiting, ppm, exact=True)
-    owed_ns = unfinished.owed_ns(tables, 1_000_000 - ppm)
+    found, since_ns = open_quantile_ns(ended, waiting, ppm, exact=True), shared.stopped_since_ns
+    owed_ns = unfinished.owed_ns(shared.tables, since_ns, 1_000_000 - ppm) if since_ns else 0
     return AtLeast(max(found or 0, owed_ns)) if owed_ns else found
 
 
@@ -207,12 +275,12 @@ def _containment(tables: Tables) -> int | None:
 
 
 def _over_all(
-    name: str, meaning: str, measure: Callable[[int, Tables], int | None]
+    name: str, meaning: str, measure: Callable[[int, Shared], int | None]
 ) -> dict[str, Stated]:
     """Return median and 99 % of latencies that cover what had not ended."""
     return {
-        f"{name}_p50_ns": (f"{meaning}, median", partial(measure, 500_000)),
-        f"{name}_p99_ns": (f"{meaning}, 99 %", partial(measure, _TAIL_PPM)),
+        f"{name}_p50_ns": (f"{meaning}, median", SharedFigure(partial(measure, 500_000))),
+        f"{name}_p99_ns": (f"{meaning}, 99 %", SharedFigure(partial(measure, _TAIL_PPM))),
     }
 
 
@@ -238,6 +306,7 @@ def _metrics(needs: str, **stated: Stated) -> Iterator[RunMetric]:
 _TRANSACTIONS_OFFERED = _total(
     "traffic", "messages", lane="agents", kind="transaction", outcome="offered"
 )
+_ADMITTED = "over the admitted ones, with the unanswered counted as late"
 _TRANSACTIONS_COMMITTED = _total("blocks", "transactions", status="committed")
 _UNITS = {"stake_slashed": "stake units", "level_max": "level", "level_last": "level"}
 _BETWEEN_REGIONS = pl.col("source_region") != pl.col("destination_region")
@@ -255,7 +324,7 @@ METRICS: tuple[RunMetric, ...] = (
             _rows("blocks", status=["orphaned", "tail"]),
         ),
         epochs=("epochs entered, the first included", _distinct("epochs", ["epoch"])),
-        transactions_offered=("transactions that agents submitted", _TRANSACTIONS_OFFERED),
+        **_outcomes("transactions", "transactions", "that a quorum has committed"),
         transactions_committed=(
             "agent transactions in committed blocks",
             _TRANSACTIONS_COMMITTED,
@@ -266,25 +335,37 @@ METRICS: tuple[RunMetric, ...] = (
         ),
         transactions_pending=(
             "transactions neither committed nor given up when the run ended",
-            partial(unfinished.pending, kind="transaction"),
+            _of_requests("transactions", _pending),
         ),
         operations_committed=(
             "validator operations that took effect",
             _rows("operations", event="applied"),
         ),
-        messages_offered=("direct messages that agents offered", _direct("offered")),
+        **_outcomes("messages", "direct messages", "that were delivered", "held", "expired"),
+        messages_expiring=(
+            "held messages that will expire before their receivers come back",
+            None,
+        ),
+        messages_released=(
+            "held messages that were sent on because their receivers came back",
+            _of_requests("messages", lambda requests: requests.released),
+        ),
         messages_delivered=("direct messages delivered to agents", _direct("delivered")),
         delivery_share_ppm=(
             "share of the direct messages offered that was delivered",
-            _part(_direct("delivered"), _direct("offered")),
+            _of_requests("messages", partial(Requests.share_ppm, outcome="served")),
         ),
         messages_pending=(
-            "direct messages under way or in store when the run ended",
-            partial(unfinished.pending, kind="message"),
+            "direct messages waiting in the network or held for offline agents at the end",
+            _of_requests("messages", _pending),
         ),
         messages_stored=(
             "direct messages put in store for agents that were offline",
             _direct("stored"),
+        ),
+        **_outcomes("lookups", "lookups by agents", "that were answered", "expired"),
+        **_outcomes(
+            "registrations", "registrations and renewals", "that were confirmed", "expired"
         ),
         messages_dropped=(
             "agents' messages of all kinds that were given up, each with a reason",
@@ -342,12 +423,21 @@ METRICS: tuple[RunMetric, ...] = (
             unfinished.longest_gap_ns,
         ),
         halted_since_ns=(
-            "last commit of a chain that stands still when the run ends",
-            unfinished.halted_since_ns,
+            "last commit of a chain that can never commit again, for lack of a quorum",
+            None,
         ),
+        stalled_since_ns=(
+            "last commit of a chain whose commits have stopped at the end, but may resume",
+            SharedFigure(lambda shared: shared.stalled_since_ns),
+        ),
+        signing_weight_ppm=(
+            "most voting weight that can sign together at the end, or after a scheduled recovery",
+            None,
+        ),
+        quorum_weight_ppm=("voting weight that a certificate needs at the end", None),
         overloaded_since_ns=(
-            "since when more transactions are submitted than committed, up to the end",
-            partial(unfinished.overloaded_since_ns, kind="transaction"),
+            "since when more transactions are admitted than committed, up to the end",
+            _of_requests("transactions", lambda requests: requests.overloaded_since_ns),
         ),
         **_over_all(
             "block_latency",
@@ -356,17 +446,23 @@ METRICS: tuple[RunMetric, ...] = (
         ),
         **_over_all(
             "commit_latency",
-            "transaction submitted until a quorum has committed it, over all submitted",
-            partial(_agents_latency, "transaction"),
+            f"transaction submitted until a quorum has committed it, {_ADMITTED}",
+            partial(_request_latency, GROUPS["transactions"]),
         ),
         **_over_all(
             "delivery_latency",
-            "direct message offered until it is delivered, over all that could be",
-            partial(_agents_latency, "message"),
+            f"direct message offered until it is delivered, {_ADMITTED}",
+            partial(_request_latency, GROUPS["messages"]),
         ),
-        lookup_latency_p99_ns=(
-            "lookup by id asked to answered, 99 %",
-            _quantile(990_000, "latency", kind="lookup_id"),
+        **_over_all(
+            "lookup_latency",
+            f"lookup by id asked until it is answered, {_ADMITTED}",
+            partial(_request_latency, ("lookup_id",)),
+        ),
+        **_over_all(
+            "registration_latency",
+            f"registration or renewal sent until it is confirmed, {_ADMITTED}",
+            partial(_request_latency, GROUPS["registrations"]),
         ),
     ),
     *_metrics(
@@ -637,25 +733,32 @@ def metrics_of(
     *,
     lost_messages: int | None = None,
     routing_ppm: tuple[int, int] | None = None,
+    messages_expiring: int | None = None,
+    standing: Standing | None = None,
 ) -> Metrics:
     """Return every metric of one replicate.
 
-    `lost_messages` comes from the plane's counters; None without agents. `routing_ppm`: shares of
-    short buckets and of stale contacts; None where nothing was routed.
+    The keyword arguments are what only the engine knows. `lost_messages` and `messages_expiring`
+    are None without agents. `routing_ppm`: shares of short buckets and of stale contacts; None
+    where nothing was routed. Without `standing` a chain has at most stalled.
     """
-    tables = unfinished.with_flows(tables)
     found: Metrics = dict.fromkeys(metric.name for metric in METRICS)
-    found["lost_messages"] = lost_messages
+    found["lost_messages"], found["messages_expiring"] = lost_messages, messages_expiring
+    if standing is not None:
+        found["signing_weight_ppm"], found["quorum_weight_ppm"], found["halted_since_ns"] = standing
     found["routing_short_ppm"], found["routing_stale_ppm"] = routing_ppm or (None, None)
     needed = dict.fromkeys(metric.needs for metric in METRICS if metric.needs)
     there = {name: bool(_rows(name)(tables)) for name in needed}
     figures: dict[str, dict[str, pl.Expr]] = {}
+    derived: dict[str, SharedFigure] = {}
     others: dict[str, Measure] = {}
     for metric in METRICS:
         if metric.measure is None or not there.get(metric.needs, True):
             continue
         if isinstance(metric.measure, TableFigure):
             figures.setdefault(metric.measure.table, {})[metric.name] = metric.measure.expression
+        elif isinstance(metric.measure, SharedFigure):
+            derived[metric.name] = metric.measure
         else:
             others[metric.name] = metric.measure
 
@@ -664,11 +767,12 @@ def metrics_of(
 
     # Most queries are too small for Polars to share them out.
     with ThreadPoolExecutor(2, "metrics") as threads:
+        shared = threads.submit(Shared, tables, found["halted_since_ns"])
         measured = threads.map(lambda measure: measure(tables), others.values())
         for row in threads.map(of_table, figures):
             found |= {name: None if value is None else int(value) for name, value in row.items()}
         found |= zip(others, measured, strict=True)
-    return found
+    return found | {name: figure.derive(shared.result()) for name, figure in derived.items()}
 
 
 def epoch_levels(tables: Tables) -> tuple[int, ...]:

@@ -1,51 +1,66 @@
-"""What a run comes to in a few lines: throughput, latency, the busiest station, what went wrong.
+"""What a run comes to in a few lines: troubles first, then throughput, outcomes and latency.
 
-Owns the words. A figure that an older run lacks is "not recorded".
+A metric that an older run lacks is "not recorded".
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
-from contextlib import suppress
 from dataclasses import replace
-from functools import partial
 
-from sim.protocol.adaptive_quorum import LEVELS, quorum_weight
-from sim.record.histogram import AtLeast
+from sim.record.outcomes import GROUPS, OUTCOMES, Requests, outcome_of
 from sim.record.runs import ReplicateResult, Run, RunError
-from sim.record.unfinished import overloaded_since_ns
 from sim.scenario.model import Scenario
-from sim.settings.quantities import DURATION, SHARE
+from sim.settings.quantities import SHARE
 from sim.study.saturation import ClassLoad, bottleneck, class_loads
+from sim.study.troubles import UNRECORDED, Figures, outcomes_of, study_troubles, time_text, troubles
 
-UNRECORDED = "not recorded"
+OUTCOME_WORDS = dict(zip(OUTCOMES, OUTCOMES, strict=True)) | {
+    "waiting": "waiting in the network",
+    "held": "held for offline agents",
+}
+_SERVED = {
+    "transactions": ("committed", "commit_latency"),
+    "messages": ("delivered", "delivery_latency"),
+    "lookups": ("answered", "lookup_latency"),
+    "registrations": ("confirmed", "registration_latency"),
+}
+"""By group of requests: the word for being served, and the metric of its latency."""
 _DIGITS = 3
 _PPM = 1_000_000
 _SECOND_NS = 1_000_000_000
 
-Figures = Mapping[str, int | None]
-
 
 def headlines(run: Run, scenario: Scenario, result: ReplicateResult) -> list[tuple[str, str]]:
-    """Return (what, text) of a replicate; `scenario`: the one of its point."""
+    """Return (label, text) of a replicate, its troubles first; `scenario`: that of its point."""
     figures, lasted_ns = result.metrics, result.simulated_ns
-    found = [("blocks", _blocks(figures, lasted_ns))]
-    if figures.get("transactions_offered", figures.get("transactions_committed")):
-        found.append(("transactions", _transactions(figures, lasted_ns)))
-    if figures.get("messages_offered"):
-        found.append(("messages", _messages(figures, lasted_ns)))
-    if dropped := _dropped(run, result):
-        found.append(("dropped", dropped))
-    busiest = _busiest(run, scenario, result)
-    found.append(("busiest", UNRECORDED if busiest is None else _load(busiest)))
-    return [*found, *_troubles(run, scenario, result, busiest)]
+    outcomes, busiest = outcomes_of(run, result), _busiest(run, scenario, result)
+    found = [*troubles(run, scenario, result, outcomes, busiest)]
+    found.append(("blocks", _blocks(figures, lasted_ns)))
+    for group, kinds in GROUPS.items():
+        if f"{group}_served" not in figures:
+            if figures.get(f"{group}_offered", figures.get(f"{group}_committed")):
+                found.append((group, _of_earlier_release(figures, group, lasted_ns)))
+        elif figures[f"{group}_offered"]:
+            requests = None if outcomes is None else outcomes.of(*kinds)
+            lines = [_served(figures, group, lasted_ns), *_counts(figures, group, requests)]
+            found.append((group, "\n".join(lines)))
+    return [*found, ("busiest", UNRECORDED if busiest is None else _load(busiest))]
 
 
-def time_text(value: int | None) -> str:
-    """Write a time for people: `352 ms`, `> 57 s` where it may be longer."""
-    if value is None:
-        return UNRECORDED
-    return f"{'> ' if isinstance(value, AtLeast) else ''}{DURATION.approximate(value, _DIGITS)}"
+def study_headlines(run: Run, scenario: Scenario) -> list[tuple[str, str]]:
+    """Return (label, text) for each trouble that some replicates of a study had."""
+    points = scenario.points()
+    return study_troubles(run, lambda result: _busiest(run, points[result.point].scenario, result))
+
+
+def counted(count: int, offered: int) -> str:
+    """Write a count with its share of what was offered: `1,200 (3 %)`. Only all are 100 %."""
+    share_ppm = count * _PPM // offered
+    if count and share_ppm < 100:
+        return f"{count:,} (< 0.01 %)"
+    if count < offered and share_ppm > 999_000:
+        return f"{count:,} (> 99.9 %)"
+    return f"{count:,} ({_share(share_ppm)})"
 
 
 def _latency(figures: Figures, name: str) -> str:
@@ -70,40 +85,62 @@ def _blocks(figures: Figures, duration_ns: int) -> str:
     return f"{pace} committed, latency {_latency(figures, 'block_latency')}"
 
 
-def _transactions(figures: Figures, duration_ns: int) -> str:
-    pace = _rate(figures.get("transactions_committed"), duration_ns)
-    share = _share(figures.get("commit_share_ppm"))
-    latency = _latency(figures, "commit_latency")
-    return f"{pace} committed ({share}), latency {latency};\n{_offered(figures, 'transactions')}"
+def _served(figures: Figures, group: str, duration_ns: int) -> str:
+    """Return the rate and latency of a group of requests, with the refused share beside it."""
+    word, latency = _SERVED[group]
+    text = f"{_rate(figures[f'{group}_served'], duration_ns)} {word}"
+    if figures[f"{latency}_p50_ns"] is not None:
+        text += f", latency{' by id' * (group == 'lookups')} {_latency(figures, latency)}"
+    if figures[f"{group}_refused"]:
+        share_ppm = figures[f"{group}_refused_share_ppm"] or 0
+        text += f", without the {_share(share_ppm) if share_ppm >= 100 else '< 0.01 %'} refused"
+    released = figures["messages_released"] or 0
+    if group == "messages" and released * 100 > (figures["messages_served"] or 0):
+        text += f"\nthe latency includes the time for which {released:,} were held"
+    return text
 
 
-def _messages(figures: Figures, duration_ns: int) -> str:
-    pace = _rate(figures.get("messages_delivered"), duration_ns)
-    share = _share(figures.get("delivery_share_ppm"))
-    latency = _latency(figures, "delivery_latency")
-    return f"{pace} delivered ({share}), latency {latency};\n{_offered(figures, 'messages')}"
+def _counts(figures: Figures, group: str, requests: Requests | None) -> list[str]:
+    """Return a line for what was offered and served, and one for each other outcome that occurs."""
+    offered = figures[f"{group}_offered"] or 0
+    served = counted(figures[f"{group}_served"] or 0, offered)
+    lines = [f"of {offered:,} offered: {served} {_SERVED[group][0]}"]
+    for outcome in OUTCOMES[1:]:
+        if count := figures.get(f"{group}_{outcome}"):
+            note = _will_expire(figures) if outcome == "held" else _reason(requests, outcome)
+            lines.append(f"{counted(count, offered)} {OUTCOME_WORDS[outcome]}{note}")
+    return lines
 
 
-def _offered(figures: Figures, what: str) -> str:
-    counts = (figures.get(f"{what}_{state}") for state in ("offered", "pending"))
-    offered, pending = (UNRECORDED if count is None else f"{count:,}" for count in counts)
-    return f"offered: {offered}, backlog at the end: {pending}"
-
-
-def _dropped(run: Run, result: ReplicateResult) -> str:
-    """Return how many transactions and messages were given up, with the commonest reason."""
-    try:
-        traffic = run.table("traffic", point=result.point, replicate=result.replicate)
-    except RunError:
+def _will_expire(figures: Figures) -> str:
+    expiring = figures.get("messages_expiring")
+    if expiring is None:
         return ""
-    rows = traffic.filter(lane="agents", outcome="dropped").select("kind", "reason", "messages")
-    sums = rows.group_by("kind", "reason").sum().sort("messages", "reason").collect()
-    lines = []
-    for kind in ("transaction", "message"):
-        if (of := sums.filter(kind=kind)).height:
-            _, reason, most = of.row(-1)
-            lines.append(f"{kind}s: {int(of['messages'].sum()):,}, of them {most:,} as {reason}")
-    return ";\n".join(lines)
+    return f"; {expiring:,} of them will expire" if expiring else "; none will expire"
+
+
+def _reason(requests: Requests | None, outcome: str) -> str:
+    """Return the commonest reason for which requests were dropped with an outcome."""
+    dropped = {} if requests is None else requests.dropped
+    counts = sorted((int(n.sum()), why) for why, n in dropped.items() if outcome_of(why) == outcome)
+    if not counts or counts[-1][1] == outcome:
+        return ""
+    most, reason = counts[-1]
+    return f": {reason}" if len(counts) == 1 else f", most often {reason} ({most:,})"
+
+
+def _of_earlier_release(figures: Figures, group: str, duration_ns: int) -> str:
+    """Return the lines of transactions or messages whose outcomes were not recorded apart."""
+    word, latency = _SERVED[group]
+    pace = _rate(figures.get(f"{group}_{word}"), duration_ns)
+    share = _share(figures.get(latency.replace("latency", "share_ppm")))
+    counts = (figures.get(f"{group}_{state}") for state in ("offered", "pending"))
+    offered, pending = (UNRECORDED if count is None else f"{count:,}" for count in counts)
+    rest = "waiting or held for offline agents" if group == "messages" else "waiting"
+    return (
+        f"{pace} {word} ({share}), latency {_latency(figures, latency)}\n"
+        f"offered: {offered}, {rest} at the end: {pending}"
+    )
 
 
 def _busiest(run: Run, scenario: Scenario, result: ReplicateResult) -> ClassLoad | None:
@@ -127,45 +164,3 @@ def _load(load: ClassLoad) -> str:
         return f"blocks hold {share} of the {load.lane} that `consensus` allows them"
     where = "every validator" if load.node < 0 else f"validator {load.node}"
     return f"{load.name} of {where}: {share} in use"
-
-
-def _troubles(
-    run: Run, scenario: Scenario, result: ReplicateResult, busiest: ClassLoad | None
-) -> Iterator[tuple[str, str]]:
-    """Yield that the chain stands still or the load is too high, since when, and why if known."""
-    figures = result.metrics
-    halted_ns = figures.get("halted_since_ns")
-    overloads = {"transactions": figures.get("overloaded_since_ns")}
-    if halted_ns is not None:
-        why = _too_few(run, scenario, result)
-        yield "halted", f"since {time_text(halted_ns)}{why and f': {why}'}"
-        overloads.clear()
-    # Messages also pile up for gateways that are down: with idle stations that is no overload.
-    is_busy = busiest is not None and busiest.sustained_ppm > _PPM // 2
-    if is_busy and isinstance(figures.get("delivery_latency_p99_ns"), AtLeast):
-        tables = partial(run.table, point=result.point, replicate=result.replicate)
-        with suppress(RunError):
-            overloads["messages"] = overloaded_since_ns(tables, "message")
-    full = "" if busiest is None else f"; nearest to its limit: {busiest.name}"
-    for what, since_ns in overloads.items():
-        if since_ns is not None:
-            waiting = figures.get(f"{what}_pending") or 0
-            yield "overloaded", f"from {time_text(since_ns)} on, {waiting:,} {what} wait{full}"
-
-
-def _too_few(run: Run, scenario: Scenario, result: ReplicateResult) -> str:
-    """Return why no certificate can come about, if too few still sign; else nothing."""
-    ending = run.table("ending", point=result.point, replicate=result.replicate).collect()
-    if ending.is_empty():
-        return ""
-    row = ending.row(0, named=True)
-    total, signing, level = row["total_weight"], row["signing_weight"], row["level"]
-    if not total or signing >= row["quorum"]:
-        return ""
-    numerator, denominator = LEVELS[level]
-    needed = SHARE.approximate(_PPM * numerator // denominator, 2)
-    still = SHARE.approximate(_PPM * signing // total, 2)
-    words = f"level {needed} needs more than the {still} that still vote"
-    if level and signing >= quorum_weight(total, 0) and not scenario.quorum.liveness_guard:
-        words += "; `quorum.liveness_guard` avoids this"
-    return words

@@ -18,7 +18,8 @@ import polars as pl
 
 from sim.monitor.verdict import tally
 from sim.record.histogram import AtLeast
-from sim.record.runs import Run, RunError, restored_metrics
+from sim.record.outcomes import GROUPS, OUTCOMES
+from sim.record.runs import Run, RunError, read_result, restored_metrics
 from sim.record.store import write_text
 from sim.record.summary import METRICS
 from sim.scenario.load import load_scenario
@@ -27,11 +28,12 @@ from sim.settings.quantities import DURATION, SHARE, SIZE
 from sim.study import figures, study_figures
 from sim.study.directory_figures import registry
 from sim.study.evidence import compliance_section
-from sim.study.headlines import headlines
-from sim.study.overview import PointRow, results_of
+from sim.study.headlines import OUTCOME_WORDS, counted, headlines, study_headlines
+from sim.study.overview import PointRow
 from sim.study.statistics.censored import survival_of, transaction_times
 from sim.study.statistics.intervals import Interval, mean_interval
 from sim.study.swept import Study, against_first, is_sobol
+from sim.study.troubles import TROUBLES
 
 if TYPE_CHECKING:
     from matplotlib.figure import Figure
@@ -46,7 +48,8 @@ HEADLINES = (
     "transactions_offered",
     "transactions_committed",
     "commit_share_ppm",
-    "transactions_pending",
+    "transactions_refused_share_ppm",
+    "messages_refused_share_ppm",
     "blocks_committed",
     "epochs",
     "commit_latency_p99_ns",
@@ -123,13 +126,19 @@ def content(run: Run) -> dict[str, Any]:
     drawn = [figure for draw in FIGURES if (figure := whole(draw)) is not None]
     manifest = run.manifest
     sections = {name: whole(make, table) for name, (table, make) in SECTIONS.items()}
+    lines, metrics = whole(_headlines) or [], restored_metrics(summary["replicates"][0])
+    troubles = [line for line in lines if line[0] in TROUBLES]
     return {
         **sections,
+        "troubles": study_headlines(run, scenario) if len(places) > 1 else troubles,
+        "headlines": [line for line in lines if len(places) > 1 or line not in troubles],
+        "outcome_names": OUTCOME_WORDS.values(),
+        "outcomes": _outcomes(metrics),
         "damaged": list(damaged),
         "title": scenario.title,
         "question": scenario.question,
         "state": run.state,
-        "verdict": run.verdict if run.state == "complete" else run.state,
+        "verdict": run.verdict,
         "evidence": [_line(text) for text in summary["evidence"]],
         "by_point": tally(summary.get("point_verdicts", ())) if len(run.settings) > 1 else "",
         "tiles_of": f" of point {point}" if len(run.settings) > 1 else "",
@@ -139,9 +148,9 @@ def content(run: Run) -> dict[str, Any]:
         "replicates": len(places),
         "figures": [figures.svg(figure) for figure in drawn],
         "study": study_section(run),
-        "metrics": _metrics(restored_metrics(summary["replicates"][0])),
+        "metrics": _metrics(metrics),
         "biases": biases(),
-        "facts": [*(whole(_headlines) or ()), *_facts(scenario, run)],
+        "facts": _facts(scenario, run),
         "command": shlex.join(without_time_limit(manifest["command"])),
         "verify": shlex.join(["creto-sim", "verify", str(run.path)]),
         "digest": run.digest or "none: the run did not end",
@@ -218,8 +227,19 @@ def _line(text: str) -> tuple[str, str, str]:
 
 def _headlines(data: figures.RunData) -> list[tuple[str, str]]:
     """Return what `creto-sim run` prints before the verdict, of the replicate that is drawn."""
-    stored = results_of(data.run).by_place.get((data.point, data.replicate))
+    stored = read_result(data.run.folder(data.point, data.replicate))
     return [] if stored is None else headlines(data.run, data.scenario, stored.result)
+
+
+def _outcomes(metrics: dict[str, int | None]) -> list[tuple[str, list[str]]]:
+    """Return a row for each group of requests: how many were offered, then each outcome."""
+    rows = []
+    for group in GROUPS:
+        if f"{group}_served" in metrics and (offered := metrics[f"{group}_offered"]):
+            counts = (metrics.get(f"{group}_{outcome}") for outcome in OUTCOMES)
+            cells = ["-" if n is None else counted(n, offered) if n else "0" for n in counts]
+            rows.append((group, [f"{offered:,}", *cells]))
+    return rows
 
 
 def _tiles(run: Run, entries: Sequence[dict[str, Any]], point: int) -> list[dict[str, str]]:
@@ -228,7 +248,7 @@ def _tiles(run: Run, entries: Sequence[dict[str, Any]], point: int) -> list[dict
     tiles = []
     for name in HEADLINES:
         values = [value for m in chosen if (value := m.get(name)) is not None]
-        if not values or not (any(values) or name.endswith("_share_ppm")):
+        if not values or not (any(values) or name in ("delivery_share_ppm", "commit_share_ppm")):
             continue
         spread = ""
         if len(values) > 1:

@@ -239,7 +239,7 @@ def test_ctrl_c_leaves_a_run_that_says_so(here: Path) -> None:
     rest, complaints = process.communicate(timeout=60)
     assert process.returncode == 130, complaints
     assert rest.splitlines()[-1] == first
-    assert "verdict: interrupted" in rest.splitlines()
+    assert "verdict: inconclusive (the run was interrupted)" in rest.splitlines()
     assert open_run(here / first).state == "interrupted"
 
 

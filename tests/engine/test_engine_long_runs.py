@@ -94,7 +94,8 @@ def test_messages_expire_though_their_agents_never_return(tmp_path):
     rows = run.table("traffic").collect()
     stored = rows.filter(pl.col("second") < 6, outcome="stored")["messages"].sum()
     assert rows.filter(reason="expired")["messages"].sum() == stored > 1_000
-    assert f"{stored:,} as expired" in dict(headlines(run, scenario, outcome.results[0]))["dropped"]
+    said = dict(headlines(run, scenario, outcome.results[0]))["messages"]
+    assert any(line.startswith(f"{stored:,} (") and "expired" in line for line in said.split("\n"))
 
 
 def test_a_step_is_whole_seconds():

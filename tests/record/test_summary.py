@@ -13,7 +13,7 @@ from sim.record.compare import check_digests, compare_digests
 from sim.record.histogram import bucket_of
 from sim.record.recorder import Recorder
 from sim.record.runs import ReplicateResult, Run, RunWriter, open_run
-from sim.record.summary import METRICS, epoch_levels, metrics_of
+from sim.record.summary import METRICS, Standing, epoch_levels, metrics_of
 from sim.record.tables import TABLES
 from sim.scenario.checks import BATCH_METRICS, COUNT_METRICS, DURATION_METRICS
 
@@ -84,7 +84,20 @@ ROWS: list[tuple[str, dict[str, Any]]] = [
     message("delivered", 10, second=1),
     message("stored", 5),
     message("dropped", 4, reason="queue"),
-    message("dropped", 2, kind="transaction"),
+    message("released", 2),
+    message("dropped", 1, reason="expired"),
+    message("dropped", 3, reason="store_full"),
+    message("dropped", 2, kind="transaction", reason="rate_limited"),
+    message("offered", 6, kind="lookup_id"),
+    message("offered", 4, kind="lookup_capability"),
+    message("delivered", 1, kind="lookup_id"),
+    message("dropped", 2, kind="lookup_id", reason="requester_offline"),
+    message("dropped", 3, kind="lookup_capability", reason="lookup_failed"),
+    message("offered", 5, kind="registration"),
+    message("offered", 3, kind="renewal"),
+    message("delivered", 6, kind="renewal"),
+    message("dropped", 2, kind="registration", reason="all_registrations"),
+    ("latency", {"kind": "renewal", "bucket": 23, "count": 6}),
     message("retried", 9),
     message("offered", 77, kind="transaction"),
     ("traffic", {"lane": "consensus", "outcome": "delivered", "messages": 8, "bytes": 80}),
@@ -129,21 +142,32 @@ ROWS: list[tuple[str, dict[str, Any]]] = [
     ("registry", {"event": "moved_in", "count": 10, "bytes": 1000}),
 ]
 
+
+def outcomes(group: str, **counts: int) -> dict[str, int]:
+    offered = sum(counts.values())
+    counts |= {"offered": offered, "refused_share_ppm": counts["refused"] * 10**6 // offered}
+    return {f"{group}_{name}": count for name, count in counts.items()}
+
+
 EXPECTED = {
     "blocks_committed": 3,
     "blocks_discarded": 2,
     "epochs": 3,
-    "transactions_offered": 77,
     "transactions_committed": 42,
     "commit_share_ppm": 545_454,
     "transactions_pending": 75,
     "operations_committed": 1,
-    "messages_offered": 100,
     "messages_delivered": 80,
     "delivery_share_ppm": 800_000,
-    "messages_pending": 16,
+    "messages_pending": 12,
+    **outcomes("transactions", served=0, waiting=75, refused=2, failed=0),
+    **outcomes("messages", served=80, waiting=10, held=2, refused=3, expired=1, failed=4),
+    **outcomes("lookups", served=1, waiting=4, refused=0, expired=2, failed=3),
+    **outcomes("registrations", served=6, waiting=0, refused=2, expired=0, failed=0),
+    "messages_released": 2,
+    "messages_expiring": 1,
     "messages_stored": 5,
-    "messages_dropped": 6,
+    "messages_dropped": 17,
     "retries": 9,
     "lost_messages": 0,
     "consensus_messages": 8,
@@ -160,6 +184,9 @@ EXPECTED = {
     "level_last": 1,
     "longest_commit_gap_ns": 800,
     "halted_since_ns": None,
+    "stalled_since_ns": None,
+    "signing_weight_ppm": 750_000,
+    "quorum_weight_ppm": 670_000,
     "overloaded_since_ns": None,
     "block_latency_p50_ns": 21,
     "block_latency_p99_ns": 1700,
@@ -167,7 +194,10 @@ EXPECTED = {
     "commit_latency_p99_ns": 20,
     "delivery_latency_p50_ns": 31,
     "delivery_latency_p99_ns": 31,
+    "lookup_latency_p50_ns": 22,
     "lookup_latency_p99_ns": 22,
+    "registration_latency_p50_ns": 23,
+    "registration_latency_p99_ns": 23,
     "batches_sent": 8,
     "batches_across": 4,
     "batches_across_bytes": 66,
@@ -197,7 +227,13 @@ OPTIONAL = [metric.name for metric in METRICS if metric.needs not in ("", "batch
 @pytest.mark.parametrize("detail", ["rounds", "messages"])
 def test_every_metric_counts_what_it_says(tmp_path: Path, detail: str) -> None:
     run = small_run(tmp_path, ROWS, detail)
-    metrics = metrics_of(run.table, lost_messages=0, routing_ppm=(5, 6))
+    metrics = metrics_of(
+        run.table,
+        lost_messages=0,
+        routing_ppm=(5, 6),
+        messages_expiring=1,
+        standing=Standing(750_000, 670_000, None),
+    )
     assert {metrics.pop(name) for name in OPTIONAL} == {None}
     assert metrics == EXPECTED
     assert epoch_levels(run.table) == (0, 2, 1)
@@ -214,6 +250,8 @@ def test_nothing_measured_is_none_or_zero(tmp_path: Path) -> None:
         "level_last",
         "longest_commit_gap_ns",
         "halted_since_ns",
+        "stalled_since_ns",
+        "messages_expiring",
         "overloaded_since_ns",
         *(name for name in metrics if "latency" in name or name.endswith("_ppm")),
         *OPTIONAL,

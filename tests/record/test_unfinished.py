@@ -1,4 +1,4 @@
-"""What had not ended when a run did: its part in latencies, halted chains, overloads."""
+"""What had not ended when a run did: its part in latencies, stalled chains, overloads."""
 
 from __future__ import annotations
 
@@ -11,20 +11,14 @@ import polars as pl
 import pytest
 
 from sim.record.histogram import AtLeast, bucket_edges, bucket_of, open_quantile_ns, quantile_ns
+from sim.record.outcomes import OUTCOMES, SECOND_NS, Outcomes, Requests, Tables
 from sim.record.runs import ReplicateResult, read_result, write_result
 from sim.record.tables import table_of
-from sim.record.unfinished import (
-    SECOND_NS,
-    Tables,
-    block_times,
-    halted_since_ns,
-    longest_gap_ns,
-    open_ages_ns,
-    overloaded_since_ns,
-)
+from sim.record.unfinished import backlog, block_times, longest_gap_ns, stalled_since_ns
 from sim.study.statistics.censored import survival
 
 S = SECOND_NS
+EVENTS = ("offered", "delivered", "stored", "released")
 
 
 def tables_of(**rows: list[dict[str, Any]]) -> Tables:
@@ -37,14 +31,23 @@ def chain(end_ns: int, *commits_ns: int) -> Tables:
     return tables_of(ending=[{"time_ns": end_ns}], blocks=blocks)
 
 
-def transactions(end_s: int, **by_second: list[int]) -> Tables:
+def traffic(end_s: int, **by_second: list[int]) -> Tables:
+    """Return tables of messages. A keyword is an outcome of `traffic`, or a reason to drop."""
     rows = [
-        {"second": s, "lane": "agents", "kind": "transaction", "reason": "", "outcome": outcome}
-        | {"messages": n}
-        for outcome, counts in by_second.items()
+        {"second": s, "lane": "agents", "kind": "message", "messages": n}
+        | (
+            {"outcome": word, "reason": ""}
+            if word in EVENTS
+            else {"outcome": "dropped", "reason": word}
+        )
+        for word, counts in by_second.items()
         for s, n in enumerate(counts)
     ]
     return tables_of(ending=[{"time_ns": end_s * S}], traffic=rows)
+
+
+def messages(end_s: int, **by_second: list[int]) -> Requests:
+    return Outcomes(traffic(end_s, **by_second)).of("message")
 
 
 def test_without_ages_the_quantile_is_that_of_what_ended() -> None:
@@ -102,15 +105,15 @@ def test_the_longest_gap_has_open_ends() -> None:
     assert longest_gap_ns(tables_of()) is None
 
 
-def test_a_chain_stands_still_only_where_nothing_comes_any_more() -> None:
+def test_a_chain_has_stalled_only_where_nothing_comes_any_more() -> None:
     steady = [k * S // 10 for k in range(1, 31)]
-    assert halted_since_ns(chain(60 * S, *steady)) == 3 * S
-    assert halted_since_ns(chain(3 * S + S // 2, *steady)) is None
-    assert halted_since_ns(chain(60 * S)) == 0
+    assert stalled_since_ns(chain(60 * S, *steady)) == 3 * S
+    assert stalled_since_ns(chain(3 * S + S // 2, *steady)) is None
+    assert stalled_since_ns(chain(60 * S)) == 0
     # Every tenth leader is down, and its view takes 2 s: another such wait is nothing new.
     slow = [k * S // 10 + 2 * S * (k // 10) for k in range(1, 90)]
-    assert halted_since_ns(chain(slow[-1] + 2 * S, *slow)) is None
-    assert halted_since_ns(chain(slow[-1] + 9 * S, *slow)) == slow[-1]
+    assert stalled_since_ns(chain(slow[-1] + 2 * S, *slow)) is None
+    assert stalled_since_ns(chain(slow[-1] + 9 * S, *slow)) == slow[-1]
 
 
 def test_orphans_take_until_the_block_in_their_place() -> None:
@@ -131,10 +134,38 @@ def test_orphans_take_until_the_block_in_their_place() -> None:
     assert ages == {33 * S: 1}
 
 
-def test_what_is_open_is_the_newest_and_what_was_given_up() -> None:
-    run = transactions(5, offered=[10, 10, 10, 10, 10], delivered=[9, 9, 9, 0, 0], dropped=[0, 2])
-    assert open_ages_ns(run, "transaction") == {0: 10, 1 * S: 10, 2 * S: 1, 3 * S: 2}
-    assert open_ages_ns(run, "message") == {}
+def test_unanswered_requests_are_the_newest_admitted_ones_and_those_that_failed() -> None:
+    run = messages(5, offered=[10] * 5, delivered=[9, 9, 9, 0, 0], link_loss=[0, 2])
+    assert run.unanswered_ages_ns() == {0: 10, 1 * S: 10, 2 * S: 1, 3 * S: 2}
+    # Of each second's ten only four are admitted, so the eight that wait are of two seconds.
+    limited = messages(3, offered=[10] * 3, delivered=[4], rate_limited=[6] * 3)
+    assert limited.unanswered_ages_ns() == {0: 4, 1 * S: 4}
+
+
+def test_a_message_that_leaves_its_store_is_counted_once() -> None:
+    flow = {"offered": [20], "stored": [12], "released": [0, 5], "delivered": [4, 3, 2]}
+    flow |= {"expired": [0, 0, 3], "rate_limited": [1], "link_loss": [0, 2]}
+    counts = [messages(3, **flow).count(outcome) for outcome in OUTCOMES]
+    assert dict(zip(OUTCOMES, counts, strict=True)) == {
+        "served": 9,
+        "waiting": 1,
+        "held": 4,
+        "refused": 1,
+        "expired": 3,
+        "failed": 2,
+    }
+    assert backlog(traffic(3, **flow), "message") == ({0: 20}, [3, 3, 1])
+
+
+def test_a_failed_request_is_late_and_a_refused_one_has_no_latency() -> None:
+    served = {bucket_of(S // 10): 95}
+    fast = bucket_edges(bucket_of(S // 10))[1]
+    # They fail in the last second, at an age that alone would say nothing.
+    failed = messages(1, offered=[100], delivered=[95], crash=[5]).latency_ns(served, 990_000)
+    refused = messages(1, offered=[100], delivered=[95], rate_limited=[5])
+    assert (failed, type(failed)) == (fast, AtLeast)
+    assert type(refused.latency_ns(served, 990_000)) is int
+    assert refused.share_ppm("refused") == 50_000
 
 
 @pytest.mark.parametrize(
@@ -150,6 +181,6 @@ def test_what_is_open_is_the_newest_and_what_was_given_up() -> None:
 def test_an_overload_is_a_backlog_that_grows_to_the_end(
     delivered: list[int], since_s: int | None
 ) -> None:
-    run = transactions(20, offered=[100] * 20, delivered=delivered)
+    run = messages(20, offered=[100] * 20, delivered=delivered)
     since_ns = None if since_s is None else since_s * S
-    assert overloaded_since_ns(run, "transaction") == since_ns
+    assert run.overloaded_since_ns == since_ns

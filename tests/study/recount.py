@@ -13,8 +13,11 @@ import polars as pl
 Read = Callable[[str], pl.DataFrame]
 
 
-def recount(read: Read) -> dict[str, int | None]:
-    """Return the headline figures of one replicate; `read` returns a table by name."""
+def recount(read: Read, *, halted: bool = False) -> dict[str, int | None]:
+    """Return the headline figures of one replicate; `read` returns a table by name.
+
+    `halted`: whether the chain can never commit again, which the tables do not tell.
+    """
     blocks, traffic = read("blocks"), read("traffic")
     ended = read("ending")["time_ns"][0]
     chain = blocks.filter(pl.col("status") == "committed")
@@ -58,7 +61,7 @@ def recount(read: Read) -> dict[str, int | None]:
     gaps, waited = times.diff().drop_nulls().sort(), ended - int(times[-1])
     if not len(gaps):
         found |= {"block_latency_p50_ns": None, "block_latency_p99_ns": None}
-    elif waited > max(10 * gaps[len(gaps) // 2], gaps[len(gaps) * 99 // 100]):
+    elif halted or waited > max(10 * gaps[len(gaps) // 2], gaps[len(gaps) * 99 // 100]):
         # It stands still, and owes a block for so much of the run.
         for name, share in (("block_latency_p50_ns", 0.5), ("block_latency_p99_ns", 0.01)):
             waits = pl.Series([waited, *gaps.filter(gaps > 10 * gaps[len(gaps) // 2]).reverse()])
@@ -91,55 +94,49 @@ def _latencies(
     done = pl.DataFrame({"taken": [end - at for end, at in proposed if end and end >= at]})
     blocks = done.select(time=pl.col("taken").cast(pl.Int64), n=pl.lit(1, pl.Int64))
     waits = [(ended - at, 1) for end, at in proposed if end is None]
-    return {
-        "block_latency": (blocks, pl.DataFrame(waits, schema=none.schema, orient="row")),
-        "commit_latency": (
-            edges.filter(pl.col("kind") == "transaction").select("time", "n"),
-            pl.DataFrame(_open(agents, ended, "transaction"), schema=none.schema, orient="row"),
-        ),
-        "delivery_latency": (
-            edges.filter(pl.col("kind") == "message").select("time", "n"),
-            pl.DataFrame(_open(agents, ended, "message"), schema=none.schema, orient="row"),
-        ),
-    }
+    found = {"block_latency": (blocks, pl.DataFrame(waits, schema=none.schema, orient="row"))}
+    for name, kind in (("commit_latency", "transaction"), ("delivery_latency", "message")):
+        served = edges.filter(pl.col("kind") == kind).select("time", "n")
+        ages = _open(agents, ended, kind, max(served["time"], default=0))
+        found[name] = (served, pl.DataFrame(ages, schema=none.schema, orient="row"))
+    return found
 
 
 REFUSED = (
-    "not_registered rate_limited unknown_target store_full expired sender_offline requester_offline"
+    "not_registered rate_limited ingress_full unknown_target store_full gateway_registrations "
+    "all_registrations"
 )
 
 
-def _open(agents: pl.DataFrame, ended: int, kind: str) -> Iterator[tuple[int, int]]:
-    """Yield (age, how many) of what did not end: the newest that fit.
+def _open(agents: pl.DataFrame, ended: int, kind: str, slowest: int) -> Iterator[tuple[int, int]]:
+    """Yield (age, how many) of the admitted that wait or have failed: the newest that fit.
 
-    Of direct messages those that were refused, or met nobody, are no fault of the network.
+    What has failed is later than the `slowest` that was served.
     """
     rows = agents.filter(pl.col("kind") == kind)
-    stored = int(rows.filter(pl.col("outcome") == "stored")["messages"].sum())
-    stored -= int(rows.filter(pl.col("reason") == "expired")["messages"].sum())
-    refused = pl.col("reason").is_in(REFUSED.split()) & (pl.lit(kind) == "message")
-    excused = int(rows.filter(refused, pl.col("outcome") == "dropped")["messages"].sum())
-    rows = rows.filter(~(refused & (pl.col("outcome") == "dropped")))
-    sums = {
-        outcome: dict(
-            rows.filter(pl.col("outcome") == outcome)
-            .group_by("second")
-            .agg(pl.col("messages").sum())
-            .iter_rows()
-        )
-        for outcome in ("offered", "delivered", "dropped")
-    }
-    room = dict(sums["offered"])
-    over = sum(sum(sums[outcome].values()) for outcome in ("delivered", "dropped"))
-    open_now = max(0, sum(room.values()) - over - excused - stored)
-    lost = sorted(sums["dropped"].items(), reverse=True)
-    for latest, wanted in [(max(room, default=0), open_now), *lost]:
+
+    def by_second(*conditions: pl.Expr) -> dict[int, int]:
+        sums = rows.filter(*conditions).group_by("second").agg(pl.col("messages").sum())
+        return dict(sums.iter_rows())
+
+    def total(outcome: str) -> int:
+        return int(rows.filter(pl.col("outcome") == outcome)["messages"].sum())
+
+    dropped, limit = pl.col("outcome") == "dropped", pl.col("reason").is_in(REFUSED.split())
+    refused, expired = by_second(dropped, limit), by_second(pl.col("reason") == "expired")
+    failed = by_second(dropped, ~limit, pl.col("reason") != "expired")
+    offered = by_second(pl.col("outcome") == "offered")
+    room = {second: max(0, n - refused.get(second, 0)) for second, n in offered.items()}
+    held = total("stored") - total("released") - sum(expired.values())
+    waiting = total("offered") - total("delivered") - total("dropped") - held
+    lost = [(second, n, slowest) for second, n in sorted(failed.items(), reverse=True)]
+    for latest, wanted, least in [(max(room, default=0), waiting, 0), *lost]:
         for second in sorted(room, reverse=True):
             if second <= latest and wanted and room[second]:
                 taken = min(wanted, room[second])
                 room[second] -= taken
                 wanted -= taken
-                yield max(0, ended - (second + 1) * 10**9), taken
+                yield max(least, ended - (second + 1) * 10**9), taken
 
 
 TWO = pl.lit(2, pl.Int64)

@@ -6,12 +6,14 @@ import re
 from pathlib import Path
 from typing import Any
 
+import polars as pl
 import pytest
 from click.testing import Result
 from typer.testing import CliRunner
 
 from sim import load_scenario, open_run
 from sim.cli.main import app
+from sim.record.compare import damaged_tables
 from sim.record.histogram import AtLeast
 from sim.record.runs import ReplicateResult, RunError
 from sim.record.unfinished import ended_ns
@@ -36,7 +38,10 @@ def test_a_halted_chain_is_said_to_stand_still_and_why(tmp_path: Path) -> None:
     fault = {"kind": "crash", "nodes": {"ids": [2, 3]}, "at": "3 s"}
     found = lines(ran(tmp_path, duration="20 s", agents=AGENTS, faults=[fault]))
     assert found["halted"].startswith("since 2.9")
-    assert found["halted"].endswith("level 67 % needs more than the 50 % that still vote")
+    assert (
+        "only 50 % of the weight can still sign together, and the quorum is 67 %" in found["halted"]
+    )
+    assert next(iter(found)) == "halted"
     # Half of all were submitted between the halt and second 13.
     assert "latency p50 > 7 s, p99 > 17 s" in found["transactions"]
     assert "overloaded" not in found
@@ -56,25 +61,42 @@ def test_an_overload_names_the_station_that_fills_up(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("signing", "guard", "words"),
+    ("signing_ppm", "guard", "words"),
     [
-        (75, False, "level 82 % needs more than the 75 % that still vote; `quorum.liveness_guard`"),
-        (75, True, "level 82 % needs more than the 75 % that still vote"),
-        (60, False, "level 82 % needs more than the 60 % that still vote"),
-        (90, False, "since 3.1 s"),
+        (750_000, False, "only 75 % of the weight can still sign together, and the quorum is 82 %"),
+        (750_000, True, "only 75 % of"),
+        (600_000, False, "only 60 % of"),
+        (819_900, True, "only 81.99 % of"),
     ],
 )
 def test_a_guard_is_named_where_it_would_have_helped(
-    signing: int, guard: bool, words: str, tmp_path: Path
+    signing_ppm: int, guard: bool, words: str, tmp_path: Path
 ) -> None:
-    weights = {"signing_weight": signing, "quorum": 82, "total_weight": 100, "level": 2}
-    run = small_run(tmp_path, [("ending", weights)])
-    figures = {"halted_since_ns": 3_100_000_000}
+    figures = {"halted_since_ns": 3_100_000_000, "stalled_since_ns": None}
+    figures |= {"signing_weight_ppm": signing_ppm, "quorum_weight_ppm": 820_000}
     result = ReplicateResult(0, 0, "complete", "met", 60 * SECOND, {}, figures)
     asked = scenario(tmp_path, quorum={"liveness_guard": guard})
-    said = dict(headlines(run, asked, result))["halted"]
-    assert words in said
-    assert ("liveness_guard" in said) == ("liveness_guard" in words)
+    said = dict(headlines(small_run(tmp_path, []), asked, result))["halted"]
+    assert said.startswith(f"since 3.1 s: {words}")
+    assert ("liveness_guard" in said) == (signing_ppm == 750_000 and not guard)
+
+
+def test_what_an_earlier_release_called_a_halt_is_shown_as_a_stall(tmp_path: Path) -> None:
+    figures = {"halted_since_ns": 3 * SECOND, "messages_offered": 9, "messages_pending": 4}
+    result = ReplicateResult(0, 0, "complete", "met", 8 * SECOND, {}, figures)
+    found = dict(headlines(small_run(tmp_path, []), scenario(tmp_path), result))
+    assert found["stalled"] == "since 3 s: no commit in the last 5 s"
+    assert "halted" not in found
+    assert found["messages"].endswith("waiting or held for offline agents at the end: 4")
+
+
+def test_traffic_stored_before_an_outcome_was_added_is_read_and_verified() -> None:
+    run = open_run(STORED.parents[2] / "notebooks" / "data" / "first_run")
+    file = run.folder(0, 0) / "traffic.parquet"
+    assert run.table("traffic").collect()["outcome"].cast(str).to_list() == (
+        pl.read_parquet(file)["outcome"].cast(str).to_list()
+    )
+    assert not damaged_tables(run, 0, 0, {"traffic": run.digests()[0, 0, "traffic"]})
 
 
 def test_a_table_whose_file_is_gone_is_an_error_and_one_without_rows_is_empty() -> None:

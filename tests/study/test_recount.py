@@ -41,7 +41,8 @@ def differences(done: Any) -> list[str]:
     found = []
     opened = open_run(done.path)
     for result in done.results:
-        anew = recount(table_reader(opened, result.point, result.replicate))
+        halted = result.metrics["halted_since_ns"] is not None
+        anew = recount(table_reader(opened, result.point, result.replicate), halted=halted)
         found += [
             f"point {result.point}, replicate {result.replicate}, {name}: "
             f"{result.metrics[name]}, recounted {value}"

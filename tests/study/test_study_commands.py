@@ -205,8 +205,8 @@ def test_a_failed_unit_shows_in_the_exit_code(call: Callable[..., Result], tmp_p
     out = ("--out", tmp_path / "out")
     result = call("run", path, *out, *SERIAL, "--time-limit", "5 s")
     assert result.exit_code == 3
-    assert "verdict: failed" in result.stdout
-    assert "failed: point 1, replicate 0: longer than its time limit" in result.stdout
+    assert "verdict: inconclusive (the run did not finish)" in result.stdout
+    assert "not finished: point 1, replicate 0: longer than its time limit" in result.stdout
     assert "to go on: creto-sim resume" in result.stdout
 
 

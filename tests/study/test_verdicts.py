@@ -130,7 +130,8 @@ def test_a_duration_on_the_command_line_shortens_and_in_a_file_is_an_error(tmp_p
         ([crash([0, 1], "1 s", "5 s"), crash([2], "1 s", "3 s")], [live("3 s")], ["missed"]),
         ([crash([0, 1], "1 s", "4 s")], [live("3 s", after="4 s"), live("2 s")], ["met", "missed"]),
         ([crash([0, 1], "1 s", None)], [live("3 s")], ["violated"]),
-        ([crash([0, 1], "6 s", None)], [live("3 s")], ["not tested"]),
+        ([crash([0, 1], "6 s", None)], [live("3 s")], ["violated"]),
+        ([crash([0, 1], "6 s", "8 s")], [live("3 s")], ["not tested"]),
         ([crash([1], "5500 ms", "6 s")], [live("3 s")], ["met"]),
         ([crash([0, 1], "7900 ms", "7999 ms")], [live("3 s")], ["not tested"]),
     ],
@@ -159,7 +160,8 @@ def test_a_halted_chain_meets_no_bound_on_latency(tmp_path: Path) -> None:
     assert done.metric("longest_commit_gap_ns") > 3.9 * SECOND
     offered, committed = (done.metric(f"transactions_{s}") for s in ("offered", "committed"))
     assert committed < offered / 3
-    assert f"offered: {offered}, backlog at the end: " in lines(done)["transactions"]
+    assert f"of {offered} offered: " in lines(done)["transactions"]
+    assert lines(done)["transactions"].endswith("waiting in the network")
 
 
 def test_an_overload_of_messages_is_said(tmp_path: Path) -> None:
@@ -167,7 +169,7 @@ def test_an_overload_of_messages_is_said(tmp_path: Path) -> None:
     done = ran(tmp_path, duration="8 s", agents=slow)
     said = lines(done)
     assert done.metric("delivery_share_ppm") < 500_000
-    assert re.search(r"delivered \(\S+ %\), latency .* p99 > .*\noffered: \d+", said["messages"])
+    assert re.search(r"delivered, latency .* p99 > .*\nof \d+ offered", said["messages"])
     assert said["overloaded"].endswith("messages wait; nearest to its limit: ingress, agents")
 
 

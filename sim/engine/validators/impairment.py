@@ -54,6 +54,11 @@ class Machine:
     def chain(self) -> Chain:
         return cast("Chained", self._core).chain
 
+    @property
+    def core(self) -> Core:
+        """The core that runs on this machine."""
+        return self._core
+
     def replace(self, core: Core) -> None:
         """Run another core from now on."""
         self._core = core

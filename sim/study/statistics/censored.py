@@ -16,8 +16,8 @@ import polars as pl
 from numpy.typing import ArrayLike, NDArray
 
 from sim.record.histogram import bucket_edges
+from sim.record.outcomes import Outcomes
 from sim.record.runs import Run
-from sim.record.unfinished import open_ages_ns
 from sim.study.statistics.intervals import F64, Interval, checked
 
 
@@ -123,7 +123,7 @@ def transaction_times(run: Run, point: int = 0, replicate: int = 0) -> Times:
     """Return commit latencies of one replicate, in ns, with the transactions still uncommitted.
 
     Latencies are upper ends of their histogram buckets (3 % wide), ages known to a second: see
-    `open_ages_ns`. Raises RunError where a table is missing or damaged.
+    `sim.record.outcomes`. Raises RunError where a table is missing or damaged.
     """
 
     def tables(name: str) -> pl.LazyFrame:
@@ -132,7 +132,7 @@ def transaction_times(run: Run, point: int = 0, replicate: int = 0) -> Times:
     rows = tables("latency").filter(kind="transaction").group_by("bucket")
     latency = rows.agg(pl.col("count").sum()).sort("bucket").collect()
     upper = [bucket_edges(int(bucket))[1] for bucket in latency.get_column("bucket")]
-    ages = open_ages_ns(tables, "transaction")
+    ages = Outcomes(tables).of("transaction").late_ages_ns(dict(latency.iter_rows()))
     return Times(
         np.array(upper, dtype=np.float64),
         latency.get_column("count").to_numpy().astype(np.int64),

@@ -1,0 +1,197 @@
+"""The outcomes of the agents' and clients' requests, second by second, read from the tables.
+
+At any time each offered request has exactly one of the `OUTCOMES`; `sim/docs/outcomes.md` defines
+them. Tables count by second, so ages and beginnings are known to a second.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import cached_property
+from itertools import pairwise
+from typing import TypeAlias
+
+import numpy as np
+import polars as pl
+
+from sim.record.histogram import AtLeast, bucket_edges, open_quantile_ns
+from sim.record.runs import NotRecorded
+from sim.world.chance import I64
+
+Tables: TypeAlias = Callable[[str], pl.LazyFrame]
+"""Returns a table by name: `lambda name: run.table(name, point=0, replicate=0)`."""
+
+SECOND_NS = 1_000_000_000
+OUTCOMES = ("served", "waiting", "held", "refused", "expired", "failed")
+GROUPS: Mapping[str, tuple[str, ...]] = {
+    "transactions": ("transaction",),
+    "messages": ("message",),
+    "lookups": ("lookup_id", "lookup_capability"),
+    "registrations": ("registration", "renewal"),
+}
+"""The groups of requests that metrics and headlines report, with their kinds in `traffic`."""
+_OVER_A_LIMIT = frozenset(
+    ("rate_limited", "ingress_full", "gateway_registrations", "all_registrations")
+)
+"""Reasons for a refusal that mean too much load."""
+_REFUSED = _OVER_A_LIMIT | {"not_registered", "unknown_target", "store_full"}
+_EXPIRED = frozenset(("expired", "requester_offline"))
+_PARTS = 4
+"""An overload's backlog grows through each of this many parts of the second half of a run."""
+_GROWS_PPM = 50_000
+"""It grows by at least this share of what is offered in that half."""
+
+
+def outcome_of(reason: str) -> str:
+    """Return the outcome of a request that was dropped for a reason."""
+    return "refused" if reason in _REFUSED else "expired" if reason in _EXPIRED else "failed"
+
+
+def ended_ns(tables: Tables) -> int | None:
+    """Return when the run ended; None where that is not recorded."""
+    try:
+        found: int | None = tables("ending").select(pl.col("time_ns").max()).collect().item()
+    except NotRecorded:
+        return None
+    return found
+
+
+def flows(tables: Tables) -> pl.LazyFrame:
+    """Return the agents' traffic by second: a run with steps has a table of its own for it."""
+    with suppress(NotRecorded):
+        if tables("flows").head(1).collect().height:
+            return tables("flows")
+    return tables("traffic").filter(lane="agents")
+
+
+@dataclass(frozen=True)
+class Requests:
+    """The requests of some kinds in one replicate. Each array has one count per second."""
+
+    end_ns: int
+    offered: I64
+    entered: Mapping[str, I64]
+    """By outcome: how many requests took it on in that second, less those that left it."""
+    dropped: Mapping[str, I64]
+    """By reason: how many requests were given up."""
+    released: int
+    """Messages that left a store because their receivers came back."""
+
+    def count(self, outcome: str) -> int:
+        """Return how many requests had an outcome when the run ended, or were `offered`."""
+        return int((self.offered if outcome == "offered" else self.entered[outcome]).sum())
+
+    def share_ppm(self, outcome: str) -> int | None:
+        """Return the share of the offered requests with an outcome; None if none was offered."""
+        offered = self.count("offered")
+        return self.count(outcome) * 1_000_000 // offered if offered else None
+
+    @property
+    def backlog(self) -> list[int]:
+        """How many requests waited in the network as each whole second ended."""
+        waiting = self.entered["waiting"].cumsum()[: self.end_ns // SECOND_NS]
+        # Runs of earlier releases lack the rows `released`: without them the sum is too low.
+        return list(waiting.clip(min=0).tolist())
+
+    @property
+    def over_a_limit(self) -> I64:
+        """How many requests limits refused in each second."""
+        counts = (each for reason, each in self.dropped.items() if reason in _OVER_A_LIMIT)
+        return sum(counts, np.zeros_like(self.offered))
+
+    def unanswered_ages_ns(self, failed_at_least_ns: int = 0) -> dict[int, int]:
+        """Return the ages of the admitted requests that wait or have failed: age -> how many.
+
+        The tables do not say when these were offered, so they count as the newest that they can
+        be: a gateway serves in the order of arrival. Where one gateway lags, its own are older.
+        """
+        admitted = (self.offered - self.entered["refused"]).clip(min=0).tolist()
+        failures = self.entered["failed"].tolist()
+        waiting, failed = max(0, self.count("waiting")), 0
+        ages: Counter[int] = Counter()
+        for second in reversed(range(len(admitted))):
+            age_ns = max(0, self.end_ns - (second + 1) * SECOND_NS)
+            failed += failures[second]
+            of_waiting = min(waiting, admitted[second])
+            of_failed = min(failed, admitted[second] - of_waiting)
+            waiting, failed = waiting - of_waiting, failed - of_failed
+            ages[age_ns] += of_waiting
+            ages[max(age_ns, failed_at_least_ns)] += of_failed
+        return dict(+ages)
+
+    def late_ages_ns(self, served: Mapping[int, int]) -> dict[int, int]:
+        """Return the unanswered ages, with each failed request later than all that were served.
+
+        `served`: latency bucket -> how many.
+        """
+        return self.unanswered_ages_ns(bucket_edges(max(served, default=0))[1])
+
+    def latency_ns(self, served: Mapping[int, int], ppm: int) -> int | None:
+        """Return a latency quantile of the admitted requests; unanswered ones count as late.
+
+        Under an overload each request waits longer than the one before, so any value is a bound.
+        """
+        found = open_quantile_ns(served, self.late_ages_ns(served), ppm)
+        return found if found is None or self.overloaded_since_ns is None else AtLeast(found)
+
+    @cached_property
+    def overloaded_since_ns(self) -> int | None:
+        """Since when the backlog grows, up to the end of the run; None if it does not.
+
+        It has to grow through the whole second half of the run. The overload begins with the last
+        second before which fewer requests waited than are offered in one second.
+        """
+        waiting = self.backlog
+        seconds = len(waiting)
+        if seconds < 2 * _PARTS:
+            return None
+        half = waiting[seconds // 2 - 1 :]
+        marks = [half[(len(half) - 1) * part // _PARTS] for part in range(_PARTS + 1)]
+        least = int(self.offered[seconds // 2 : seconds].sum()) * _GROWS_PPM
+        if any(b <= a for a, b in pairwise(marks)) or (marks[-1] - marks[0]) * 1_000_000 < least:
+            return None
+        usual = self.count("offered") // seconds
+        if waiting[-1] <= usual:
+            return None
+        return max((s + 1 for s in range(seconds) if waiting[s] <= usual), default=0) * SECOND_NS
+
+
+class Outcomes:
+    """All requests of one replicate, from one grouped query over its traffic."""
+
+    def __init__(self, tables: Tables) -> None:
+        keys = ("kind", "outcome", "reason")
+        sums = flows(tables).group_by("second", *keys).agg(pl.col("messages").sum())
+        rows = sums.collect(engine="streaming")
+        seconds = int(rows["second"].to_numpy().max(initial=-1)) + 1
+        self._end_ns = ended_ns(tables) or seconds * SECOND_NS
+        self._seconds = max(seconds, self._end_ns // SECOND_NS)
+        self._rows = rows.partition_by(keys, as_dict=True)
+        self._requests: dict[tuple[str, ...], Requests] = {}
+
+    def of(self, *kinds: str) -> Requests:
+        """Return the requests of these kinds together."""
+        if kinds not in self._requests:
+            self._requests[kinds] = self._gathered(kinds)
+        return self._requests[kinds]
+
+    def _gathered(self, kinds: tuple[str, ...]) -> Requests:
+        none = np.zeros(self._seconds, np.int64)
+        events = dict.fromkeys(("offered", "delivered", "stored", "released"), none)
+        dropped: dict[str, I64] = {}
+        for (kind, event, reason), rows in self._rows.items():
+            if kind in kinds and event != "retried":
+                sums, key = (dropped, reason) if event == "dropped" else (events, event)
+                sums[key] = sums.get(key, none).copy()
+                sums[key][rows["second"].to_numpy()] += rows["messages"].to_numpy()
+        entered = dict.fromkeys(OUTCOMES, none)
+        entered["served"] = events["delivered"]
+        entered["held"] = events["stored"] - events["released"] - dropped.get("expired", none)
+        for reason, counts in dropped.items():
+            entered[outcome_of(reason)] = entered[outcome_of(reason)] + counts
+        entered["waiting"] = events["offered"] - sum(entered.values())
+        released = int(events["released"].sum())
+        return Requests(self._end_ns, events["offered"], entered, dropped, released)

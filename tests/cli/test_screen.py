@@ -65,7 +65,7 @@ def test_without_a_terminal_there_are_plain_whole_lines(monkeypatch: pytest.Monk
     assert lines[0] == f"{scenario.title}: {'facts ' * 30}"
     assert lines[1] == f"warning: {'take care ' * 20}"
     assert "missed: commit_latency_p99 at most 10 s: 11.2346 s" in lines
-    assert "verdict: inconclusive (the run was interrupted)" in lines
+    assert "verdict: violated (the run was interrupted)" in lines
 
 
 @pytest.mark.parametrize(

@@ -99,8 +99,13 @@ def _largest(values: Sequence[int], how_many: int) -> tuple[int, ...]:
     return tuple(sorted(order[:how_many]))
 
 
+def leader_seed(chance: Chance) -> int:
+    """Return the number that draws a replicate's first leaders, in any protocol."""
+    return chance.key("validators/leaders")
+
+
 def ledger_of(
-    scenario: Scenario, genesis: list[int], identities: int, past: EarlierRun | None
+    scenario: Scenario, genesis: list[int], identities: int, past: EarlierRun | None, chance: Chance
 ) -> Ledger:
     """Return the ledger at genesis: stakes as drawn, wallets that cover what operations move.
 
@@ -129,4 +134,4 @@ def ledger_of(
             )
             for account, kept in zip(accounts, past.accounts, strict=True)
         ]
-    return Ledger(ledger_parameters(scenario), accounts)
+    return Ledger(ledger_parameters(scenario), accounts, leader_seed(chance))

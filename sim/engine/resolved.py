@@ -14,7 +14,7 @@ from sim.engine.attacks.attach import TimedAttack
 from sim.engine.attacks.on_agents import TimedAgentAttack, agent_attacks
 from sim.engine.attacks.resolve import validator_attacks
 from sim.engine.faults.rollouts import RolloutState, rollout_states
-from sim.engine.genesis import Census, ledger_of, stakes, validator_regions
+from sim.engine.genesis import Census, leader_seed, ledger_of, stakes, validator_regions
 from sim.engine.loop import Loop
 from sim.engine.persistence import EarlierRun, past_of
 from sim.engine.validators.lockstep import LockstepCore
@@ -86,7 +86,7 @@ def resolve(scenario: Scenario, chance: Chance) -> ResolvedScenario:
     ledger, chained = None, True
     core: Callable[[int], Core]
     if isinstance(scenario.protocol, protocols.Creto):
-        ledger = ledger_of(scenario, genesis, len(regions), past)
+        ledger = ledger_of(scenario, genesis, len(regions), past, chance)
         first = ledger.next_epoch(ledger.genesis_block).parameters
         core = partial(Validator, parameters=consensus_parameters(scenario), ledger=ledger)
     else:
@@ -123,7 +123,7 @@ def _replicas(scenario: Scenario, genesis: list[int], chance: Chance) -> Callabl
     """Return what makes the cores of a protocol of rules. Each replicate draws its own leaders."""
     rules, settings = protocols.rules_of(scenario.protocol)
     loaded = scenario.agents is not None or scenario.clients is not None
-    beacon, parameters = chance.key("validators/leaders"), consensus_parameters(scenario)
+    beacon, parameters = leader_seed(chance), consensus_parameters(scenario)
     electorate = Electorate(genesis, beacon, parameters.leader, rules.resilience, loaded=loaded)
     return lambda me: Replica(me, parameters, electorate, rules, settings)
 

@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import Any
 
+from sim.engine.genesis import leader_seed
 from sim.live.node import LiveNode, Surroundings, seconds
 from sim.protocol.effects import (
     Committed,
@@ -58,6 +59,10 @@ class ClusterPlan:
                 f"limit_ns {self.limit_ns} must be positive and at most {MAX_LIMIT_NS}"
             )
 
+    def new_ledger(self) -> Ledger:
+        """Return a ledger at genesis, with the leaders of the seed's first simulated replicate."""
+        return Ledger(self.ledger, self.genesis, leader_seed(Chance(self.seed, 0)))
+
 
 @dataclass(frozen=True, slots=True)
 class ClusterRun:
@@ -98,7 +103,7 @@ class Cluster(Surroundings):
         observe: Callable[[int, int, Observation], None] | None = None,
     ) -> None:
         self.plan = plan
-        network = Ledger(plan.ledger, plan.genesis).genesis_block.id
+        network = plan.new_ledger().genesis_block.id
         order_key = Chance(plan.seed, 0).key("live/broadcast-order")
         super().__init__(network, len(plan.genesis), order_key, payload or NoPayload())
         self.sent = sent
@@ -114,7 +119,7 @@ class Cluster(Surroundings):
 
     def _node(self, index: int) -> LiveNode:
         plan = self.plan
-        core = Validator(index, plan.consensus, Ledger(plan.ledger, plan.genesis))
+        core = Validator(index, plan.consensus, plan.new_ledger())
         if plan.suite is None:
             return LiveNode(core, Signatures(None, 0), ModelledSigner(), self)
         # One signer each: nobody's verification stands in for another's.

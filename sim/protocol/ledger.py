@@ -61,12 +61,21 @@ class Ledger:
 
     Bounded by `forget`, which its owner has to call. Errors: KeyError from `state`, `apply` and
     `next_epoch` when the block (or the parent) is unknown or forgotten; ask `knows` first.
+
+    The id of the genesis block draws the leaders of the first epoch. It follows from `seed` alone,
+    so runs that differ only in their accounts stay paired. Without a seed it follows from the
+    accounts.
     """
 
-    def __init__(self, parameters: LedgerParameters, genesis: Sequence[GenesisAccount]) -> None:
+    def __init__(
+        self,
+        parameters: LedgerParameters,
+        genesis: Sequence[GenesisAccount],
+        seed: int | None = None,
+    ) -> None:
         self.parameters = parameters
         accounts = tuple(tuple(account) for account in genesis)
-        zero = digest("genesis", accounts)
+        zero = digest("genesis", accounts if seed is None else seed)
         self.genesis_block = Block(0, 0, 0, 0, _NO_PARENT, QC(0, 0, zero, 0))
         state = _genesis_state(parameters, tuple(genesis), self.genesis_block)
         self.minted = state.supply

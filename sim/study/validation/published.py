@@ -73,11 +73,7 @@ class Deployment:
         """Return one scenario a seed, with only the first so many causes."""
         found = []
         for seed in range(1, self.seeds + 1):
-            # The main protocol draws leaders from its genesis, which the seed does not change.
-            genesis = f"validators.stake={{kind: equal, amount: {seed * 1_000_000}}}"
-            one = load_scenario(
-                folder / f"{self.system}.yaml", [*self.set, genesis, *changes], seed
-            )
+            one = load_scenario(folder / f"{self.system}.yaml", [*self.set, *changes], seed)
             for cause in list(self.causes.values())[causes:]:
                 for path, value in cause.items():
                     one = _with(one, path, value)

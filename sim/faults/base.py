@@ -155,7 +155,7 @@ class TimedFault(Fault):
     """
 
     name: Annotated[str, FAULT_NAME] | None = None
-    """Names its draws, so that other faults may come and go; left out, its place in the list."""
+    """Names its draws, so that other faults may come and go; left out, its rank by `at`."""
     at_ns: Instant
     """When it begins, or may begin."""
     until_ns: Instant | None = None

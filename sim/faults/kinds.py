@@ -303,7 +303,7 @@ class NetworkRule(OnLinks):
     """Fields of every link rule: which links, and when.
 
     Either `between` (both directions), or `from` and `to` (one direction; an end left out means
-    everyone). The first rule that matches a message decides.
+    everyone). Of these rules, the first that matches a message decides; faults act on top of it.
     """
 
     between: tuple[End, End] | None = None
@@ -369,8 +369,8 @@ class LinkFault(OnLinks, TimedFault):
     """Fields of every fault of links: which links, and which share of their messages.
 
     Either `between` (both directions), or `from` and `to` (one direction; an end left out means
-    everyone). Link rules of the network come first, then faults in the order written; the first
-    that matches a message decides.
+    everyone). Faults combine with one another and with `network.rules`, in any order: a cut always
+    cuts, delays add up, and losses compound.
     """
 
     verdict: ClassVar[str]  # What becomes of a message: see `sim.world.network.links`.
@@ -664,7 +664,7 @@ class ShardLoss(Fault):
     part: ClassVar[str] = "registry"
     kind: Literal["shard_loss"]
     name: Annotated[str, Text(40, r"[a-z][a-z0-9_-]*", "a name of small letters")] | None = None
-    """Names its draws, so that other faults may come and go; left out, its place in the list."""
+    """Names its draws, so that other faults may come and go; left out, its rank by `at`."""
     at_ns: Instant
     """When."""
     hosts: Selection | None = None

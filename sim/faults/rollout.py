@@ -139,7 +139,7 @@ class Rollout(Fault):
 
     kind: Literal["rollout"]
     name: Annotated[str, ROLLOUT_NAME] | None = None
-    """Names its draws, so that other faults may come and go; left out, its place in the list.
+    """Names its draws, so that other faults may come and go; left out, its rank by `at`.
     Adversaries whose `nodes` are `{rollout: name}` own whoever runs the new version."""
     nodes: Selection
     """Who; in the order of their identities."""

@@ -36,7 +36,7 @@ from sim.protocol.words import phases_of
 from sim.record.recorder import NullRecorder
 from sim.world.crypto.signer import RealSigner
 from sim.world.crypto.signing import Signatures
-from sim.world.network.links import DROP, LinkRules
+from sim.world.network.links import LinkRules
 from sim.world.payload import NoPayload, Payload
 
 _HEAD = struct.Struct(">qI")
@@ -191,7 +191,7 @@ class ProcessNode(LiveNode):
             due_ns += nodes[to].downlink.service_ns(size_bytes)
         if verdict is None:
             return due_ns
-        return None if verdict.kind == DROP else due_ns + verdict.extra_ns
+        return None if verdict.dropped else due_ns + verdict.extra_ns
 
 
 class ValidatorProcess(Surroundings):

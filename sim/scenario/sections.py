@@ -72,8 +72,8 @@ class Network:
     consensus message that loses a packet arrives one round trip later. An agent's message between
     gateways counts as one packet, and is lost with it."""
     rules: tuple[Rule, ...] = ()
-    """Rules that delay, drop or change messages on some links. The first rule that matches
-    decides."""
+    """Rules that delay, drop or change messages on some links. Of these rules, the first that
+    matches decides; faults act on top of it."""
     regions: dict[str, Coordinates] = field(default_factory=dict)
     """Regions that the scenario defines in addition to the known cloud regions, by name."""
     delays: Delays = REGIONAL

@@ -1,9 +1,10 @@
-"""Link rules: first match wins, windows, directions, groups, draws."""
+"""Link rules: how effects combine, windows, directions, groups, draws."""
 
 from __future__ import annotations
 
 import math
 from dataclasses import replace
+from itertools import permutations
 
 import pytest
 
@@ -12,6 +13,7 @@ from sim.world.network.links import (
     CORRUPT,
     DELAY,
     DROP,
+    DROPPED,
     DUPLICATE,
     EVERYONE,
     FOREVER_NS,
@@ -33,17 +35,55 @@ def test_without_rules_nothing_is_judged() -> None:
     assert links.judge(0, 4, 10**12, 5) is None
 
 
-def test_the_first_rule_that_matches_decides() -> None:
+def test_among_rules_that_shield_the_first_match_decides() -> None:
     shield = LinkRule(PASS, NodeGroup(nodes=(0,)), NodeGroup(nodes=(4,)))
     slow = LinkRule(DELAY, NodeGroup(regions=("a",)), NodeGroup(regions=("c",)), delay_ns=7)
     cut = LinkRule(DROP)
+    slow = replace(slow, shields=True)
     links = LinkRules((shield, slow, cut), SITES)
-    assert links.judge(0, 4, 0, 0) == Delivery(PASS, 0, 0)
-    assert links.judge(1, 4, 0, 0) == Delivery(DELAY, 7, 1)
-    assert links.judge(4, 1, 0, 0) == Delivery(DELAY, 7, 1)
-    assert links.judge(2, 3, 0, 0) == Delivery(DROP, 0, 2)
+    assert links.judge(0, 4, 0, 0) == Delivery()
+    assert links.judge(1, 4, 0, 0) == Delivery(extra_ns=7)
+    assert links.judge(4, 1, 0, 0) == Delivery(extra_ns=7)
+    assert links.judge(2, 3, 0, 0) == DROPPED
     reordered = LinkRules((cut, slow, shield), SITES)
-    assert reordered.judge(0, 4, 0, 0) == Delivery(DROP, 0, 0)
+    assert reordered.judge(0, 4, 0, 0) == DROPPED
+
+
+@pytest.mark.parametrize("verdict", [PASS, DELAY, DUPLICATE, CORRUPT])
+@pytest.mark.parametrize("cause", ["a", "z"])
+def test_no_rule_shields_from_a_cut_of_another_cause(verdict: str, cause: str) -> None:
+    other = LinkRule(verdict, delay_ns=int(verdict == DELAY), shields=True, cause="m")
+    for rules in permutations((other, LinkRule(DROP, cause=cause))):
+        assert LinkRules(rules, SITES).judge(0, 1, 0, 0) == DROPPED
+
+
+@pytest.mark.parametrize("causes", ["aaaaa", "abcde", "edcba"])
+def test_delays_add_up_and_each_duplication_adds_a_copy(causes: str) -> None:
+    effects = ((DELAY, 5), (DUPLICATE, 3), (CORRUPT, 0), (DELAY, 7), (DUPLICATE, 3))
+    rules = [
+        LinkRule(verdict, delay_ns=delay_ns, cause=cause)
+        for (verdict, delay_ns), cause in zip(effects, causes, strict=True)
+    ]
+    expected = Delivery(corrupted=True, extra_ns=12, copies_ns=(3, 3))
+    assert LinkRules(rules, SITES).judge(0, 1, 0, 0) == expected
+
+
+def test_equal_losses_compound_and_keep_their_own_draws() -> None:
+    rules = [LinkRule(DROP, probability_ppb=500_000_000, cause=cause) for cause in "ab"]
+
+    def lost(*chosen: LinkRule) -> set[int]:
+        links = LinkRules(chosen, SITES)
+        return {number for number in range(10_000) if links.judge(0, 1, 0, mix(KEY, number))}
+
+    assert lost(*rules) == lost(rules[0]) | lost(rules[1])
+    assert abs(len(lost(*rules)) - 7_500) < 5 * math.sqrt(10_000 * 0.75 * 0.25)
+
+
+def test_a_suspended_cause_does_nothing() -> None:
+    links = LinkRules((LinkRule(DROP, cause="a"), LinkRule(DELAY, delay_ns=1)), SITES)
+    for suspended, expected in ((False, DROPPED), (True, Delivery(extra_ns=1)), (False, DROPPED)):
+        links.suspend("a", on=suspended)
+        assert links.judge(0, 1, 5, 0) == expected
 
 
 def test_rules_hold_from_start_to_before_end_at_the_time_of_sending() -> None:
@@ -61,11 +101,8 @@ def test_overlapping_windows_change_at_each_edge() -> None:
         LinkRule(DROP, start_ns=20, end_ns=40),
     )
     links = LinkRules(rules, SITES)
-    kinds = []
-    for now in range(0, 50, 5):
-        verdict = links.judge(0, 1, now, 0)
-        kinds.append("" if verdict is None else verdict.kind)
-    assert kinds == ["", "", DELAY, DELAY, DELAY, DELAY, DROP, DROP, "", ""]
+    verdicts = [links.judge(0, 1, now, 0) for now in range(0, 50, 5)]
+    assert verdicts == [None] * 2 + [Delivery(extra_ns=1)] * 2 + [DROPPED] * 4 + [None] * 2
 
 
 def test_one_way_rules_leave_the_way_back_open() -> None:
@@ -128,7 +165,7 @@ def test_probabilities_are_met_and_leave_later_rules_the_rest() -> None:
     for message in range(count):
         verdict = links.judge(0, 1, 0, mix(KEY, message))
         if verdict is not None:
-            seen[verdict.kind] += 1
+            seen[DROP if verdict.dropped else CORRUPT] += 1
     for kind, p in ((DROP, 0.25), (CORRUPT, 0.75 * 0.1)):
         assert abs(seen[kind] - count * p) < 5 * math.sqrt(count * p * (1 - p))
 
@@ -154,7 +191,7 @@ def test_verdicts_depend_on_the_message_alone() -> None:
 
 def test_duplicates_say_how_much_later_the_copy_comes() -> None:
     links = LinkRules((LinkRule(DUPLICATE, delay_ns=40),), SITES)
-    assert links.judge(0, 1, 0, 0) == Delivery(DUPLICATE, 40, 0)
+    assert links.judge(0, 1, 0, 0) == Delivery(copies_ns=(40,))
 
 
 @pytest.mark.parametrize(

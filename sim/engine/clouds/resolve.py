@@ -29,9 +29,9 @@ if TYPE_CHECKING:
 def firewall_rules(clouds: Clouds | None, sites: Sequence[str]) -> tuple[LinkRule, ...]:
     """Return the link rules that drop what security groups would refuse.
 
-    `sites`: region or zone of each identity. They come before all others: no other rule opens a
-    link that no allowance opens. Where agents, operators and metrics come from is for plans alone:
-    a run has no addresses outside the validators' networks.
+    `sites`: region or zone of each identity. No other rule opens a link that no allowance opens.
+    Where agents, operators and metrics come from is for plans alone: a run has no addresses outside
+    the validators' networks.
     """
     if clouds is None:
         return ()

@@ -36,6 +36,7 @@ from sim.protocol.validator import Validator
 from sim.record.recorder import Sink
 from sim.world.cloud.recovery import Stages
 from sim.world.crypto.suites import SIGNATURE_BYTES
+from sim.world.chance import mix
 from sim.world.network.links import stopped
 from sim.world.network.regions import provider_of
 from sim.world.network.stations import serialisation_ns
@@ -46,7 +47,6 @@ if TYPE_CHECKING:
 CAUGHT_UP_NS = 100_000_000
 """Time between two checks whether a validator that moved home has caught up."""
 _LOADED_BLOCKS = 64
-_EVERYONE_NS = 1 << 62
 
 
 @dataclass(slots=True)
@@ -97,6 +97,7 @@ class Standby:
         self._healed = healed
         self._row = sink.append_row
         self._draws = setting.chance.stream("clouds/recovery")
+        self._checks_key = setting.chance.key("clouds/health_checks")
         self._regions = [RegionState(pair) for pair in replication.pairs.values()]
         self._nodes = injector.nodes
         self._homes = [node.region for node in self._nodes]
@@ -199,8 +200,10 @@ class Standby:
         for node in state.pair.members:
             if not self._nodes[node].up:
                 continue
-            ways = ((host, node), (node, host))
-            verdicts = [self._links.judge(*way, now, _EVERYONE_NS) for way in ways]
+            verdicts = [
+                self._links.judge(a, b, now, mix(self._checks_key, now, a << 32 | b))
+                for a, b in ((host, node), (node, host))
+            ]
             if not any(map(stopped, verdicts)):
                 return True
         return False

@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
+from sim.engine.faults.link_effects import link_effects
 from sim.world.agents.changes import Attack, Change, LinkChange
-from sim.world.network.links import CORRUPT, DELAY, DROP, DUPLICATE, PPB, LinkRule, NodeGroup
+from sim.world.network.links import LinkRules
 
 if TYPE_CHECKING:
     from sim.engine.agents.lending import Lending
@@ -16,11 +17,9 @@ if TYPE_CHECKING:
 class PlaneFaults:
     """Faults as changes of the agent plane; `now_ns` of each call is the loop's present."""
 
-    def __init__(
-        self, plane: AgentPlane, rules: tuple[LinkRule, ...], sites: Sequence[str]
-    ) -> None:
+    def __init__(self, plane: AgentPlane, links: LinkRules, sites: Sequence[str]) -> None:
         self._plane = plane
-        self._rules = rules
+        self._links = links
         self._sites = sites
         self.lending: Lending | None = None
         """What sets the links' rates where lanes are shared."""
@@ -35,45 +34,21 @@ class PlaneFaults:
         self.apply(Attack(place, on), now_ns)
 
     def rules_changed(self, now_ns: int) -> None:
-        """Apply the link rules in force to every link; the first that matches decides.
+        """Give every link the joint effect of the rules in force.
 
-        The plane knows blocked, slower and lossier links. A rule that duplicates has no effect
-        there (gateways drop the second copy); one that corrupts loses the batch.
+        A link goes straight from its old state to its new one. If it were open for an instant in
+        between, the registry would send the copies that a cut holds back.
         """
         self._plane.advance(now_ns)
-        everyone = tuple(range(len(self._sites)))
-        self._plane.apply(LinkChange(sources=everyone, targets=everyone))
-        for rule in reversed(self._rules):
-            if not rule.holds(now_ns) or rule.verdict == DUPLICATE:
-                continue
-            sources, targets = self._ends(rule.sources), self._ends(rule.destinations)
-            self._change(rule, sources, targets)
-            if rule.both_ways:
-                self._change(rule, targets, sources)
-
-    def _ends(self, group: NodeGroup) -> tuple[int, ...]:
-        return tuple(i for i, inside in enumerate(group.members(self._sites)) if inside)
-
-    def _change(self, rule: LinkRule, sources: tuple[int, ...], targets: tuple[int, ...]) -> None:
-        loses = rule.verdict in (DROP, CORRUPT)
-        certain = rule.probability_ppb == PPB
-        self._plane.apply(
-            LinkChange(
-                sources=sources,
-                targets=targets,
-                blocked=loses and certain,
-                extra_loss_ppb=rule.probability_ppb if loses and not certain else 0,
-                # A delay of some messages only is charged to all in proportion: the mean is kept.
-                extra_delay_ns=(rule.delay_ns + rule.jitter_ns // 2) * rule.probability_ppb // PPB
-                if rule.verdict == DELAY
-                else 0,
-            )
-        )
+        rules = self._links.in_force(now_ns)
+        for sources, effects in link_effects(rules, self._sites):
+            for effect, targets in effects.items():
+                self._plane.apply(LinkChange(sources=sources, targets=targets, **effect._asdict()))
 
     def changes(self, duration_ns: int) -> list[int]:
         """Return the times within the run at which a rule comes into force or lapses."""
         times: dict[int, None] = {}
-        for rule in self._rules:
+        for rule in self._links.rules:
             now = -1
             while (now := rule.next_change_ns(now)) <= duration_ns:
                 times[now] = None

@@ -8,6 +8,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from functools import partial
+from itertools import groupby
+from operator import attrgetter
 from typing import Any
 
 from sim.attacks.twins import Twins
@@ -32,29 +34,45 @@ def ends(end: End, census: Census) -> tuple[int, ...]:
 def link_rules(
     scenario: Scenario, census: Census, injections: Iterable[Injection]
 ) -> tuple[LinkRule, ...]:
-    """Return the links that clouds close, the scenario's link rules, then those of its faults.
+    """Return the rules of cloud firewalls, `network.rules`, faults and twins, each with its cause.
 
-    The first match decides.
+    Their effects combine. Only within `network.rules` does the first match decide.
     """
-    rules = list(firewall_rules(scenario.clouds, census.regions))
+    firewalls = firewall_rules(scenario.clouds, census.regions)
+    rules = [replace(rule, cause="firewall") for rule in firewalls]
     for rule in scenario.network.rules:
         ends_of = _link_ends(rule, census)
-        rules.append(rule.link_rule(rule.kind, ends_of, rule.start_ns, rule.end_ns))
-    for injection in injections:
-        rules.extend(injection.fault.link_rules(injection))
+        made = rule.link_rule(rule.kind, ends_of, rule.start_ns, rule.end_ns)
+        rules.append(replace(made, shields=True))
+    for index, occurrences in groupby(injections, attrgetter("index")):
+        draws = fault_key(scenario, index)
+        for number, injection in enumerate(occurrences):
+            cause = f"{draws}/{number}"
+            rules.extend(replace(r, cause=cause) for r in injection.fault.link_rules(injection))
     for index, attack in enumerate(scenario.adversaries):
         if isinstance(attack, Twins):
             owned = members_of(scenario, census, index)
             others = [i for i in range(len(census.regions)) if i not in owned]
             key, select = census.key(attack_key(index)), partial(ends, census=census)
-            rules.extend(attack.link_rules(others, key, select, scenario.duration_ns))
+            cuts = attack.link_rules(others, key, select, scenario.duration_ns)
+            rules.extend(replace(rule, cause=attack_key(index)) for rule in cuts)
     return tuple(rules)
+
+
+def fault_order(scenario: Scenario) -> list[int]:
+    """Return the places of the faults ordered by `at`, then by their settings.
+
+    Faults are numbered for their draws and carried out in this order, so the order in which a file
+    lists them changes nothing.
+    """
+    faults = scenario.faults
+    return sorted(range(len(faults)), key=lambda i: (faults[i].at_ns, repr(faults[i])))
 
 
 def fault_key(scenario: Scenario, index: int) -> str:
     """Name the draws of the fault at `index`."""
     name = scenario.faults[index].name
-    return f"fault/{index if name is None else name}"
+    return f"fault/{fault_order(scenario).index(index) if name is None else name}"
 
 
 def version_of(scenario: Scenario, selection: Any) -> int | None:
@@ -94,7 +112,8 @@ def fault_injections(scenario: Scenario, census: Census) -> list[Injection]:
     Rollouts are left out: what becomes of one may depend on the run (`sim.engine.faults.rollouts`).
     """
     found: list[Injection] = []
-    for index, fault in enumerate(scenario.faults):
+    for index in fault_order(scenario):
+        fault = scenario.faults[index]
         if isinstance(fault, Rollout) or fault.at_ns >= scenario.duration_ns:
             continue
         if isinstance(fault, OwnFault):

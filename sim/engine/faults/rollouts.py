@@ -15,7 +15,7 @@ from simpy.events import URGENT
 from sim.engine.alert_feed import AlertFeed
 from sim.engine.attacks.attach import TimedAttack
 from sim.engine.faults.injector import FaultInjector, attack_row
-from sim.engine.faults.resolve import fault_key
+from sim.engine.faults.resolve import fault_key, fault_order
 from sim.engine.genesis import Census
 from sim.engine.validators.chain_rows import ChainRows
 from sim.engine.validators.driver import Driver
@@ -59,7 +59,8 @@ class RolloutState:
 def rollout_states(scenario: Scenario, census: Census) -> tuple[RolloutState, ...]:
     """Return the rollouts of a scenario, none of which has begun."""
     found = []
-    for place, fault in enumerate(scenario.faults):
+    for place in fault_order(scenario):
+        fault = scenario.faults[place]
         if isinstance(fault, Rollout):
             nodes = census.select(fault.nodes, fault_key(scenario, place))
             course = RolloutProgress(fault, nodes)

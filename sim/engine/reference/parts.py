@@ -287,7 +287,7 @@ class ReferenceLinks:
         if change and change.blocked:
             return kinds.LINK_BLOCKED
         loss = self.loss[self.region[a]][self.region[b]]
-        loss = min(PPB, loss + (change.extra_loss_ppb if change else 0))
+        loss += (PPB - loss) * (change.extra_loss_ppb if change else 0) // PPB
         return kinds.LINK_LOSS if below(bits, loss) else None
 
     def delay_ns(self, a: int, b: int, bits: int) -> int:

@@ -27,7 +27,7 @@ from sim.scenario.sections import Dissemination, Mesh, Star, Tree
 from sim.world.chance import Chance
 from sim.world.crypto.costs import CostModel
 from sim.world.network.dissemination import gossip_peers, star_order, tree
-from sim.world.network.links import CORRUPT, DELAY, DROP, DUPLICATE, LinkRules
+from sim.world.network.links import LinkRules
 from sim.world.network.mesh import UNREACHED, PeerGraph
 from sim.world.network.stations import serialisation_ns
 from sim.world.network.tables import NetworkTables
@@ -443,14 +443,13 @@ class Transport:
         verdict = self.links.judge(source.id, target.id, self.queue.now_ns, bits)
         if verdict is None:
             return delay
-        if verdict.kind == DROP:
+        if verdict.dropped:
             self._lose(event, "link_rule")
             return None
-        if verdict.kind == DELAY:
-            return delay + verdict.extra_ns
-        if verdict.kind == CORRUPT:
+        delay += verdict.extra_ns
+        if verdict.corrupted:
             event.transmission = event.transmission.corrupted()
-        elif verdict.kind == DUPLICATE:
+        for later_ns in verdict.copies_ns:
             sent = event.transmission
             twin = QueuedCopy(self, target, event.pair, sent, ARRIVING)
             service = target.downlink.service_ns(sent.size_bytes)
@@ -459,7 +458,7 @@ class Transport:
                 self.trace.sent(twin, source, self.queue.now_ns, departed)
             if self._revocable:
                 self._note(source, departed, twin)
-            self.queue.schedule(departed + delay + verdict.extra_ns + service, twin)
+            self.queue.schedule(departed + delay + later_ns + service, twin)
         return delay
 
     def _note(self, source: Node, departed_ns: int, event: QueuedCopy) -> None:

@@ -1,18 +1,21 @@
 """Link rules: what happens to a message between two nodes, as data with verdicts.
 
-Owns: rules, whom they concern, when they hold, and which one decides.
+Owns: rules, whom they concern, when they hold, and how their effects combine.
 Must not know: message contents, delays without rules, the event loop.
 
 A rule concerns a message if its sender, its receiver, the time of sending and the rule's own draw
-all match. The first rule that concerns a message gives the verdict; without one it passes.
+all match. Every rule that concerns a message acts on it: any of them can drop or corrupt it, delays
+add up, and each duplication adds a copy. Order matters only among the rules of one cause, where a
+rule may shield a message from those after it.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
-from itertools import combinations
-from typing import NamedTuple
+from itertools import combinations, groupby
+from typing import Final, NamedTuple
+from zlib import crc32
 
 from sim.world.chance import mix
 
@@ -69,8 +72,11 @@ class LinkRule:
 
     `delay`: `delay_ns` more, plus a uniform draw below `jitter_ns` (which reorders). `duplicate`: a
     second copy, that much later. `corrupt`: arrives unreadable, its cost is charged. `pass`:
-    shields from the rules after it. With `period_ns` the rule flaps: it holds in the first
-    `active_ns` of each period from `start_ns` on.
+    does nothing but shield. With `period_ns` the rule flaps: it holds in the first `active_ns` of
+    each period from `start_ns` on.
+
+    `cause` names where the rule comes from, such as one occurrence of a fault, and keys its draws.
+    With `shields`, a message that the rule concerns is spared the later rules of the same cause.
     """
 
     verdict: str
@@ -84,6 +90,8 @@ class LinkRule:
     jitter_ns: int = 0
     period_ns: int = 0
     active_ns: int = 0
+    cause: str = ""
+    shields: bool = False
 
     def __post_init__(self) -> None:
         if self.verdict not in VERDICTS:
@@ -103,6 +111,11 @@ class LinkRule:
             )
         if self.active_ns and not self.period_ns:
             raise ValueError(f"link rule: active {self.active_ns} ns of no period")
+
+    @property
+    def is_final(self) -> bool:
+        """Whether later rules of the same cause skip a message that this rule concerns."""
+        return self.shields or self.verdict == PASS
 
     def holds(self, now_ns: int) -> bool:
         """Return whether the rule is in force."""
@@ -160,21 +173,69 @@ def partition(
 
 
 class Delivery(NamedTuple):
-    """What becomes of a message. `extra_ns`: the added delay, or how much later the copy comes."""
+    """What all rules together do to a message.
 
-    kind: str
-    extra_ns: int
-    rule: int
+    `extra_ns`: the added delay. `copies_ns`: how long after the message each duplicate arrives.
+    """
+
+    dropped: bool = False
+    corrupted: bool = False
+    extra_ns: int = 0
+    copies_ns: tuple[int, ...] = ()
+
+
+DROPPED: Final = Delivery(True)
 
 
 def stopped(verdict: Delivery | None) -> bool:
     """Return whether a message does not get through, or not as it was."""
-    return verdict is not None and verdict.kind in (DROP, CORRUPT)
+    return verdict is not None and (verdict.dropped or verdict.corrupted)
 
 
 def added_ns(verdict: Delivery | None) -> int:
     """Return how much later than without rules a message comes."""
-    return verdict.extra_ns if verdict is not None and verdict.kind == DELAY else 0
+    return 0 if verdict is None else verdict.extra_ns
+
+
+def _effect(verdict: str, delay_ns: int) -> Delivery:
+    """Return what one rule alone does to a message that it concerns."""
+    if verdict == DUPLICATE:
+        return Delivery(False, False, 0, (delay_ns,))
+    return DROPPED if verdict == DROP else Delivery(False, verdict == CORRUPT, delay_ns, ())
+
+
+def _combined(one: Delivery, other: Delivery) -> Delivery:
+    """Return the joint effect of two verdicts, neither of which drops the message."""
+    corrupted, extra_ns = one.corrupted or other.corrupted, one.extra_ns + other.extra_ns
+    return Delivery(False, corrupted, extra_ns, one.copies_ns + other.copies_ns)
+
+
+def _cause_of(rule: LinkRule) -> str:
+    return rule.cause
+
+
+class _PreparedRule:
+    """A rule with all that can be worked out before the first message.
+
+    `rank`: its place among the rules of its cause. `after`: the place of the first rule of the next
+    cause.
+    """
+
+    __slots__ = ("effect", "key", "matches", "place", "resume", "rule")
+
+    def __init__(
+        self, rule: LinkRule, sites: Sequence[str], place: int, rank: int, after: int
+    ) -> None:
+        self.rule = rule
+        self.place = place
+        self.resume = after if rule.is_final else place + 1
+        """The place of the next rule that sees a message which this one concerns."""
+        self.key = crc32(rule.cause.encode()) << 20 | rank
+        self.effect = _effect(rule.verdict, rule.delay_ns)
+        ends = list(zip(rule.sources.members(sites), rule.destinations.members(sites), strict=True))
+        both = rule.both_ways
+        self.matches = [[(a and y) or (both and b and x) for b, y in ends] for a, x in ends]
+        """By sender and receiver: whether the rule concerns what goes between them."""
 
 
 class LinkRules:
@@ -182,24 +243,22 @@ class LinkRules:
 
     While no rule is in force, `judge` costs one comparison of times; with none at all, a driver
     need not call it (`idle`). Verdicts are drawn from 64 uniform bits of the message, each rule
-    from its own hash of them.
+    from its own hash of them, which does not depend on the rules of other causes.
     """
 
-    __slots__ = ("_from_ns", "_in_force", "_like", "_matches", "_until_ns", "rules")
+    __slots__ = ("_from_ns", "_in_force", "_like", "_prepared", "_suspended", "_until_ns", "rules")
 
     def __init__(self, rules: Iterable[LinkRule], sites: Sequence[str]) -> None:
-        self.rules = tuple(rules)
-        self._matches: list[list[list[bool]]] = []
-        """By rule, sender and receiver: whether it concerns what goes between them."""
-        for rule in self.rules:
-            sources, targets = rule.sources.members(sites), rule.destinations.members(sites)
-            ends = list(zip(sources, targets, strict=True))
-            both = rule.both_ways
-            self._matches.append(
-                [[(a and y) or (both and b and x) for b, y in ends] for a, x in ends]
-            )
+        self.rules = tuple(sorted(rules, key=_cause_of))
+        self._prepared: list[_PreparedRule] = []
+        for _, group in groupby(self.rules, _cause_of):
+            first, of_cause = len(self._prepared), list(group)
+            for rank, rule in enumerate(of_cause):
+                after = first + len(of_cause)
+                self._prepared.append(_PreparedRule(rule, sites, first + rank, rank, after))
         self._from_ns = self._until_ns = 0
-        self._in_force: list[int] = []
+        self._in_force: list[_PreparedRule] = []
+        self._suspended: dict[str, bool] = {}
         self._like = list(range(len(sites)))
 
     @property
@@ -211,19 +270,34 @@ class LinkRules:
         """Return the verdict on a message sent now; None if no rule concerns it."""
         if not self._from_ns <= now_ns < self._until_ns:
             self._enter(now_ns)
-        like = self._like
-        for index in self._in_force:
-            if not self._matches[index][like[src]][like[dst]]:
+        like, resume = self._like, 0
+        found: Delivery | None = None
+        for each in self._in_force:
+            if not each.matches[like[src]][like[dst]] or each.place < resume:
                 continue
-            rule = self.rules[index]
-            drawn = 0
+            rule, effect = each.rule, each.effect
             if rule.probability_ppb < PPB or rule.jitter_ns:
-                drawn = mix(bits, index)
-            if (drawn >> 32) * PPB >> 32 >= rule.probability_ppb:
-                continue
-            jitter = (drawn & 0xFFFFFFFF) * rule.jitter_ns >> 32
-            return Delivery(rule.verdict, rule.delay_ns + jitter, index)
-        return None
+                drawn = mix(bits, each.key)
+                if (drawn >> 32) * PPB >> 32 >= rule.probability_ppb:
+                    continue
+                if rule.jitter_ns:
+                    jitter_ns = (drawn & 0xFFFFFFFF) * rule.jitter_ns >> 32
+                    effect = _effect(rule.verdict, rule.delay_ns + jitter_ns)
+            if effect.dropped:
+                return effect
+            found = effect if found is None else _combined(found, effect)
+            resume = each.resume
+        return found
+
+    def in_force(self, now_ns: int) -> list[LinkRule]:
+        """Return the rules that hold at a time, those of one cause together and in their order."""
+        self._enter(now_ns)
+        return [each.rule for each in self._in_force]
+
+    def suspend(self, cause: str, *, on: bool) -> None:
+        """Take the rules of a cause out of force whatever their times say, or put them back."""
+        self._suspended[cause] = on
+        self._until_ns = self._from_ns
 
     def stand_in(self, node: int, other: int) -> None:
         """Judge what `node` sends and receives from now on as if it were `other`; or as itself."""
@@ -231,7 +305,11 @@ class LinkRules:
 
     def _enter(self, now_ns: int) -> None:
         """Find the rules in force now and the interval in which they stay so."""
-        self._in_force = [i for i, rule in enumerate(self.rules) if rule.holds(now_ns)]
+        self._in_force = [
+            each
+            for each in self._prepared
+            if each.rule.holds(now_ns) and not self._suspended.get(each.rule.cause, False)
+        ]
         self._from_ns = now_ns
         self._until_ns = min(
             (rule.next_change_ns(now_ns) for rule in self.rules), default=FOREVER_NS

@@ -1,0 +1,83 @@
+"""Reduce link rules to what the agent plane knows of a link: blocked, slower, or lossier.
+
+Validators draw a verdict for each message. The plane takes the probability that a message is lost
+and the mean added delay of those that arrive. Corruption loses a message there, and duplication
+does nothing, because gateways drop second copies.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from fractions import Fraction
+from itertools import groupby
+from operator import attrgetter
+from typing import NamedTuple, TypeAlias
+
+from sim.world.network.links import CORRUPT, DELAY, DROP, PPB, LinkRule
+
+Nodes: TypeAlias = tuple[int, ...]
+
+
+class LinkEffect(NamedTuple):
+    """What rules add to a link; the fields are those of the plane's `LinkChange`."""
+
+    blocked: bool
+    extra_delay_ns: int
+    extra_loss_ppb: int
+
+
+def link_effects(
+    rules: Sequence[LinkRule], sites: Sequence[str]
+) -> Iterator[tuple[Nodes, dict[LinkEffect, Nodes]]]:
+    """Yield groups of senders, each with its receivers by effect. Every link appears once.
+
+    `rules`: those in force, as `LinkRules.in_force` orders them.
+    """
+    ends = [(rule.sources.members(sites), rule.destinations.members(sites)) for rule in rules]
+    alike: dict[tuple[tuple[bool, bool], ...], list[int]] = {}
+    for node in range(len(sites)):
+        alike.setdefault(tuple((out[node], into[node]) for out, into in ends), []).append(node)
+    for senders in alike.values():
+        effects: dict[LinkEffect, Nodes] = {}
+        for receivers in alike.values():
+            a, b = senders[0], receivers[0]
+            effect = _joint_effect(
+                [
+                    rule
+                    for rule, (out, into) in zip(rules, ends, strict=True)
+                    if (out[a] and into[b]) or (rule.both_ways and out[b] and into[a])
+                ]
+            )
+            effects[effect] = (*effects.get(effect, ()), *receivers)
+        yield tuple(senders), effects
+
+
+def _joint_effect(rules: list[LinkRule]) -> LinkEffect:
+    """Return the effect of all rules of one link. Exact fractions keep it free of their order."""
+    arriving, delay_ns = Fraction(1), Fraction(0)
+    for _, of_cause in groupby(rules, attrgetter("cause")):
+        share, total_ns = _arrivals(list(of_cause))
+        if not share:
+            return LinkEffect(blocked=True, extra_delay_ns=0, extra_loss_ppb=0)
+        arriving *= share
+        delay_ns += total_ns / share
+    return LinkEffect(False, int(delay_ns), int((1 - arriving) * PPB))
+
+
+def _arrivals(rules: list[LinkRule]) -> tuple[Fraction, Fraction]:
+    """Return the share of messages that the rules of one cause let through, and their delay.
+
+    The delay is the expected one with lost messages counted as 0. Both are worked out from the last
+    rule to the first, because what a rule does depends on those after it only.
+    """
+    share, total_ns = Fraction(1), Fraction(0)
+    for rule in reversed(rules):
+        if rule.verdict in (DROP, CORRUPT):
+            hit_share, hit_ns = Fraction(0), Fraction(0)
+        else:
+            hit_share, hit_ns = (Fraction(1), Fraction(0)) if rule.is_final else (share, total_ns)
+        if rule.verdict == DELAY:
+            hit_ns += hit_share * (rule.delay_ns + rule.jitter_ns // 2)
+        hit = Fraction(rule.probability_ppb, PPB)
+        share, total_ns = share + hit * (hit_share - share), total_ns + hit * (hit_ns - total_ns)
+    return share, total_ns

@@ -39,7 +39,10 @@ class Delayed(NamedTuple):
 
 
 class Alarm(NamedTuple):
-    """Request a call of `on_alarm` with `token` after `delay_ns`; a crash cancels it."""
+    """Request a call of `on_alarm` with `token` after `delay_ns`; a crash cancels it.
+
+    If the attack has a trigger that does not hold then, the call waits until it does.
+    """
 
     token: Any
     delay_ns: int
@@ -164,6 +167,13 @@ class ValidatorAttack:
         """Whether it has begun on a member that was up, and waits for nothing of its own."""
         return self.has_begun
 
+    def is_dormant(self, me: int) -> bool:
+        """Return whether a member behaves honestly for now, because the attack's own plan says so.
+
+        The table `faults` and the timelines leave such times out.
+        """
+        return False
+
     def findings(self) -> Iterator[Finding]:
         """Yield what is wrong with its settings: the path inside the attack, and a message."""
         yield from ()
@@ -178,7 +188,7 @@ class ValidatorAttack:
         """Create what the attack remembers during a run."""
 
     def begin(self, me: int, now_ns: int) -> list[Edited]:
-        """Return what a member does when the attack starts, and again after each restart."""
+        """Return what a member does when the attack first acts, and again after each restart."""
         return []
 
     def receive(self, me: int, event: Event, now_ns: int) -> list[Edited] | None:

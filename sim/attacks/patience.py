@@ -48,6 +48,9 @@ class Sleeper(ValidatorAttack):
     def has_struck(self) -> bool:
         return self.awake
 
+    def is_dormant(self, me: int) -> bool:
+        return not self.awake
+
     def findings(self) -> Iterator[Finding]:
         if self.until_reputation_ppm is None and self.until_height is None:
             yield (), "never wakes: state `until_reputation` or `until_height`"
@@ -104,6 +107,10 @@ class LevelThenSilence(ValidatorAttack):
         self.silent = False
         self._double_vote = DoubleVote(kind="double_vote", nodes=self.nodes)
         self._double_vote.join(self.coalition)
+
+    def is_dormant(self, me: int) -> bool:
+        provokes = me in self.coalition.members[: self.provokers]
+        return self.silent if provokes else not self.silent
 
     def edit(self, me: int, effects: list[Edited], now_ns: int) -> list[Edited]:
         if self.coalition.cores[me].chain.epoch.level >= self.level:

@@ -201,7 +201,7 @@ class Twins(DoubledValidators):
     turn_ns: Annotated[int, duration("10 ms", "1 d")] | None = None
     """How long drawn sides last; left out, to the end."""
     cut: Annotated[bool, Flag()] = True
-    """Whether the two sides cannot reach each other."""
+    """Whether the two sides cannot reach each other while the attack acts."""
 
     def findings(self) -> Iterator[Finding]:
         if self.sides is None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -248,7 +249,7 @@ def probed(folder: Path, when: dict[str, Any] | None) -> Probe:
     (engaged,) = node.attacked._attacks
     attack = Probe()
     attack.join(engaged.attack.coalition)
-    node.take_over(AttackedCore(node.attacked.core, (engaged._replace(attack=attack),)))
+    node.take_over(AttackedCore(node.attacked.core, (replace(engaged, attack=attack),)))
     made.start()
     made.advance(4 * SECOND)
     return attack

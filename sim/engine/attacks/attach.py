@@ -6,11 +6,13 @@ own alarms. Must not know what an attack is up to.
 
 from __future__ import annotations
 
+from dataclasses import dataclass, field
 from itertools import groupby
 from typing import Any, NamedTuple
 
 from sim.attacks.base import Alarm, Delayed, Edited, ValidatorAttack, view_of
 from sim.attacks.triggers import Trigger
+from sim.engine.attacks.strikes import Strikes
 from sim.engine.validators.node import Core
 from sim.faults.rollout import RolloutProgress
 from sim.protocol.chain import Chain
@@ -18,7 +20,8 @@ from sim.protocol.events import Event, Restarted
 from sim.protocol.validator import Validator
 
 
-class TimedAttack(NamedTuple):
+@dataclass(frozen=True, slots=True, eq=False)
+class TimedAttack:
     """One attack (its `place` in the scenario) and when it is on.
 
     start_ns <= now < end_ns, of a version only with members that run it, and then wherever
@@ -32,6 +35,7 @@ class TimedAttack(NamedTuple):
     trigger: Trigger | None = None
     version: RolloutProgress | None = None
     """The rollout whose version it is."""
+    strikes: Strikes = field(default_factory=Strikes)
 
     @property
     def starts_honest(self) -> bool:
@@ -55,7 +59,9 @@ class AttackToken(NamedTuple):
 class AttackedCore:
     """A core whose events and effects pass through attacks, in the scenario's order.
 
-    It stands in the core's place: `handle` returns what leaves the validator.
+    It stands in the core's place: `handle` returns what leaves the validator. A trigger holds back
+    all that an attack does: it begins when the trigger first holds, and an alarm that is due while
+    the trigger does not hold waits until it holds again.
     """
 
     def __init__(self, core: Validator, attacks: tuple[TimedAttack, ...]) -> None:
@@ -65,6 +71,8 @@ class AttackedCore:
         self._me = core.me
         self._attacks = attacks
         self._begun = [False] * len(attacks)
+        self._waiting: list[list[Edited]] = [[] for _ in attacks]
+        """By attack, the alarms that wait for its trigger."""
 
     @property
     def chain(self) -> Chain:
@@ -74,13 +82,16 @@ class AttackedCore:
         """Pass `event` to the attacks that are on, then, unless one keeps it, to the core."""
         if isinstance(event, Restarted):
             self._begun = [False] * len(self._begun)
-        begun = self._begin(now_ns)
+            self._waiting = [[] for _ in self._attacks]
+        return [*self._follow(now_ns), *self._handled(event, now_ns), *self._follow(now_ns)]
+
+    def _handled(self, event: Event, now_ns: int) -> list[Edited]:
         for rank, timed in enumerate(self._attacks):
             if self._acts(timed, now_ns, None):
                 taken = timed.attack.receive(self._me, event, now_ns)
                 if taken is not None:
-                    return begun + _addressed(taken, rank)
-        return begun + self.edit(list(self.host.handle(event, now_ns)), now_ns)
+                    return _addressed(taken, rank)
+        return self.edit(list(self.host.handle(event, now_ns)), now_ns)
 
     def edit(self, effects: list[Edited], now_ns: int) -> list[Edited]:
         """Pass `effects` through all attacks that are on; what one holds back the next edits."""
@@ -100,28 +111,47 @@ class AttackedCore:
         for (acts, delay_ns), run in groupby(effects, kind):
             part: list[Edited] = [e.effect if isinstance(e, Delayed) else e for e in run]
             if acts:
+                # An effect may speak of a view in which the trigger holds and the core is not.
+                out += self._engage(rank, now_ns)
                 part = _addressed(timed.attack.edit(self._me, part, now_ns), rank)
             out += part if delay_ns is None else _delayed(part, delay_ns)
         return out
 
     def on_alarm(self, alarm: AttackToken | None, now_ns: int) -> list[Edited]:
         """Return what an alarm, or (None) the start of an attack, leads to."""
-        begun = self._begin(now_ns)
+        out = self._follow(now_ns)
         if alarm is None:
-            return begun
+            return out
         timed = self._attacks[alarm.rank]
-        if not timed.is_on(self._me, now_ns):
-            return begun
-        effects = timed.attack.on_alarm(self._me, alarm.token, now_ns)
-        return begun + _addressed(effects, alarm.rank)
+        if self._acts(timed, now_ns, None):
+            out += _addressed(timed.attack.on_alarm(self._me, alarm.token, now_ns), alarm.rank)
+            return out + self._follow(now_ns)
+        if timed.is_on(self._me, now_ns):
+            self._waiting[alarm.rank].append(Alarm(alarm, 0))
+        return out
 
-    def _begin(self, now_ns: int) -> list[Edited]:
+    def _follow(self, now_ns: int) -> list[Edited]:
+        """Begin, resume or pause each attack, as its times and its trigger say now."""
         out: list[Edited] = []
         for rank, timed in enumerate(self._attacks):
-            if not self._begun[rank] and timed.is_on(self._me, now_ns):
-                self._begun[rank] = timed.attack.has_begun = True
-                out += _addressed(timed.attack.begin(self._me, now_ns), rank)
+            if timed.is_on(self._me, now_ns):
+                timed.attack.has_begun = True
+            if self._acts(timed, now_ns, None):
+                out += self._engage(rank, now_ns)
+                out += self._waiting[rank]
+                self._waiting[rank].clear()
+            else:
+                timed.strikes.note(self._me, False, now_ns)
         return out
+
+    def _engage(self, rank: int, now_ns: int) -> list[Edited]:
+        """Note that an attack acts now; return what it begins with, if it has not begun yet."""
+        timed = self._attacks[rank]
+        timed.strikes.note(self._me, not timed.attack.is_dormant(self._me), now_ns)
+        if self._begun[rank]:
+            return []
+        self._begun[rank] = True
+        return _addressed(timed.attack.begin(self._me, now_ns), rank)
 
     def _acts(self, timed: TimedAttack, now_ns: int, effect: Edited | None) -> bool:
         """Return whether an attack is on and its trigger holds for an effect, or (None) now."""

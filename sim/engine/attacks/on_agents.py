@@ -102,14 +102,12 @@ class AgentAttackSchedule:
                 self._env.at(timed.end_ns, self._end, rank, URGENT)
 
     def _begin(self, rank: int) -> None:
-        self._record(rank, "begin")
         if self._attacks[rank].trigger is None:
             self._turn(rank, True)
         else:
             self._check_trigger(rank)
 
     def _end(self, rank: int) -> None:
-        self._record(rank, "end")
         self._turn(rank, False)
         self._monitors.healed(self._env.now)
 
@@ -135,7 +133,5 @@ class AgentAttackSchedule:
         if self._on[rank] != on:
             self._on[rank] = on
             self._plane.attack(rank, on, self._env.now)
-
-    def _record(self, rank: int, event: str) -> None:
-        timed = self._attacks[rank]
-        attack_row(self._recorder, timed, event, self._env.now, target=timed.attack.strikes)
+            timed, event = self._attacks[rank], "begin" if on else "end"
+            attack_row(self._recorder, timed, event, self._env.now, target=timed.attack.strikes)

@@ -76,14 +76,26 @@ def attach(
                 joined[timed.place] = None
                 members = {member: cores[member] for member in cores if timed in attacks[member]}
                 timed.attack.join(_coalition(timed, members, driver, census))
+                timed.strikes.listeners.append(partial(_record, scenario, recorder, timed))
             driver.env.at(timed.start_ns, _begin, (driver, node))
-            rows = [("begin", timed.start_ns)] if timed.start_ns < scenario.duration_ns else []
             if timed.end_ns <= scenario.duration_ns:
-                rows.append(("end", timed.end_ns))
+                driver.env.at(timed.end_ns, _end, (timed, node), URGENT)
                 driver.env.at(timed.end_ns, monitors.healed, timed.end_ns, URGENT)
-            # When a version comes and goes, its rollout says.
-            for event, when_ns in rows if timed.version is None else ():
-                attack_row(recorder, timed, event, when_ns, node=node)
+
+
+def _record(
+    scenario: Scenario, recorder: Sink, timed: TimedAttack, node: int, strikes: bool, time_ns: int
+) -> None:
+    """Write to the table `faults` that a member begins to strike, or stops."""
+    if time_ns > scenario.duration_ns or (strikes and time_ns == scenario.duration_ns):
+        return
+    rollout = "" if timed.version is None else timed.version.rollout.name or ""
+    attack_row(recorder, timed, "begin" if strikes else "end", time_ns, node=node, target=rollout)
+
+
+def _end(due: tuple[TimedAttack, int]) -> None:
+    timed, node = due
+    timed.strikes.note(node, False, timed.end_ns)
 
 
 def _begin(due: tuple[Driver, int]) -> None:

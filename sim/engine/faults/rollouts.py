@@ -14,7 +14,7 @@ from simpy.events import URGENT
 
 from sim.engine.alert_feed import AlertFeed
 from sim.engine.attacks.attach import TimedAttack
-from sim.engine.faults.injector import FaultInjector, attack_row
+from sim.engine.faults.injector import FaultInjector
 from sim.engine.faults.resolve import fault_key, fault_order
 from sim.engine.genesis import Census
 from sim.engine.validators.chain_rows import ChainRows
@@ -150,7 +150,7 @@ class Rollouts:
         steps = state.course.start(wave)
         if not state.course.called_off:
             state.new_ns = self._driver.env.now if state.new_ns == _NEVER else state.new_ns
-            self._record_owned(state, wave.nodes, begins=True)
+            self._hand_over(state, wave.nodes, begins=True)
         self._carry_out(state, steps)
 
     def _noticed(self, state: RolloutState) -> None:
@@ -161,7 +161,7 @@ class Rollouts:
     def _call_off(self, state: RolloutState) -> None:
         course = state.course
         state.aborted_ns = self._driver.env.now
-        self._record_owned(state, tuple(course.running), begins=False)
+        self._hand_over(state, tuple(course.running), begins=False)
         self._carry_out(state, course.call_off())
         back_ns = self._driver.env.now + course.rollout.downtime_ns
         self._driver.env.at(back_ns, self._back, state, URGENT)
@@ -184,17 +184,16 @@ class Rollouts:
             if any(attack.version is state.course for attack in attacks)
         ]
 
-    def _record_owned(self, state: RolloutState, nodes: Sequence[int], *, begins: bool) -> None:
-        """Write to the table `faults` that an adversary gains these validators, or loses them."""
+    def _hand_over(self, state: RolloutState, nodes: Sequence[int], *, begins: bool) -> None:
+        """Hand these validators to the adversaries that own the version, or take them back."""
         for node in nodes:
             for attack in self._attacks.get(node, ()):
                 if attack.version is not state.course:
                     continue
                 if begins and not attack.attack.corrupts:
                     self._driver.corrupted(node)
-                event, name = "begin" if begins else "end", state.settings.name or ""
-                now_ns = self._driver.env.now
-                attack_row(self._recorder, attack, event, now_ns, node=node, target=name)
+                if not begins:
+                    attack.strikes.note(node, False, self._driver.env.now)
 
     # -- what calls a rollout off -------------------------------------------------------------
 

@@ -1,0 +1,57 @@
+"""Cut the sides of twins apart only while they strike, where that is not known beforehand."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from simpy.events import URGENT
+
+from sim.attacks.twins import Twins
+from sim.engine.attacks.attach import TimedAttack
+from sim.engine.faults.on_plane import PlaneFaults
+from sim.engine.faults.resolve import attack_key
+from sim.engine.loop import Loop
+from sim.world.agents.kinds import GRID_NS
+from sim.world.network.links import LinkRules
+
+
+def waiting_twins(attacks: Iterable[list[TimedAttack]]) -> list[TimedAttack]:
+    """Return the twins, each once, whose cut waits for a trigger or for a rollout."""
+    found = {
+        timed.place: timed
+        for of_member in attacks
+        for timed in of_member
+        if isinstance(timed.attack, Twins)
+        and timed.attack.cut
+        and (timed.trigger is not None or timed.version is not None)
+    }
+    return list(found.values())
+
+
+class TwinsCut:
+    """Keeps the link rules of one twins attack in force while any of its members strikes.
+
+    Validators feel a change at once, agents from the next boundary of the plane's grid, up to which
+    the plane may be solved already.
+    """
+
+    def __init__(
+        self, timed: TimedAttack, links: LinkRules, plane: PlaneFaults | None, env: Loop
+    ) -> None:
+        self._cause, self._strikes = attack_key(timed.place), timed.strikes
+        self._links, self._plane, self._env = links, plane, env
+        self._is_cut = False
+
+    def follow(self) -> None:
+        """Open the links now, and follow the attack from here on."""
+        self._links.suspend(self._cause, on=True)
+        self._strikes.listeners.append(self._changed)
+
+    def _changed(self, member: int, strikes: bool, time_ns: int) -> None:
+        if self._is_cut == bool(self._strikes.members):
+            return
+        self._is_cut = not self._is_cut
+        self._links.suspend(self._cause, on=not self._is_cut)
+        if self._plane is not None:
+            boundary_ns = (self._env.now // GRID_NS + 1) * GRID_NS
+            self._env.at(boundary_ns, self._plane.rules_changed, boundary_ns, URGENT)

@@ -6,7 +6,7 @@ question: >-
   blocks out of the others' trees? Expected: no, four of one leader and view are kept, two of
   them convict it, and the chain goes on without it from the next epoch.
 seed: 1
-duration: 14 s
+duration: 18 s
 
 network: {bandwidth: 1 Gbit/s}
 validators: {count: 7, placement: [aws:us-gov-west-1]}
@@ -22,6 +22,7 @@ adversaries:
 
 expect:
   - safety: held
-  - liveness: {commit_within: 3 s}
+  # A flood costs two views, and four in a row (3.6 s) where the flooder leads twice within three.
+  - liveness: {commit_within: 5 s}
   - {metric: offenders_punished, at_least: 1}
   - {metric: epochs, at_least: 2}

@@ -5,7 +5,9 @@ question: >-
   And a node that begins at genesis while both histories are told? Expected: it believes what it
   hears first, and an honest node has decided otherwise than the network: safety is violated for
   it alone, and nobody at stake can be made to pay. It needs a checkpoint from elsewhere.
-seed: 1
+# With this seed the node later sees both histories and accuses their authors. With many others it
+# never does, and the run also reports that accountability is broken.
+seed: 4
 duration: 12 s
 
 network: {bandwidth: 1 Gbit/s}

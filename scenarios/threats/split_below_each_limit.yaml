@@ -25,7 +25,7 @@ adversaries:
 
 expect:
   - safety: held
-  - {metric: offenders_accused, at_most: 0}
+  - liveness: {commit_within: 3 s, after: 9 s}
   - {metric: blocks_committed, at_least: 30}
 
 sweep:

@@ -494,6 +494,10 @@ class Validator:
         if timeout.epoch != self.epoch:
             self._other_epoch(sender, message, timeout.epoch, out)
             return
+        if not timeout.high_qc_view and timeout.high_qc_block != self.chain.epoch.root:
+            # The sender's epoch has another root. That root draws other leaders, so its proposals
+            # are refused unread, and only its timeouts reveal the fork.
+            self._show_proof(sender, out)
         weights = self.chain.epoch.weights.weights
         if not 0 <= timeout.signer < len(weights) or not weights[timeout.signer]:
             out.append(Rejected(sender, "timeout", "stranger"))

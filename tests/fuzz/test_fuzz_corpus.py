@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from sim import load_scenario, run
+from sim import load_scenario, open_run, run
 from sim.settings.fields import to_plain
 from sim.study.fuzz.probe import probe
 
@@ -21,12 +21,24 @@ def test_there_is_a_corpus() -> None:
 
 
 @pytest.mark.parametrize("path", CORPUS, ids=lambda path: path.stem)
-def test_what_once_failed_holds(path: Path, tmp_path: Path) -> None:
+def test_what_once_failed_holds(
+    path: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """These failures were found under the leaders of a ledger without a seed, and need them."""
+    monkeypatch.setattr("sim.engine.genesis.leader_seed", lambda chance: None)
     scenario = load_scenario(path)
     found = probe(to_plain(scenario))
     assert not found.refused
     assert found.breaches == ()
     assert run(scenario, tmp_path).verdict.outcome == "met"
+
+
+def test_two_roots_are_noticed_although_they_draw_different_leaders(tmp_path: Path) -> None:
+    """Under the seed's leaders each side refuses the other's proposals, so timeouts have to tell."""
+    outcome = run(load_scenario(HERE / "corpus" / "two_roots_one_quorum.yaml"), tmp_path)
+    forks = open_run(outcome.path).table("forks").filter(kind="finality").collect()
+    healed_ns, timer_max_ns = 3_000_000_000, 1_600_000_000
+    assert healed_ns < min(forks["time_ns"]) < healed_ns + timer_max_ns
 
 
 @pytest.mark.parametrize("path", CORPUS, ids=lambda path: path.stem)

@@ -13,5 +13,6 @@ consensus:
   late_vote_leaders: 0
 crypto: {costs: pqcrypto}
 expect: [{safety: violated}]
+seed: 3
 duration: 11 s
 adversaries: [{kind: twins, nodes: {ids: [0, 1, 2]}, end: 6000 ms}]

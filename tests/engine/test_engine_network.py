@@ -46,11 +46,11 @@ def test_a_delay_rule_delays_while_it_lasts(tmp_path: Path) -> None:
 
 
 def test_a_drop_rule_loses_its_share(tmp_path: Path) -> None:
-    """Lossy links cost views, not safety; what is lost has its reason (5 sigma about 4 %)."""
-    done = ruled(tmp_path, {"kind": "drop", "from": EVERYONE, "probability": "4 %"})
+    """Lossy links cost views, not safety; what is lost has its reason (5 sigma about 8 %)."""
+    done = ruled(tmp_path, {"kind": "drop", "from": EVERYONE, "probability": "8 %"})
     offered, lost = messages(done, "offered"), messages(done, "dropped")
     assert done.dropped() == {"link_rule": lost}
-    assert abs(lost - offered * 0.04) < 5 * (offered * 0.04 * 0.96) ** 0.5
+    assert abs(lost - offered * 0.08) < 5 * (offered * 0.08 * 0.92) ** 0.5
     assert done.metric("timeouts") > 0
     assert done.metric("blocks_committed") > 5
     assert done.verdict == "met"

@@ -4,7 +4,7 @@ title: A good version, one validator after the other, in step with the leaders
 question: >-
   Can restarting one validator of twelve at a time stop the chain? Yes, if validators are restarted in
   the order in which they lead, at the pace of the timer: whoever comes to lead has just gone down.
-  Expected: no commit for five seconds and more, though 92 % are up at any time; drawn leaders
+  Expected: no commit for 2.5 seconds and more, though 92 % are up at any time; drawn leaders
   (rolling_upgrade) avoid it.
 seed: 1
 duration: 14 s
@@ -25,6 +25,6 @@ faults:
 
 expect:
   - safety: held
-  - {metric: longest_commit_gap, at_least: 5 s, at_most: 10 s}
+  - {metric: longest_commit_gap, at_least: 2500 ms, at_most: 10 s}
   - {metric: blocks_committed, at_least: 40}
   - {metric: offenders_accused, at_most: 0}

@@ -34,7 +34,7 @@ def test_what_once_failed_holds(
 
 
 def test_two_roots_are_noticed_although_they_draw_different_leaders(tmp_path: Path) -> None:
-    """Under the seed's leaders each side refuses the other's proposals, so timeouts have to tell."""
+    """Under the seed's leaders each side refuses the other's proposals, so timeouts must tell."""
     outcome = run(load_scenario(HERE / "corpus" / "two_roots_one_quorum.yaml"), tmp_path)
     forks = open_run(outcome.path).table("forks").filter(kind="finality").collect()
     healed_ns, timer_max_ns = 3_000_000_000, 1_600_000_000

@@ -34,9 +34,9 @@ from sim.protocol.sync import ANYTHING, answer
 from sim.protocol.types import Block
 from sim.protocol.validator import Validator
 from sim.record.recorder import Sink
+from sim.world.chance import mix
 from sim.world.cloud.recovery import Stages
 from sim.world.crypto.suites import SIGNATURE_BYTES
-from sim.world.chance import mix
 from sim.world.network.links import stopped
 from sim.world.network.regions import provider_of
 from sim.world.network.stations import serialisation_ns

@@ -69,6 +69,13 @@ def commits_of(ran: Ran, *nodes: int) -> int:
     return sum(1300 * MS < time_ns < 3 * SECOND for time_ns in times)
 
 
+def new_commits_of(ran: Ran, node: int) -> int:
+    """Count the blocks that are proposed, and committed by a validator, while the fault is on."""
+    new = {row["block"] for row in ran.rows("blocks") if row["proposed_ns"] > SECOND}
+    commits = ran.rows("commits", node=node)
+    return sum(row["block"] in new and row["time_ns"] < 3 * SECOND for row in commits)
+
+
 def repeated(ran: Ran) -> int:
     """Count the heights that validator 6 committed more than once."""
     heights = [row["height"] for row in ran.rows("commits", node=6)]
@@ -189,8 +196,8 @@ CASES: dict[str, Case] = {
         [struck("full_disk", 6)],
         lambda ran: (
             refused(ran, "disk_full"),
-            commits_of(ran, 6),
-            commits_of(ran, 0),
+            new_commits_of(ran, 6),
+            new_commits_of(ran, 0),
             caught_up(ran, 6),
         ),
         lambda f, c: f[0] > 0 == c[0] and f[1] == 0 < f[2] and c[1] > 0 and f[3],

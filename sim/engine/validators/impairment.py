@@ -17,7 +17,7 @@ from sim.monitor.base import kind_of
 from sim.protocol.chain import Chain
 from sim.protocol.effects import Broadcast, Dropped, NoVote, Persist, Rejected, Send, SetTimer
 from sim.protocol.events import BlocksReceived, Event, MessageReceived, Restarted
-from sim.protocol.messages import Message, Proposal, VoteMessage
+from sim.protocol.messages import EpochProofMessage, Message, Proposal, VoteMessage
 from sim.world.crypto.key_service import KeyService
 
 if TYPE_CHECKING:
@@ -140,6 +140,8 @@ def _blocks_in(event: Event) -> Rejected | None:
         return Rejected(event.sender, "blocks", "disk_full")
     if isinstance(event, MessageReceived) and type(event.message) is Proposal:
         return Rejected(event.sender, "proposal", "disk_full")
+    if isinstance(event, MessageReceived) and type(event.message) is EpochProofMessage:
+        return Rejected(event.sender, "epochproof", "disk_full")
     return None
 
 

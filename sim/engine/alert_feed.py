@@ -22,7 +22,7 @@ from sim.monitor.monitors import Monitors
 from sim.protocol.chain import Chain
 from sim.protocol.types import Block
 from sim.record.histogram import bucket_edges
-from sim.scenario.alerts import rules_in_force
+from sim.scenario.alerts import block_interval_ns
 from sim.scenario.model import Scenario
 from sim.settings.alerting import METRIC
 from sim.world.agents.kinds import KINDS, REASONS, STATIONS
@@ -46,6 +46,9 @@ _AGENTS_OWN = (
     "all_registrations",
 )
 """Reasons of drops that are the agents' doing, or a limit's: not the network's."""
+_NOT_THE_LEADERS = ("disk_full", "wrong_epoch")
+"""Reasons to reject a proposal that do not blame its leader. The proof that ends an epoch can
+overtake the epoch's last proposal, which then arrives in the wrong epoch."""
 _SOURCE_LOSSES = ("link_rule", "sender_down")
 _OFFERED, _RETRIED, _DROPPED = 0, 3, 4
 """Codes of outcomes in the agent plane's rows of `traffic`."""
@@ -58,22 +61,26 @@ class AlertFeed:
         self._chain_rows = chain_rows
         self._sums: dict[str, dict[str, int]] = {}
         self._gauges: dict[str, dict[str, int]] = {}
-        self.rules = AlertEvaluator(
-            rules_in_force(scenario.alerts), partial(rows.append_row, "alerts")
-        )
+        self.rules = AlertEvaluator(scenario.alert_rules(), partial(rows.append_row, "alerts"))
         self.on_sample: Callable[[int, Sample], None] = lambda now_ns, sample: None
         """Called with every sample that the rules were evaluated on. It may keep the sample."""
         self._epoch: Mapping[str, Any] = {"epoch": -1, "total_weight": 1}
         """The newest row of the table `epochs`."""
         self._weights: dict[int, int] = {}
-        """Of the validators in that epoch."""
+        self._weights_before: dict[int, int] = {}
+        """Of the validators in that epoch, and in the one before it."""
         self._missed_ppm = self._most_members = 0
+        self._unbonded: set[int] = set()
+        """Validators that have unbonded stake since their last row in the table `validators`."""
         self._first_level = scenario.quorum.initial_level
         self._accused: dict[int, None] = {}
         self._proven_peak_ppm = 0
         """Since the last sample: an offender may be accused and excluded between two."""
         self._block_ns: list[int] = []
         self._certified_ns: list[int] = []
+        self._interval_ns = block_interval_ns(scenario.consensus, scenario.protocol)
+        self._latest: dict[str, tuple[int, int]] = {}
+        """By latency metric: when it was last measured, and its value."""
         self._heard: dict[tuple[str, str], list[int]] = {}
         self._heard_before: dict[tuple[str, str], list[int]] = {}
         """By pair of regions: messages sent and arrived, in this second and the one before."""
@@ -154,13 +161,8 @@ class AlertFeed:
             return
         self._seen_ns = now_ns
         self.gauge("commit_age", now_ns - self._chain_rows.last_commit_ns)
-        for name, took in (
-            ("block_latency_p99", self._block_ns),
-            ("certificate_latency_p99", self._certified_ns),
-        ):
-            if took:
-                self.gauge(name, sorted(took)[-(-len(took) * _P99_PPM // _PPM) - 1])
-                took.clear()
+        self._latency("block_latency_p99", self._block_ns, now_ns)
+        self._latency("certificate_latency_p99", self._certified_ns, now_ns)
         self._weigh()
         self._validators(nodes, chains)
         self._struck(nodes)
@@ -181,6 +183,21 @@ class AlertFeed:
     def firing(self) -> list[str]:
         """Return the names of the rules that fire now."""
         return [rule for rule, _ in self.rules.firing()]
+
+    def _latency(self, metric: str, took_ns: list[int], now_ns: int) -> None:
+        """State the p99 of the last second's blocks, and keep it for two block intervals.
+
+        A slowly paced chain has seconds without a block. Each of them would otherwise restart the
+        wait of a rule, which could then never fire.
+        """
+        if took_ns:
+            rank = -(-len(took_ns) * _P99_PPM // _PPM)
+            self._latest[metric] = (now_ns, sorted(took_ns)[rank - 1])
+            took_ns.clear()
+        if metric in self._latest:
+            measured_ns, value = self._latest[metric]
+            if now_ns - measured_ns <= 2 * self._interval_ns:
+                self.gauge(metric, value)
 
     def _silent_pairs(self) -> int:
         """Count pairs where enough was sent a second ago, and nothing has arrived since then."""
@@ -268,15 +285,25 @@ class AlertFeed:
     def _epoch_began(self, row: Mapping[str, Any]) -> None:
         self._missed_ppm = row["missed_weight"] * _PPM // self._epoch["total_weight"]
         self._most_members = max(self._most_members, row["members"])
+        self._weights_before = self._weights
         self._epoch, self._weights = {**row, "total_weight": max(1, row["total_weight"])}, {}
 
     def _validator(self, row: Mapping[str, Any]) -> None:
-        if row["epoch"] == self._epoch["epoch"]:
-            self._weights[row["validator"]] = row["weight"]
+        if row["epoch"] != self._epoch["epoch"]:
+            return
+        who = row["validator"]
+        self._weights[who] = row["weight"]
+        has_left = self._weights_before.get(who) and not row["weight"]
+        if has_left and who in self._unbonded and not row["jailed"]:
+            # A validator that withdraws its stake leaves by choice: that is no lost member.
+            self._most_members = max(self._most_members - 1, self._epoch["members"])
+        self._unbonded.discard(who)
 
     def _operation(self, row: Mapping[str, Any]) -> None:
         if row["event"] == "refused":
             self.count("operations_refused")
+        elif row["event"] == "applied" and row["kind"] == "unbond":
+            self._unbonded.add(row["validator"])
 
     def _rejections(self, rows: Sequence[Sequence[Any]]) -> None:
         for _, _, event, what, reason, count in rows:
@@ -286,7 +313,9 @@ class AlertFeed:
                 self.count("queue_overflows", count, what)
             elif event == "rejected" and reason == "invalid_signature":
                 self.count("invalid_messages", count)
-            elif event == "rejected" and what == "proposal" and reason != "disk_full":
+            elif event == "rejected" and what == "timeout" and reason == "wrong_epoch":
+                self.count("old_epoch_timeouts", count)
+            elif event == "rejected" and what == "proposal" and reason not in _NOT_THE_LEADERS:
                 self.count("proposals_refused", count, reason)
 
     def _consensus_traffic(self, rows: Sequence[Sequence[Any]]) -> None:

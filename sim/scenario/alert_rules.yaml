@@ -4,6 +4,9 @@
 # `reason` says why the threshold is what it is, `runbook` what to do first: dashboards and exported
 # rules show both. Windows are of seconds, where operators' are of minutes: runs are short, and
 # simulated clusters decide several times a second.
+#
+# The times are written for a block interval of at most 500 ms. In a scenario with a slower pace,
+# those that stand for a number of blocks grow in proportion: see sim/docs/alerts.md.
 
 # Validators.
 
@@ -11,7 +14,7 @@
   severity: critical
   metric: commit_age
   threshold: 3 s
-  reason: three view timers of a second; one lost leader costs 2.3 s in the 150-validator job
+  reason: 3 s, or six block intervals if longer; one lost leader costs 2.3 s with 150 validators
   runbook: "creto-sim replay the gap: who did not vote, who did not propose"
 
 - name: commits_slow
@@ -20,7 +23,7 @@
   window: 5 s
   when: below
   threshold: 2
-  reason: the slowest committed scenario, between continents, commits a block in 0.5 s
+  reason: a healthy chain commits ten blocks or more in the window, even between continents
   runbook: compare view timeouts and latency of blocks over the same time
 
 - name: view_timeouts
@@ -63,7 +66,7 @@
   metric: block_latency_p99
   threshold: 2 s
   for: 2 s
-  reason: four times what 150 validators on two continents need
+  reason: four times what 150 validators on two continents need, or four block intervals
   runbook: compare wait for processors, uplinks and certificate latency
 
 - name: certificate_latency_high
@@ -188,7 +191,7 @@
 - name: members_lost
   metric: members_lost
   threshold: 0
-  reason: validators leave by jail or by losing stake only, unless somebody unbonds
+  reason: a validator that did not unbond leaves only by jail or by losing its stake
   runbook: see who left and why
 
 - name: validators_down
@@ -237,6 +240,14 @@
   threshold: 0
   reason: honest leaders propose what the vote rule allows
   runbook: "replay the view: what was wrong with the proposal"
+
+- name: old_epoch_active
+  metric: old_epoch_timeouts
+  over: increase
+  window: 5 s
+  threshold: 0
+  reason: a validator that times out in an ended epoch has fallen behind or follows another history
+  runbook: "find the sender: let a member catch up, and treat a former member as a long-range attack"
 
 - name: payloads_missing
   metric: votes_withheld
@@ -417,7 +428,7 @@
   series: [lookup_id, lookup_capability, transaction]
   threshold: 5 s
   for: 2 s
-  reason: ten times what a region pair takes; retries begin before
+  reason: ten times what a region pair takes, or ten block intervals; retries begin before
   runbook: "see which stage waits: the table of stations"
 
 - name: message_latency_high

@@ -12,11 +12,24 @@ from functools import cache
 from pathlib import Path
 from typing import Annotated, Any, TypeAlias
 
+from sim.scenario.protocols import Protocol, Streamlet, Tendermint
+from sim.scenario.sections import Consensus
 from sim.settings.alerting import AlertRule, DurationRule, ShareRule
 from sim.settings.fields import ByKey, Count, Flag, OneOf, duration, settings, share
 
 RULES_FILE = Path(__file__).with_name("alert_rules.yaml")
 """The rules that ship: what a scenario could write under `rules`."""
+WRITTEN_FOR_NS = 500_000_000
+"""The longest block interval for which the shipped rules hold as they are written."""
+_SECOND_NS = 1_000_000_000
+_PACED = {
+    "commits_stalled": ("threshold_ns",),
+    "commits_slow": ("window_ns",),
+    "block_latency_high": ("threshold_ns", "for_ns"),
+    "certificate_latency_high": ("for_ns",),
+    "request_latency_high": ("threshold_ns",),
+}
+"""By shipped rule: its times that stand for a number of blocks, and grow with a slower pace."""
 
 
 @cache
@@ -94,19 +107,42 @@ class Alerts:
     """Rules beside those that ship."""
 
 
-def rules_in_force(alerts: Alerts | None) -> tuple[AlertRule, ...]:
-    """Return the rules of a scenario: those that ship, as changed, then its own."""
-    if alerts is None:
-        return tuple(shipped_rules().values())
+def block_interval_ns(consensus: Consensus, protocol: Protocol) -> int:
+    """Return the time between two blocks that the settings impose, however fast the network is."""
+    if isinstance(protocol, Streamlet):
+        return consensus.timer_base_ns
+    pause_ns = protocol.commit_wait_ns if isinstance(protocol, Tendermint) else None
+    return max(consensus.min_block_interval_ns, pause_ns or 0)
+
+
+def rules_in_force(alerts: Alerts | None, interval_ns: int = 0) -> tuple[AlertRule, ...]:
+    """Return the shipped rules with a scenario's changes, followed by the scenario's own rules.
+
+    The shipped rules are first fitted to `interval_ns`, the scenario's `block_interval_ns`. What
+    the scenario states itself is taken as it is.
+    """
+    alerts = alerts or Alerts()
     if not alerts.enabled:
         return ()
     changes = {change.rule: change for change in alerts.changes}
+    paced = {name: _paced(rule, interval_ns) for name, rule in shipped_rules().items()}
     shipped = [
         _changed(rule, changes[name]) if name in changes else rule
-        for name, rule in shipped_rules().items()
+        for name, rule in paced.items()
         if name not in changes or not changes[name].off
     ]
     return (*shipped, *alerts.rules)
+
+
+def _paced(rule: AlertRule, interval_ns: int) -> AlertRule:
+    """Return a shipped rule for a chain of this pace, with its times rounded up to seconds."""
+    if interval_ns <= WRITTEN_FOR_NS:
+        return rule
+    longer: dict[str, Any] = {
+        name: -(-getattr(rule, name) * interval_ns // (WRITTEN_FOR_NS * _SECOND_NS)) * _SECOND_NS
+        for name in _PACED.get(rule.name, ())
+    }
+    return replace(rule, **longer)
 
 
 def _changed(rule: AlertRule, change: AlertChange) -> AlertRule:

@@ -13,7 +13,7 @@ from typing import Annotated, Any, Literal
 
 from sim.attacks.kinds import Attack
 from sim.faults.kinds import AnyFault
-from sim.scenario.alerts import Alerts
+from sim.scenario.alerts import Alerts, block_interval_ns, rules_in_force
 from sim.scenario.checks import Check
 from sim.scenario.lockstep import Lockstep
 from sim.scenario.protocols import CRETO, Clients, OwnMonitor, Protocol
@@ -32,6 +32,7 @@ from sim.scenario.sections import (
 )
 from sim.scenario.sweep import Sweep, set_path, value_text, values_at
 from sim.scenario.until import Until
+from sim.settings.alerting import AlertRule
 from sim.settings.document import written
 from sim.settings.errors import Finding, Path
 from sim.settings.fields import Count, Text, duration, settings, to_plain, yaml_key
@@ -134,6 +135,10 @@ class Scenario:
     def to_yaml(self) -> str:
         """Return every field, defaults included, as YAML that loads to an equal scenario."""
         return written(to_plain(self))
+
+    def alert_rules(self) -> tuple[AlertRule, ...]:
+        """Return the alert rules that runs evaluate and that `export` writes."""
+        return rules_in_force(self.alerts, block_interval_ns(self.consensus, self.protocol))
 
     def fallen_away(self) -> list[str]:
         """Name what a shortened run ends too early for: `faults.1 (crash)`, `expect.2`."""

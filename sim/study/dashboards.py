@@ -10,7 +10,6 @@ from collections.abc import Iterable
 from typing import Any
 
 from sim.monitor.alerts import exported, exported_name, exported_value
-from sim.scenario.alerts import rules_in_force
 from sim.scenario.model import Scenario
 from sim.settings.alerting import METRICS, AlertRule, Metric, Part, dimension_of, threshold_of
 
@@ -24,7 +23,7 @@ _COLOURS = {"info": "blue", "warning": "orange", "critical": "red"}
 
 def prometheus_rules(scenario: Scenario) -> dict[str, Any]:
     """Return a Prometheus rule file: one group a severity, evaluated every second as in a run."""
-    rules = rules_in_force(scenario.alerts)
+    rules = scenario.alert_rules()
     severities = dict.fromkeys(rule.severity for rule in rules)
     return {
         "groups": [
@@ -40,7 +39,7 @@ def prometheus_rules(scenario: Scenario) -> dict[str, Any]:
 
 def dashboards(scenario: Scenario) -> dict[str, dict[str, Any]]:
     """Return the Grafana dashboards by name: consensus, and parts that the scenario has."""
-    rules = rules_in_force(scenario.alerts)
+    rules = scenario.alert_rules()
     parts: dict[str, tuple[Part, ...]] = {
         "consensus": ("",) if scenario.clouds is None else ("", "clouds")
     }

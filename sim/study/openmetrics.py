@@ -21,7 +21,6 @@ from sim.engine.phases import Phase
 from sim.engine.run import Progress, ReplicateIndex, graceful, replicate
 from sim.monitor.alerts import GRID_NS, PREFIX, Sample, exported_name, exported_value
 from sim.record.runs import Run, RunError
-from sim.scenario.alerts import rules_in_force
 from sim.scenario.model import Scenario
 from sim.settings.alerting import METRICS, Metric
 from sim.study.replay import recorded_scenario
@@ -83,7 +82,7 @@ def figures(
     if (point, number) not in run.replicates():
         raise RunError(f"{run.path.name}: no replicate {number} of point {point}")
     one = points[point].scenario
-    if not rules_in_force(one.alerts):
+    if not one.alert_rules():
         raise RunError(
             f"{run.path.name}: its scenario switches alert rules off, so nothing is measured each "
             "second: run it with `--set alerts.enabled=true`"
@@ -142,7 +141,7 @@ def _labels(scenario: Scenario, metric: Metric) -> Iterator[str]:
         return
     if not metric.label:
         yield ""
-    for rule in rules_in_force(scenario.alerts):
+    for rule in scenario.alert_rules():
         if rule.metric == metric.name:
             yield from rule.series
 

@@ -102,7 +102,7 @@ def test_exported_rules_fire_when_they_fired_in_the_run(
     seconds = range(1, len(found.ends_ns) + 1)
     told = [
         fired
-        for rule in rules_in_force(asked.alerts)
+        for rule in asked.alert_rules()
         for fired in fired_by(rule.name, exported(rule), samples, seconds)
     ]
     alerts = done.table("alerts", point=0, replicate=0).collect()

@@ -14,7 +14,6 @@ import pytest
 from ruamel.yaml import YAML
 
 from sim.monitor.alerts import exported_name, promql
-from sim.scenario.alerts import rules_in_force
 from sim.scenario.load import load_scenario
 from sim.scenario.model import Scenario
 from sim.settings.alerting import METRICS
@@ -379,7 +378,7 @@ def test_prometheus_rules_are_those_that_runs_evaluate() -> None:
     asked = scenario("million_agents")
     groups = prometheus_rules(asked)["groups"]
     entries = [entry for group in groups for entry in group["rules"]]
-    rules = rules_in_force(asked.alerts)
+    rules = asked.alert_rules()
     assert len(entries) == len(rules) >= 40
     assert {entry["expr"] for entry in entries} == {promql(rule) for rule in rules}
     assert len({entry["alert"] for entry in entries}) == len(entries)

@@ -17,6 +17,7 @@ from sim.attacks import voting
 from sim.cli.main import app
 from sim.faults import kinds
 from sim.scenario.load import load_scenario
+from sim.study.dht import STUDIES
 
 ROOT = Path(__file__).parents[1]
 COMMANDS: Any = typer.main.get_command(app)
@@ -40,9 +41,8 @@ def blocks(language: str) -> list[tuple[str, str]]:
 
 
 def commands() -> list[str]:
-    """Return the example of each command's help, and the commands that READMEs and sources show."""
-    helps = [command.epilog or "" for command in COMMANDS.commands.values()]
-    found = [text.removeprefix("Example: ") for text in helps if text.startswith("Example: ")]
+    """Return the commands that READMEs and sources show."""
+    found: list[str] = []
     for file in READMES + SOURCES:
         found += re.findall(r"`(creto-sim [a-z]+ [^`]*)`", file.read_text("utf-8"))
     return sorted({each for each in found if not re.search(r"\b[A-Z]{1,}\b|,", each)})
@@ -57,6 +57,7 @@ def place(tmp_path_factory: pytest.TempPathFactory) -> Path:
     for name in ("a", "b", "million_agents", "erasure"):
         (folder / "results" / name).mkdir()
         (folder / "results" / name / "latest").symlink_to(path)
+    (folder / "failing.yaml").symlink_to(ROOT / "scenarios/drills/registry_alone.yaml")
     return folder
 
 
@@ -95,6 +96,58 @@ def test_commands_are_understood(
     monkeypatch.chdir(place)
     _, name, *rest = shlex.split(example.partition(" > ")[0])
     COMMANDS.commands[name].make_context(name, rest)
+
+
+class WorkBegan(BaseException):
+    """A command has accepted its input and is about to begin its long work."""
+
+
+def begin(*_: object, **__: object) -> None:
+    raise WorkBegan
+
+
+LONG_WORK: dict[str, tuple[str, object]] = {
+    "run": ("sim.engine.run.run", begin),
+    "resume": ("sim.study.sweep.resume_study", begin),
+    "evidence": ("sim.study.evidence.write_evidence", begin),
+    "capacity": ("sim.study.capacity.run_study", begin),
+    "dht": ("sim.study.dht.STUDIES", dict.fromkeys(STUDIES, begin)),
+    "baselines": ("sim.study.baselines.compare", begin),
+    "targets": ("sim.study.targets.MEASURED", (begin,)),
+    "timeline": ("sim.engine.run.run", begin),
+    "phase": ("sim.study.phase.phase_diagram", begin),
+    "recovery": ("sim.study.recovery.recoveries", begin),
+    "published": ("sim.study.validation.published.compare", begin),
+    "fuzz": ("sim.study.fuzz.campaign.search", begin),
+    "shrink": ("sim.study.fuzz.probe.probe", begin),
+    "explore": ("sim.study.explore.search.Explorer.exhaust", begin),
+    "live": ("sim.live.comparison.compare", begin),
+    "bench": ("sim.study.bench.bench", begin),
+    "compile": ("sim.compiled.build.build", begin),
+    "calibrate": ("sim.world.crypto.costs.calibrate", begin),
+}
+"""By command: what does its long work, and its stand-in. Other examples run to their end."""
+
+
+@pytest.mark.parametrize("name", COMMANDS.commands)
+def test_the_example_in_the_help_passes_validation(
+    name: str, place: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    monkeypatch.chdir(place)
+    example = COMMANDS.commands[name].epilog.removeprefix("Example: creto-sim ")
+    words: list[str] = []
+    for word in shlex.split(example.partition(" > ")[0]):
+        words += map(str, Path().glob(word)) if "*" in word else [word]
+    if name not in LONG_WORK:
+        assert COMMANDS.main(words, standalone_mode=False) == 0, capsys.readouterr().err
+        return
+    target, stand_in = LONG_WORK[name]
+    # A module that is first imported while the stand-in is in place would keep it for ever.
+    for module in ("sim.study.sweep", "sim.study.fuzz.campaign", "sim.study.fuzz.shrink"):
+        pkgutil.resolve_name(module)
+    monkeypatch.setattr(target, stand_in)
+    with pytest.raises(WorkBegan):
+        COMMANDS.main(words, standalone_mode=False)
 
 
 def test_a_study_takes_a_path_and_a_number_of_workers(tmp_path: Path) -> None:

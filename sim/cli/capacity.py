@@ -69,7 +69,7 @@ def capacity(
         typer.Option(
             metavar="TIME",
             help="Simulated time of a trial, at most the scenario's: '20 s'. Expected counts "
-            "shrink with it.",
+            "shrink with it, and later events are set aside.",
         ),
     ] = None,
     replicates: Annotated[int, typer.Option(min=1, help="Runs of each trial.")] = 1,
@@ -220,7 +220,7 @@ def _facts(found: Capacity) -> list[tuple[str, str]]:
         facts.append(("bottleneck", f"{load.name}, {load.where}: {busy:.1f} % sustained"))
     facts += _relief(found)
     if found.set_aside:
-        facts.append(("not judged", f"{'; '.join(found.set_aside)} (shorter than the scenario)"))
+        facts.append(("set aside", f"{'; '.join(found.set_aside)} (shorter than the scenario)"))
     facts += [("odd", f"{amount_text(of, t.amount)} missed below the knee") for t in found.odd]
     return facts
 

@@ -140,17 +140,21 @@ class Scenario:
         """Return the alert rules that runs evaluate and that `export` writes."""
         return rules_in_force(self.alerts, block_interval_ns(self.consensus, self.protocol))
 
-    def fallen_away(self) -> list[str]:
-        """Name what a shortened run ends too early for: `faults.1 (crash)`, `expect.2`."""
+    def late_items(self) -> dict[Path, str]:
+        """Return what a shortened run ends too early for: the path of each item, and its name."""
         if self.shortened_from_ns is None:
-            return []
+            return {}
         sections = {yaml_key(item.name): getattr(self, item.name) for item in fields(self)}
-        values, names = dict(inside((), self)), set()
+        values, names = dict(inside((), self)), {}
         for path, _ in broken_rules(sections):
             item = path[: next((i + 1 for i, step in enumerate(path) if isinstance(step, int)), 2)]
             kind = getattr(values[item], "kind", "")
-            names.add(".".join(map(str, item)) + (kind and f" ({kind})"))
-        return sorted(names)
+            names[item] = ".".join(map(str, item)) + (kind and f" ({kind})")
+        return names
+
+    def fallen_away(self) -> list[str]:
+        """Name what a shortened run ends too early for: `faults.1 (crash)`, `expect.2`."""
+        return sorted(self.late_items().values())
 
     def plain_points(self) -> list[dict[str, Any]]:
         """Return the plain YAML values of each point, unchecked."""

@@ -364,8 +364,9 @@ class Capacity:
 
     @property
     def set_aside(self) -> tuple[str, ...]:
-        """Expectations that trials are too short to show."""
-        return resources.expectations(self.scenario, 1.0, self.plan.duration_ns).set_aside
+        """The events and expectations that the trials are too short for."""
+        scenario, late = resources.without_late_events(self.scenario, self.plan.duration_ns)
+        return (*late, *resources.expectations(scenario, 1.0, self.plan.duration_ns).set_aside)
 
     def trial(self, amount: int | None, setting: str = "") -> Trial | None:
         """Return the trial of an amount, None where there was none."""
@@ -503,11 +504,13 @@ def measure_capacity(
     """
     if scenario.sweep is not None or scenario.until is not None:
         raise Unworkable("a search varies one thing: take `sweep` and `until` out")
-    if untested := foreseen(replace(scenario, replicates=plan.replicates)):
-        raise Unworkable(f"no trial would test what is expected: {'; '.join(untested)}")
     own = resources.own_amount(scenario, plan.of)
     # Before anything is written: what cannot be tried at all is no search.
-    resources.trial_scenario(scenario, plan.of, own, duration_ns=plan.duration_ns, replicates=1)
+    first = resources.trial_scenario(
+        scenario, plan.of, own, duration_ns=plan.duration_ns, replicates=plan.replicates
+    )
+    if untested := foreseen(first):
+        raise Unworkable(f"no trial would test what is expected: {'; '.join(untested)}")
     search = _Search(_folder(scenario, plan, Path(out)), scenario, plan, workers, callbacks)
     callbacks.started(search.path)
     bracket = find_edge(

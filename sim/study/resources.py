@@ -12,6 +12,8 @@ from __future__ import annotations
 
 import dataclasses
 from dataclasses import dataclass, is_dataclass, replace
+from functools import reduce
+from operator import getitem
 from typing import Any, Literal, TypeAlias, get_args
 
 from sim.scenario.checks import Check, CountCheck, Level
@@ -79,10 +81,29 @@ def amount_text(of: Resource, amount: int) -> str:
     return f"{amount:,} {of}"
 
 
+def without_late_events(scenario: Scenario, duration_ns: int) -> tuple[Scenario, tuple[str, ...]]:
+    """Return the scenario without what a trial of this length ends too early for, and their names.
+
+    These are the items that `run --set duration=...` reports as not tested. A trial leaves them
+    out, because a trial that is not tested could never hold. The scenario that is returned has the
+    duration that it was written for, to which its expected counts refer.
+    """
+    written_ns = max(scenario.duration_ns, scenario.shortened_from_ns or 0)
+    late = replace(scenario, duration_ns=duration_ns, shortened_from_ns=written_ns).late_items()
+    whole = replace(scenario, duration_ns=written_ns, shortened_from_ns=None)
+    if not late:
+        return whole, ()
+    plain = to_plain(whole)
+    for *parents, last in sorted(late, reverse=True):
+        del reduce(getitem, parents, plain)[last]
+    return _valid(plain, DURATION.format(duration_ns)), tuple(late[path] for path in sorted(late))
+
+
 def trial_scenario(
     scenario: Scenario, of: Resource, amount: int, *, duration_ns: int, replicates: int
 ) -> Scenario:
     """Return the scenario with so much of a resource, for so long. Raises Unworkable."""
+    scenario, _ = without_late_events(scenario, duration_ns)
     ratio = amount / own_amount(scenario, of) if grows(of) else 1.0
     held_to = expectations(scenario, ratio, duration_ns)
     made = replace(
@@ -97,8 +118,13 @@ def trial_scenario(
 
 def checked(scenario: Scenario, what: str) -> Scenario:
     """Return the scenario; Unworkable, with all that is wrong, where it is not valid."""
-    _, findings = validate(to_plain(scenario))
-    if findings:
+    _valid(to_plain(scenario), what)
+    return scenario
+
+
+def _valid(plain: dict[str, Any], what: str) -> Scenario:
+    scenario, findings = validate(plain)
+    if scenario is None:
         words = "; ".join(f"{'.'.join(str(s) for s in path)}: {why}" for path, why in findings)
         raise Unworkable(f"at {what} the scenario is not valid: {words}")
     return scenario

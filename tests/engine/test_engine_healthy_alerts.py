@@ -149,7 +149,11 @@ def test_a_slow_chain_still_reports_a_stall(tmp_path: Path) -> None:
 
 def test_a_slow_chain_still_reports_high_latency(tmp_path: Path) -> None:
     """Most seconds have no block, which must not restart the wait of the two latency rules."""
-    slow = {"kind": "delay", "between": [{"regions": [WEST]}, {"regions": [EAST]}], "amount": "1800 ms"}
+    slow = {
+        "kind": "delay",
+        "between": [{"regions": [WEST]}, {"regions": [EAST]}],
+        "amount": "1800 ms",
+    }
     sections = paced(2_000, network={"rules": [slow]})
     sections["consensus"] |= {"timer_base": "20 s", "epoch_blocks": 100}
     fired = set(ran(tmp_path, **sections).frame("alerts")["rule"])

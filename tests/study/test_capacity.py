@@ -413,6 +413,30 @@ def test_the_command_searches_the_fewest_validators(
     assert "offenders_punished at least 0 (shorter than the scenario)" in said
 
 
+@pytest.mark.parametrize("shorter", [("--duration", "2 s"), ("--set", "duration=2 s")])
+def test_short_trials_set_late_events_aside(
+    shorter: tuple[str, str],
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    path = tmp_path / "late.yaml"
+    path.write_text(
+        SLOW
+        + "  - liveness: {commit_within: 3 s}\n"
+        + "operations:\n"
+        + "  - {kind: top_up, validator: 1, amount: 5, at: 2 s}\n"
+        + "  - {kind: top_up, validator: 2, amount: 7, at: 1 s}\n"
+        + "faults: [{kind: crash, nodes: {ids: [0]}, at: 4 s}]\n"
+    )
+    asked = ("capacity", path, "--of", "validators", *shorter, "--workers", 0)
+    assert command(monkeypatch, *asked, "--out", tmp_path / "out") == 0
+    said = " ".join(capsys.readouterr().out.split())
+    assert "set aside expect.4; faults.0 (crash); operations.0 (top_up); offenders" in said
+    tried = open_run(next(tmp_path.glob("out/late/capacity-*/trials/validators-4/latest")))
+    assert tried.table("operations").collect()["amount"].unique().to_list() == [7]
+
+
 def test_what_cannot_be_searched_is_a_usage_error(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator
 from contextlib import nullcontext
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
@@ -38,7 +38,7 @@ from sim.cli.terminal import console, figures, interval, percent, plural, print_
 
 if TYPE_CHECKING:
     from sim.scenario.model import Scenario
-    from sim.study.capacity import Capacity, CapacityRequest, Forecast, Trial
+    from sim.study.capacity import Capacity, CapacityRequest, Forecast, Relieved, Trial
     from sim.study.sweep import WorkerPool
 
 app = typer.Typer()
@@ -82,11 +82,14 @@ def capacity(
     time_limit: TimeLimit = None,
     attempts: Attempts = 3,
 ) -> int:
-    """Find how much a scenario carries: knee, headroom, bottleneck, effect of relieving it.
+    """Find how much a scenario carries: its knee, its headroom and its bottleneck.
 
     Tries amounts until all expectations hold at one and fail a little beyond; each trial is a study
     of its own. At k times the load, expected counts of traffic are k times as many. An amount holds
     only if no backlog grows; a trial that is too short to tell is run again for longer.
+
+    The bottleneck is a resource of one validator. It is confirmed only if doubling it moves the
+    knee; otherwise the next busiest resource is tried, up to three.
 
     The same command continues a search that ended early. Exits with 0 if the scenario holds as it
     stands.
@@ -190,7 +193,7 @@ def show(screen: Console, found: Capacity) -> None:
         facts.add_row(name, Text(text))
     screen.print(facts)
     _print_stations(screen, found)
-    _print_forecasts(screen, found.forecasts, plan.of)
+    _print_forecasts(screen, found)
 
 
 def _facts(found: Capacity) -> list[tuple[str, str]]:
@@ -214,37 +217,46 @@ def _facts(found: Capacity) -> list[tuple[str, str]]:
     failed_trial = found.trial(edge.failed)
     if failed_trial is not None:
         facts.append(("fails by", "; ".join(failed_trial.missed[:_MISSED])))
-    load = found.bottleneck
-    if load is not None:
-        busy = load.sustained_ppm / 1e4
-        facts.append(("bottleneck", f"{load.name}, {load.where}: {busy:.1f} % sustained"))
-    facts += _relief(found)
+    facts += _bottleneck(found)
     if found.set_aside:
         facts.append(("set aside", f"{'; '.join(found.set_aside)} (shorter than the scenario)"))
     facts += [("odd", f"{amount_text(of, t.amount)} missed below the knee") for t in found.odd]
     return facts
 
 
-def _relief(found: Capacity) -> list[tuple[str, str]]:
-    """Return what doubling the setting behind the bottleneck changes."""
+def _bottleneck(found: Capacity) -> Iterator[tuple[str, str]]:
+    """Yield the bottleneck, each resource that was ruled out, and what relieving them changed."""
+    if found.bottleneck is None:
+        return
+    if found.confirmed:
+        yield "bottleneck", found.bottleneck.description
+        yield "confirmed", _relief(found, found.reliefs[-1])
+    elif found.bracket.failed is None:
+        yield "bottleneck", "unknown, because no trial failed"
+        yield "busiest", found.bottleneck.description
+    else:
+        yield "bottleneck", "none confirmed: no relief that was tried moved the knee"
+    for each in found.reliefs:
+        if not each.moved:
+            label = "not tried" if each.bracket.why else "ruled out"
+            yield label, f"{each.load.description}; {_relief(found, each)}"
+
+
+def _relief(found: Capacity, relieved: Relieved) -> str:
+    """Return what doubling one resource changed."""
     from sim.study.resources import amount_text, grows
 
-    relieved, edge, of = found.relieved, found.bracket, found.plan.of
-    if relieved is None:
-        return []
-    step = f"{relieved.relief.setting} {relieved.relief.before} to {relieved.relief.after}"
-    new = relieved.bracket.held
-    if new is None:
-        return [("relief", f"{step}: still nothing holds")]
-    if new == edge.held:
-        within = percent(found.plan.precision_ppm / 1e6)
-        return [("relief", f"{step} buys nothing (within {within}): it is not what fails")]
-    bound = "" if relieved.bracket.failed is not None else "at least " if grows(of) else "at most "
+    relief, old, new, of = relieved.relief, found.bracket, relieved.bracket, found.plan.of
+    if not relieved.moved and new.why:
+        return new.why
+    step = f"raising {relief.setting} from {relief.before} to {relief.after}"
+    if not relieved.moved or new.held is None:
+        return f"{step} does not move the knee"
+    bound = "" if new.failed is not None else "at least " if grows(of) else "at most "
     gain = ""
-    if edge.held is not None:
-        ratio = new / edge.held if grows(of) else edge.held / new
-        gain = f" ({(ratio - 1) * 100:+.0f} %)"
-    return [("relief", f"{step}: knee at {bound}{amount_text(of, new)}{gain}")]
+    if old.held is not None:
+        gain = f" ({(new.held / old.held - 1) * 100:+.0f} %)"
+    return f"{step} moves the knee to {bound}{amount_text(of, new.held)}{gain}"
 
 
 def _print_stations(screen: Console, found: Capacity) -> None:
@@ -257,30 +269,33 @@ def _print_stations(screen: Console, found: Capacity) -> None:
     shown = [t for t in plain if t.amount in wanted]
     below = [t for t in plain if t not in shown and t.held]
     shown = sorted([*below[:1], *shown], key=lambda t: t.amount)
-    top = found.trial(edge.held) or shown[0]
+    top = found.at_limit or shown[0]
     heads = []
     for trial in shown:
         mark = {edge.held: "knee", edge.failed: "fails"}.get(trial.amount, "")
         heads.append(f"{amount_text(of, trial.amount).removesuffix(f' {of}')}\n{mark}")
     stations = table(
-        Column("busiest station", no_wrap=True),
+        Column("busiest of each resource", overflow="fold"),
         *figures(*heads),
-        Column("at the knee", overflow="fold"),
+        Column("validator", overflow="fold"),
     )
     for station in top.loads[:_STATIONS]:
         cells = []
         for trial in shown:
             same = [each for each in trial.loads if each.name == station.name]
             cells.append(f"{same[0].sustained_ppm / 1e4:.1f} %" if same else "-")
-        where = station.where.removeprefix("validator ")
-        stations.add_row(station.name, *cells, where)
+        where = f"{station.node} {station.region}" if station.node >= 0 else "-"
+        stations.add_row(station.resource, *cells, where)
     screen.print(stations)
 
 
-def _print_forecasts(screen: Console, forecasts: Sequence[Forecast], of: str) -> None:
+def _print_forecasts(screen: Console, found: Capacity) -> None:
     """Print figures for larger populations, extrapolated from the trials below the knee."""
+    forecasts = found.forecasts
     if not forecasts:
         return
+    words = {each.figure: each.figure.replace("_", " ") for each in forecasts}
+    words |= {load.name: load.resource for trial in found.trials for load in trial.loads}
     first = forecasts[0]
     populations = list(dict.fromkeys(each.agents for each in forecasts))
     heads = figures(*(f"{agents // 10**6} M agents" for agents in populations))
@@ -288,16 +303,15 @@ def _print_forecasts(screen: Console, forecasts: Sequence[Forecast], of: str) ->
     rising = [each for each in forecasts if each.line.rises()]
     for name in dict.fromkeys(each.figure for each in rising):
         row = [each for each in rising if each.figure == name]
-        extrapolated.add_row(name.replace("_", " "), *(_forecast(each) for each in row))
+        extrapolated.add_row(words[name], *(_forecast(each) for each in row))
     screen.print(extrapolated)
-    rest = dict.fromkeys(each.figure.replace("_", " ") for each in forecasts)
-    flat = [name for name in rest if name not in {r.figure.replace("_", " ") for r in rising}]
+    flat = dict.fromkeys(words[each.figure] for each in forecasts if not each.line.rises())
     note = (
         f"run: up to {first.run_up_to:,} agents, {first.line.n} runs that held; beyond, the line "
         f"through them, ± half of its {percent(first.value.confidence)} prediction interval. "
         "A station above 100 % must be that many times larger; what is not linear is not in it."
     )
-    if of == "load":
+    if found.plan.of == "load":
         note += " Agents: as many as would offer that load at the scenario's rates a head."
     if flat:
         note += f" Without a clear rise: {'; '.join(flat)}."

@@ -48,7 +48,7 @@ from sim.settings.quantities import DURATION
 from sim.study import resources
 from sim.study.overview import Results, results_of
 from sim.study.resources import Resource, Unworkable, grows
-from sim.study.saturation import WARM_UP_SHARE, ClassLoad, bottleneck, class_loads
+from sim.study.saturation import SATURATED_PPM, WARM_UP_SHARE, ClassLoad, bottleneck, class_loads
 from sim.study.statistics.intervals import Interval, checked, t_quantile
 from sim.study.sweep import StudyProgress, WorkerPool, resume_study, run_study
 from sim.world.memory import machine_memory_bytes
@@ -59,9 +59,8 @@ AHEAD = (10_000_000, 100_000_000)
 """Populations that the line through smaller trials is carried to."""
 _FRACTIONS = (4, 2, 8, 6, 3)
 """Parts of the limit that are run for the line, as long as it lacks points."""
-SATURATED_PPM = 900_000
-"""Sustained utilisation from which on a trial is left out of the line: what is saturated no longer
-grows with the load."""
+MOST_RELIEFS = 3
+"""Resources that are relieved in turn before a search gives up on confirming a bottleneck."""
 _NEAR = 1.2
 GROWTH = 0.01
 """Share of the submitted that must stay behind for a backlog to count as growing."""
@@ -206,17 +205,17 @@ def find_edge(
     harder_is_more: bool,
     precision_ppm: int = 100_000,
     reach: int = 64,
-    easier: int | None = None,
 ) -> Bracket:
     """Return the bracket around the edge, its ends within `precision_ppm` of each other.
 
     `start`: where to begin; each step outwards doubles or halves, up to `reach` times from there.
-    `easier`: an amount that is known to hold; the search then never goes below it. Amounts are
-    positive integers, and neighbours are as near as it gets. `holds` may raise Unworkable for an
-    amount that no trial can be made of: that bounds the search and decides nothing.
+    Amounts are positive integers, and neighbours are as near as it gets. `holds` may raise
+    Unworkable for an amount that no trial can be made of: that bounds the search and decides
+    nothing.
     """
     # Steps are counted in difficulty, so that both directions are one search.
-    held, failed, why = easier, None, ""
+    held: int | None = None
+    failed, why = None, ""
     at = start
     while max(at, start) <= reach * min(at, start):
         try:
@@ -326,10 +325,16 @@ class Forecast(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Relieved:
-    """The search again with a doubled resource; `bracket.held` is the new limit."""
+    """The search again with the resource of `load` doubled; `bracket.held` is the new limit.
+
+    `moved`: an amount held that had failed before, which confirms the resource as the bottleneck.
+    Otherwise `bracket` is the old limit, and its `why` is set if the relief could not be tried.
+    """
 
     relief: resources.Relief
     bracket: Bracket
+    load: ClassLoad
+    moved: bool
 
 
 @dataclass(frozen=True, slots=True)
@@ -341,7 +346,8 @@ class Capacity:
     plan: CapacityRequest
     bracket: Bracket
     trials: tuple[Trial, ...]
-    relieved: Relieved | None = None
+    reliefs: tuple[Relieved, ...] = ()
+    """The resources that were relieved, the busiest first, up to the first that moved the limit."""
 
     @property
     def own(self) -> int:
@@ -357,10 +363,26 @@ class Capacity:
         return ratio - 1 if grows(self.plan.of) else 1 / ratio - 1
 
     @property
+    def at_limit(self) -> Trial | None:
+        """The hardest trial that held, or the easiest one if none held."""
+        return self.trial(self.bracket.held) or self.trial(self.bracket.failed)
+
+    @property
+    def relieved(self) -> Relieved | None:
+        """The relief that moved the limit, or that of the busiest resource if none did."""
+        return next((each for each in self.reliefs if each.moved), next(iter(self.reliefs), None))
+
+    @property
+    def confirmed(self) -> bool:
+        """Whether relieving the `bottleneck` moved the limit."""
+        return any(each.moved for each in self.reliefs)
+
+    @property
     def bottleneck(self) -> ClassLoad | None:
-        """The class of stations nearest to saturation at the limit, or in the first trial."""
-        top = self.trial(self.bracket.held) or (self.trials[0] if self.trials else None)
-        return None if top is None else bottleneck(top.loads)
+        """The `confirmed` bottleneck, or else the busiest resource at the limit."""
+        if self.confirmed:
+            return self.reliefs[-1].load
+        return None if self.at_limit is None else bottleneck(self.at_limit.loads)
 
     @property
     def set_aside(self) -> tuple[str, ...]:
@@ -385,7 +407,7 @@ class Capacity:
 
     @property
     def unsaturated(self) -> list[Trial]:
-        """Trials up to the limit that held, with every class of stations below saturation."""
+        """Trials up to the limit that held. What is saturated is left out: it grows no further."""
         return [
             trial
             for trial in self.trials
@@ -520,10 +542,10 @@ def measure_capacity(
         precision_ppm=plan.precision_ppm,
         reach=plan.reach,
     )
-    relieved = search.relieve(bracket)
+    reliefs = tuple(search.reliefs(bracket))
     if grows(plan.of) and bracket.held is not None:
         search.add_points(bracket)
-    capacity = replace(search.found(bracket), relieved=relieved)
+    capacity = replace(search.found(bracket), reliefs=reliefs)
     _write(capacity)
     return capacity
 
@@ -560,17 +582,22 @@ class _Search:
 
     def holds(self, amount: int) -> bool:
         """Return True if the scenario meets its expectations at an amount, and no backlog grows."""
-        return self.attempt(amount, self.scenario, "").held
+        return self.attempt(amount).held
 
-    def attempt(self, amount: int, scenario: Scenario, setting: str) -> Trial:
-        """Try an amount, once. Raises Unworkable where it cannot be."""
+    def attempt(self, amount: int, relieve: ClassLoad | None = None) -> Trial:
+        """Try an amount once, with the resource of `relieve` doubled. Raises Unworkable."""
+        plan, setting = self.plan, ""
+        asked = resources.trial_scenario(
+            self.scenario, plan.of, amount, duration_ns=plan.duration_ns, replicates=plan.replicates
+        )
+        if relieve is not None:
+            relief = resources.relief(asked, relieve.station, relieve.lane)
+            assert relief is not None
+            setting = relief.setting
+            asked = resources.checked(relief.scenario, f"{setting} {relief.after}")
         for trial in self.trials:
             if (trial.amount, trial.setting) == (amount, setting):
                 return trial
-        plan = self.plan
-        asked = resources.trial_scenario(
-            scenario, plan.of, amount, duration_ns=plan.duration_ns, replicates=plan.replicates
-        )
         shortage = memory_shortage(asked, machine_memory_bytes())
         if shortage is not None:
             raise Unworkable(shortage)
@@ -625,40 +652,44 @@ class _Search:
             raise Interrupted(str(self.path))
         return open_run(outcome.path)
 
-    def relieve(self, bracket: Bracket) -> Relieved | None:
-        """Search on with the bottleneck's resource doubled, from where it failed before."""
-        load = self.found(bracket).bottleneck
-        if load is None or bracket.failed is None:
-            return None
-        found = resources.relief(self.scenario, load.station, load.lane)
-        if found is None or (self.plan.of == "bandwidth" and "bandwidth" in found.setting):
-            return None
-        try:
-            resources.checked(found.scenario, f"{found.setting} {found.after}")
-        except Unworkable:
-            return None
+    def reliefs(self, bracket: Bracket) -> Iterator[Relieved]:
+        """Relieve one resource after another, the busiest first, until the limit moves."""
+        at_limit = self.found(bracket).at_limit
+        if at_limit is None or bracket.failed is None:
+            return
+        failing = resources.turned(self.scenario, self.plan.of, bracket.failed)
+        settings: set[str] = set()
+        for load in at_limit.loads:
+            relief = resources.relief(failing, load.station, load.lane)
+            if relief is None or relief.setting in settings:
+                continue
+            settings.add(relief.setting)
+            relieved = self._relieved(bracket, load, relief)
+            yield relieved
+            if relieved.moved or len(settings) == MOST_RELIEFS:
+                return
+
+    def _relieved(self, bracket: Bracket, load: ClassLoad, relief: resources.Relief) -> Relieved:
+        """Try the amount that failed with a resource doubled, and search on if it holds now."""
+        assert bracket.failed is not None
 
         def holds(amount: int) -> bool:
-            return self.attempt(amount, found.scenario, found.setting).held
+            return self.attempt(amount, load).held
 
-        if bracket.held is not None and not self._holds_there(bracket.failed, holds):
-            # The limit stays within the precision of the search: no need to look closer.
-            return Relieved(found, bracket)
+        try:
+            moved, why = holds(bracket.failed), ""
+        except Unworkable as error:
+            moved, why = False, str(error)
+        if not moved:
+            return Relieved(relief, replace(bracket, why=why), load, moved=False)
         edge = find_edge(
             bracket.failed,
             holds,
             harder_is_more=grows(self.plan.of),
             precision_ppm=self.plan.precision_ppm,
             reach=self.plan.reach,
-            easier=bracket.held,
         )
-        return Relieved(found, edge)
-
-    def _holds_there(self, amount: int, holds: Callable[[int], bool]) -> bool:
-        try:
-            return holds(amount)
-        except Unworkable:
-            return False
+        return Relieved(relief, edge, load, moved=True)
 
     def add_points(self, bracket: Bracket) -> None:
         """Run smaller amounts until a line can be drawn through what held."""
@@ -690,11 +721,24 @@ def open_capacity(path: str | Path) -> Capacity:
     scenario = load_scenario(where / "scenario.yaml", run_code=False)
     edge = Bracket(summary["held"], summary["failed"], summary["why"])
     found = Capacity(where, scenario, plan, edge, tuple(_trials_of(where)))
-    top, again = found.bottleneck, summary["relief"]
-    freed = None if top is None else resources.relief(scenario, top.station, top.lane)
-    if again is None or freed is None:
-        return found
-    return replace(found, relieved=Relieved(freed, Bracket(again["held"], again["failed"])))
+    rows = summary.get("reliefs")
+    if rows is None:
+        # Older searches relieved only the busiest resource.
+        rows = [summary["bottleneck"] | summary["relief"]] if summary["relief"] else []
+    return replace(found, reliefs=tuple(_relieved_of(row, found) for row in rows))
+
+
+def _relieved_of(row: dict[str, Any], found: Capacity) -> Relieved:
+    assert found.at_limit is not None
+    assert found.bracket.failed is not None
+    place = row["station"], row["lane"]
+    load = next(load for load in found.at_limit.loads if (load.station, load.lane) == place)
+    failing = resources.turned(found.scenario, found.plan.of, found.bracket.failed)
+    doubled = resources.relief(failing, *place)
+    assert doubled is not None
+    relief = resources.Relief(row["setting"], row["from"], row["to"], doubled.scenario)
+    bracket = Bracket(row["held"], row["failed"], row.get("why", ""))
+    return Relieved(relief, bracket, load, moved=bracket.held != found.bracket.held)
 
 
 def _trials_of(path: Path) -> Iterator[Trial]:
@@ -730,7 +774,6 @@ def _write(capacity: Capacity) -> None:
     rows = [_forecast_row(each) for each in capacity.forecasts]
     if rows:
         write_frame(path / "forecasts.parquet", pl.DataFrame(rows))
-    relieved = capacity.relieved
     write_json(
         path / "summary.json",
         {
@@ -741,19 +784,20 @@ def _write(capacity: Capacity) -> None:
             "why": capacity.bracket.why,
             "headroom": capacity.headroom,
             "bottleneck": None if capacity.bottleneck is None else asdict(capacity.bottleneck),
-            "relief": relieved
-            and {
-                "setting": relieved.relief.setting,
-                "from": relieved.relief.before,
-                "to": relieved.relief.after,
-                "held": relieved.bracket.held,
-                "failed": relieved.bracket.failed,
-            },
+            "confirmed": capacity.confirmed,
+            "relief": capacity.relieved and _relief_row(capacity.relieved),
+            "reliefs": [_relief_row(each) for each in capacity.reliefs],
             "set_aside": list(capacity.set_aside),
             "odd": [trial.folder for trial in capacity.odd],
         },
     )
     write_text(path / "DONE", f"{len(capacity.trials)} trials\n")
+
+
+def _relief_row(relieved: Relieved) -> dict[str, Any]:
+    relief, load = relieved.relief, relieved.load
+    doubled = {"setting": relief.setting, "from": relief.before, "to": relief.after}
+    return {"station": load.station, "lane": load.lane, **doubled, **asdict(relieved.bracket)}
 
 
 def _trial_rows(capacity: Capacity) -> Iterator[dict[str, Any]]:

@@ -24,6 +24,7 @@ from sim.record.histogram import bucket_edges
 from sim.record.unfinished import flows
 from sim.scenario.model import Scenario
 from sim.settings.quantities import DURATION
+from sim.study.saturation import records_batches, station_loads
 from sim.study.statistics.intervals import F64, Interval
 
 if TYPE_CHECKING:
@@ -47,6 +48,8 @@ _TIME_UNITS = ((4 * 3_600, "h", 3_600), (_MOST_STEPS, "min", 60), (0, "s", 1))
 """For runs of more than so many seconds: the unit of time, and its seconds."""
 _MOST_DOTS = 2_000
 """Blocks that are drawn one by one."""
+_LANES = {"batches": "transaction batches", "gateways": "messages and directory"}
+"""Lanes of the table `traffic` in a legend."""
 _STYLE = Path(__file__).with_name("house.mplstyle")
 
 
@@ -476,59 +479,95 @@ def utilisation(data: RunData) -> pl.DataFrame:
     return pl.DataFrame(parts).sort("largest", descending=True)
 
 
+def _omits_batches(data: RunData, is_recorded: bool) -> str:
+    """Return a note for a title if the run has transactions, and is too old to record batches."""
+    agents = data.scenario.agents
+    has_batches = agents is not None and agents.workload.transactions is not None
+    return " (transaction batches not recorded)" if has_batches and not is_recorded else ""
+
+
 @style()
 def stations(data: RunData) -> Figure | None:
-    """Draw how busy each class of station was: mean, and the busiest station and second."""
+    """Draw the utilisation of each kind of resource at its busiest validator, which is named."""
     if not data.has("stations"):
         return None
-    rows = utilisation(data)
-    figure, (axis,) = new_figure(data.caption)
-    places = np.arange(rows.height)[::-1]
-    bars = (
-        ("largest", f"busiest {data.step_name}", 0.2, COLOURS[1]),
-        ("mean", "mean", -0.2, COLOURS[0]),
+    loads = station_loads(data.run, data.scenario, data.point, data.replicate)
+    if not loads:
+        return None
+    figure, (axis,) = new_figure(data.caption, size=(4.7, max(2.0, 1.2 + 0.19 * len(loads))))
+    places = np.arange(len(loads))[::-1]
+    sustained, mean, peak = (
+        np.array([(load.sustained_ppm, load.mean_ppm, load.peak_ppm) for load in loads]).T / 1e4
     )
-    for column, label, shift, colour in bars:
-        axis.barh(places + shift, rows[column], 0.38, color=colour, label=label)
-        for place, share in zip(places, rows[column], strict=True):
-            axis.text(share + 1, place + shift, f"{share:.1f}", va="center", fontsize=6.5)
-    names = [f"{c}, {lane}" for c, lane in zip(rows["class"], rows["lane"], strict=True)]
-    axis.set_yticks(places, names)
-    axis.axvline(100, color=FAINT, linewidth=0.8)
-    axis.set(xlim=(0, max(105.0, rows["largest"][0] * 1.1)), title="Stations")
+    axis.barh(places, sustained, 0.66, color=COLOURS[5], label="busiest validator, sustained")
+    axis.plot(mean, places, "|", color=INK, ms=7, label="mean of all")
+    axis.plot(peak, places, "o", color=COLOURS[1], ms=2.5, label=f"busiest {data.step_name}")
+    axis.set_yticks(places, [load.resource for load in loads], fontsize=6.5)
+    for place, share, load in zip(places, sustained, loads, strict=True):
+        axis.annotate(
+            f"{share:.1f} %, no. {load.node}, {load.region.split(':')[-1]}", (1, place), (3, 0),
+            xycoords=("axes fraction", "data"), textcoords="offset points", va="center", fontsize=6,
+        )  # fmt: skip
+    axis.set(xlim=(0, max(103.0, peak.max() * 1.03)), ylim=(-0.6, len(loads) - 0.4))
     axis.set_xlabel("utilisation (% of all servers)")
-    axis.legend(loc="lower right")
+    axis.set_title(f"Stations{_omits_batches(data, records_batches(loads))}")
+    figure.legend(loc="outside lower center", ncols=3, fontsize=6.2)
     return figure
 
 
 @style()
 def traffic(data: RunData) -> Figure | None:
-    """Draw the bytes offered by second: agents' and validators', by kind."""
+    """Draw the bytes sent between validators by lane, and beneath them the agents' own requests.
+
+    The two are not added up: a request crosses an access link with its own size, and travels on
+    between validators inside a batch.
+    """
     if not data.has("traffic"):
         return None
     rows = (
         data.table("traffic")
         .filter(outcome="offered")
-        .group_by("second", name=pl.col("lane").cast(pl.String) + ": " + pl.col("kind"))
+        .group_by("second", pl.col("lane", "kind").cast(pl.String))
         .agg(pl.col("bytes").sum())
         .collect()
     )
-    totals = rows.group_by("name").agg(pl.col("bytes").sum()).sort("bytes", descending=True)
-    names = totals["name"].to_list()
+    lane, kind = pl.col("lane"), pl.col("kind").str.replace_all("_", " ")
+    on_wire = (
+        pl.when(lane == "consensus").then("consensus: " + kind).otherwise(lane.replace(_LANES))
+    )
+    between = f"Between validators{_omits_batches(data, 'batches' in rows['lane'])}"
+    panels = {
+        between: rows.filter(lane != "agents").with_columns(name=on_wire),
+        "Requests of agents and clients": rows.filter(lane == "agents").with_columns(name=kind),
+    }
+    panels = {title: part for title, part in panels.items() if part["bytes"].sum()}
+    if not panels:
+        return None
+    size = (4.7, 1.9 + len(panels))
+    figure, axes = new_figure(data.caption, len(panels), size=size, sharex=True)
+    for axis, (title, part) in zip(axes, panels.items(), strict=True):
+        _stack_bytes(data, axis, part)
+        axis.set_title(title)
+    data.time_axis(axes[-1])
+    return figure
+
+
+def _stack_bytes(data: RunData, axis: Axes, rows: pl.DataFrame) -> None:
+    """Stack the bit rates of rows by `name`, the largest lowest and the smallest as one."""
+    totals = rows.group_by("name").agg(pl.col("bytes").sum())
+    names = totals.sort("bytes", "name", descending=[True, False])["name"].to_list()
     shown, rest = names[: len(COLOURS) - 1], names[len(COLOURS) - 1 :]
     parts = [*([name] for name in shown), *[rest] * bool(rest)]
-    stacks = [
-        data.by_second(rows.filter(pl.col("name").is_in(of)), "bytes") / 125e6 for of in parts
-    ]
-    labels = [*(name.replace("_", " ") for name in shown), f"{len(rest)} more"]
-    figure, (axis,) = new_figure(data.caption)
-    stairs = [np.append(stack, stack[-1]) for stack in stacks]
+    bits = np.array(
+        [8 * data.by_second(rows.filter(pl.col("name").is_in(of)), "bytes") for of in parts]
+    )
+    highest = bits.sum(axis=0).max()
+    unit, scale = ("Gbit/s", 1e9) if highest >= 1e9 else ("Mbit/s", 1e6)
+    stairs = np.column_stack([bits, bits[:, -1]]) / scale
+    labels = [*shown, f"{len(rest)} more"]
     axis.stackplot(data.edges, stairs, step="post", colors=COLOURS, labels=labels, alpha=0.85)
-    data.time_axis(axis)
-    axis.set(ylim=(0, np.sum(stacks, axis=0).max() * 1.75))
-    axis.set(ylabel="offered (Gbit/s)", title="Traffic by kind")
-    axis.legend(loc="upper center", ncols=2, fontsize=6.2, columnspacing=0.8)
-    return figure
+    axis.set(ylim=(0, highest / scale * 1.75), ylabel=f"sent ({unit})")
+    axis.legend(loc="upper center", ncols=3, fontsize=5.8, columnspacing=0.8, handlelength=1.2)
 
 
 # -- latency between regions ----------------------------------------------------------------------

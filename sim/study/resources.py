@@ -37,6 +37,8 @@ TRAFFIC = (
 """Counts in proportion to the load, and to the time simulated."""
 PACED = ("blocks_committed", "epochs", "consensus_messages")
 """Counts in proportion to the time simulated."""
+_LANES = {"consensus": "consensus", "batches": "transaction batches", "agents": "agents' messages"}
+_PPM = 1_000_000
 
 
 class Unworkable(ValueError):
@@ -208,13 +210,13 @@ class Relief:
 
 
 def relief(scenario: Scenario, station: str, lane: str) -> Relief | None:
-    """Double what a class of stations has; None where no setting of the scenario is that."""
+    """Double one resource and leave the others as they are; None where no setting does that."""
     if station in ("uplink", "downlink", "relay_uplink", "relay_downlink"):
-        bits = scenario.network.bandwidth_bits_per_s
-        network = replace(scenario.network, bandwidth_bits_per_s=2 * bits)
-        text = BANDWIDTH.format
-        wider = replace(scenario, network=network)
-        return Relief("network.bandwidth", text(bits), text(2 * bits), wider)
+        return _wider_lane(scenario, lane)
+    if station == "shared core" and (process := scenario.validators.process) and process.cores:
+        validators = replace(scenario.validators, process=replace(process, cores=2 * process.cores))
+        cores = str(process.cores), str(2 * process.cores)
+        return Relief("validators.process.cores", *cores, replace(scenario, validators=validators))
     if station == "cpu":
         count = getattr(scenario.validators.workers, lane)
         workers = replace(scenario.validators.workers, **{lane: 2 * count})
@@ -237,3 +239,26 @@ def relief(scenario: Scenario, station: str, lane: str) -> Relief | None:
     return Relief(
         setting, str(held.servers), str(2 * held.servers), replace(scenario, agents=agents)
     )
+
+
+def _wider_lane(scenario: Scenario, lane: str) -> Relief:
+    """Widen the links by one lane's bandwidth, and set the shares so that this lane gets it all.
+
+    Doubling the whole link would relieve three lanes at once and confirm none of them.
+    """
+    network = scenario.network
+    consensus = network.bandwidth_bits_per_s * network.consensus_share_ppm // _PPM
+    rest = network.bandwidth_bits_per_s - consensus
+    batches = rest * network.dissemination_share_ppm // _PPM
+    rates = {"consensus": consensus, "batches": batches, "agents": rest - batches}
+    before = rates[lane]
+    rates[lane] *= 2
+    whole = sum(rates.values())
+    wider = replace(
+        network,
+        bandwidth_bits_per_s=whole,
+        consensus_share_ppm=round(_PPM * rates["consensus"] / whole),
+        dissemination_share_ppm=round(_PPM * rates["batches"] / (whole - rates["consensus"])),
+    )
+    old, new = (BANDWIDTH.approximate(rate, 4) for rate in (before, 2 * before))
+    return Relief(f"bandwidth for {_LANES[lane]}", old, new, replace(scenario, network=wider))

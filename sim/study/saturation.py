@@ -1,31 +1,50 @@
-"""How near each class of stations is to saturation, and where its busiest station stands.
+"""How near each kind of resource is to saturation, and which validator's is the busiest.
 
-Owns: sustained utilisation by class, which class is the bottleneck. Must not know: why a run was
-made. Beside the table `stations` there are classes that follow from the chain: the space in blocks,
-and what every validator spends on the transactions of others (checking signatures, links of the
-dissemination lane). These are the same for all validators, so none is the busiest.
+A resource is a station (a queue with servers) of one validator, or the space in blocks. Stations
+of one class and lane, such as all uplinks for transaction batches, are reported together under
+their busiest one: a network saturates when that one does, however idle the others are.
 
-Utilisation is work done over what all servers can do, so it never exceeds 100 %. Sustained: the
-mean after the warm-up, of the busiest station; a second at 100 % says little, a mean at 90 % much.
+Utilisation is the work done divided by what all servers of the station can do, so it never exceeds
+100 %. Sustained utilisation is its mean after the warm-up.
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 import polars as pl
 
 from sim.engine.genesis import validator_regions
 from sim.engine.validators.stations import servers_of
-from sim.record.runs import Run
+from sim.record.runs import ReplicateResult, Run, RunError
 from sim.scenario.model import Scenario
-from sim.study.agent_plane import plane_of
-from sim.world.chance import Chance
 
 WARM_UP_SHARE = 0.2
 """Share of a run that is left out: caches fill, queues settle (Law, "Simulation Modeling and
 Analysis", 5th ed., section 9.5.1, replication and deletion)."""
+SATURATED_PPM = 900_000
+"""Sustained utilisation from which a resource counts as saturated."""
+_RESOURCES = {
+    ("uplink", "consensus"): "uplink for consensus",
+    ("downlink", "consensus"): "downlink for consensus",
+    ("cpu", "consensus"): "CPU for consensus",
+    ("shared core", "consensus"): "shared CPU core",
+    ("uplink", "batches"): "uplink for transaction batches",
+    ("downlink", "batches"): "downlink for transaction batches",
+    ("cpu", "agents"): "CPU for checking transactions",
+    ("uplink", "agents"): "uplink for agents' messages",
+    ("downlink", "agents"): "downlink for agents' messages",
+    ("ingress", "agents"): "ingress servers",
+    ("egress", "agents"): "egress servers",
+    ("shard", "agents"): "directory servers",
+    ("relay", "agents"): "relay servers",
+    ("relay_uplink", "agents"): "uplink for relayed messages",
+    ("relay_downlink", "agents"): "downlink for relayed messages",
+    ("block", "transactions"): "space for transactions in blocks",
+    ("block", "batches"): "space for batches in blocks",
+}
+"""By class and lane: the resource in plain words."""
 _SECOND_NS = 1_000_000_000
 _MILLIONTHS = 1_000_000
 
@@ -36,7 +55,7 @@ class ClassLoad:
 
     `mean_ppm`: of all its stations; `sustained_ppm`: of its busiest station; both after the
     warm-up. `peak_ppm`: the busiest second, or step, of any. `node`: the busiest station's
-    validator, -1 for blocks, which have none.
+    validator. It is -1 for blocks, and in capacity searches that were stored with only a mean.
     """
 
     station: str
@@ -51,7 +70,13 @@ class ClassLoad:
 
     @property
     def name(self) -> str:
+        """The class and the lane, as the table `stations` has them."""
         return f"{self.station}, {self.lane}"
+
+    @property
+    def resource(self) -> str:
+        """The kind of resource in plain words: `uplink for transaction batches`."""
+        return _RESOURCES.get((self.station, self.lane), self.name)
 
     @property
     def where(self) -> str:
@@ -62,17 +87,42 @@ class ClassLoad:
             return "every validator"
         return f"validator {self.node} ({self.region})"
 
+    @property
+    def description(self) -> str:
+        """The resource, its validator and region, and its sustained utilisation, in one line."""
+        owner = f" of {self.where}"
+        if self.node < 0:
+            owner = "" if self.station == "block" else ", mean over the validators"
+        return f"{self.resource}{owner}: {min(self.sustained_ppm, _MILLIONTHS) / 1e4:.1f} % in use"
+
 
 def class_loads(
     run: Run, scenario: Scenario, point: int = 0, replicate: int = 0
 ) -> list[ClassLoad]:
-    """Return the load of every class of stations of a replicate, the nearest to saturation first.
+    """Return the load of every kind of resource of a replicate, the nearest to saturation first.
 
-    `scenario`: the one of that point.
+    `scenario`: the one of that point. The space in blocks is included.
     """
+    found = station_loads(run, scenario, point, replicate)
+    return _busiest_first(found + _block_loads(run, scenario, point, replicate))
+
+
+def _busiest_first(loads: list[ClassLoad]) -> list[ClassLoad]:
+    return sorted(loads, key=lambda load: (-load.sustained_ppm, load.station, load.lane))
+
+
+def _warm_up(scenario: Scenario) -> tuple[int, int]:
+    """Return the first second after the warm-up, and the seconds that a row of a table covers."""
     seconds = -(-scenario.duration_ns // _SECOND_NS)
     step_s = min(scenario.record.step_s, seconds)
-    first = int(seconds * WARM_UP_SHARE) // step_s * step_s
+    return int(seconds * WARM_UP_SHARE) // step_s * step_s, step_s
+
+
+def station_loads(
+    run: Run, scenario: Scenario, point: int = 0, replicate: int = 0
+) -> list[ClassLoad]:
+    """Return the loads that the table `stations` holds, the nearest to saturation first."""
+    first, step_s = _warm_up(scenario)
     regions = validator_regions(scenario)
     known = servers_of(scenario)
     # The last second may be a part of one.
@@ -108,8 +158,7 @@ def class_loads(
                 _by_region(each, regions, whole),
             )
         )
-    found += _chain_loads(run, scenario, point, replicate, first * _SECOND_NS)
-    return sorted(found, key=lambda load: (-load.sustained_ppm, load.station, load.lane))
+    return _busiest_first(found)
 
 
 def _by_region(
@@ -122,20 +171,15 @@ def _by_region(
     return tuple(sorted(top.items()))
 
 
-def _chain_loads(
-    run: Run, scenario: Scenario, point: int, replicate: int, after_ns: int
-) -> list[ClassLoad]:
-    """Return what committed blocks say: how full they were, what their transactions cost everybody.
-
-    Blocks of an epoch's tail are empty by rule and left out, as are those of the warm-up.
-    """
+def _block_loads(run: Run, scenario: Scenario, point: int, replicate: int) -> list[ClassLoad]:
+    """Return how full the blocks were that were proposed after the warm-up and committed."""
     if scenario.agents is None and scenario.clients is None:
         return []
+    after_ns = _warm_up(scenario)[0] * _SECOND_NS
     blocks = (
         run.table("blocks", point=point, replicate=replicate)
         .filter(pl.col("status") == "committed", pl.col("proposed_ns") >= after_ns)
-        .select("proposed_ns", "transactions", "batches", "payload_bytes")
-        .sort("proposed_ns")
+        .select("transactions", "batches")
         .collect()
     )
     if blocks.height < 2 or not int(blocks["transactions"].sum()):
@@ -150,41 +194,39 @@ def _chain_loads(
         mean = int(blocks[lane].sum()) * _MILLIONTHS // whole
         peak = int(blocks[lane].to_numpy().max()) * _MILLIONTHS // limit
         loads.append(ClassLoad("block", lane, mean, mean, peak, -1, ""))
-    if scenario.agents is None:
-        return loads
-    # What the first block holds was checked before the stretch between first and last began.
-    stretch_ns = int(blocks["proposed_ns"][-1] - blocks["proposed_ns"][0])
-    return loads + _dissemination_loads(blocks[1:], scenario, stretch_ns)
-
-
-def _dissemination_loads(
-    blocks: pl.DataFrame, scenario: Scenario, stretch_ns: int
-) -> list[ClassLoad]:
-    """Return the load of checking all transactions, and of carrying them to every validator.
-
-    A batch keeps all workers until its last signature, half a round more than its own on average;
-    each batch is sent once for every validator but its gateway, whatever the tree.
-    """
-    lane = plane_of(scenario, Chance(scenario.seed, 0))[0].dissemination
-    count, batches, size = (
-        int(blocks[name].sum()) for name in ("transactions", "batches", "payload_bytes")
-    )
-    rounds = count / lane.workers + batches * (lane.workers - 1) / (2 * lane.workers)
-    nodes = len(validator_regions(scenario))
-    others = (nodes - 1) / nodes
-    shares = {
-        ("cpu", "agents"): rounds * lane.verify_ns / stretch_ns,
-        ("uplink", "batches"): size * 8 * others * _SECOND_NS / lane.uplink_bps / stretch_ns,
-        ("downlink", "batches"): size * 8 * others * _SECOND_NS / lane.downlink_bps / stretch_ns,
-    }
-    found = []
-    for (station, name), share in shares.items():
-        # Blocks that catch up hold work that was done before the stretch began.
-        ppm = round(min(share, 1) * _MILLIONTHS)
-        found.append(ClassLoad(station, name, ppm, ppm, ppm, -1, ""))
-    return found
+    return loads
 
 
 def bottleneck(loads: Sequence[ClassLoad]) -> ClassLoad | None:
     """Return the class nearest to saturation; None where nothing was measured."""
     return max(loads, key=lambda load: load.sustained_ppm, default=None)
+
+
+def busiest_resource(run: Run, scenario: Scenario, result: ReplicateResult) -> ClassLoad | None:
+    """Return the busiest resource of a replicate, or None if the run does not record which it is.
+
+    `scenario` is the one of the replicate's point. Older runs lack the stations of transaction
+    batches, which may have been busier than any other: they name a resource only if it is
+    saturated.
+    """
+    if not result.simulated_ns:
+        return None
+    lasted = replace(scenario, duration_ns=result.simulated_ns)
+    try:
+        loads = class_loads(run, lasted, result.point, result.replicate)
+    except RunError:
+        return None
+    blocks = bottleneck([load for load in loads if load.station == "block"])
+    busiest = bottleneck([load for load in loads if load.station != "block"])
+    # A slow link fills the blocks too, so full blocks count only while no station is busy.
+    is_idle = busiest is None or busiest.sustained_ppm < _MILLIONTHS // 2
+    if blocks is not None and blocks.sustained_ppm > SATURATED_PPM and is_idle:
+        return blocks
+    if scenario.agents is None or blocks is None or records_batches(loads):
+        return busiest
+    return busiest if busiest is not None and busiest.sustained_ppm >= SATURATED_PPM else None
+
+
+def records_batches(loads: Sequence[ClassLoad]) -> bool:
+    """Return True if the links that carry transaction batches are among the loads."""
+    return any(load.name == "uplink, batches" for load in loads)

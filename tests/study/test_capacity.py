@@ -11,7 +11,7 @@ import numpy as np
 import polars as pl
 import pytest
 
-from sim import load_scenario, open_run, run
+from sim import load_scenario, open_run
 from sim.cli.main import main
 from sim.record.runs import RunError
 from sim.scenario.checks import CountCheck, Safety
@@ -32,6 +32,7 @@ from sim.study.figures import save_figure
 from sim.study.resources import (
     Unworkable,
     amount_text,
+    checked,
     expectations,
     relief,
     trial_scenario,
@@ -187,7 +188,7 @@ def test_what_cannot_be_turned_is_refused_in_words(slow: Scenario) -> None:
 @pytest.mark.parametrize(
     ("station", "lane", "setting"),
     [
-        ("uplink", "agents", "network.bandwidth"),
+        ("uplink", "agents", "bandwidth for agents' messages"),
         ("cpu", "agents", "validators.workers.agents"),
         ("block", "batches", "consensus.max_block_refs"),
         ("ingress", "agents", "agents.ingress.servers"),
@@ -202,6 +203,22 @@ def test_relief_doubles_what_a_station_has(
     assert found.setting == setting
     assert found.scenario != slow
     assert relief(slow, "ledger", lane) is None
+
+
+@pytest.mark.parametrize(
+    ("lane", "expected_mbit"),
+    [("consensus", (1_000, 250, 250)), ("batches", (500, 500, 250)), ("agents", (500, 250, 500))],
+)
+def test_relieving_a_link_doubles_one_lane_and_no_other(
+    slow: Scenario, lane: str, expected_mbit: tuple[int, ...]
+) -> None:
+    found = relief(slow, "downlink", lane)
+    assert found is not None
+    network = checked(found.scenario, lane).network
+    whole = network.bandwidth_bits_per_s / 1e6
+    consensus = whole * network.consensus_share_ppm / 1e6
+    batches = (whole - consensus) * network.dissemination_share_ppm / 1e6
+    assert (consensus, batches, whole - consensus - batches) == pytest.approx(expected_mbit, 1e-5)
 
 
 # -- a world whose edge is known ----------------------------------------------------------------
@@ -277,6 +294,7 @@ def test_a_load_that_meets_all_and_grows_a_backlog_does_not_hold(
 def test_relieving_the_bottleneck_moves_the_knee(found: Capacity) -> None:
     assert found.relieved is not None
     assert found.relieved.relief.setting == "agents.ingress.servers"
+    assert (found.confirmed, found.reliefs) == (True, (found.relieved,))
     held, before = found.relieved.bracket.held, found.bracket.held
     assert held is not None
     assert before is not None
@@ -310,9 +328,7 @@ def test_a_search_is_read_back_from_its_tables(found: Capacity) -> None:
     assert again.forecasts == found.forecasts
     assert again.bottleneck == found.bottleneck
     assert again.headroom == found.headroom
-    assert again.relieved is not None
-    assert found.relieved is not None
-    assert again.relieved.bracket.held == found.relieved.bracket.held
+    assert again.reliefs == found.reliefs
     told = [(t.setting, t.amount, t.verdict, t.missed, t.loads) for t in found.trials]
     assert [(t.setting, t.amount, t.verdict, t.missed, t.loads) for t in again.trials] == told
     with pytest.raises(RunError, match="no search that has ended"):
@@ -345,25 +361,6 @@ def test_sustained_load_is_busy_time_after_the_warm_up(found: Capacity) -> None:
     assert sorted(by_region) == ["aws:us-gov-east-1", "aws:us-gov-west-1"]
 
 
-def test_checking_transactions_loads_every_validator(tmp_path: Path) -> None:
-    """600 transactions a second, 159 us each (pycryptodome), on one worker: 9.5 %."""
-    text = SLOW.replace("messages: {", "transactions: {").replace("rate: 2 /s", "rate: 3 /s")
-    text = text.replace("validators: {", "validators: {workers: {agents: 1}, ")
-    expected = text.index("expect:")
-    path = tmp_path / "checking.yaml"
-    path.write_text(text[:expected] + "expect: [{safety: held}]\n")
-    scenario = load_scenario(path)
-    finished = open_run(run(scenario, tmp_path / "out").path)
-    loads = {load.name: load for load in class_loads(finished, scenario)}
-    checking = loads["cpu, agents"]
-    assert checking.where == "every validator"
-    assert checking.sustained_ppm == pytest.approx(600 * 0.159e-3 * 1e6, rel=0.1)
-    # Half of the link is the agents', half of that is for batches of 5,120-byte transactions, each
-    # sent to three others by the quarter of all gateways that took it.
-    wire = 600 * 5_120 * 8 * 3 / 4 / 0.25e9
-    assert loads["uplink, batches"].sustained_ppm == pytest.approx(wire * 1e6, rel=0.1)
-
-
 # -- the command --------------------------------------------------------------------------------
 
 
@@ -394,7 +391,7 @@ def test_the_page_fits_the_terminal(
     assert len(page.splitlines()) <= 50
     assert "…" not in page
     assert found.bracket.held is not None
-    for said in ("knee", "headroom", "bottleneck", "relief", "extrapolated", "10 M agents"):
+    for said in ("knee", "headroom", "bottleneck", "confirmed", "extrapolated", "10 M agents"):
         assert said in page
     assert amount_text("load", found.bracket.held) in page
 

@@ -1,0 +1,192 @@
+"""The bottleneck is a named resource of a named validator, and is confirmed by relieving it."""
+
+from __future__ import annotations
+
+import json
+import shutil
+from pathlib import Path
+from typing import Any
+
+import polars as pl
+import pytest
+from rich.console import Console
+
+from sim import open_run
+from sim.cli.capacity import show
+from sim.scenario.model import Scenario
+from sim.study import figures
+from sim.study.capacity import Capacity, CapacityRequest, measure_capacity, open_capacity
+from sim.study.saturation import busiest_resource, class_loads
+from sim.study.sweep import WorkerPool
+from tests.engine.worlds import EAST, WEST, Ran, ran, scenario
+
+TRANSACTION_BITS = 5_120 * 8
+LANE_BITS_PER_S = 20e6
+"""The lane of transaction batches: half of the 40 % of 100 Mbit/s that consensus leaves."""
+
+
+def hot_gateway(per_second: float, **sections: Any) -> dict[str, Any]:
+    """Return five validators. Number 0 is alone in the west and serves half of 400 agents."""
+    arrivals = {"kind": "poisson", "rate": f"{per_second / 400} /s"}
+    return {
+        "duration": "20 s",
+        "network": {"bandwidth": "100 Mbit/s", "consensus_share": "60 %"},
+        "validators": {"count": 5, "placement": {WEST: 1, EAST: 4}, "workers": {"agents": 1}},
+        "consensus": {"timer_base": "2 s", "min_block_interval": "200 ms", "epoch_blocks": 100},
+        "agents": {
+            "count": 400,
+            "placement": {WEST: "50 %", EAST: "50 %"},
+            "workload": {"transactions": {"arrivals": arrivals}},
+        },
+        **sections,
+    }
+
+
+def with_scenario(folder: Path, sections: dict[str, Any]) -> tuple[Ran, Scenario]:
+    return ran(folder, **sections), scenario(folder, **sections)
+
+
+def searched(folder: Path, sections: dict[str, Any]) -> Capacity:
+    asked = scenario(folder, **sections)
+    plan = CapacityRequest(
+        of="load", replicates=1, duration_ns=asked.duration_ns, precision_ppm=200_000
+    )
+    return measure_capacity(asked, plan, folder, workers=WorkerPool(count=0))
+
+
+def page(found: Capacity) -> str:
+    screen = Console(width=400, record=True)
+    show(screen, found)
+    return " ".join(screen.export_text().split())
+
+
+@pytest.fixture(scope="module")
+def calm(tmp_path_factory: pytest.TempPathFactory) -> tuple[Ran, Scenario]:
+    return with_scenario(tmp_path_factory.mktemp("calm"), hot_gateway(120))
+
+
+def test_the_loads_of_batches_are_those_of_hand_arithmetic(calm: tuple[Ran, Scenario]) -> None:
+    done, asked = calm
+    loads = {load.name: load for load in class_loads(done.run, asked)}
+    # The west sends its 60 transactions per second to four others. An eastern validator receives
+    # all but its own 15.
+    uplink, downlink = loads["uplink, batches"], loads["downlink, batches"]
+    one = TRANSACTION_BITS / LANE_BITS_PER_S * 1e6
+    assert (uplink.node, uplink.region, downlink.region) == (0, WEST, EAST)
+    assert uplink.sustained_ppm == pytest.approx(60 * 4 * one, rel=0.1)
+    assert uplink.mean_ppm == pytest.approx(120 / 5 * 4 * one, rel=0.1)
+    assert downlink.sustained_ppm == pytest.approx(105 * one, rel=0.1)
+    # Checking a signature takes 159 us on the one worker.
+    assert loads["cpu, agents"].sustained_ppm == pytest.approx(120 * 159, rel=0.15)
+    assert done.rows("alerts") == []
+
+
+def test_an_overloaded_gateway_is_named_and_alerted(tmp_path: Path) -> None:
+    """Its uplink is asked for 180 x 4 x 40,960 bit/s, one and a half times its lane."""
+    done, asked = with_scenario(tmp_path, hot_gateway(360))
+    busiest = busiest_resource(done.run, asked, done.outcome.results[0])
+    assert busiest is not None
+    assert busiest.description == (
+        "uplink for transaction batches of validator 0 (aws:us-gov-west-1): 100.0 % in use"
+    )
+    saturated = [row for row in done.rows("alerts") if row["rule"].endswith("_saturated")]
+    assert [(row["rule"], row["series"]) for row in saturated] == [
+        ("station_saturated", "batches_uplink")
+    ]
+    assert saturated[0]["worst"] == pytest.approx(1e6, rel=0.05)
+
+
+def test_a_run_without_the_stations_of_batches_names_no_bottleneck(
+    calm: tuple[Ran, Scenario], tmp_path: Path
+) -> None:
+    """The runs of earlier releases are like that: an idle consensus link is not their limit."""
+    done, asked = calm
+    older = shutil.copytree(done.outcome.path, tmp_path / "older")
+    for name in ("stations", "traffic"):
+        (file,) = older.glob(f"*/{name}.parquet")
+        pl.read_parquet(file).filter(pl.col("lane") != "batches").write_parquet(file)
+    assert busiest_resource(open_run(older), asked, done.outcome.results[0]) is None
+    for draw in (figures.stations, figures.traffic):
+        figure = draw(figures.RunData(open_run(older), asked))
+        assert figure is not None
+        assert figure.axes[0].get_title().endswith("(transaction batches not recorded)")
+
+
+def test_figures_name_the_busiest_validator_and_count_each_byte_once(
+    calm: tuple[Ran, Scenario],
+) -> None:
+    done, asked = calm
+    data = figures.RunData(done.run, asked)
+    stations, traffic = figures.stations(data), figures.traffic(data)
+    assert stations is not None
+    assert traffic is not None
+    (axis,) = stations.axes
+    assert axis.get_yticklabels()[0].get_text() == "uplink for transaction batches"
+    assert axis.texts[0].get_text().endswith("no. 0, us-gov-west-1")
+    sent = done.frame("traffic").filter(outcome="offered")
+    is_request = pl.col("lane") == "agents"
+    for axis, lanes in zip(traffic.axes, (~is_request, is_request), strict=True):
+        assert "not recorded" not in axis.get_title()
+        megabits = 0.0
+        for stack in axis.collections:
+            x, y = stack.get_paths()[0].vertices.T
+            megabits += abs(x[:-1] @ y[1:] - x[1:] @ y[:-1]) / 2  # the polygon's area
+        assert megabits == pytest.approx(sent.filter(lanes)["bytes"].sum() * 8 / 1e6)
+
+
+def test_the_search_confirms_the_uplink_of_the_hot_gateway(tmp_path: Path) -> None:
+    """The uplink saturates at 20 Mbit/s / (4 x 40,960 bit) = 122 of its own per second: 2.03x."""
+    found = searched(tmp_path, hot_gateway(120))
+    held, failed = found.bracket.held, found.bracket.failed
+    assert held is not None
+    assert failed is not None
+    assert held <= 2_030 * 1.05
+    assert failed >= 2_030 * 0.95
+    (relieved,) = found.reliefs
+    assert relieved.bracket.held == pytest.approx(2 * held, rel=0.2)
+    assert "bottleneck uplink for transaction batches of validator 0 (aws:us-gov-west-1)" in page(
+        found
+    )
+    assert "transaction batches from 20 Mbit/s to 40 Mbit/s moves the knee to" in page(found)
+
+
+def test_a_busy_resource_that_is_not_the_limit_is_ruled_out(tmp_path: Path) -> None:
+    """One validator's CPU is always full, but it is the ingress servers that delay messages."""
+    sections = {
+        "faults": [{"kind": "slow_node", "nodes": {"ids": [3]}, "at": "0 s", "factor": 1_000}],
+        "validators": {"workers": {"consensus": 1}},
+        "agents": {
+            "count": 100,
+            "gateways": {"ids": [0, 1]},
+            "placement": [WEST],
+            "workload": {"messages": {"arrivals": {"kind": "poisson", "rate": "2 /s"}}},
+            "ingress": {"servers": 1, "service": "4 ms"},
+        },
+        "expect": [{"metric": "delivery_latency_p99", "at_most": "80 ms"}],
+    }
+    found = searched(tmp_path, sections)
+    tried = [(each.load.name, each.moved) for each in found.reliefs]
+    assert tried == [("cpu, consensus", False), ("ingress, agents", True)]
+    assert found.bottleneck == open_capacity(found.path).bottleneck == found.reliefs[1].load
+    assert "ruled out CPU for consensus of validator 3 (aws:us-gov-west-1)" in page(found)
+
+    # Earlier releases relieved only the busiest resource, and stored it as the bottleneck.
+    file = found.path / "summary.json"
+    summary = json.loads(file.read_text())
+    first = summary.pop("reliefs")[0]
+    summary["bottleneck"] = {key: first.pop(key) for key in ("station", "lane")}
+    file.write_text(json.dumps(summary | {"relief": first}))
+    older = open_capacity(found.path)
+    assert (older.confirmed, older.reliefs) == (False, found.reliefs[:1])
+
+
+def test_no_bottleneck_is_claimed_if_no_relief_moves_the_knee(tmp_path: Path) -> None:
+    """A bound on the count of transactions fails at some load, whatever the resources."""
+    expect = [{"metric": "transactions_committed", "at_most": 500}]
+    found = searched(tmp_path, hot_gateway(40, duration="8 s", expect=expect))
+    assert not found.confirmed
+    assert len({each.relief.setting for each in found.reliefs}) == 3
+    assert open_capacity(found.path).reliefs == found.reliefs
+    said = page(found)
+    assert "bottleneck none confirmed" in said
+    assert said.count("does not move the knee") == said.count("ruled out") == 3

@@ -117,7 +117,7 @@ class AlertFeed:
             rows.on_columns[table].append(on_columns)
         rows.on_rows["rejections"].append(self._rejections)
         rows.on_rows["traffic"].append(self._consensus_traffic)
-        rows.on_rows["stations"].append(self._consensus_stations)
+        rows.on_rows["stations"].append(self._validator_stations)
         chain_rows.first_commits.append(self._committed)
         for name in ("blocks_committed", "transactions_committed", "view_timeouts"):
             self.count(name, 0)
@@ -341,7 +341,7 @@ class AlertFeed:
         if lost:
             self.count("consensus_lost", lost)
 
-    def _consensus_stations(self, rows: Sequence[Sequence[Any]]) -> None:
+    def _validator_stations(self, rows: Sequence[Sequence[Any]]) -> None:
         busiest: dict[tuple[str, str], int] = {}
         longest_ns = 0
         for _, kind, lane, _, served, busy_ns, waited_ns, _, _ in rows:
@@ -351,7 +351,10 @@ class AlertFeed:
                 longest_ns = max(longest_ns, waited_ns // served)
         for (kind, lane), busy_ns in busiest.items():
             whole_ns = self._servers[kind, lane] * GRID_NS
-            self._most(f"{kind}_utilisation", busy_ns * _PPM // whole_ns)
+            if lane == "consensus":
+                self._most(f"{kind}_utilisation", busy_ns * _PPM // whole_ns)
+            else:
+                self._most("batch_utilisation", busy_ns * _PPM // whole_ns, kind)
         self._most("verification_wait", longest_ns)
 
     # -- agents' rows ------------------------------------------------------------------------
@@ -392,9 +395,13 @@ class AlertFeed:
         for code in np.unique(classes):
             name, mine = STATION_CLASSES[int(code)], classes == code
             busy_ns = int(columns["busy_ns"][mine].max())
-            share = busy_ns * _PPM // (self._servers[name, columns["lane"]] * GRID_NS)
-            self._most("station_utilisation", share, name)
-            self._most("station_queue", int(columns["queue_max"][mine].max()), name)
+            # A service is booked to the second in which it begins, and may outlast it.
+            share = min(_PPM, busy_ns * _PPM // (self._servers[name, columns["lane"]] * GRID_NS))
+            if columns["lane"] == "batches" or name == "cpu":
+                self._most("batch_utilisation", share, name)
+            else:
+                self._most("station_utilisation", share, name)
+                self._most("station_queue", int(columns["queue_max"][mine].max()), name)
 
     def _lookups(self, columns: Mapping[str, Any]) -> None:
         from sim.world.agents.tables import LOOKUP_OUTCOMES

@@ -304,6 +304,13 @@
   reason: votes of 150 come in at once
   runbook: raise the bandwidth or the share of consensus
 
+- name: batches_saturated
+  metric: batch_utilisation
+  threshold: 90 %
+  for: 1 s
+  reason: every batch of transactions goes to every validator, and waits grow towards full load
+  runbook: spread the agents over more gateways, or widen the lane; creto-sim capacity names it
+
 - name: verification_backlog
   metric: verification_wait
   threshold: 200 ms

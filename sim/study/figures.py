@@ -48,7 +48,7 @@ _TIME_UNITS = ((4 * 3_600, "h", 3_600), (_MOST_STEPS, "min", 60), (0, "s", 1))
 """For runs of more than so many seconds: the unit of time, and its seconds."""
 _MOST_DOTS = 2_000
 """Blocks that are drawn one by one."""
-_LANES = {"batches": "transaction batches", "gateways": "messages and directory"}
+_LANES = {"batches": "transaction batches", "gateways": "messages, directory"}
 """Lanes of the table `traffic` in a legend."""
 _STYLE = Path(__file__).with_name("house.mplstyle")
 
@@ -460,7 +460,7 @@ def utilisation(data: RunData) -> pl.DataFrame:
     for (name, lane), group in rows.group_by(["class", "lane"], maintain_order=True):
         capacity = known.get((str(name), str(lane)), 1) * _NS
         busy = group["busy_ns"].to_numpy() / capacity * 100
-        share = busy / min(data.seconds, data.scenario.record.step_s)
+        share = np.minimum(100, busy / min(data.seconds, data.scenario.record.step_s))
         top = int(share.argmax())
         waited, served = (int(group[column].sum()) for column in ("waited_ns", "served"))
         parts.append(
@@ -508,7 +508,7 @@ def stations(data: RunData) -> Figure | None:
             f"{share:.1f} %, no. {load.node}, {load.region.split(':')[-1]}", (1, place), (3, 0),
             xycoords=("axes fraction", "data"), textcoords="offset points", va="center", fontsize=6,
         )  # fmt: skip
-    axis.set(xlim=(0, max(103.0, peak.max() * 1.03)), ylim=(-0.6, len(loads) - 0.4))
+    axis.set(xlim=(0, 103), ylim=(-0.6, len(loads) - 0.4))
     axis.set_xlabel("utilisation (% of all servers)")
     axis.set_title(f"Stations{_omits_batches(data, records_batches(loads))}")
     figure.legend(loc="outside lower center", ncols=3, fontsize=6.2)

@@ -249,16 +249,17 @@ def _wider_lane(scenario: Scenario, lane: str) -> Relief:
     network = scenario.network
     consensus = network.bandwidth_bits_per_s * network.consensus_share_ppm // _PPM
     rest = network.bandwidth_bits_per_s - consensus
-    batches = rest * network.dissemination_share_ppm // _PPM
+    # The batches of clients have all that consensus leaves. Agents divide it once more.
+    divided = scenario.agents is not None
+    batches = rest * network.dissemination_share_ppm // _PPM if divided else rest
     rates = {"consensus": consensus, "batches": batches, "agents": rest - batches}
     before = rates[lane]
     rates[lane] *= 2
     whole = sum(rates.values())
-    wider = replace(
-        network,
-        bandwidth_bits_per_s=whole,
-        consensus_share_ppm=round(_PPM * rates["consensus"] / whole),
-        dissemination_share_ppm=round(_PPM * rates["batches"] / (whole - rates["consensus"])),
-    )
+    share_ppm = round(_PPM * rates["consensus"] / whole)
+    wider = replace(network, bandwidth_bits_per_s=whole, consensus_share_ppm=share_ppm)
+    if divided:
+        share_ppm = round(_PPM * rates["batches"] / (whole - rates["consensus"]))
+        wider = replace(wider, dissemination_share_ppm=share_ppm)
     old, new = (BANDWIDTH.approximate(rate, 4) for rate in (before, 2 * before))
     return Relief(f"bandwidth for {_LANES[lane]}", old, new, replace(scenario, network=wider))

@@ -93,7 +93,7 @@ class ClassLoad:
         owner = f" of {self.where}"
         if self.node < 0:
             owner = "" if self.station == "block" else ", mean over the validators"
-        return f"{self.resource}{owner}: {min(self.sustained_ppm, _MILLIONTHS) / 1e4:.1f} % in use"
+        return f"{self.resource}{owner}: {self.sustained_ppm / 1e4:.1f} % in use"
 
 
 def class_loads(
@@ -144,15 +144,14 @@ def station_loads(
         top = int(each["busy_ns"].arg_max() or 0)
         node = int(each["station"][top])
         whole = capacity * after_ns
+        peak_ns = int(group["busy_ns"].to_numpy().max())
         found.append(
             ClassLoad(
                 str(station),
                 str(lane),
-                int(each["busy_ns"].sum()) * _MILLIONTHS // (whole * group["station"].n_unique()),
-                int(each["busy_ns"][top]) * _MILLIONTHS // whole,
-                int(group["busy_ns"].to_numpy().max())
-                * _MILLIONTHS
-                // (capacity * step_s * _SECOND_NS),
+                _share_ppm(int(each["busy_ns"].sum()), whole * group["station"].n_unique()),
+                _share_ppm(int(each["busy_ns"][top]), whole),
+                _share_ppm(peak_ns, capacity * step_s * _SECOND_NS),
                 node,
                 regions[node],
                 _by_region(each, regions, whole),
@@ -161,12 +160,17 @@ def station_loads(
     return _busiest_first(found)
 
 
+def _share_ppm(busy_ns: int, whole_ns: int) -> int:
+    """Return a utilisation. A service is booked when it begins, so it may reach beyond the span."""
+    return min(_MILLIONTHS, busy_ns * _MILLIONTHS // whole_ns)
+
+
 def _by_region(
     each: pl.DataFrame, regions: Sequence[str], whole: int
 ) -> tuple[tuple[str, int], ...]:
     top: dict[str, int] = {}
     for node, busy in each.select("station", "busy_ns").iter_rows():
-        share = int(busy) * _MILLIONTHS // whole
+        share = _share_ppm(int(busy), whole)
         top[regions[node]] = max(share, top.get(regions[node], 0))
     return tuple(sorted(top.items()))
 

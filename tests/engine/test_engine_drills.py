@@ -26,7 +26,7 @@ DRILLS = {
         "validators_behind",
         "message_latency_high",
     ),
-    "copies_too_slow": ("signatures_slow", "payloads_missing"),
+    "copies_too_slow": ("signatures_slow", "payloads_missing", "batches_saturated"),
     "one_history_gives_way": ("reconciled", "fork_finality", "byzantine_weight_high"),
     "agents_overrun": (
         "queues_full",

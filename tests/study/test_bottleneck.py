@@ -16,6 +16,7 @@ from sim.cli.capacity import show
 from sim.scenario.model import Scenario
 from sim.study import figures
 from sim.study.capacity import Capacity, CapacityRequest, measure_capacity, open_capacity
+from sim.study.resources import relief
 from sim.study.saturation import busiest_resource, class_loads
 from sim.study.sweep import WorkerPool
 from tests.engine.worlds import EAST, WEST, Ran, ran, scenario
@@ -90,10 +91,26 @@ def test_an_overloaded_gateway_is_named_and_alerted(tmp_path: Path) -> None:
         "uplink for transaction batches of validator 0 (aws:us-gov-west-1): 100.0 % in use"
     )
     saturated = [row for row in done.rows("alerts") if row["rule"].endswith("_saturated")]
-    assert [(row["rule"], row["series"]) for row in saturated] == [
-        ("station_saturated", "batches_uplink")
-    ]
-    assert saturated[0]["worst"] == pytest.approx(1e6, rel=0.05)
+    assert [(row["rule"], row["series"]) for row in saturated] == [("batches_saturated", "uplink")]
+    assert saturated[0]["worst"] == 1_000_000
+
+
+def test_the_batches_of_clients_are_not_taken_for_consensus(tmp_path: Path) -> None:
+    """Each of four sends 1,000 x 512 B per second to three others: 12.3 Mbit/s on a lane of 10."""
+    sections = {
+        "network": {"bandwidth": "100 Mbit/s", "consensus_share": "90 %"},
+        "clients": {"rate": "4000 /s", "batches": {"size": "50 KiB"}},
+    }
+    done, asked = with_scenario(tmp_path, sections)
+    busiest = busiest_resource(done.run, asked, done.outcome.results[0])
+    assert busiest is not None
+    assert busiest.resource == "uplink for transaction batches"
+    saturated = {rule for rule in done.frame("alerts")["rule"] if rule.endswith("_saturated")}
+    assert saturated == {"batches_saturated"}
+    wider = relief(asked, busiest.station, busiest.lane)
+    assert wider is not None
+    assert (wider.before, wider.after) == ("10 Mbit/s", "20 Mbit/s")
+    assert wider.scenario.network.bandwidth_bits_per_s == 110_000_000
 
 
 def test_a_run_without_the_stations_of_batches_names_no_bottleneck(
@@ -109,7 +126,7 @@ def test_a_run_without_the_stations_of_batches_names_no_bottleneck(
     for draw in (figures.stations, figures.traffic):
         figure = draw(figures.RunData(open_run(older), asked))
         assert figure is not None
-        assert figure.axes[0].get_title().endswith("(transaction batches not recorded)")
+        assert figure.axes[0].get_title("left").endswith("(transaction batches not recorded)")
 
 
 def test_figures_name_the_busiest_validator_and_count_each_byte_once(
@@ -126,7 +143,7 @@ def test_figures_name_the_busiest_validator_and_count_each_byte_once(
     sent = done.frame("traffic").filter(outcome="offered")
     is_request = pl.col("lane") == "agents"
     for axis, lanes in zip(traffic.axes, (~is_request, is_request), strict=True):
-        assert "not recorded" not in axis.get_title()
+        assert "not recorded" not in axis.get_title("left")
         megabits = 0.0
         for stack in axis.collections:
             x, y = stack.get_paths()[0].vertices.T

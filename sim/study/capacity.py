@@ -48,7 +48,14 @@ from sim.settings.quantities import DURATION
 from sim.study import resources
 from sim.study.overview import Results, results_of
 from sim.study.resources import Resource, Unworkable, grows
-from sim.study.saturation import SATURATED_PPM, WARM_UP_SHARE, ClassLoad, bottleneck, class_loads
+from sim.study.saturation import (
+    SATURATED_PPM,
+    WARM_UP_SHARE,
+    ClassLoad,
+    bottleneck,
+    class_loads,
+    never_idle,
+)
 from sim.study.statistics.intervals import Interval, checked, t_quantile
 from sim.study.sweep import StudyProgress, WorkerPool, resume_study, run_study
 from sim.world.memory import machine_memory_bytes
@@ -64,6 +71,9 @@ MOST_RELIEFS = 3
 _NEAR = 1.2
 GROWTH = 0.01
 """Share of the submitted that must stay behind for a backlog to count as growing."""
+QUEUE_GROWTH = 0.03
+"""That share for a single station. It is larger because the queue of a station just below
+saturation wanders, and the worst of many is looked at."""
 _FEW = 10
 """Messages by which a backlog may grow in a whole trial: with little traffic that is chance."""
 _LEAST_SECONDS = 6
@@ -457,19 +467,22 @@ def population(trial: Trial, scenario: Scenario, of: Resource) -> float:
 # -- whether a backlog grows ----------------------------------------------------------------------
 
 
-def growth(submitted: int, waiting: Sequence[int], *, calm: bool) -> float | None:
+def growth(
+    submitted: int, waiting: Sequence[int], *, calm: bool, tolerance: float = GROWTH
+) -> float | None:
     """Return the share of the submitted that stays behind: 0 if none, None if too short to tell.
 
-    `waiting`: the backlog by second. It grows if its trend lies above `GROWTH` with 95 % confidence
-    and its lowest point rises from third to third, which that of a passing fault does not. It is
-    steady if the trend lies below with that confidence; where `calm`, the estimate is enough.
+    `waiting`: the backlog by second. It grows if its trend lies above `tolerance` with 95 %
+    confidence and its lowest point rises from third to third, which that of a passing fault does
+    not. It is steady if the trend lies below with that confidence; where `calm`, the estimate is
+    enough.
     """
     settled = waiting[int(len(waiting) * WARM_UP_SHARE) :]
     n, line = len(settled), line_through(list(enumerate(settled)))
     if line is None or n < _LEAST_SECONDS:
         return 0 if calm and waiting and waiting[-1] <= (1 - _CALM) * submitted else None
     rate = submitted / len(waiting)
-    limit, doubt = max(GROWTH * rate, _FEW / n), line.slope_doubt()
+    limit, doubt = max(tolerance * rate, _FEW / n), line.slope_doubt()
     first, second, third = (min(settled[n * i // 3 : n * (i + 1) // 3]) for i in range(3))
     if line.slope - doubt > limit and first < second < third:
         return line.slope / rate
@@ -484,6 +497,20 @@ def _growths(run: Run, *, calm: bool) -> Iterator[tuple[str, float | None]]:
         for kind in sorted(kinds.collect()["kind"]):
             offered, waiting = backlog(tables, kind)
             yield kind, growth(sum(offered.values()), waiting, calm=calm)
+
+
+def _growing_queue(run: Run, scenario: Scenario) -> str:
+    """Return in words which station's queue grows, or nothing if none does.
+
+    One overloaded gateway among many holds back too little of all traffic for `_growths` to see.
+    """
+    for point, number in run.replicates():
+        for station, waits_ms in never_idle(run, scenario, point, number):
+            # A wait is a backlog in units of time. A station does 1,000 ms of work per second.
+            work_ms = 1_000 * len(waits_ms)
+            if share := growth(work_ms, waits_ms, calm=False, tolerance=QUEUE_GROWTH):
+                return f"the wait for the {station} grows by {share * 1_000:.0f} ms per second"
+    return ""
 
 
 def _overruled(trial: Trial, verdict: str, found: str) -> Trial:
@@ -625,6 +652,8 @@ class _Search:
                 if share:
                     words = f"{share * 100:.1f} % of {kind} traffic stays behind over {length}"
                     return _overruled(trial, "missed", words)
+            if words := _growing_queue(run, asked):
+                return _overruled(trial, "missed", words)
             if all(share is not None for _, share in found):
                 return trial
             asked = replace(asked, duration_ns=2 * asked.duration_ns)

@@ -494,12 +494,12 @@ def stations(data: RunData) -> Figure | None:
     loads = station_loads(data.run, data.scenario, data.point, data.replicate)
     if not loads:
         return None
-    figure, (axis,) = new_figure(data.caption, size=(4.7, max(2.0, 1.2 + 0.19 * len(loads))))
+    figure, (axis,) = new_figure(data.caption, size=(4.7, max(2.2, 0.9 + 0.19 * len(loads))))
     places = np.arange(len(loads))[::-1]
     sustained, mean, peak = (
         np.array([(load.sustained_ppm, load.mean_ppm, load.peak_ppm) for load in loads]).T / 1e4
     )
-    axis.barh(places, sustained, 0.66, color=COLOURS[5], label="busiest validator, sustained")
+    axis.barh(places, sustained, 0.66, color=COLOURS[5], label="busiest validator")
     axis.plot(mean, places, "|", color=INK, ms=7, label="mean of all")
     axis.plot(peak, places, "o", color=COLOURS[1], ms=2.5, label=f"busiest {data.step_name}")
     axis.set_yticks(places, [load.resource for load in loads], fontsize=6.5)
@@ -511,7 +511,7 @@ def stations(data: RunData) -> Figure | None:
     axis.set(xlim=(0, 103), ylim=(-0.6, len(loads) - 0.4))
     axis.set_xlabel("utilisation (% of all servers)")
     axis.set_title(f"Stations{_omits_batches(data, records_batches(loads))}")
-    figure.legend(loc="outside lower center", ncols=3, fontsize=6.2)
+    axis.legend(loc="lower right", fontsize=6.2)
     return figure
 
 

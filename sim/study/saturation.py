@@ -10,7 +10,7 @@ Utilisation is the work done divided by what all servers of the station can do, 
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
 import polars as pl
@@ -25,6 +25,7 @@ WARM_UP_SHARE = 0.2
 Analysis", 5th ed., section 9.5.1, replication and deletion)."""
 SATURATED_PPM = 900_000
 """Sustained utilisation from which a resource counts as saturated."""
+_NEVER_IDLE_PPM = 990_000
 _RESOURCES = {
     ("uplink", "consensus"): "uplink for consensus",
     ("downlink", "consensus"): "downlink for consensus",
@@ -158,6 +159,30 @@ def station_loads(
             )
         )
     return _busiest_first(found)
+
+
+def never_idle(
+    run: Run, scenario: Scenario, point: int, replicate: int
+) -> Iterator[tuple[str, list[int]]]:
+    """Yield the stations of agents' and clients' traffic that were busy all the time.
+
+    Of each kind it is the one with the longest waits: its name in words, and the mean wait of a job
+    in milliseconds for each second. Consensus is left out, because it slows down instead of
+    queueing up.
+    """
+    regions, step_s = validator_regions(scenario), _warm_up(scenario)[1]
+    table = run.table("stations", point=point, replicate=replicate)
+    for load in station_loads(run, scenario, point, replicate):
+        if load.lane == "consensus" or load.sustained_ppm < _NEVER_IDLE_PPM:
+            continue
+        kind = table.filter(pl.col("class") == load.station, pl.col("served") > 0, lane=load.lane)
+        rows = kind.select("second", "station", wait=pl.col("waited_ns") // pl.col("served"))
+        waits = rows.sort("station", "second").collect()
+        means = waits.group_by("station", maintain_order=True).agg(pl.col("wait").mean())
+        node = int(means["station"][means["wait"].arg_max() or 0])
+        series = waits.filter(station=node)["wait"] // 1_000_000
+        name = f"{load.resource} of validator {node} ({regions[node]})"
+        yield name, [wait for wait in series for _ in range(step_s)]
 
 
 def _share_ppm(busy_ns: int, whole_ns: int) -> int:

@@ -167,6 +167,23 @@ def test_the_search_confirms_the_uplink_of_the_hot_gateway(tmp_path: Path) -> No
     assert "transaction batches from 20 Mbit/s to 40 Mbit/s moves the knee to" in page(found)
 
 
+def test_one_growing_queue_fails_a_trial_although_little_traffic_stays_behind(
+    tmp_path: Path,
+) -> None:
+    """Validator 4 is sent 105 x 40,960 bit/s on 18 % of its lane, which is a fifth too much.
+
+    The other four are a quorum, so every transaction is committed in time.
+    """
+    throttle = {"kind": "throttle", "nodes": {"ids": [4]}, "at": "0 s", "bandwidth_left": "18 %"}
+    asked = scenario(tmp_path, **hot_gateway(120, faults=[throttle]))
+    plan = CapacityRequest(of="load", replicates=1, duration_ns=asked.duration_ns, reach=1)
+    trial = measure_capacity(asked, plan, tmp_path, workers=WorkerPool(count=0)).trials[0]
+    assert trial.verdict == "missed"
+    words, _, rate = trial.missed[0].partition(" grows by ")
+    assert words.endswith("downlink for transaction batches of validator 4 (aws:us-gov-east-1)")
+    assert int(rate.split()[0]) == pytest.approx(190, rel=0.35)
+
+
 def test_a_busy_resource_that_is_not_the_limit_is_ruled_out(tmp_path: Path) -> None:
     """One validator's CPU is always full, but it is the ingress servers that delay messages."""
     sections = {

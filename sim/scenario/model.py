@@ -13,7 +13,7 @@ from typing import Annotated, Any, Literal
 
 from sim.attacks.kinds import Attack
 from sim.faults.kinds import AnyFault
-from sim.scenario.alerts import Alerts
+from sim.scenario.alerts import Alerts, block_interval_ns, rules_in_force
 from sim.scenario.checks import Check
 from sim.scenario.lockstep import Lockstep
 from sim.scenario.protocols import CRETO, Clients, OwnMonitor, Protocol
@@ -32,6 +32,7 @@ from sim.scenario.sections import (
 )
 from sim.scenario.sweep import Sweep, set_path, value_text, values_at
 from sim.scenario.until import Until
+from sim.settings.alerting import AlertRule
 from sim.settings.document import written
 from sim.settings.errors import Finding, Path
 from sim.settings.fields import Count, Text, duration, settings, to_plain, yaml_key
@@ -135,17 +136,25 @@ class Scenario:
         """Return every field, defaults included, as YAML that loads to an equal scenario."""
         return written(to_plain(self))
 
-    def fallen_away(self) -> list[str]:
-        """Name what a shortened run ends too early for: `faults.1 (crash)`, `expect.2`."""
+    def alert_rules(self) -> tuple[AlertRule, ...]:
+        """Return the alert rules that runs evaluate and that `export` writes."""
+        return rules_in_force(self.alerts, block_interval_ns(self.consensus, self.protocol))
+
+    def late_items(self) -> dict[Path, str]:
+        """Return what a shortened run ends too early for: the path of each item, and its name."""
         if self.shortened_from_ns is None:
-            return []
+            return {}
         sections = {yaml_key(item.name): getattr(self, item.name) for item in fields(self)}
-        values, names = dict(inside((), self)), set()
+        values, names = dict(inside((), self)), {}
         for path, _ in broken_rules(sections):
             item = path[: next((i + 1 for i, step in enumerate(path) if isinstance(step, int)), 2)]
             kind = getattr(values[item], "kind", "")
-            names.add(".".join(map(str, item)) + (kind and f" ({kind})"))
-        return sorted(names)
+            names[item] = ".".join(map(str, item)) + (kind and f" ({kind})")
+        return names
+
+    def fallen_away(self) -> list[str]:
+        """Name what a shortened run ends too early for: `faults.1 (crash)`, `expect.2`."""
+        return sorted(self.late_items().values())
 
     def plain_points(self) -> list[dict[str, Any]]:
         """Return the plain YAML values of each point, unchecked."""

@@ -12,6 +12,8 @@ from __future__ import annotations
 
 import dataclasses
 from dataclasses import dataclass, is_dataclass, replace
+from functools import reduce
+from operator import getitem
 from typing import Any, Literal, TypeAlias, get_args
 
 from sim.scenario.checks import Check, CountCheck, Level
@@ -35,6 +37,8 @@ TRAFFIC = (
 """Counts in proportion to the load, and to the time simulated."""
 PACED = ("blocks_committed", "epochs", "consensus_messages")
 """Counts in proportion to the time simulated."""
+_LANES = {"consensus": "consensus", "batches": "transaction batches", "agents": "agents' messages"}
+_PPM = 1_000_000
 
 
 class Unworkable(ValueError):
@@ -79,10 +83,29 @@ def amount_text(of: Resource, amount: int) -> str:
     return f"{amount:,} {of}"
 
 
+def without_late_events(scenario: Scenario, duration_ns: int) -> tuple[Scenario, tuple[str, ...]]:
+    """Return the scenario without what a trial of this length ends too early for, and their names.
+
+    These are the items that `run --set duration=...` reports as not tested. A trial leaves them
+    out, because a trial that is not tested could never hold. The scenario that is returned has the
+    duration that it was written for, to which its expected counts refer.
+    """
+    written_ns = max(scenario.duration_ns, scenario.shortened_from_ns or 0)
+    late = replace(scenario, duration_ns=duration_ns, shortened_from_ns=written_ns).late_items()
+    whole = replace(scenario, duration_ns=written_ns, shortened_from_ns=None)
+    if not late:
+        return whole, ()
+    plain = to_plain(whole)
+    for *parents, last in sorted(late, reverse=True):
+        del reduce(getitem, parents, plain)[last]
+    return _valid(plain, DURATION.format(duration_ns)), tuple(late[path] for path in sorted(late))
+
+
 def trial_scenario(
     scenario: Scenario, of: Resource, amount: int, *, duration_ns: int, replicates: int
 ) -> Scenario:
     """Return the scenario with so much of a resource, for so long. Raises Unworkable."""
+    scenario, _ = without_late_events(scenario, duration_ns)
     ratio = amount / own_amount(scenario, of) if grows(of) else 1.0
     held_to = expectations(scenario, ratio, duration_ns)
     made = replace(
@@ -97,8 +120,13 @@ def trial_scenario(
 
 def checked(scenario: Scenario, what: str) -> Scenario:
     """Return the scenario; Unworkable, with all that is wrong, where it is not valid."""
-    _, findings = validate(to_plain(scenario))
-    if findings:
+    _valid(to_plain(scenario), what)
+    return scenario
+
+
+def _valid(plain: dict[str, Any], what: str) -> Scenario:
+    scenario, findings = validate(plain)
+    if scenario is None:
         words = "; ".join(f"{'.'.join(str(s) for s in path)}: {why}" for path, why in findings)
         raise Unworkable(f"at {what} the scenario is not valid: {words}")
     return scenario
@@ -182,13 +210,13 @@ class Relief:
 
 
 def relief(scenario: Scenario, station: str, lane: str) -> Relief | None:
-    """Double what a class of stations has; None where no setting of the scenario is that."""
+    """Double one resource and leave the others as they are; None where no setting does that."""
     if station in ("uplink", "downlink", "relay_uplink", "relay_downlink"):
-        bits = scenario.network.bandwidth_bits_per_s
-        network = replace(scenario.network, bandwidth_bits_per_s=2 * bits)
-        text = BANDWIDTH.format
-        wider = replace(scenario, network=network)
-        return Relief("network.bandwidth", text(bits), text(2 * bits), wider)
+        return _wider_lane(scenario, lane)
+    if station == "shared core" and (process := scenario.validators.process) and process.cores:
+        validators = replace(scenario.validators, process=replace(process, cores=2 * process.cores))
+        cores = str(process.cores), str(2 * process.cores)
+        return Relief("validators.process.cores", *cores, replace(scenario, validators=validators))
     if station == "cpu":
         count = getattr(scenario.validators.workers, lane)
         workers = replace(scenario.validators.workers, **{lane: 2 * count})
@@ -211,3 +239,27 @@ def relief(scenario: Scenario, station: str, lane: str) -> Relief | None:
     return Relief(
         setting, str(held.servers), str(2 * held.servers), replace(scenario, agents=agents)
     )
+
+
+def _wider_lane(scenario: Scenario, lane: str) -> Relief:
+    """Widen the links by one lane's bandwidth, and set the shares so that this lane gets it all.
+
+    Doubling the whole link would relieve three lanes at once and confirm none of them.
+    """
+    network = scenario.network
+    consensus = network.bandwidth_bits_per_s * network.consensus_share_ppm // _PPM
+    rest = network.bandwidth_bits_per_s - consensus
+    # The batches of clients have all that consensus leaves. Agents divide it once more.
+    divided = scenario.agents is not None
+    batches = rest * network.dissemination_share_ppm // _PPM if divided else rest
+    rates = {"consensus": consensus, "batches": batches, "agents": rest - batches}
+    before = rates[lane]
+    rates[lane] *= 2
+    whole = sum(rates.values())
+    share_ppm = round(_PPM * rates["consensus"] / whole)
+    wider = replace(network, bandwidth_bits_per_s=whole, consensus_share_ppm=share_ppm)
+    if divided:
+        share_ppm = round(_PPM * rates["batches"] / (whole - rates["consensus"]))
+        wider = replace(wider, dissemination_share_ppm=share_ppm)
+    old, new = (BANDWIDTH.approximate(rate, 4) for rate in (before, 2 * before))
+    return Relief(f"bandwidth for {_LANES[lane]}", old, new, replace(scenario, network=wider))

@@ -44,10 +44,11 @@ passed = inner(_nrt=False)
 inlined = inner(_nrt=False, forceinline=True)
 """The same, always inlined: for steps taken once a message that need much of the state."""
 
-apart = inner("noinline", _nrt=False)
+# Without `forceinline=False`, Numba would hand that option down from an `inlined` caller.
+apart = inner("noinline", _nrt=False, forceinline=False)
 """The same, never inlined: for a loop, which then has the processor's registers to itself."""
 
-seldom = inner("noinline", "cold", _nrt=False)
+seldom = inner("noinline", "cold", _nrt=False, forceinline=False)
 """The same for what few messages need: its callers are laid out as if it never happened."""
 
 

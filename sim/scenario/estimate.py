@@ -78,7 +78,7 @@ _MESSAGE_S, _MEMBER_S = 35e-6, 0.11e-6
 _BROADCAST_S = 15e-6
 """Of one copy of a vote or timeout that goes to all."""
 _INTERPRETED = 2.2
-_AGENTS_SECOND_S, _AGENT_S, _OFFERED_S, _DHT_OFFERED_S = 0.02, 1e-6, 0.5e-6, 3e-6
+_AGENTS_SECOND_S, _AGENT_S, _OFFERED_S, _DHT_OFFERED_S = 0.02, 1e-6, 0.5e-6, 1.8e-6
 _PAIR_BYTES, _COPY_BYTES, _BLOCK_BYTES = 75, 300, 1_000
 """Of a pair of validators, of a message under way, of a block that one validator keeps."""
 _KERNELS_BYTES, _AGENT_BYTES, _RATE_BYTES = 150 << 20, 150, 2_000

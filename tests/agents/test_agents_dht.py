@@ -2,18 +2,23 @@
 
 from __future__ import annotations
 
+import pickle
+from concurrent.futures import Future
 from dataclasses import replace
+from typing import Any
 
 import numpy as np
 import pytest
 
-from sim.world.agents import changes, kinds
+from sim.world.agents import changes, dht_directory, kinds
 from sim.world.agents import parameters as p
 from sim.world.agents import settings as s
 from sim.world.agents.plane import AgentPlane
 from sim.world.agents.tables import ROUTE_FOUND
 from sim.world.chance import Chance
+from sim.world.routing.nodes import with_malice
 from sim.world.routing.parameters import (
+    DROP,
     HIERARCHICAL,
     ITERATIVE,
     KADEMLIA,
@@ -21,6 +26,7 @@ from sim.world.routing.parameters import (
     RoutingParameters,
 )
 from tests.agents.cases import MS, SECOND, basic, network
+from tests.agents.scripts import rows
 
 REGIONS = 3
 NODES = 6
@@ -114,3 +120,55 @@ def test_a_gateway_that_crashes_leaves_the_dht_and_comes_back() -> None:
     source.apply(changes.NodeUp(0))
     source.advance(1_000 * MS)
     assert rows["up"].all()
+
+
+def test_a_plane_with_a_dht_is_solved_ahead_in_a_thread() -> None:
+    ahead, plain = (plane(kind=HIERARCHICAL) for _ in range(2))
+    ahead.solve_ahead(2 * SECOND)
+    assert ahead.is_ahead
+    for source in (ahead, plain):
+        source.advance(2 * SECOND)
+    assert ahead.routing_ppm() == plain.routing_ppm()
+    assert rows(ahead.drain(final=True)) == rows(plain.drain(final=True))
+
+
+class EagerThread:
+    """Stands in for the second thread, and takes every chunk before the first thread takes one."""
+
+    def __init__(self, *_: object) -> None:
+        pass
+
+    def submit(self, work: Any, *arguments: Any) -> Future[None]:
+        done: Future[None] = Future()
+        done.set_result(work(*arguments))
+        return done
+
+
+@pytest.mark.parametrize("eager", [False, True])
+@pytest.mark.parametrize(("style", "paths"), [(RECURSIVE, 1), (RECURSIVE, 2), (ITERATIVE, 2)])
+def test_lookups_that_two_threads_share_end_as_on_one(
+    style: int, paths: int, eager: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The second thread sees later partitions and attackers, and survives a checkpoint."""
+
+    def history() -> tuple[Any, ...]:
+        source = plane(kind=HIERARCHICAL, style=style, disjoint_paths=paths, k=3)
+        source.advance(SECOND)
+        source.apply(changes.LinkChange(sources=(0, 1), targets=(2, 3), blocked=True))
+        source.advance(2 * SECOND)
+        assert source._dht is not None
+        source._dht.bundle = with_malice(source._dht.bundle, DROP * (np.arange(300) % 7 == 0))
+        source.advance(3 * SECOND)
+        source = pickle.loads(pickle.dumps(source))
+        source.advance(4 * SECOND)
+        assert source._dht is not None
+        shared = source._dht._router._bundles is not None
+        return shared, rows(source.drain(final=True)), source._dht.bundle.tally.tolist()
+
+    shared, *on_one = history()
+    assert not shared
+    monkeypatch.setattr(dht_directory, "CACHED_NODES", 0)
+    monkeypatch.setattr(dht_directory, "_CHUNK", 4)
+    if eager:
+        monkeypatch.setattr(dht_directory, "ThreadPoolExecutor", EagerThread)
+    assert history() == (True, *on_one)

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from sim.scenario.model import Scenario
 from sim.scenario.offered import offered
-from sim.world.agents.directory_settings import OneHop
+from sim.world.agents.directory_settings import OneHop, Routing
 from sim.world.agents.kinds import GRID_NS
 from sim.world.kernels.cache import is_compiled
 from sim.world.kernels.compiler import COMPILING_S, Patience
@@ -26,10 +26,18 @@ def takes_sources(scenario: Scenario) -> bool:
     """
     if scenario.agents is None:
         return False
-    one_hop = isinstance(scenario.agents.directory.routing, OneHop)
-    if is_compiled("agents.kernels.stages.deliver" if one_hop else "agents.kernels.dht.dht_pass"):
+    if all(map(is_compiled, _large_kernels(scenario.agents.directory.routing))):
         return False
     cells = scenario.duration_ns / GRID_NS
     expected_s = sum(offered(scenario).values()) * _MESSAGE_S
     expected_s += cells * scenario.validators.count * _GATEWAY_S
     return Patience.spent_s + expected_s <= COMPILING_S
+
+
+def _large_kernels(routing: Routing) -> list[str]:
+    """Return the kernels that take long to compile and that a run with this routing calls."""
+    kernels = ["agents.kernels.stages.deliver"]
+    if not isinstance(routing, OneHop):
+        in_turn = routing.style == "iterative" or routing.disjoint_paths > 1
+        kernels.append("routing.kernels.lookups.route_" + ("in_turn" if in_turn else "interleaved"))
+    return kernels

@@ -1,20 +1,86 @@
 """The plane's DHT: its nodes, and the pass that takes questions through it.
 
-Owns: when the routing learns who is up. Must not know: slices, what questions are for.
+Owns: when the routing learns who is up, and which thread runs a lookup.
+Must not know: slices, what questions are for.
 """
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from functools import cached_property
+from typing import Any
+
 import numpy as np
 
-from sim.world.agents.dht_nodes import DhtNodes
-from sim.world.agents.kernels.dht import dht_pass
+from sim.world.agents.dht_nodes import Askers, DhtNodes
+from sim.world.agents.kernels.dht import list_requests, send_questions
 from sim.world.agents.kinds import SECOND_NS
-from sim.world.agents.state import PlaneState, bytes_of
-from sim.world.routing.nodes import declare
+from sim.world.agents.state import ROUTING, PlaneState, bytes_of
+from sim.world.kernels.compiler import is_interpreted
+from sim.world.kernels.shared import records
+from sim.world.routing.kernels.lookups import route_all
+from sim.world.routing.nodes import (
+    CACHED_NODES,
+    LOOKUP,
+    REQUEST,
+    Bundle,
+    declare,
+    for_another_thread,
+)
 
 _NEAR_NS = 4 * SECOND_NS
 """Time between two looks at all agents for those whose session is about to end."""
+_CHUNK = 1024
+"""Lookups that a thread takes at a time where two share them: about a millisecond of work."""
+
+
+class Router:
+    """Runs the lookups of a slice, on two threads where each lookup is costly.
+
+    A lookup only reads the tables and writes its own result, so results do not depend on which
+    thread runs it. The second thread works only while `route` runs.
+    """
+
+    def __init__(self) -> None:
+        self._requests = records(np.zeros(0, dtype=REQUEST))
+        self._results = records(np.zeros(0, dtype=LOOKUP))
+        self._thread = ThreadPoolExecutor(1, "lookups")
+        self._bundles: tuple[Bundle, Bundle] | None = None
+        """The caller's bundle, and the second thread's view of it."""
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return type(self), ()
+
+    def route(self, state: PlaneState, bundle: Bundle, askers: Askers) -> Any:
+        """Return a LOOKUP record for each question of the slice; the next call overwrites them."""
+        count = int(state.pending.size[ROUTING])
+        if count > len(self._requests):
+            self._requests = records(np.zeros(2 * count, dtype=REQUEST))
+            self._results = records(np.zeros(2 * count, dtype=LOOKUP))
+        costly = len(bundle.node) > CACHED_NODES or bundle.constants["iterative"][0]
+        if count <= _CHUNK or not costly or is_interpreted():
+            self._run(state, bundle, askers, iter([slice(0, count)]))
+            return self._results[:count]
+        if self._bundles is None or self._bundles[0] is not bundle:
+            self._bundles = bundle, for_another_thread(bundle)
+        second = self._bundles[1]
+        chunks = iter([slice(i, min(i + _CHUNK, count)) for i in range(0, count, _CHUNK)])
+        helping = self._thread.submit(self._run, state, second, askers, chunks)
+        self._run(state, bundle, askers, chunks)
+        if not helping.cancel():
+            helping.result()
+        bundle.tally[:] += second.tally
+        second.tally[:] = 0
+        return self._results[:count]
+
+    def _run(
+        self, state: PlaneState, bundle: Bundle, askers: Askers, chunks: Iterator[slice]
+    ) -> None:
+        """Run chunks of lookups until none is left; both threads take from the same iterator."""
+        for chunk in chunks:
+            list_requests(state, bundle, askers, chunk.start, self._requests[chunk])
+            route_all(bundle, self._requests[chunk], self._results[chunk])
 
 
 class DhtDirectory(DhtNodes):
@@ -25,9 +91,13 @@ class DhtDirectory(DhtNodes):
     _near = np.zeros(0, dtype=np.int64)
     _near_until_ns = 0
 
+    @cached_property
+    def _router(self) -> Router:
+        return Router()
+
     def look_up(self, state: PlaneState) -> None:
         """Find the hosts of the questions that this slice raised."""
-        dht_pass(state, self.bundle, self.askers)
+        send_questions(state, self.bundle, self._router.route(state, self.bundle, self.askers))
 
     def look(self, state: PlaneState, boundary_ns: int) -> None:
         """Learn who is up at a grid boundary."""

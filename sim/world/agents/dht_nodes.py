@@ -23,7 +23,6 @@ from sim.world.agents.parameters import (
 )
 from sim.world.agents.population import Neighbours, Population, past_sessions
 from sim.world.chance import I64, U64, Chance, mix_array
-from sim.world.kernels.shared import records
 from sim.world.network.regions import split_site
 from sim.world.network.tables import NetworkTables
 from sim.world.routing import nodes
@@ -38,8 +37,6 @@ class Askers(NamedTuple):
     """By validator: its node of the DHT; -1: the asking agent's own."""
     home_region: NDArray[np.int16]
     """By region of agents: the routing's number of the region that serves them."""
-    found: Any
-    """Room for one lookup's result."""
 
 
 class DhtNodes:
@@ -81,7 +78,6 @@ class DhtNodes:
         self.askers = Askers(
             _own_nodes(parameters, dht, self.bundle),
             np.array([region_of[region] for region in served_by], dtype=np.int16),
-            records(np.zeros(1, dtype=nodes.LOOKUP)),
         )
 
     def look_at(self, up: NDArray[Any], members: NDArray[Any], boundary_ns: int) -> None:

@@ -19,7 +19,7 @@ from numpy.typing import NDArray
 
 from sim.world.chance import I64, U64, Chance, mix, mix_array
 from sim.world.kernels.compiler import by_address
-from sim.world.kernels.shared import aligned_rows, line_dtype, records
+from sim.world.kernels.shared import LINE_BYTES, aligned_rows, line_dtype, records
 from sim.world.network.regions import split_site
 from sim.world.network.tables import NetworkTables
 from sim.world.routing.parameters import (
@@ -52,6 +52,14 @@ SEEN_WORDS = 64
 MAX_REGIONS = 255
 CELL_NODES_BITS = 3
 """A cell of a prefix index holds 4 to 8 nodes on average: less than two cache lines of ids."""
+_FINE_BITS, _SMALL_INDEX_BITS = 4, 10
+"""A small ring has at least 16 cells per node, up to 1,024 cells: its ids are rarely searched."""
+LANES = 64
+"""Recursive lookups that advance together, so that their waits for memory overlap."""
+CACHED_NODES = 1 << 13
+"""Up to this many nodes, all that lookups read fits into a processor's cache."""
+SPARE_DRAWS = 4
+"""Positions drawn at a time beyond the fewest that could fill a bucket."""
 
 ALWAYS_NS = -(1 << 62)
 """Start of a state that has always been."""
@@ -64,15 +72,19 @@ NODE_ROW = line_dtype(
     ("since_ns", np.int64),
     ("before_ns", np.int64),
     ("access_ns", np.int64),
+    ("phase_ns", np.int64),
     ("host", np.int32),
     ("zone", np.int32),
+    ("unique_bits", np.int32),
     ("region", np.int16),
     ("site", np.int16),
     ("up", np.uint8),
     ("malice", np.uint8),
 )
 """A node. `up` since `since_ns`; the state before that began at `before_ns`. `site` is its row in
-the network's tables; `access_ns` is paid on every message to or from it."""
+the network's tables; `access_ns` is paid on every message to or from it. It refreshes its table
+`phase_ns` before each multiple of the refresh interval. `unique_bits` has a byte for each kind of
+ring: how many leading bits tell its id from all others there. Deeper buckets are empty."""
 
 RING_ROW = np.dtype(
     [("first", np.int64), ("last", np.int64), ("cells", np.int64), ("bits", np.int64)]
@@ -82,13 +94,14 @@ RING_ROW = np.dtype(
 CONSTANTS = (
     *(field.name for field in fields(RoutingParameters)),
     *("nodes", "regions", "inner", "iterative", "agents", "changed", "malicious"),
-    *("planted_ppm", "aimed", "cuts", "lookups"),
+    *("planted_ppm", "cuts"),
 )
 CONSTANTS_ROW = np.dtype([(name, np.int64) for name in CONSTANTS])
 """The parameters, and: `inner`: kind of the innermost ring. `agents`: nodes are agents. `changed`:
 a node has ever come or gone. `malicious`: there are such nodes. `planted_ppm`: share of contacts
-that they replaced. `aimed`: the running lookup's key is aimed at. `cuts`: some hosts cannot reach
-others. `lookups`: how many there were, which marks `stamp`."""
+that they replaced. `cuts`: some hosts cannot reach others."""
+RUNNING = np.dtype([("aimed", np.int64), ("lookups", np.int64)])
+"""`aimed`: attackers aim at the running lookup's key. `lookups`: its number, for `stamp`."""
 
 CONVERGED, UNDER_FILLED, STALE_TABLES = "converged", "under_filled", "stale"
 TALLY = ("buckets", "short", "contacts", "stale")
@@ -111,6 +124,24 @@ LOOKUP_FIELDS = (
 )
 LOOKUP = np.dtype([(name, np.int64) for name in LOOKUP_FIELDS])
 """What a lookup came to; `ring` is the kind of the ring in which it ended."""
+
+REQUEST = np.dtype(
+    [("key", np.uint64)]
+    + [(name, np.int64) for name in ("source", "home_region", "t_ns", "ident", "attempt")]
+)
+"""The arguments of one lookup; see `kernels.lookups.route`."""
+
+_PROGRESS = ("source", "goal", "t_ns", "ident", "number", "path", "first", "aimed")
+_BUCKET = ("level", "step", "contacts", "chosen")
+PATH = np.dtype(
+    [("key", np.uint64)] + [(name, np.int64) for name in (*LOOKUP_FIELDS, *_PROGRESS, *_BUCKET)]
+)
+"""One path of a lookup under way: the fields of LOOKUP, and what a recursive path needs to resume.
+
+`owner` holds the question and searches the ring of kind `ring`. `goal`: the kind of the last ring.
+`number`: that of the path's first message. `first`: the first node that took the question.
+`level`, `step`: the owner's next bucket. `contacts`: how many the bucket before has, and `chosen`
+is the position of the closest of them."""
 
 HEARD = np.dtype(
     [
@@ -137,7 +168,7 @@ FLIGHT = np.dtype(
 
 @by_address
 class Bundle(NamedTuple):
-    """Everything that lookups read, and the memory that they scribble in."""
+    """Everything that lookups read, and from `tally` on the memory that one thread writes."""
 
     constants: Any
     """CONSTANTS_ROW[1]."""
@@ -177,6 +208,8 @@ class Bundle(NamedTuple):
     """The network's tables, not copies: what changes there, changes here."""
     tally: I64
     """Counts of TALLY over all lookups."""
+    running: Any
+    """RUNNING[1]."""
     stamp: I64
     """Which lookup and path last asked a node."""
     seen: U64
@@ -189,7 +222,11 @@ class Bundle(NamedTuple):
     liars: Any
     flights: Any
     path: Any
-    """Scratch: LOOKUP[1] of the path that runs."""
+    """PATH[LANES]; a lookup that runs alone uses the first."""
+    bucket: I32
+    """[lane, k]: the positions of the contacts among which a path has chosen."""
+    active: I64
+    """The lanes whose paths have not ended."""
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -246,11 +283,13 @@ def build(
     draw = np.array([chance.key(f"routing/{name}") for name in PURPOSES], dtype=np.uint64)
     if ids is None:
         ids = own_ids(parameters, members, chance)
-    order = np.argsort(ids, kind="stable")
+    order = np.argsort(ids)
     node = aligned_rows(NODE_ROW, count)
     _fill_nodes(node, members, order, ids, np.asarray(host_site), network)
     if count > 1 and (node["ident"][1:] == node["ident"][:-1]).any():
         raise ValueError("routing: two members have one id")
+    phases = mix_array(int(draw[REFRESH_DRAW]), node["ident"]) % np.uint64(parameters.refresh_ns)
+    node["phase_ns"] = phases
     zones = 0
     if parameters.kind == HIERARCHICAL:
         zones = _fill_zones(node, host_zone, np.asarray(host_site), network)
@@ -258,18 +297,21 @@ def build(
     if regions > MAX_REGIONS:
         raise ValueError(f"routing: {regions} regions; at most {MAX_REGIONS}")
     positions, rings, cells = _rings(node, regions, zones)
+    ring_ids = ids[order][positions]
+    places = _places(positions, count)
+    unique_bits = _unique_bits(ring_ids, rings)
+    node["unique_bits"] = sum(unique_bits[row] << 8 * kind for kind, row in enumerate(places))
     node_of = np.empty(count, dtype=np.int32)
     node_of[order] = np.arange(count, dtype=np.int32)
-    k = parameters.k
     return Bundle(
         constants=_constants(parameters, count, regions, zones, members.agents),
         draw=draw,
         node=node,
-        ids=node["ident"][positions],
+        ids=ring_ids,
         at=positions,
         region=node["region"].astype(np.uint8),
         states=words_of(node)[positions],
-        places=_places(positions, count),
+        places=places,
         rings=rings,
         cells=cells,
         node_of=node_of,
@@ -281,18 +323,43 @@ def build(
         median_ns=_writable(network.median_ns),
         spread_ns=_writable(network.spread_ns),
         shape=_writable(network.shape),
-        tally=np.zeros(len(TALLY), dtype=np.int64),
-        stamp=np.zeros(count, dtype=np.int64),
-        seen=np.zeros(SEEN_WORDS, dtype=np.uint64),
-        found=np.zeros(2 * MAX_K, dtype=np.int64),
-        near=np.zeros(2 * MAX_K + 1, dtype=np.int64),
-        distance=np.zeros(2 * MAX_K, dtype=np.uint64),
-        heard=records(np.zeros(SHORTLIST_FACTOR * k + 1, dtype=HEARD)),
-        known=records(np.zeros(3 * MAX_K, dtype=HEARD)),
-        liars=records(np.zeros(MAX_K + 1, dtype=HEARD)),
-        flights=records(np.zeros(MAX_ALPHA, dtype=FLIGHT)),
-        path=records(np.zeros(1, dtype=LOOKUP)),
+        **_scratch(count, parameters.k),
     )
+
+
+def for_another_thread(bundle: Bundle) -> Bundle:
+    """Return a bundle that shares all tables with the given one, but has its own scratch memory.
+
+    Its `tally` starts at zero. It must be made again after `with_malice`.
+    """
+    return bundle._replace(**_scratch(len(bundle.node), int(bundle.constants["k"][0])))
+
+
+def _scratch(nodes: int, k: int) -> dict[str, Any]:
+    """Return the fields of a bundle that lookups write."""
+    return {
+        "tally": _unshared(np.int64, len(TALLY)),
+        "running": _unshared(RUNNING, 1),
+        "stamp": np.zeros(nodes, dtype=np.int64),
+        "seen": _unshared(np.uint64, SEEN_WORDS),
+        "found": _unshared(np.int64, 2 * MAX_K),
+        "near": _unshared(np.int64, 2 * MAX_K + 2 * SPARE_DRAWS),
+        "distance": _unshared(np.uint64, 2 * MAX_K),
+        "heard": _unshared(HEARD, SHORTLIST_FACTOR * k + 1),
+        "known": _unshared(HEARD, 3 * MAX_K),
+        "liars": _unshared(HEARD, MAX_K + 1),
+        "flights": _unshared(FLIGHT, MAX_ALPHA),
+        "path": _unshared(PATH, LANES),
+        "bucket": _unshared(np.int32, LANES * k).reshape(LANES, k),
+        "active": _unshared(np.int64, LANES),
+    }
+
+
+def _unshared(dtype: Any, count: int) -> NDArray[Any]:
+    """Return zeros that share no cache line with other arrays, which another thread may use."""
+    margin = -(-LINE_BYTES // np.dtype(dtype).itemsize)
+    array = np.zeros(count + 2 * margin, dtype=dtype)[margin:-margin]
+    return records(array) if array.dtype.names else array
 
 
 def with_malice(
@@ -399,6 +466,17 @@ def _places(positions: I32, count: int) -> I32:
     return places
 
 
+def _unique_bits(ids: U64, rings: Any) -> I32:
+    """Return by position how many leading bits tell an id from both its neighbours in its ring."""
+    differing = ids[1:] ^ ids[:-1]
+    # Without the bit below each set bit, rounding to a float cannot change a number's length.
+    lengths = np.frexp((differing & ~(differing >> np.uint64(1))).astype(np.float64))[1]
+    needed = np.zeros(len(ids) + 1, dtype=np.int32)
+    needed[1:-1] = 65 - lengths
+    needed[rings["first"]] = 0
+    return np.maximum(needed[:-1], needed[1:])
+
+
 def own_ids(parameters: RoutingParameters, members: Members, chance: Chance) -> U64:
     """Return the members' keyed ids, left-aligned. Raises ValueError where they are too short."""
     check_id_bits(parameters.id_bits, len(members.host))
@@ -415,9 +493,9 @@ def _keyed_ids(key: int, count: int, parameters: RoutingParameters) -> U64:
     """Draw distinct ids; of two that collide the later member's is drawn again."""
     shift = np.uint64(64 - parameters.id_bits)
     ids = (mix_array(key, np.arange(count)) >> shift) << shift
-    _, first, counts = np.unique(ids, return_index=True, return_counts=True)
-    if (counts == 1).all():
+    if np.diff(np.sort(ids)).all():
         return np.asarray(ids, np.uint64)
+    _, first = np.unique(ids, return_index=True)
     double = np.setdiff1d(np.arange(count), first)
     taken = set(ids[first].tolist())
     for member in double.tolist():
@@ -463,8 +541,10 @@ def _fill_zones(node: Any, host_zone: Any, host_site: NDArray[Any], network: Net
     zone_of_host = np.asarray(host_zone, dtype=np.int32)
     node["zone"] = zone_of_host[node["host"]]
     zones = int(zone_of_host.max()) + 1
+    hosts = np.flatnonzero(np.bincount(node["host"]))
+    region = np.array(_site_regions(network))[host_site[hosts]]
     for zone in range(zones):
-        here = node["region"][node["zone"] == zone]
+        here = region[zone_of_host[hosts] == zone]
         if len(here) and (here != here[0]).any():
             raise ValueError(f"routing: zone {zone} lies in two regions")
     return zones
@@ -477,15 +557,18 @@ def _rings(node: Any, regions: int, zones: int) -> tuple[I32, Any, I32]:
     sizes = [count]
     for column, groups in (("region", regions), ("zone", zones)):
         if groups:
-            kinds.append(np.argsort(node[column], kind="stable").astype(np.int32))
-            sizes += np.bincount(node[column], minlength=groups).tolist()
+            # NumPy sorts narrow integers by radix.
+            group = node[column].astype(np.min_scalar_type(groups))
+            kinds.append(np.argsort(group, kind="stable").astype(np.int32))
+            sizes += np.bincount(group, minlength=groups).tolist()
     positions = np.concatenate(kinds)
     rings = records(np.zeros(len(sizes), dtype=RING_ROW))
-    cells = []
+    cells, ids = [], node["ident"].copy()
     start = cell = 0
     for number, size in enumerate(sizes):
-        bits = max(1, size.bit_length() - CELL_NODES_BITS)
-        heads = node["ident"][positions[start : start + size]] >> np.uint64(64 - bits)
+        length = size.bit_length()
+        bits = max(length - CELL_NODES_BITS, min(length + _FINE_BITS, _SMALL_INDEX_BITS))
+        heads = ids[positions[start : start + size]] >> np.uint64(64 - bits)
         bounds = np.searchsorted(heads, np.arange((1 << bits) + 1, dtype=np.uint64))
         cells.append((bounds + start).astype(np.int32))
         rings[number] = (start, start + size, cell, bits)

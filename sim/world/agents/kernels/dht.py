@@ -1,7 +1,6 @@
-"""Take questions through the DHT to the host that answers them.
+"""Turn questions into lookups of the DHT, and send them on to the hosts that those found.
 
 Owns: what a lookup means for a question. Must not know: how lookups are solved, who is a node.
-Apart from the other kernels, so that a plane without a DHT does not compile lookups (24 s).
 """
 
 from __future__ import annotations
@@ -14,66 +13,70 @@ from sim.world.agents.kernels.ways import link_delay, lost_on_link
 from sim.world.agents.kinds import LOOKUP_CAPABILITY, RE_HOME, REGISTRATION, RENEWAL
 from sim.world.kernels.events import schedule
 from sim.world.kernels.shared import compiled, inlined, mix64, prefetch
-from sim.world.routing.kernels.lookups import agent_key, capability_key, route
+from sim.world.routing.kernels.lookups import agent_key, capability_key
 from sim.world.routing.parameters import FOUND
 
-AHEAD_LOOKUPS = 2
-"""How many lookups ahead memory is asked for: each takes microseconds."""
+_AHEAD = 12
+"""How many questions ahead memory is prefetched, for each read that depends on another."""
 
 
 @compiled
-def dht_pass(plane: Any, bundle: Any, askers: Any) -> None:
-    """Look up the hosts of all questions that were raised in this slice."""
+def list_requests(plane: Any, bundle: Any, askers: Any, first: int, requests: Any) -> None:
+    """Fill `requests` with the lookups for this slice's questions, from number `first` on.
+
+    Nothing else is written, so two threads may list different questions at the same time.
+    """
+    due, agents = plane.pending.due[state.ROUTING], plane.constants[0].agents
+    end = first + len(requests)
+    for i in range(first, end):
+        prefetch_for_requests(plane, bundle, due, i, end)
+        question, request = plane.queries.row[due[i].slot], requests[i - first]
+        request.t_ns = due[i].time_ns
+        request.ident, request.attempt = question.ident, question.attempt
+        request.source = askers.node[question.gateway]
+        if request.source < 0:
+            request.source = bundle.node_of[question.following]
+        if question.kind == LOOKUP_CAPABILITY:
+            request.key = capability_key(bundle, question.key - agents)
+            request.home_region = -1
+        else:
+            request.key = agent_key(bundle, question.key)
+            request.home_region = askers.home_region[plane.contacts[question.key].region]
+
+
+@inlined
+def prefetch_for_requests(plane: Any, bundle: Any, due: Any, i: int, end: int) -> None:
+    """Prefetch the rows of later questions, then their agents, then the ids of those."""
+    rows, agents_are_nodes = plane.queries.row, bundle.constants[0].agents != 0
+    if i + 3 * _AHEAD >= end:
+        return
+    prefetch(rows, due[i + 3 * _AHEAD].slot)
+    question = rows[due[i + 2 * _AHEAD].slot]
+    prefetch(plane.contacts, question.key)
+    if agents_are_nodes:
+        prefetch(bundle.node_of, question.following)
+        prefetch(bundle.node_of, question.key)
+        question = rows[due[i + _AHEAD].slot]
+        if question.kind != LOOKUP_CAPABILITY:
+            prefetch(bundle.ids, bundle.node_of[question.key])
+
+
+@compiled
+def send_questions(plane: Any, bundle: Any, results: Any) -> None:
+    """Count the lookups of this slice and send their questions on, in the order of asking."""
     due = plane.pending.due[state.ROUTING]
-    count = plane.pending.size[state.ROUTING]
-    for i in range(count):
-        if i + 3 * AHEAD_LOOKUPS < count:
-            prefetch(plane.queries.row, due[i + 3 * AHEAD_LOOKUPS].slot)
-        if bundle.constants[0].agents != 0:
-            ask_ahead_for_nodes(plane, bundle, due, i, count)
-        look_up(plane, bundle, askers, due[i].slot, due[i].time_ns)
+    for i in range(len(results)):
+        if i + _AHEAD < len(results):
+            prefetch(plane.queries.row, due[i + _AHEAD].slot)
+        send_question(plane, bundle, results[i], due[i].slot, due[i].time_ns)
     plane.pending.size[state.ROUTING] = 0
 
 
 @inlined
-def ask_ahead_for_nodes(plane: Any, bundle: Any, due: Any, i: int, count: int) -> None:
-    """Prefetch the nodes at which coming lookups begin and for which they look, step by step."""
-    if i + 2 * AHEAD_LOOKUPS < count:
-        question = plane.queries.row[due[i + 2 * AHEAD_LOOKUPS].slot]
-        prefetch(bundle.node_of, question.following)
-        if question.kind != LOOKUP_CAPABILITY:
-            prefetch(bundle.node_of, question.key)
-    if i + AHEAD_LOOKUPS < count:
-        question = plane.queries.row[due[i + AHEAD_LOOKUPS].slot]
-        prefetch(bundle.node, bundle.node_of[question.following])
-        if question.kind != LOOKUP_CAPABILITY:
-            prefetch(bundle.node, bundle.node_of[question.key])
-
-
-@compiled
-def look_up(plane: Any, bundle: Any, askers: Any, query: int, t: int) -> None:
-    """Find a question's host; it arrives there, or is lost, when the lookup has ended."""
-    question, constants, links = plane.queries.row[query], plane.constants[0], plane.links
+def send_question(plane: Any, bundle: Any, found: Any, query: int, t: int) -> None:
+    """Send a question to the host that its lookup found; it arrives there, or is lost."""
+    question, links = plane.queries.row[query], plane.links
     gateway = question.gateway
-    source = askers.node[gateway]
-    if source < 0:
-        source = bundle.node_of[question.following]
-    found = askers.found[0]
-    if question.kind == LOOKUP_CAPABILITY:
-        key = capability_key(bundle, question.key - constants.agents)
-        route(bundle, source, key, -1, t, question.ident, question.attempt, found)
-    else:
-        home = askers.home_region[plane.contacts[question.key].region]
-        route(
-            bundle,
-            source,
-            agent_key(bundle, question.key),
-            home,
-            t,
-            question.ident,
-            question.attempt,
-            found,
-        )
     host = found.host if found.outcome == FOUND else -1
     here = links.region[gateway]
     there = links.region[host] if host >= 0 else here

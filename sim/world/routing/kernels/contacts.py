@@ -10,8 +10,16 @@ from typing import Any
 
 import numpy as np
 
-from sim.world.kernels.shared import compiled, inlined, mix64, passed, prefetch, scaled64
-from sim.world.routing.nodes import MOMENT_LAST, MOMENT_SHIFT, MOMENT_ZERO, PLANTED_DRAW, TRIES
+from sim.world.kernels.shared import apart, inlined, mix64, passed, prefetch, scaled64, seldom
+from sim.world.routing.nodes import (
+    MOMENT_LAST,
+    MOMENT_SHIFT,
+    MOMENT_ZERO,
+    PLANTED_DRAW,
+    SEEN_WORDS,
+    SPARE_DRAWS,
+    TRIES,
+)
 from sim.world.routing.parameters import PPM
 
 _GOLDEN = np.uint64(0x9E3779B97F4A7C15)
@@ -60,30 +68,31 @@ def moment_of(t_ns: int) -> int:
 def alive(B: Any, position: int, table: Any) -> int:
     """Return 1 if the node at a position was alive when `table` was filled, else 0.
 
-    Told by a word, of which a cache holds sixteen times as many as rows, and without a branch;
-    where the moments do not decide, the row is looked at.
+    The word in `states` usually decides; a cache holds sixteen times as many of those as rows.
     """
     word = np.int64(B.states[position])
-    since, before, moment = (word >> 1) & MOMENT_LAST, word >> 16, table[2]
-    if moment in (since, before):
-        return int(alive_at(B.node[node_at(B, position)], table[1]))
-    now = np.int64(moment > since)
-    then = np.int64(moment > before)
-    up = word & 1
-    return int((now & up) | ((1 - now) & then & (1 - up)))
+    if (word >> 1) & MOMENT_LAST < table[2]:
+        return int(word & 1)
+    return int(was_alive(B, position, table[1], table[2]))
 
 
-@inlined
-def drawn_before(B: Any, count: int, position: int) -> bool:
-    """Return whether a position is among those drawn, and mark it."""
-    place = np.uint64(position)
-    word, bit = (place >> _6) & _63, _ONE << (place & _63)
-    if B.seen[word] & bit != _ZERO:
-        for i in range(count):
-            if B.found[i] == position:
-                return True
-    B.seen[word] |= bit
-    return False
+@apart
+def was_alive(B: Any, position: int, filled_ns: int, moment: int) -> bool:
+    """Return whether a node that came or went in or after `moment` was alive at `filled_ns`."""
+    word = np.int64(B.states[position])
+    since, before = (word >> 1) & MOMENT_LAST, word >> 16
+    if moment == since or moment == before:
+        return alive_at(B.node[node_at(B, position)], filled_ns)
+    return (moment > before) & (word & 1 == 0)
+
+
+@seldom
+def is_found(B: Any, count: int, position: int) -> bool:
+    """Return whether a position is among the first `count` of `found`."""
+    i = 0
+    while i < count and B.found[i] != position:
+        i += 1
+    return i < count
 
 
 @inlined
@@ -95,93 +104,64 @@ def halves(begun: Any, number: int) -> Any:
     return z ^ (z >> _31)
 
 
-@inlined
-def drawn_distinct(B: Any, begun: Any, first: int, size: int, want: int) -> bool:
-    """Draw `want` positions into `found`; return whether they are certainly distinct.
+@apart
+def draw_positions(B: Any, begun: Any, first: int, size: int, draws: int, table: Any) -> int:
+    """Write distinct positions of nodes that were alive for `table` into `found`; return how many.
 
-    Without branches: of 20 positions two fall on one of 4,096 marks in 4.5 % of all cases, and only
-    then does `draw_positions` look closely.
+    They are those met in the first `draws` draws, which is k or 2k, or in as many more as it takes
+    to meet k. Draws are made in blocks, so that the states of their nodes are fetched together.
     """
-    length = np.uint64(size)
-    for pair in range((want + 1) >> 1):
-        bits = halves(begun, pair)
-        B.found[2 * pair] = first + np.int64(((bits >> _32) * length) >> _32)
-        B.found[2 * pair + 1] = first + np.int64(((bits & _LOW) * length) >> _32)
-    B.seen[:] = _ZERO
-    double = _ZERO
-    for i in range(want):
-        position = np.uint64(B.found[i])
-        word, bit = (position >> _6) & _63, _ONE << (position & _63)
-        double |= B.seen[word] & bit
-        B.seen[word] |= bit
-    return double == _ZERO
-
-
-@inlined
-def draw_positions(B: Any, begun: Any, first: int, size: int, draws: int) -> int:
-    """Write distinct positions into `found`, where nobody has ever come or gone; return how many.
-
-    Those met in the first `draws` draws, or in as many more as it takes to meet k.
-    """
-    if drawn_distinct(B, begun, first, size, draws):
-        return draws
-    B.seen[:] = _ZERO
-    return more_positions(B, begun, first, size, draws, 0, 0, (0, 0, 0))
-
-
-@inlined
-def draw_alive(B: Any, begun: Any, first: int, size: int, draws: int, table: Any) -> int:
-    """Do as `draw_positions`, among the nodes that were alive when `table` was filled.
-
-    `draws` draws, half as many more where k are enough, are looked at together and without
-    branches, so that memory is asked for all of their nodes at once; hardly ever more are needed.
-    """
-    c = B.constants[0]
-    length = np.uint64(size)
-    pairs = ((draws if draws > c.k else draws + (draws >> 1)) + 1) >> 1
-    for pair in range(pairs):
-        bits = halves(begun, pair)
-        one = first + np.int64(((bits >> _32) * length) >> _32)
-        other = first + np.int64(((bits & _LOW) * length) >> _32)
-        prefetch(B.states, one)
-        prefetch(B.states, other)
-        B.near[2 * pair] = one
-        B.near[2 * pair + 1] = other
-    living: Any = 0
-    for i in range(2 * pairs):
-        position = B.near[i]
-        B.found[living] = position
-        living += alive(B, position, table)
-    B.seen[:] = _ZERO
-    enough = living if draws > c.k else c.k
+    k, length = B.constants[0].k, np.uint64(size)
+    tries = TRIES * k
+    for word in range(SEEN_WORDS):
+        B.seen[word] = _ZERO
+    block, enough = (draws, draws) if draws > k else (k + (k & 1) + SPARE_DRAWS, k)
     count: Any = 0
-    for i in range(living):
-        position = B.found[i]
-        if count < enough and not drawn_before(B, count, position):
-            B.found[count] = position
-            count += 1
-    if count >= c.k:
-        return count
-    return more_positions(B, begun, first, size, draws, 2 * pairs, count, table)
+    drawn = 0
+    while count < k and drawn < tries:
+        for pair in range(block >> 1):
+            bits = halves(begun, (drawn >> 1) + pair)
+            B.near[2 * pair] = one = first + np.int64(((bits >> _32) * length) >> _32)
+            B.near[2 * pair + 1] = other = first + np.int64(((bits & _LOW) * length) >> _32)
+            prefetch(B.states, one)
+            prefetch(B.states, other)
+        count = keep_new(B, block, count, enough, size > 64 * SEEN_WORDS, table)
+        if drawn == 0 and size < 2 * k:
+            # Without this, a range with fewer than k live nodes would use up all draws.
+            k = min(k, count_alive(B, first, size, table))
+        drawn += block
+        block, enough = min(2 * SPARE_DRAWS, tries - drawn), k
+    return count
 
 
-@compiled
-def more_positions(
-    B: Any, begun: Any, first: int, size: int, draws: int, draw: int, count: int, table: Any
-) -> int:
-    """Go on from draw number `draw`, `count` positions being found and marked in `seen`."""
-    c = B.constants[0]
-    length = np.uint64(size)
-    while draw < TRIES * c.k and (count < c.k or draw < draws):
-        bits = halves(begun, draw >> 1)
-        half = bits & _LOW if draw & 1 else bits >> _32
-        position = first + np.int64((half * length) >> _32)
-        draw += 1
-        if c.changed != 0 and alive(B, position, table) == 0:
-            continue
-        if not drawn_before(B, count, position):
-            B.found[count] = position
-            count += 1
+@apart
+def keep_new(B: Any, block: int, count: Any, enough: int, wide: bool, table: Any) -> Any:
+    """Append the live positions of `near` that are new to `found`, until that holds `enough`.
+
+    Each position sets a bit of `seen`. Only in a `wide` range can two positions share a bit.
+    """
+    changed = B.constants[0].changed != 0
+    for i in range(block):
+        position = B.near[i]
+        place = np.uint64(position)
+        word, bit = (place >> _6) & _63, _ONE << (place & _63)
+        new = np.int64(B.seen[word] & bit == _ZERO)
+        B.seen[word] |= bit
+        if np.int64(wide) > new:
+            new = np.int64(not is_found(B, count, position))
+        B.found[count] = position
+        count += new & alive(B, position, table) if changed else new
+        if count == enough:
+            break
+    return count
+
+
+@inlined
+def count_alive(B: Any, first: int, size: int, table: Any) -> Any:
+    """Return how many nodes of a range were alive when `table` was filled."""
+    count = 0
+    for position in range(first, first + size):
+        count += alive(B, position, table)
     return count
 
 

@@ -13,9 +13,9 @@ from __future__ import annotations
 
 from typing import Any
 
-from sim.world.kernels.shared import compiled, inlined
+from sim.world.kernels.shared import apart, inlined
 from sim.world.routing.kernels.malice import colluders
-from sim.world.routing.kernels.tables import closer_alive, known, ring_number
+from sim.world.routing.kernels.tables import closer_alive, known
 from sim.world.routing.kernels.wire import (
     answers,
     count_answer,
@@ -86,7 +86,7 @@ def ask(B: Any, source: int, place: int, now_ns: int, wave: int, ident: int, num
     p, row = B.path[0], B.heard[place]
     row.status = ASKED
     number += 2 * p.rpcs
-    count_question(B, source, row.node)
+    count_question(B, p, source, row.node)
     p.rounds = max(p.rounds, wave)
     if not answers(B, source, row.node):
         return now_ns + B.constants[0].rpc_timeout_ns, 0
@@ -136,7 +136,7 @@ def learn(
     return heard
 
 
-@compiled
+@apart
 def run_ring(
     B: Any,
     source: int,
@@ -184,7 +184,7 @@ def run_ring(
     return heard
 
 
-@compiled
+@apart
 def begin_ring(B: Any, source: int, key: Any, outer: int, t_ns: int, path: int, heard: int) -> int:
     """Take the asker's own contacts into the shortlist; return its length.
 
@@ -212,7 +212,7 @@ def begin_ring(B: Any, source: int, key: Any, outer: int, t_ns: int, path: int, 
     return heard
 
 
-@compiled
+@apart
 def run_path(
     B: Any, source: int, key: Any, goal: int, t_ns: int, ident: int, attempt: int, path: int
 ) -> None:
@@ -233,7 +233,7 @@ def run_path(
         p.outcome = TIMED_OUT
 
 
-@compiled
+@apart
 def judge(B: Any, source: int, key: Any, heard: int) -> None:
     """Find the owner: the closest honest node that answered, the asker itself included.
 
@@ -242,9 +242,8 @@ def judge(B: Any, source: int, key: Any, heard: int) -> None:
     the asker counts only where nobody alive is closer: none of them sees all that answered.
     """
     p, c = B.path[0], B.constants[0]
-    ring = ring_number(B.node[source], p.ring, c.regions)
     own = B.node[source].ident ^ key
-    counts = c.disjoint_paths == 1 or closer_alive(B, ring, source, key, 1) == 0
+    counts = c.disjoint_paths == 1 or closer_alive(B, p.ring, source, key, 1) == 0
     lied = False
     p.owner, p.depth, p.delay_ns = source, 0, 0
     for i in range(heard):
@@ -259,5 +258,5 @@ def judge(B: Any, source: int, key: Any, heard: int) -> None:
         p.owner, p.depth, p.delay_ns = row.node, row.depth, row.arrive_ns
         break
     p.outcome = POISONED if lied else NOT_FOUND
-    if (counts or p.owner != source) and closer_alive(B, ring, p.owner, key, c.k) < c.k:
+    if (counts or p.owner != source) and closer_alive(B, p.ring, p.owner, key, c.k) < c.k:
         p.outcome = FOUND

@@ -10,16 +10,18 @@ from typing import Any
 
 import numpy as np
 
-from sim.world.kernels.shared import compiled, inlined, mix64
+from sim.world.kernels.shared import compiled, inlined, mix64, prefetch, records
 from sim.world.routing.kernels.contacts import moment_of
+from sim.world.routing.kernels.interleaved import run_paths
 from sim.world.routing.kernels.iterative import run_path as run_iterative
 from sim.world.routing.kernels.malice import is_aimed
+from sim.world.routing.kernels.recursive import begin_path
 from sim.world.routing.kernels.recursive import run_path as run_recursive
 from sim.world.routing.kernels.tables import closest
-from sim.world.routing.nodes import AGENT_KEY, CAPABILITY_KEY
+from sim.world.routing.nodes import AGENT_KEY, CAPABILITY_KEY, LANES, REQUEST, Bundle
 from sim.world.routing.parameters import FOUND, POISONED, REGION, TIMED_OUT, WORLD
 
-__all__ = ["agent_key", "capability_key", "closest", "route", "route_many", "set_up"]
+__all__ = ["agent_key", "capability_key", "closest", "route", "route_all", "route_many", "set_up"]
 
 
 @compiled
@@ -39,13 +41,9 @@ def route(
     and `attempt` key the delays. See the README of this folder for the fields.
     """
     c = B.constants[0]
-    c.lookups += 1
-    c.aimed = 0
-    if len(B.aims) > 0:
-        c.aimed = is_aimed(B, key)
-    goal = WORLD
-    if c.inner != WORLD and home_region == np.int64(B.node[source].region):
-        goal = REGION
+    B.running[0].lookups += 1
+    B.running[0].aimed = len(B.aims) > 0 and is_aimed(B, key)
+    goal = goal_of(B, source, home_region)
     clear(out)
     for path in range(c.disjoint_paths):
         clear(B.path[0])
@@ -54,6 +52,65 @@ def route(
         else:
             run_recursive(B, source, key, goal, t_ns, ident, attempt, path)
         combine(out, B.path[0], path == 0)
+    name_host(B, out)
+
+
+def route_all(B: Bundle, requests: Any, out: Any) -> None:
+    """Fill a LOOKUP record of `out` for each REQUEST record, exactly as `route` would."""
+    if B.constants["iterative"][0] or B.constants["disjoint_paths"][0] > 1:
+        route_in_turn(B, requests, out)
+    else:
+        route_interleaved(B, requests, out)
+
+
+def route_many(
+    B: Bundle, sources: Any, keys: Any, homes: Any, t_ns: int, first_ident: int, out: Any
+) -> None:
+    """Look many keys up, all at `t_ns`; `out`: a LOOKUP record each."""
+    requests = np.zeros(len(sources), dtype=REQUEST)
+    requests["source"], requests["key"], requests["home_region"] = sources, keys, homes
+    requests["t_ns"], requests["ident"] = t_ns, first_ident + np.arange(len(sources))
+    route_all(B, records(requests), out)
+
+
+@compiled
+def route_in_turn(B: Any, requests: Any, out: Any) -> None:
+    """Run lookups of any kind, one after another."""
+    for i in range(len(requests)):
+        r = requests[i]
+        route(B, r.source, r.key, r.home_region, r.t_ns, r.ident, r.attempt, out[i])
+
+
+@compiled
+def route_interleaved(B: Any, requests: Any, out: Any) -> None:
+    """Run recursive lookups of one path each, `LANES` of them at a time."""
+    for first in range(0, len(requests), LANES):
+        count = min(LANES, len(requests) - first)
+        for lane in range(count):
+            prefetch(B.node, requests[first + lane].source)
+        for lane in range(count):
+            r, p = requests[first + lane], B.path[lane]
+            clear(p)
+            goal = goal_of(B, r.source, r.home_region)
+            begin_path(B, p, r.source, r.key, goal, r.t_ns, r.ident, r.attempt, 0)
+            p.aimed = len(B.aims) > 0 and is_aimed(B, r.key)
+        run_paths(B, count)
+        for lane in range(count):
+            clear(out[first + lane])
+            combine(out[first + lane], B.path[lane], True)
+            name_host(B, out[first + lane])
+
+
+@inlined
+def goal_of(B: Any, source: int, home_region: int) -> Any:
+    """Return the kind of the ring in which a lookup from `source` finds the record."""
+    at_home = home_region == np.int64(B.node[source].region)
+    return REGION if B.constants[0].inner != WORLD and at_home else WORLD
+
+
+@inlined
+def name_host(B: Any, out: Any) -> None:
+    """Set the host of a lookup that has ended; only an owner that answers has one."""
     out.host = -1
     if out.outcome == POISONED or out.outcome == TIMED_OUT:
         out.owner = -1
@@ -102,15 +159,6 @@ def combine(out: Any, p: Any, first: bool) -> None:
 
 
 @compiled
-def route_many(
-    B: Any, sources: Any, keys: Any, homes: Any, t_ns: int, first_ident: int, out: Any
-) -> None:
-    """Look many keys up, one after another, all at `t_ns`; `out`: a LOOKUP record each."""
-    for i in range(len(sources)):
-        route(B, sources[i], keys[i], homes[i], t_ns, first_ident + i, 0, out[i])
-
-
-@compiled
 def set_up(B: Any, node: int, up: int, t_ns: int) -> None:
     """Set a node up (1) or down (0) at `t_ns`; the same state again changes nothing."""
     row = B.node[node]
@@ -130,7 +178,7 @@ def agent_key(B: Any, agent: int) -> Any:
     """Return the key of an agent: its id where agents are nodes, else a keyed hash."""
     c = B.constants[0]
     if c.agents != 0:
-        return B.node[B.node_of[agent]].ident
+        return B.ids[B.node_of[agent]]
     shift = np.uint64(64 - c.id_bits)
     return (mix64(B.draw[AGENT_KEY], agent, 0) >> shift) << shift
 

@@ -9,18 +9,18 @@ from typing import Any
 
 import numpy as np
 
-from sim.world.kernels.shared import compiled, passed
+from sim.world.kernels.shared import apart, passed
 from sim.world.routing.kernels.contacts import bound
 from sim.world.routing.kernels.tables import insert, span
 
 
-@compiled
+@apart
 def colluders(B: Any, key: Any, want: int) -> int:
     """Write the `want` live malicious nodes that are closest to `key` into `liars`, sorted."""
     bits = 64
     while True:
         # Those that share `bits` bits with the key; in the world's ring a position is a node.
-        first, end = span(B.rings[0], B.ids, B.cells, key, bits)
+        first, end = span(B, B.rings[0], key, bits)
         low = bound(B.bad, 0, len(B.bad), first)
         high = bound(B.bad, low, len(B.bad), end)
         if high - low >= want or bits == 0:

@@ -13,11 +13,17 @@ from typing import Any
 
 import numpy as np
 
-from sim.world.kernels.shared import compiled, inlined, leading_zeros, mix64, modulo64, prefetch
+from sim.world.kernels.shared import (
+    apart,
+    choose,
+    compiled,
+    inlined,
+    leading_zeros,
+    mix64,
+)
 from sim.world.routing.kernels.contacts import (
     alive,
     bound,
-    draw_alive,
     draw_positions,
     moment_of,
     node_at,
@@ -28,33 +34,36 @@ from sim.world.routing.nodes import (
     BUCKETS,
     CONTACT_DRAW,
     CONTACTS,
-    REFRESH_DRAW,
     SHORT,
     STALE,
 )
 
 _ZERO, _ONE, _ALL = np.uint64(0), np.uint64(1), np.uint64(0xFFFFFFFFFFFFFFFF)
+_FEW = 8
+"""Of fewer contacts than this, the closest is found by reading all their ids."""
 
 PERIOD_SHIFT, LEVEL_SHIFT, KIND_SHIFT = 18, 10, 8
 """A bucket's draws are keyed by period << 18 | level << 10 | kind << 8 | digit."""
 
 
-@compiled
-def span(ring: Any, ids: Any, cells: Any, value: Any, bits: int) -> Any:
+@inlined
+def span(B: Any, ring: Any, value: Any, bits: int) -> Any:
     """Return the positions first, end of a ring's ids that share `bits` bits with `value`."""
-    if bits <= 0:
-        return ring.first, ring.last
-    prefix = value >> np.uint64(64 - bits)
+    cell = np.int64(value >> np.uint64(64 - ring.bits))
     if bits <= ring.bits:
-        up = np.uint64(ring.bits - bits)
-        cell = ring.cells + np.int64(prefix << up)
-        return np.int64(cells[cell]), np.int64(cells[cell + (1 << np.int64(up))])
-    cell = ring.cells + np.int64(value >> np.uint64(64 - ring.bits))
-    low, high = np.int64(cells[cell]), np.int64(cells[cell + 1])
-    start = prefix << np.uint64(64 - bits)
-    low = bound(ids, low, high, start)
-    last = start | ((_ONE << np.uint64(64 - bits)) - _ONE)
-    while high > low and ids[high - 1] > last:
+        width = 1 << (ring.bits - bits)
+        cell = ring.cells + (cell & -width)
+        return np.int64(B.cells[cell]), np.int64(B.cells[cell + width])
+    cell += ring.cells
+    return span_in_cell(B, np.int64(B.cells[cell]), np.int64(B.cells[cell + 1]), value, bits)
+
+
+@apart
+def span_in_cell(B: Any, low: int, high: int, value: Any, bits: int) -> Any:
+    """Return the part of the positions low .. high whose ids share `bits` bits with `value`."""
+    rest = (_ONE << np.uint64(64 - bits)) - _ONE
+    low = bound(B.ids, low, high, value & ~rest)
+    while high > low and B.ids[high - 1] > value | rest:
         high -= 1
     return low, high
 
@@ -105,9 +114,8 @@ def table_of(B: Any, x: int, t_ns: int) -> Any:
     A node that has come since its last refresh has filled its table on coming.
     """
     node, refresh_ns = B.node[x], B.constants[0].refresh_ns
-    phase = modulo64(mix64(B.draw[REFRESH_DRAW], node.ident, 0), refresh_ns)
-    period = (t_ns + phase) // refresh_ns
-    filled_ns = period * refresh_ns - phase
+    period = (t_ns + node.phase_ns) // refresh_ns
+    filled_ns = period * refresh_ns - node.phase_ns
     if node.up == 1 and node.since_ns > filled_ns:
         filled_ns = node.since_ns
     return period, filled_ns, moment_of(filled_ns)
@@ -130,11 +138,7 @@ def contacts(B: Any, x: int, kind: int, bucket: int, first: int, end: int, table
         code = (table[0] << PERIOD_SHIFT) | bucket | (kind << KIND_SHIFT)
         begun = mix64(B.draw[CONTACT_DRAW], B.node[x].ident, code)
         near = c.proximity != 0 and kind == 0 and c.regions > 1
-        draws = 2 * c.k if near else c.k
-        if c.changed == 0:
-            count = draw_positions(B, begun, first, size, draws)
-        else:
-            count = draw_alive(B, begun, first, size, draws, table)
+        count = draw_positions(B, begun, first, size, 2 * c.k if near else c.k, table)
         if near:
             count = prefer_own_region(B, x, count)
     if c.planted_ppm > 0:
@@ -144,8 +148,10 @@ def contacts(B: Any, x: int, kind: int, bucket: int, first: int, end: int, table
     B.tally[CONTACTS] += count
     B.tally[SHORT] += np.int64(count < min(c.k, size))
     if c.changed != 0:
+        stale: Any = count
         for i in range(count):
-            B.tally[STALE] += 1 - (np.int64(B.states[B.found[i]] & 1))
+            stale -= np.int64(B.states[B.found[i]] & 1)
+        B.tally[STALE] += stale
     return count
 
 
@@ -161,12 +167,13 @@ def bucket_contacts(B: Any, x: int, level: int, digit: int, outer: int, table: A
     bits = min(64, (level + 1) * c.b)
     kind = c.inner
     while kind >= outer:
-        number = ring_number(node, kind, c.regions)
-        first, end = span(B.rings[number], B.ids, B.cells, value, bits)
-        if end > first:
-            count = contacts(B, x, kind, (level << LEVEL_SHIFT) | digit, first, end, table)
-            if count > 0:
-                return count, number
+        if not alone(node, level * c.b, kind):
+            number = ring_number(node, kind, c.regions)
+            first, end = span(B, B.rings[number], value, bits)
+            if end > first:
+                count = contacts(B, x, kind, (level << LEVEL_SHIFT) | digit, first, end, table)
+                if count > 0:
+                    return count, number
         kind -= 1
     return 0, 0
 
@@ -175,77 +182,71 @@ def bucket_contacts(B: Any, x: int, level: int, digit: int, outer: int, table: A
 def nearest(B: Any, ring: Any, count: int, key: Any, bits: int) -> Any:
     """Return the position in `found` whose id is closest to `key`; all share `bits` bits with it.
 
-    Their range is halved with the prefix index, which stays in the cache where ids do not, until
-    one is left or the index is too coarse to tell. The first step goes as deep as two to four of
-    `count` can be expected.
+    The ids of a large range are not in the cache, but its prefix index is. So the range is halved
+    with the index until one contact is left or the index is too coarse to tell. The first step goes
+    as deep as two to four of `count` can be expected.
     """
     deep = bits + 62 - leading_zeros(np.uint64(count))
-    left: Any = 0
-    if bits < deep <= ring.bits:
-        first, end = span(ring, B.ids, B.cells, key, deep)
-        for i in range(count):
-            position = B.found[i]
-            B.near[left] = position
-            left += np.int64((position >= first) & (position < end))
+    if count < _FEW or deep >= ring.bits:
+        return closest_of(B, B.found, count, key)
+    left = keep_within(B, B.found, count, span(B, ring, key, deep))
     if left == 0:
-        for i in range(count):
-            B.near[i] = B.found[i]
-        left = count
-    else:
-        bits = deep
-        # One of these few is who is asked: its row is on its way while it is singled out.
-        for i in range(left):
-            prefetch(B.node, node_at(B, B.near[i]))
-    while left > 1 and bits < ring.bits:
-        bits += 1
-        first, end = span(ring, B.ids, B.cells, key, bits)
-        inside = 0
-        for i in range(left):
-            if first <= B.near[i] < end:
-                B.near[inside] = B.near[i]
-                inside += 1
-        if inside > 0:
-            left = inside
-        else:
-            # None on the key's side: the other side's closest is looked for as if it were.
-            key ^= _ONE << np.uint64(64 - bits)
-    best = B.near[0]
-    if left > 1:
-        least = B.ids[best] ^ key
-        for i in range(1, left):
-            position = B.near[i]
-            distance = B.ids[position] ^ key
-            if distance < least:
-                best, least = position, distance
+        return closest_of(B, B.found, count, key)
+    while left > 1 and deep < ring.bits:
+        deep += 1
+        inside = keep_within(B, B.near, left, span(B, ring, key, deep))
+        # If none is on the key's side, the search goes on in the other half.
+        key ^= np.uint64(inside == 0) << np.uint64(64 - deep)
+        left = choose(inside == 0, left, inside)
+    return closest_of(B, B.near, left, key) if left > 1 else B.near[0]
+
+
+@inlined
+def keep_within(B: Any, positions: Any, count: int, limits: Any) -> Any:
+    """Copy those of `count` positions that lie within `limits` to `near`; return how many.
+
+    If there are none, `near` stays as it is.
+    """
+    kept: Any = 0
+    for i in range(count):
+        position = positions[i]
+        inside = (position >= limits[0]) & (position < limits[1])
+        B.near[choose(inside, kept, len(B.near) - 1)] = position
+        kept += np.int64(inside)
+    return kept
+
+
+@inlined
+def closest_of(B: Any, positions: Any, count: int, key: Any) -> Any:
+    """Return that one of the first `count` positions whose id is closest to `key`."""
+    best = positions[0]
+    least = B.ids[best] ^ key
+    for i in range(1, count):
+        distance = B.ids[positions[i]] ^ key
+        best = choose(distance < least, positions[i], best)
+        least = min(least, distance)
     return best
 
 
 @inlined
-def alone(B: Any, x: int, level: int, outer: int) -> bool:
-    """Return whether no other node of a ring shares `level` digits with x."""
-    c = B.constants[0]
-    if level * c.b >= 64:
-        return True
+def alone(node: Any, bits: int, kind: int) -> bool:
+    """Return whether no other node of a node's ring of a kind shares its first `bits` bits."""
+    return bool(bits >= (np.int64(node.unique_bits) >> (8 * kind)) & 0xFF)
+
+
+@apart
+def closer_alive(B: Any, kind: int, x: int, key: Any, limit: int) -> Any:
+    """Count the live nodes of x's ring of a kind that are closer to `key` than x, up to `limit`."""
     node = B.node[x]
-    ring = B.rings[ring_number(node, outer, c.regions)]
-    first, end = span(ring, B.ids, B.cells, node.ident, level * c.b)
-    return end - first <= 1
-
-
-@compiled
-def closer_alive(B: Any, ring: int, x: int, key: Any, limit: int) -> Any:
-    """Count the live nodes of a ring that are closer to `key` than x, up to `limit`."""
-    ident = B.node[x].ident
-    row = B.rings[ring]
+    ident, row = node.ident, B.rings[ring_number(node, kind, B.constants[0].regions)]
     changed = B.constants[0].changed != 0
     count: Any = 0
     rest = ident ^ key
     while rest != _ZERO and count < limit:
         bit = leading_zeros(rest)
-        first, end = span(row, B.ids, B.cells, ident, bit)
-        if end - first <= 1:
+        if alone(node, bit, kind):
             break
-        first, end = span(row, B.ids, B.cells, ident ^ (_ONE << np.uint64(63 - bit)), bit + 1)
+        first, end = span(B, row, ident ^ (_ONE << np.uint64(63 - bit)), bit + 1)
         if changed:
             for position in range(first, end):
                 count += np.int64(B.states[position] & 1)
@@ -262,7 +263,7 @@ def closest(B: Any, ring: int, key: Any) -> Any:
     """Return the live node of a ring that is closest to `key`; -1 without any."""
     row = B.rings[ring]
     bits = row.bits
-    first, end = span(row, B.ids, B.cells, key, bits)
+    first, end = span(B, row, key, bits)
     while True:
         best: Any = -1
         least = _ALL
@@ -274,10 +275,10 @@ def closest(B: Any, ring: int, key: Any) -> Any:
         if best >= 0 or bits == 0:
             return best
         bits -= 1
-        first, end = span(row, B.ids, B.cells, key, bits)
+        first, end = span(B, row, key, bits)
 
 
-@compiled
+@apart
 def known(B: Any, y: int, key: Any, outer: int, t_ns: int, want: int) -> int:
     """Write the contacts of y that are closest to `key` into `known`, sorted; return how many.
 
@@ -289,7 +290,7 @@ def known(B: Any, y: int, key: Any, outer: int, t_ns: int, want: int) -> int:
     table = table_of(B, y, t_ns)
     level = leading_zeros(ident ^ key) // c.b if ident != key else 0
     count = 0
-    while not alone(B, y, level, outer):
+    while not alone(B.node[y], level * c.b, outer):
         mine, wanted = digit_of(ident, level, c.b), digit_of(key, level, c.b)
         for step in range(mine ^ wanted):
             count = add_known(B, y, key, level, wanted ^ step, outer, table, count)

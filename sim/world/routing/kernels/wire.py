@@ -24,7 +24,7 @@ def malice_of(B: Any, node: int) -> Any:
     """Return what a node does with the question of the running lookup."""
     malice = np.int64(B.node[node].malice)
     if malice >= AIMED:
-        return malice - AIMED if B.constants[0].aimed != 0 else HONEST
+        return malice - AIMED if B.running[0].aimed != 0 else HONEST
     return malice
 
 
@@ -69,14 +69,12 @@ def first_number(attempt: int, path: int) -> int:
 
 
 @inlined
-def count_question(B: Any, a: int, b: int) -> None:
-    """Count a question from a to b on the running path."""
-    p = B.path[0]
+def count_question(B: Any, p: Any, a: int, b: int) -> None:
+    """Count a question from a to b on the path p."""
     p.rpcs += 1
     p.messages += 1
     p.bytes += B.constants[0].rpc_bytes
-    if B.node[a].region != B.node[b].region:
-        p.crossings += 1
+    p.crossings += np.int64(B.node[a].region != B.node[b].region)
 
 
 @inlined
@@ -85,20 +83,19 @@ def count_answer(B: Any, a: int, b: int, contacts: int) -> None:
     p, c = B.path[0], B.constants[0]
     p.messages += 1
     p.bytes += c.rpc_bytes + contacts * c.contact_bytes
-    if B.node[a].region != B.node[b].region:
-        p.crossings += 1
+    p.crossings += np.int64(B.node[a].region != B.node[b].region)
 
 
 @inlined
 def mark(B: Any, node: int, path: int) -> None:
     """Note that a node belongs to a path of the running lookup."""
-    B.stamp[node] = B.constants[0].lookups * PATHS_A_LOOKUP + path
+    B.stamp[node] = B.running[0].lookups * PATHS_A_LOOKUP + path
 
 
 @inlined
 def marked(B: Any, node: int) -> bool:
     """Return whether a node belongs to any path of the running lookup."""
-    return B.stamp[node] >= B.constants[0].lookups * PATHS_A_LOOKUP
+    return B.stamp[node] >= B.running[0].lookups * PATHS_A_LOOKUP
 
 
 @inlined
@@ -110,12 +107,12 @@ def unmark(B: Any, node: int) -> None:
 @inlined
 def others(B: Any, node: int, path: int) -> bool:
     """Return whether a node belongs to another path of the running lookup."""
-    start = B.constants[0].lookups * PATHS_A_LOOKUP
+    start = B.running[0].lookups * PATHS_A_LOOKUP
     return B.stamp[node] >= start and B.stamp[node] != start + path
 
 
 @inlined
-def late(B: Any) -> bool:
-    """Return whether the running path has missed its deadline."""
+def late(B: Any, p: Any) -> bool:
+    """Return whether the path p has missed its deadline."""
     deadline_ns = B.constants[0].deadline_ns
-    return deadline_ns > 0 and B.path[0].delay_ns > deadline_ns
+    return deadline_ns > 0 and p.delay_ns > deadline_ns

@@ -34,6 +34,7 @@ DataFolder = Annotated[Path, typer.Option(metavar="DIR", help="Folder for data a
 _WIDE = 100
 """Columns of a terminal from which on tables have a last column with explanations."""
 _MINUTE_NS = 60 * 10**9
+_AGENTS_SCENARIO, _DHT_SCENARIO = "million_agents", "million_agents_dht"
 
 
 def _write(
@@ -157,7 +158,7 @@ def targets(
     scenario: Annotated[
         str,
         typer.Option("--scenario", metavar="SCENARIO", help="Scenario with a million agents."),
-    ] = "million_agents",
+    ] = _AGENTS_SCENARIO,
     topology: Annotated[
         str, typer.Option(metavar="SCENARIO", help="Scenario whose regions are lost.")
     ] = "clouds/dr_five_regions_warm",
@@ -169,20 +170,40 @@ def targets(
         bool, typer.Option("--skip-agents", help="Leave the agents' rows open: they take longest.")
     ] = False,
     out: Out = Path("results"),
+    dht_scenario: Annotated[
+        str | None,
+        typer.Option(
+            metavar="SCENARIO",
+            help="Scenario whose agents are found through a DHT. Unless --run or another "
+            f"--scenario is given, the default is {_DHT_SCENARIO}.",
+        ),
+    ] = None,
+    dht_run: Annotated[
+        Path | None,
+        typer.Option(metavar="RUN", help="Read the DHT's rows from this run instead."),
+    ] = None,
 ) -> int:
     """Measure the performance targets of the source document, row by row.
 
-    Each row says whether it was measured on this machine or simulated. Exits with 1 if a row is
-    missed, with 3 if one was left open.
+    Each row says whether it was measured on this machine or simulated, and what share of the
+    lookups, signatures or records it covers. Exits with 1 if a row is missed, with 3 if one was
+    left open.
     """
     from sim.engine.run import run as simulate
     from sim.record.runs import open_run
     from sim.study import targets as study
 
-    if run is not None and skip_agents:
-        raise UsageError("--run and --skip-agents: give only one of them")
-    # Both scenarios are read before the first measurement: an error must not cost its time.
-    agents = None if skip_agents or run is not None else load(scenario)
+    for option, value in (("--run", run), ("--dht-run", dht_run), ("--dht-scenario", dht_scenario)):
+        if value is not None and skip_agents:
+            raise UsageError(f"{option} and --skip-agents: give only one of them")
+    if dht_run is not None and dht_scenario is not None:
+        raise UsageError("--dht-run and --dht-scenario: give only one of them")
+    simulates = not skip_agents and run is None
+    if simulates and scenario == _AGENTS_SCENARIO and dht_run is None:
+        dht_scenario = dht_scenario or _DHT_SCENARIO
+    # All inputs are read before the first measurement: an error must not cost its time.
+    planned = [load(scenario) if simulates else None, load(dht_scenario) if dht_scenario else None]
+    runs = [None if path is None else open_run(path.resolve()) for path in (run, dht_run)]
     recovering = load(topology)
     screen = console()
     rows: list[TargetRow] = []
@@ -195,32 +216,35 @@ def targets(
 
     for measure in study.MEASURED:
         add(measure())
-    opened = None if run is None else open_run(run.resolve())
-    if agents is not None:
-        with run_progress(screen) as status:
-            path = simulate(agents, out, progress=status, phase=status.phase).path
-        opened = open_run(path)
-    add(study.agent_rows(opened))
+    for place, each in enumerate(planned):
+        if each is not None:
+            with run_progress(screen) as status:
+                path = simulate(each, out, progress=status, phase=status.phase).path
+            runs[place] = open_run(path)
+    add(study.agent_rows(*runs))
     add(study.recovery_rows(recovering))
     print_targets(screen, rows)
-    for file in study.write(rows, out / "targets", opened):
+    for file in study.write(rows, out / "targets", *runs):
         screen.out(f"wrote {file}")
     return study.exit_code(rows)
 
 
 def print_targets(screen: Console, rows: Iterable[TargetRow]) -> None:
-    """Print the table of performance targets."""
-    wide = screen.width >= _WIDE
-    printed = table("target", "part", *figures("limit", "found"), "", "how")
+    """Print the table of performance targets; a wide terminal also gets the notes."""
+    wide = screen.width >= _WIDE + 20
+    printed = table("target", *figures("limit", "found"), "", *figures("covers"), "", "how")
     if wide:
-        printed.add_column("what", style="dim")
+        printed.add_column("what", style="dim", overflow="fold")
     last = ""
     for row in rows:
+        if row.target != last:
+            printed.add_row(Text(row.target, style="bold"))
         printed.add_row(
-            "" if row.target == last else row.target,
-            row.part,
+            f" {row.part}",
             _figure(row, row.limit),
             _figure(row, row.value),
+            row.statistic,
+            "" if row.share_ppm is None else f"{row.share_ppm // 1_000 / 10:g} %",
             Text(row.verdict, style=COLOURS.get(row.verdict, "")),
             row.kind,
             *([row.note] if wide else []),
@@ -233,7 +257,7 @@ def _figure(row: TargetRow, value: int | None) -> str:
     if value is None:
         return "-"
     if row.unit == "agents":
-        return f"{value:,}"
+        return f"{value:,}" if value % 10**6 or not value else f"{value // 10**6} M"
     minutes, rest = divmod(value, _MINUTE_NS)
     return f"{minutes} min" if minutes and not rest else amount(value, "ns", 3)
 

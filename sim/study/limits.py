@@ -8,11 +8,11 @@ Times are wall-clock time of this process unless they say CPU.
 from __future__ import annotations
 
 import time
-from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Literal, TypeAlias
 
 import numpy as np
+import polars as pl
 
 from sim.protocol.fork_detector import BlockTree
 from sim.protocol.gate import VerifiedBlock, VerifiedQC
@@ -20,15 +20,21 @@ from sim.protocol.multi_signature import Accepted, VoteCollector, check_certific
 from sim.protocol.types import QC, TC, Block, EpochParameters, Timeout, Vote, WeightTable
 from sim.protocol.weighted_voting import PPM, WeightParameters, weight_table
 from sim.world.chance import Chance
-from sim.world.compliance.audit_logger import AuditLogger, Outcome
+from sim.world.compliance.audit_logger import AuditLogger, Criteria, Outcome
 from sim.world.crypto.signer import RealSigner
 from sim.world.crypto.suites import suite
+from sim.world.registry.agent_registry import AgentRegistry, RegistryParameters
+from sim.world.registry.record_store import NEVER_NS
 
+AGENTS = 1_000_000
 VALIDATORS = 150
 SIGNERS = 100
 BLOCKS = 1_000
 RECORDS = 1_000_000
 QUERIES = 200
+PAGE = 1_000
+"""Records that a query of the audit log returns at most."""
+REGISTRY_QUERIES = 2_000
 ROUNDS = 7
 """Certificates of a measurement; the median counts."""
 
@@ -37,6 +43,8 @@ Way: TypeAlias = Literal["at once", "as they come"]
 _QUORUM = 101
 """Equal weights that reach 67 % of 150."""
 _ACTORS, _ACTIONS = 500, 20
+_REGIONS = 14
+"""As many as the scenario `million_agents` has."""
 _RECORD_NS = 1_000_000
 """Simulated time between two records: a thousand acts a second."""
 
@@ -183,10 +191,14 @@ def branches(width: int) -> list[Block]:
 
 @dataclass(frozen=True, slots=True)
 class Queried:
-    """Questions to an audit log of a million records. `answers`: records found, by question."""
+    """Timed queries of a store of `records` records.
+
+    `answers`: how many records each query returned. `matches`: how many records met its criteria.
+    """
 
     records: int
     answers: list[int]
+    matches: list[int]
     times_ns: list[int]
 
 
@@ -203,22 +215,59 @@ def query_audit(records: int = RECORDS, queries: int = QUERIES) -> Queried:
         outcome = Outcome.DENIED if refused[place] else Outcome.DONE
         log.append(place * _RECORD_NS, actors[who[place]], actions[what[place]], "", outcome)
     hour_ns = 3_600 * 10**9
-    asked: list[Callable[[int], object]] = [
-        lambda n: log.query(actor=actors[n % _ACTORS]),
-        lambda n: log.query(action=actions[n % _ACTIONS], newest_first=True),
-        lambda n: log.query(outcome=Outcome.DENIED, since_ns=n * _RECORD_NS),
-        lambda n: log.query(since_ns=n * _RECORD_NS, until_ns=n * _RECORD_NS + hour_ns),
-        lambda n: log.query(actor=actors[n % _ACTORS], action=actions[n % _ACTIONS]),
-    ]
-    places = rng.integers(0, records, queries).tolist()
-    answers, times = [], []
-    for number, place in enumerate(places):
+    answers, matches, times = [], [], []
+    for number, n in enumerate(rng.integers(0, records, queries).tolist()):
+        actor, action, since_ns = actors[n % _ACTORS], actions[n % _ACTIONS], n * _RECORD_NS
+        kinds: list[Criteria] = [
+            {"actor": actor},
+            {"action": action},
+            {"outcome": Outcome.DENIED, "since_ns": since_ns},
+            {"since_ns": since_ns, "until_ns": since_ns + hour_ns},
+            {"actor": actor, "action": action},
+        ]
+        kind = number % len(kinds)
         start = time.perf_counter_ns()
-        found = asked[number % len(asked)](place)
+        found = log.query(limit=PAGE, newest_first=kind == 1, **kinds[kind])
         times.append(time.perf_counter_ns() - start)
-        assert isinstance(found, list)
         answers.append(len(found))
-    return Queried(len(log), answers, times)
+        matches.append(log.count(**kinds[kind]))
+    return Queried(len(log), answers, matches, times)
+
+
+def query_registry(
+    agents: int = AGENTS, queries: int = REGISTRY_QUERIES
+) -> tuple[Queried, Queried]:
+    """Fill an `AgentRegistry` with a shard on each validator; query it by id and by capability.
+
+    The times are those of the store alone, without any network or queue.
+    """
+    rng = Chance(1, 0).stream("limits/registry")
+    parameters = RegistryParameters(
+        placement=tuple((node,) for node in range(VALIDATORS)),
+        node_region=tuple(node % _REGIONS for node in range(VALIDATORS)),
+        regions=_REGIONS,
+    )
+    home = rng.integers(0, VALIDATORS, agents)
+    capability = rng.integers(0, parameters.capabilities, agents)
+    columns = {"home": home, "region": home % _REGIONS, "capability": capability}
+    frame = pl.DataFrame({"ident": np.arange(agents), **columns})
+    registry = AgentRegistry.from_frame(
+        frame.with_columns(lease_until_ns=NEVER_NS, version=1), parameters
+    )
+    by_id, by_capability = (Queried(len(registry), [], [], []) for _ in range(2))
+    for agent in rng.integers(0, agents, queries).tolist():
+        wanted = int(capability[agent])
+        start = time.perf_counter_ns()
+        answer = registry.read(agent, gateway=agent % VALIDATORS, now_ns=0)
+        between = time.perf_counter_ns()
+        found = registry.find(wanted, alive_at_ns=0, turn=agent)
+        by_capability.times_ns.append(time.perf_counter_ns() - between)
+        by_capability.answers.append(len(found))
+        by_capability.matches.append(registry.count(wanted))
+        by_id.times_ns.append(between - start)
+        by_id.answers.append(int(answer.record is not None and answer.record.ident == agent))
+        by_id.matches.append(1)
+    return by_id, by_capability
 
 
 def median_ns(times_ns: list[int]) -> int:

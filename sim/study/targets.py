@@ -3,7 +3,7 @@
 Owns: the rows and their limits, what counts as reached, the dataset. Must not know: terminals.
 
 A row is `measured` (wall-clock time on this machine) or `simulated` (from runs or drawn losses, the
-same on any machine).
+same on any machine). A row that describes only a part of what its target names states that share.
 """
 
 from __future__ import annotations
@@ -11,8 +11,7 @@ from __future__ import annotations
 import os
 import sys
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import asdict, dataclass
-from functools import partial
+from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import Literal, TypeAlias
 
@@ -24,8 +23,9 @@ from sim.record.store import write_frame, write_json
 from sim.scenario.load import load_scenario
 from sim.scenario.model import Scenario
 from sim.study import limits, recovery
-from sim.study.overview import results_of
+from sim.study.lookup_times import lookup_times
 from sim.study.recovery import RPO_NS, RTO_NS
+from sim.world.agents.directory_settings import OneHop
 from sim.world.crypto.suites import available_suites
 
 Kind: TypeAlias = Literal["measured", "simulated"]
@@ -41,7 +41,10 @@ QUERY_NS = 100 * MS
 AGENT_QUERY_NS = 10 * MS
 LOSSES = 2_000
 """Losses drawn for the rows of recovery: 95 % of them are known within 1 %."""
-AGENTS, VALIDATORS = 1_000_000, 150
+AGENTS, VALIDATORS = limits.AGENTS, limits.VALIDATORS
+PPM = 1_000_000
+ANSWERED_PPM = 990_000
+"""Share of all lookups that must be answered at all for their 99th percentile to meet a limit."""
 WIDTHS = (2, 10, 500)
 """Branches among which 1,000 blocks are shared out: one fork, some, and hardly anything else."""
 
@@ -50,7 +53,10 @@ WIDTHS = (2, 10, 500)
 class TargetRow:
     """One target. `limit` and `value` are in `unit`; `value` is None where there is none.
 
-    `part`: which of several ways to do what the target names. `note`: what the figure is.
+    `part`: which of several ways to do what the target names. `note`: what the value is.
+    `statistic`: what `value` is of several measurements, such as p50 or p99.
+    `share_ppm`: how much of the target's lookups, signatures or records the value covers, in
+    millionths; None where the row leaves nothing out by design.
     """
 
     target: str
@@ -61,11 +67,23 @@ class TargetRow:
     kind: Kind
     verdict: Verdict
     note: str
+    statistic: str = ""
+    share_ppm: int | None = None
 
 
-def _time(target: str, part: str, limit_ns: int, found_ns: int, note: str) -> TargetRow:
+def _time(
+    target: str,
+    part: str,
+    limit_ns: int,
+    found_ns: int,
+    note: str,
+    statistic: str = "",
+    share_ppm: int | None = None,
+) -> TargetRow:
     verdict: Verdict = "met" if found_ns < limit_ns else "missed"
-    return TargetRow(target, part, limit_ns, "ns", found_ns, "measured", verdict, note)
+    return TargetRow(
+        target, part, limit_ns, "ns", found_ns, "measured", verdict, note, statistic, share_ppm
+    )
 
 
 def weight_rows() -> Iterator[TargetRow]:
@@ -77,7 +95,8 @@ def weight_rows() -> Iterator[TargetRow]:
             combine,
             WEIGHTS_NS,
             limits.median_ns(found.times_ns),
-            f"{limits.VALIDATORS} validators, median of {len(found.times_ns)}",
+            f"{limits.VALIDATORS} validators, {len(found.times_ns)} times",
+            "p50",
         )
 
 
@@ -90,13 +109,16 @@ def signature_rows() -> Iterator[TargetRow]:
             ways.insert(1, ("at once", threads))
         for way, count in ways:
             found = limits.aggregate(name, way, count)
-            lead = "last of 100 to certificate" if way == "as they come" else "verify all 100"
+            timed = 1 if way == "as they come" else limits.SIGNERS
+            lead = "only the last signature" if timed == 1 else "all 100 signatures"
             yield _time(
                 "multi-signature, 100",
                 f"{name}, {way}" + (f", {count} threads" if count > 1 else ""),
                 AGGREGATION_NS,
                 limits.median_ns(found.times_ns),
-                f"{lead}; median of {limits.ROUNDS}",
+                f"{lead}, {limits.ROUNDS} times",
+                "p50",
+                PPM * timed // limits.SIGNERS,
             )
 
 
@@ -110,15 +132,30 @@ def fork_rows() -> Iterator[TargetRow]:
 
 
 def query_rows() -> Iterator[TargetRow]:
-    """Measure questions to an audit log of a million records."""
+    """Measure queries of an audit log of a million records; each returns its first page only."""
     found = limits.query_audit()
     yield _time(
         "compliance query",
-        f"{found.records:,} records",
+        f"first {limits.PAGE:,} matches",
         QUERY_NS,
         limits.p99_ns(found.times_ns),
-        f"99 % of {len(found.times_ns)} questions",
+        f"{len(found.times_ns)} queries of {found.records:,} records",
+        "p99",
+        PPM * sum(found.answers) // sum(found.matches),
     )
+
+
+def registry_rows() -> Iterator[TargetRow]:
+    """Measure the registry's own time for a query, with a million records and no network."""
+    for key, found in zip(("id", "capability"), limits.query_registry(), strict=True):
+        yield _time(
+            "agent query",
+            f"registry, by {key}",
+            AGENT_QUERY_NS,
+            limits.p99_ns(found.times_ns),
+            f"{len(found.times_ns):,} queries of {found.records:,} records",
+            "p99",
+        )
 
 
 MEASURED: tuple[Callable[[], Iterator[TargetRow]], ...] = (
@@ -126,47 +163,83 @@ MEASURED: tuple[Callable[[], Iterator[TargetRow]], ...] = (
     signature_rows,
     fork_rows,
     query_rows,
+    registry_rows,
 )
 
 
-def agent_rows(run: Run | None) -> Iterator[TargetRow]:
-    """Read a million agents on 150 validators off a run; open without one.
+def agent_rows(*runs: Run | None) -> Iterator[TargetRow]:
+    """Read the time of lookups and the capacity for agents off runs, with and without a DHT.
+
+    Each kind of routing takes the first run that has it; its rows are open where no run has.
+    """
+    chosen: dict[str, tuple[Run, Scenario]] = {}
+    for run in filter(None, runs):
+        scenario = load_scenario(run.path / "scenario.yaml")
+        agents = scenario.agents
+        one_hop = agents is None or isinstance(agents.directory.routing, OneHop)
+        chosen.setdefault("one hop" if one_hop else "DHT", (run, scenario))
+    for routing in _HOW_TO_RUN:
+        for own_region in (True, False):
+            yield _lookup_row(routing, own_region, chosen.get(routing))
+    for routing in _HOW_TO_RUN:
+        yield _capacity_row(routing, chosen.get(routing))
+
+
+_HOW_TO_RUN = {"one hop": "--scenario or --run", "DHT": "--dht-scenario or --dht-run"}
+
+
+def _open_row(
+    target: str, part: str, limit: int, unit: Literal["ns", "agents"], routing: str
+) -> TargetRow:
+    note = f"not run: give {_HOW_TO_RUN[routing]}"
+    return TargetRow(target, part, limit, unit, None, "simulated", "open", note)
+
+
+def _lookup_row(routing: str, own_region: bool, source: tuple[Run, Scenario] | None) -> TargetRow:
+    """Judge the lookups of a run. One with too few agents can miss the target, but not meet it."""
+    part = f"{routing}, {'own region' if own_region else 'all regions'}"
+    row = _open_row("agent query", part, AGENT_QUERY_NS, "ns", routing)
+    if source is None:
+        return row
+    run, scenario = source
+    agents = 0 if scenario.agents is None else scenario.agents.count
+    found = lookup_times(run, own_region=own_region) if run.state == "complete" else None
+    if found is None:
+        problem = "no such lookup was answered" if run.state == "complete" else run.state
+        return replace(row, note=f"{problem}: {_name(run)}")
+    verdict: Verdict = "met" if agents >= AGENTS else "open"
+    if found.p99_ns >= AGENT_QUERY_NS or (not own_region and found.share_ppm < ANSWERED_PPM):
+        verdict = "missed"
+    note = f"{'' if agents >= AGENTS else 'only '}{agents:,} agents: {_name(run)}"
+    row = replace(row, value=found.p99_ns, statistic="p99", share_ppm=found.share_ppm)
+    return replace(row, verdict=verdict, note=note)
+
+
+def _capacity_row(routing: str, source: tuple[Run, Scenario] | None) -> TargetRow:
+    """Judge a million agents on 150 validators.
 
     Only a run that is complete, with at least so many agents on at most so many validators and an
     expectation met on every line, reaches the target.
     """
-    place, region = f"on {VALIDATORS} validators", "p99, own region"
-    capacity = partial(TargetRow, "agent capacity", place, AGENTS, "agents", kind="simulated")
-    query = partial(TargetRow, "agent query", region, AGENT_QUERY_NS, "ns", kind="simulated")
-    if run is None:
-        note = "not run: leave --skip-agents out, or give --run"
-        yield capacity(value=None, verdict="open", note=note)
-        yield query(value=None, verdict="open", note=note)
-        return
-    scenario = load_scenario(run.path / "scenario.yaml")
+    part = f"{VALIDATORS} validators, {routing}"
+    row = _open_row("agent capacity", part, AGENTS, "agents", routing)
+    if source is None:
+        return row
+    run, scenario = source
     agents = 0 if scenario.agents is None else scenario.agents.count
     validators = scenario.validators.count
-    name = f"{run.path.parent.name}/{run.path.name}"
     fits = agents >= AGENTS and validators <= VALIDATORS
-    note = f"{run.verdict}, {validators} validators: {name}"
+    note = f"{run.verdict}, {validators} validators: {_name(run)}"
     verdict: Verdict = "met" if run.verdict == "met" and fits else "missed"
     if fits and run.verdict in ("not tested", "inconclusive"):
         verdict = "open"
     if run.state != "complete":
-        verdict, note = "open", f"{run.state}: {name}"
-    yield capacity(value=agents, verdict=verdict, note=note)
-    found = _metric(run, "directory_region_latency_p99_ns")
-    reached: Verdict = "open"
-    if found is not None and verdict != "open":
-        reached = "met" if found <= AGENT_QUERY_NS else "missed"
-    yield query(value=found, verdict=reached, note=f"{agents:,} agents, {name}")
+        verdict, note = "open", f"{run.state}: {_name(run)}"
+    return replace(row, value=agents, verdict=verdict, note=note)
 
 
-def _metric(run: Run, name: str) -> int | None:
-    """Return the worst value of a metric over a run's replicates."""
-    results = results_of(run).by_place.values()
-    values = [value for r in results if (value := r.result.metrics.get(name)) is not None]
-    return max(values, default=None)
+def _name(run: Run) -> str:
+    return f"{run.path.parent.name}/{run.path.name}"
 
 
 def recovery_rows(topology: Scenario) -> Iterator[TargetRow]:
@@ -178,9 +251,9 @@ def recovery_rows(topology: Scenario) -> Iterator[TargetRow]:
     rto_ns = recovery.quantile(drawn["rto_ns"].to_list(), 0.95)
     for part, limit, value in (("RTO", RTO_NS, rto_ns), ("RPO", RPO_NS, recovery.rpo_ns(drawn))):
         verdict: Verdict = "met" if value is not None and value <= limit else "missed"
-        note = f"95 % of {len(drawn):,} losses of a region, {topology.name}"
+        note = f"{len(drawn):,} losses of a region, {topology.name}"
         yield TargetRow(
-            "multi-region recovery", part, limit, "ns", value, "simulated", verdict, note
+            "multi-region recovery", part, limit, "ns", value, "simulated", verdict, note, "p95"
         )
 
 
@@ -197,15 +270,21 @@ def _load_average() -> list[float] | None:
     return list(os.getloadavg())
 
 
-def write(rows: Sequence[TargetRow], folder: Path, run: Run | None) -> list[Path]:
+def write(
+    rows: Sequence[TargetRow], folder: Path, run: Run | None, dht_run: Run | None = None
+) -> list[Path]:
     """Write the rows and the machine that they were found on; return the files."""
     folder.mkdir(parents=True, exist_ok=True)
-    frame = pl.DataFrame([asdict(row) for row in rows], schema_overrides={"value": pl.Int64})
+    optional = {"value": pl.Int64, "share_ppm": pl.Int64}
+    frame = pl.DataFrame([asdict(row) for row in rows], schema_overrides=optional)
     facts: Mapping[str, object] = {
         "platform": platform_facts(),
         "versions": versions(),
         "load_average": _load_average(),  # wall-clock rows are slower among neighbours
-        "run": None if run is None else {"name": run.path.name, "digest": run.digest},
+        **{
+            key: None if each is None else {"name": each.path.name, "digest": each.digest}
+            for key, each in (("run", run), ("dht_run", dht_run))
+        },
     }
     write_frame(folder / "targets.parquet", frame)
     write_json(folder / "targets.json", facts)

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, Any, Literal, NamedTuple, TypeAlias
 
 from sim.attacks.triggers import When
 from sim.protocol.effects import Broadcast, Effect, Send
@@ -29,6 +29,7 @@ if TYPE_CHECKING:
     from sim.protocol.validator import Validator
 
 EVERYTHING = ("everything",)
+Withheld: TypeAlias = Literal["everything", "votes"] | None
 
 
 class Delayed(NamedTuple):
@@ -173,6 +174,13 @@ class ValidatorAttack:
         The table `faults` and the timelines leave such times out.
         """
         return False
+
+    def withholds_for_good(self, me: int) -> Withheld:
+        """Return what a member keeps from all others from now on, for as long as the attack acts.
+
+        Only weight that is declared here can make a chain count as halted instead of stalled.
+        """
+        return None
 
     def findings(self) -> Iterator[Finding]:
         """Yield what is wrong with its settings: the path inside the attack, and a message."""

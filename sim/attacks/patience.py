@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Annotated, Any, Literal, NamedTuple
 
-from sim.attacks.base import EVERYTHING, Corrupted, Edited, ValidatorAttack
+from sim.attacks.base import EVERYTHING, Corrupted, Edited, ValidatorAttack, Withheld
 from sim.attacks.leading import Equivocate
 from sim.attacks.silence import Silent, without_messages
 from sim.attacks.triggers import next_height, reputation_ppm
@@ -50,6 +50,9 @@ class Sleeper(ValidatorAttack):
 
     def is_dormant(self, me: int) -> bool:
         return not self.awake
+
+    def withholds_for_good(self, me: int) -> Withheld:
+        return self._then.withholds_for_good(me) if self.awake else None
 
     def findings(self) -> Iterator[Finding]:
         if self.until_reputation_ppm is None and self.until_height is None:
@@ -112,6 +115,10 @@ class LevelThenSilence(ValidatorAttack):
         provokes = me in self.coalition.members[: self.provokers]
         return self.silent if provokes else not self.silent
 
+    def withholds_for_good(self, me: int) -> Withheld:
+        is_provoker = me in self.coalition.members[: self.provokers]
+        return "everything" if self.silent and not is_provoker else None
+
     def edit(self, me: int, effects: list[Edited], now_ns: int) -> list[Edited]:
         if self.coalition.cores[me].chain.epoch.level >= self.level:
             self.silent = True
@@ -159,6 +166,9 @@ class AdaptiveCorruption(ValidatorAttack):
         self._front = (0, 0)
         self._moved_ns = 0
         self._pace_ns = 0
+
+    def withholds_for_good(self, me: int) -> Withheld:
+        return "everything" if me in self._corrupted and not self.mobile else None
 
     def edit(self, me: int, effects: list[Edited], now_ns: int) -> list[Edited]:
         for effect in effects:

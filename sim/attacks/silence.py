@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Annotated, Literal
 
-from sim.attacks.base import EVERYTHING, Edited, ValidatorAttack, message_of, view_of
+from sim.attacks.base import EVERYTHING, Edited, ValidatorAttack, Withheld, message_of, view_of
 from sim.protocol.effects import Broadcast, RequestBlocks, Send
 from sim.protocol.messages import Message, TimeoutMessage, VoteMessage, proposed_block
 from sim.protocol.words import YES, Again, Word
@@ -36,6 +36,9 @@ class Silent(ValidatorAttack):
 
     kind: Literal["silent"]
     decides = EVERYTHING
+
+    def withholds_for_good(self, me: int) -> Withheld:
+        return "everything"
 
     def edit(self, me: int, effects: list[Edited], now_ns: int) -> list[Edited]:
         return without_messages(effects)
@@ -76,6 +79,10 @@ class Withhold(ValidatorAttack):
 
     def prepare(self) -> None:
         self._victims = frozenset(self.coalition.select(self.victims))
+
+    def withholds_for_good(self, me: int) -> Withheld:
+        from_all = len(self._victims | {me}) == self.coalition.identities
+        return "votes" if from_all and "votes" in self.what else None
 
     def change(self, me: int, effect: Edited, now_ns: int) -> Iterator[Edited]:
         if isinstance(effect, Send) and isinstance(effect.message, Again):

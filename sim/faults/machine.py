@@ -37,6 +37,11 @@ class Disk:
     def full(self) -> bool:
         return self._filled > 0
 
+    @property
+    def never_writes(self) -> bool:
+        """Whether every write fails."""
+        return self._filled > 0 or PPM in self._failing
+
     def slow(self, write_ns: int, *, on: bool) -> None:
         """Make every write take `write_ns`, or end that; the slowest of those in force holds."""
         switch(self._slow, write_ns, on)

@@ -204,7 +204,7 @@ class RolloutProgress:
         """Waves that have been stopped for the new version."""
         self._new: list[Wave] = []
         """Waves that came up with it."""
-        self._dead: list[Wave] = []
+        self.dead: list[Wave] = []
         """Waves that did not come up with it."""
         bad = rollout.bad_version
         self._slow = bad is not None and bad.factor_micro is not None
@@ -234,7 +234,7 @@ class RolloutProgress:
             return [up]
         self.reached.update(dict.fromkeys(wave.nodes))
         if self._fails:
-            self._dead.append(wave)
+            self.dead.append(wave)
             return []
         self._new.append(wave)
         self.running.update(dict.fromkeys(wave.nodes))
@@ -252,4 +252,4 @@ class RolloutProgress:
 
     def back(self) -> list[Step]:
         """Start whoever was stopped then, or never came up, with the old version."""
-        return [Step("restart", wave.nodes, on=False) for wave in (*self._dead, *self._new)]
+        return [Step("restart", wave.nodes, on=False) for wave in (*self.dead, *self._new)]

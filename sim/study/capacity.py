@@ -35,10 +35,10 @@ from sim.engine.untested import foreseen
 from sim.monitor.verdict import NOT_TESTED
 from sim.record.folders import folder_name
 from sim.record.machine import source_digest, versions
+from sim.record.outcomes import Outcomes
 from sim.record.own_files import keep
 from sim.record.runs import Run, RunError, open_run
 from sim.record.store import write_frame, write_json, write_text
-from sim.record.unfinished import backlog
 from sim.scenario.estimate import memory_shortage
 from sim.scenario.load import load_scenario
 from sim.scenario.model import Scenario, validate
@@ -493,10 +493,14 @@ def _growths(run: Run, *, calm: bool) -> Iterator[tuple[str, float | None]]:
     """Yield the `growth` of each kind of the agents' traffic, replicate after replicate."""
     for point, number in run.replicates():
         tables = partial(run.table, point=point, replicate=number)
+        outcomes = Outcomes(tables)
         kinds = tables("traffic").filter(lane="agents", outcome="offered").select("kind").unique()
         for kind in sorted(kinds.collect()["kind"]):
-            offered, waiting = backlog(tables, kind)
-            yield kind, growth(sum(offered.values()), waiting, calm=calm)
+            requests = outcomes.of(kind)
+            # Latencies leave out what limits refuse, so here it stays behind like a backlog.
+            refused = requests.over_a_limit.cumsum().tolist()
+            behind = [a + b for a, b in zip(requests.backlog, refused, strict=False)]
+            yield kind, growth(requests.count("offered"), behind, calm=calm)
 
 
 def _growing_queue(run: Run, scenario: Scenario) -> str:

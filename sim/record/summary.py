@@ -310,6 +310,7 @@ _ADMITTED = "over the admitted ones, with the unanswered counted as late"
 _TRANSACTIONS_COMMITTED = _total("blocks", "transactions", status="committed")
 _UNITS = {"stake_slashed": "stake units", "level_max": "level", "level_last": "level"}
 _BETWEEN_REGIONS = pl.col("source_region") != pl.col("destination_region")
+_BETWEEN_VALIDATORS = pl.col("lane") != "agents"
 _RISE = pl.col("new_level") - pl.col("old_level")
 _TAKEN = pl.col("done_ns") - pl.col("asked_ns")
 _SEEN = pl.col("visible_ns") >= 0
@@ -386,6 +387,14 @@ METRICS: tuple[RunMetric, ...] = (
         consensus_bytes=(
             "their bytes",
             _total("traffic", "bytes", lane="consensus", outcome="delivered"),
+        ),
+        network_bytes=(
+            "all bytes that validators sent each other: consensus, batches and agents' messages",
+            _total("traffic", "bytes", _BETWEEN_VALIDATORS, outcome="offered"),
+        ),
+        cross_region_bytes=(
+            "those of `network_bytes` that went from one region to another",
+            _total("traffic", "bytes", _BETWEEN_VALIDATORS, _BETWEEN_REGIONS, outcome="offered"),
         ),
         certificates_bytes=(
             "bytes of all certificates formed, each once",

@@ -5,13 +5,11 @@ A metric that an older run lacks is "not recorded".
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 from sim.record.outcomes import GROUPS, OUTCOMES, Requests, outcome_of
-from sim.record.runs import ReplicateResult, Run, RunError
+from sim.record.runs import ReplicateResult, Run
 from sim.scenario.model import Scenario
-from sim.settings.quantities import SHARE
-from sim.study.saturation import ClassLoad, bottleneck, class_loads
+from sim.settings.quantities import BANDWIDTH, SHARE
+from sim.study.saturation import busiest_resource
 from sim.study.troubles import UNRECORDED, Figures, outcomes_of, study_troubles, time_text, troubles
 
 OUTCOME_WORDS = dict(zip(OUTCOMES, OUTCOMES, strict=True)) | {
@@ -33,7 +31,7 @@ _SECOND_NS = 1_000_000_000
 def headlines(run: Run, scenario: Scenario, result: ReplicateResult) -> list[tuple[str, str]]:
     """Return (label, text) of a replicate, its troubles first; `scenario`: that of its point."""
     figures, lasted_ns = result.metrics, result.simulated_ns
-    outcomes, busiest = outcomes_of(run, result), _busiest(run, scenario, result)
+    outcomes, busiest = outcomes_of(run, result), busiest_resource(run, scenario, result)
     found = [*troubles(run, scenario, result, outcomes, busiest)]
     found.append(("blocks", _blocks(figures, lasted_ns)))
     for group, kinds in GROUPS.items():
@@ -44,13 +42,16 @@ def headlines(run: Run, scenario: Scenario, result: ReplicateResult) -> list[tup
             requests = None if outcomes is None else outcomes.of(*kinds)
             lines = [_served(figures, group, lasted_ns), *_counts(figures, group, requests)]
             found.append((group, "\n".join(lines)))
-    return [*found, ("busiest", UNRECORDED if busiest is None else _load(busiest))]
+    found.append(("network", _network(figures, lasted_ns)))
+    return [*found, ("busiest", UNRECORDED if busiest is None else busiest.description)]
 
 
 def study_headlines(run: Run, scenario: Scenario) -> list[tuple[str, str]]:
     """Return (label, text) for each trouble that some replicates of a study had."""
     points = scenario.points()
-    return study_troubles(run, lambda result: _busiest(run, points[result.point].scenario, result))
+    return study_troubles(
+        run, lambda result: busiest_resource(run, points[result.point].scenario, result)
+    )
 
 
 def counted(count: int, offered: int) -> str:
@@ -83,6 +84,18 @@ def _share(value: int | None) -> str:
 def _blocks(figures: Figures, duration_ns: int) -> str:
     pace = _rate(figures.get("blocks_committed"), duration_ns)
     return f"{pace} committed, latency {_latency(figures, 'block_latency')}"
+
+
+def _network(figures: Figures, duration_ns: int) -> str:
+    """Return the mean rate of all bytes between validators, and of those between regions."""
+    sent, across = figures.get("network_bytes"), figures.get("cross_region_bytes")
+    if sent is None or across is None or not duration_ns:
+        return UNRECORDED
+    whole, part = (
+        BANDWIDTH.approximate(size * 8 * _SECOND_NS // duration_ns, _DIGITS)
+        for size in (sent, across)
+    )
+    return f"{whole} between validators" + (f", {part} of it between regions" if across else "")
 
 
 def _served(figures: Figures, group: str, duration_ns: int) -> str:
@@ -141,26 +154,3 @@ def _of_earlier_release(figures: Figures, group: str, duration_ns: int) -> str:
         f"{pace} {word} ({share}), latency {_latency(figures, latency)}\n"
         f"offered: {offered}, {rest} at the end: {pending}"
     )
-
-
-def _busiest(run: Run, scenario: Scenario, result: ReplicateResult) -> ClassLoad | None:
-    """Return the class of stations nearest to saturation; None where nothing was recorded."""
-    if not result.simulated_ns:
-        return None
-    try:
-        lasted = replace(scenario, duration_ns=result.simulated_ns)
-        loads = class_loads(run, lasted, result.point, result.replicate)
-    except RunError:
-        return None
-    # Blocks count once they are full while no station is: a slow link fills them too.
-    station = bottleneck([load for load in loads if load.station != "block"])
-    full = [load for load in loads if load.station == "block" and load.sustained_ppm > 0.9 * _PPM]
-    return full[0] if full and (station is None or station.sustained_ppm < _PPM // 2) else station
-
-
-def _load(load: ClassLoad) -> str:
-    share = SHARE.approximate(min(load.sustained_ppm, _PPM), _DIGITS)
-    if load.station == "block":
-        return f"blocks hold {share} of the {load.lane} that `consensus` allows them"
-    where = "every validator" if load.node < 0 else f"validator {load.node}"
-    return f"{load.name} of {where}: {share} in use"

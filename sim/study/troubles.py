@@ -177,7 +177,7 @@ def _group_overloads(
     is_busy = busiest is not None and busiest.sustained_ppm > _PPM // 2
     since_ns = requests.overloaded_since_ns
     if since_ns is not None and (not has_stopped if group == "transactions" else is_busy):
-        full = "" if busiest is None else f"; nearest to its limit: {busiest.name}"
+        full = "" if busiest is None else f"; nearest to its limit: {busiest.description}"
         yield f"from {time_text(since_ns)} on, {requests.count('waiting'):,} {group} wait{full}"
     refused = requests.over_a_limit
     share_ppm = int(refused.sum()) * _PPM // max(1, requests.count("offered"))

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, Any, Literal, NamedTuple, TypeAlias
 
 from sim.attacks.triggers import When
 from sim.protocol.effects import Broadcast, Effect, Send
@@ -29,6 +29,7 @@ if TYPE_CHECKING:
     from sim.protocol.validator import Validator
 
 EVERYTHING = ("everything",)
+Withheld: TypeAlias = Literal["everything", "votes"] | None
 
 
 class Delayed(NamedTuple):
@@ -39,7 +40,10 @@ class Delayed(NamedTuple):
 
 
 class Alarm(NamedTuple):
-    """Request a call of `on_alarm` with `token` after `delay_ns`; a crash cancels it."""
+    """Request a call of `on_alarm` with `token` after `delay_ns`; a crash cancels it.
+
+    If the attack has a trigger that does not hold then, the call waits until it does.
+    """
 
     token: Any
     delay_ns: int
@@ -164,6 +168,20 @@ class ValidatorAttack:
         """Whether it has begun on a member that was up, and waits for nothing of its own."""
         return self.has_begun
 
+    def is_dormant(self, me: int) -> bool:
+        """Return whether a member behaves honestly for now, because the attack's own plan says so.
+
+        The table `faults` and the timelines leave such times out.
+        """
+        return False
+
+    def withholds_for_good(self, me: int) -> Withheld:
+        """Return what a member keeps from all others from now on, for as long as the attack acts.
+
+        Only weight that is declared here can make a chain count as halted instead of stalled.
+        """
+        return None
+
     def findings(self) -> Iterator[Finding]:
         """Yield what is wrong with its settings: the path inside the attack, and a message."""
         yield from ()
@@ -178,7 +196,7 @@ class ValidatorAttack:
         """Create what the attack remembers during a run."""
 
     def begin(self, me: int, now_ns: int) -> list[Edited]:
-        """Return what a member does when the attack starts, and again after each restart."""
+        """Return what a member does when the attack first acts, and again after each restart."""
         return []
 
     def receive(self, me: int, event: Event, now_ns: int) -> list[Edited] | None:

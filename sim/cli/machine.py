@@ -36,7 +36,17 @@ def bench(
 
 @app.command("compile", epilog="Example: creto-sim compile")
 @with_exit_code
-def compile_() -> int:
+def compile_(
+    wheel: Annotated[
+        Path | None,
+        typer.Option(
+            metavar="DIR",
+            file_okay=False,
+            help="Build a platform wheel with compiled validators and kernels into this folder "
+            "instead. Needs a clone of the repository, and takes about five minutes.",
+        ),
+    ] = None,
+) -> int:
     """Compile the validators' hot path to machine code, once: they run about four times as fast.
 
     Results stay the same. Needs a C compiler and pip install 'creto-sim[compile]'; takes about two
@@ -44,9 +54,13 @@ def compile_() -> int:
     compiled again.
     """
     from sim.compiled import build, cache
+    from sim.compiled.wheel import build_wheel
 
     screen = console()
     try:
+        if wheel is not None:
+            screen.out(build_wheel(wheel, screen.out))
+            return MET
         where = build.build(screen.out)
     except build.MissingTool as error:
         raise UsageError(str(error)) from None

@@ -83,6 +83,12 @@ def run(
     scheduler: options.Scheduler = None,
     time_limit: options.TimeLimit = None,
     attempts: options.Attempts = 3,
+    ignore_memory: Annotated[
+        bool,
+        typer.Option(
+            "--ignore-memory", help="Run even if the estimate is far above this machine's memory."
+        ),
+    ] = False,
     quiet: options.Quiet = False,
 ) -> int:
     """Run a scenario and print its verdict.
@@ -100,6 +106,8 @@ def run(
 
     asked = options.workers_of(workers, scheduler, time_limit, attempts)
     loaded = load(scenario, set_, seed, replicates)
+    if not ignore_memory:
+        _refuse_too_large(loaded)
     if detail not in (None, *get_args(Detail)):
         raise UsageError(f"--detail {detail}: one of {', '.join(get_args(Detail))}")
     recorded: dict[str, Any] = {"detail": detail, "command": invocation()}
@@ -127,8 +135,16 @@ def run(
     if outcome.results:
         _print_headlines(screen, open_run(outcome.path), loaded, outcome.results[0])
     print_verdict(screen, outcome)
-    _print_end(screen, outcome)
+    _print_end(screen, outcome, loaded)
     return outcome.exit_code
+
+
+def _refuse_too_large(scenario: Scenario) -> None:
+    """Raise UsageError for a run whose estimated memory is far above this machine's."""
+    from sim.scenario.estimate import memory_excess
+
+    if (excess := memory_excess(scenario)) is not None:
+        raise UsageError(f"{excess}; --ignore-memory runs it anyway")
 
 
 @app.command(epilog="Example: creto-sim resume results/million_agents/latest")
@@ -186,17 +202,18 @@ def _supervise(
         print_error(own.partition("AuthorError: ")[2])
         screen.out(outcome.path)
         return USAGE
+    scenario = _stored_scenario(run)
     if _is_single(run):
         _print_stored_headlines(screen, run)
     else:
-        _print_study_troubles(screen, run)
+        _print_study_troubles(screen, run, scenario)
     print_verdict(screen, outcome)
     if not _is_single(run):
         screen.out(supervision_line(run.summary["supervision"]), style="dim")
         _print_points(screen, run, (), 0.95)
     if "error" in run.manifest:
         screen.out(f"not finished: {run.manifest['error']}")
-    _print_end(screen, outcome)
+    _print_end(screen, outcome, scenario)
     return outcome.exit_code
 
 
@@ -231,11 +248,11 @@ def _print_headlines(
     _print_labelled(screen, headlines(run, scenario, result))
 
 
-def _print_study_troubles(screen: Console, run: Run) -> None:
+def _print_study_troubles(screen: Console, run: Run, scenario: Scenario | None) -> None:
     """Print in how many runs of a study the chain forked, halted, stalled or was overloaded."""
     from sim.study.headlines import study_headlines
 
-    if (scenario := _stored_scenario(run)) is not None:
+    if scenario is not None:
         _print_labelled(screen, study_headlines(run, scenario))
 
 
@@ -279,7 +296,11 @@ def print_verdict(screen: Console, outcome: RunOutcome) -> None:
     screen.out(taken, style="dim")
 
 
-def _print_end(screen: Console, outcome: RunOutcome) -> None:
+def _print_end(screen: Console, outcome: RunOutcome, scenario: Scenario | None) -> None:
+    from sim.scenario.estimate import compile_advice
+
+    if scenario is not None and (advice := compile_advice(scenario, outcome.cpu_ns / 1e9)):
+        screen.out(advice, style="yellow")
     if outcome.state != "complete":
         screen.out(f"to go on: {command_line('resume', outcome.path)}")
     screen.out(outcome.path)
@@ -349,7 +370,7 @@ def _show_run(path: Path, metrics: Sequence[str], confidence: float) -> None:
     if saved := len(list(run.path.glob("checkpoints/*/world"))):
         screen.out(f"{plural(saved, 'checkpoint')} to go on from")
     if not _is_single(run):
-        _print_study_troubles(screen, run)
+        _print_study_troubles(screen, run, _stored_scenario(run))
     if len(run.settings) == 1:
         _print_stored_headlines(screen, run)
     _print_points(screen, run, metrics, confidence)

@@ -7,6 +7,7 @@ Must not know: how the parts are built; it reads the widths of the agents' colum
 
 from __future__ import annotations
 
+import os
 import typing
 from collections import Counter
 from functools import cache
@@ -14,6 +15,7 @@ from math import log
 
 import numpy as np
 
+from sim.compiled.cache import SWITCH
 from sim.compiled.finder import core
 from sim.scenario import protocols
 from sim.scenario.model import Scenario
@@ -91,6 +93,7 @@ _ROWS_BYTES, _REQUEST_ROWS_BYTES = 100 << 20, 10
 _STORED_BYTES = 48
 _NS = 1e9
 _FAR_ABOVE = 1.5
+_WORTH_SAVING_S = 30
 _TIMES, _SIZES = {"s": 1, "min": 60, "h": 3_600, "d": 86_400}, {"MiB": 2**20, "GiB": 2**30}
 
 
@@ -99,6 +102,8 @@ class Estimate(typing.NamedTuple):
 
     cpu_s: float
     memory_bytes: float
+    avoidable_s: float = 0.0
+    """The part of `cpu_s` that compiled validators would save."""
 
 
 def _round_trip_s(scenario: Scenario) -> float:
@@ -148,7 +153,7 @@ def estimate(scenario: Scenario) -> Estimate:
     timers = scenario.duration_ns // consensus.timer_base_ns
     rounds += timers if timers > views else 0
     cpu_s = (views + 1) * 2.2 * n * (_MESSAGE_S + n * _MEMBER_S) + rounds * n * n * _BROADCAST_S
-    cpu_s *= _INTERPRETED if core() == "interpreted" else 1
+    avoidable_s = cpu_s * (_INTERPRETED - 1) if core() == "interpreted" else 0
     if scenario.crypto.signatures == "real":
         costs = load_costs(scenario.crypto.suite)
         cpu_s += (views + rounds) * n * (costs.sign_ns(1 << 63) + costs.verify_ns) / _NS
@@ -170,15 +175,34 @@ def estimate(scenario: Scenario) -> Estimate:
         each = load.get("messages", 0) / agents.count * kept_s / seconds
         away = agents.count * (1 - online_share(agents))
         memory += away * min(each, agents.store.messages_per_agent) * _STORED_BYTES
-    return Estimate(_RUN_S + seconds * _SECOND_S + cpu_s, memory)
+    return Estimate(_RUN_S + seconds * _SECOND_S + cpu_s + avoidable_s, memory, avoidable_s)
 
 
-def memory_excess(scenario: Scenario, available_bytes: int) -> str | None:
-    """Return why a run will probably not fit into `available_bytes`; None if it may.
+def compile_advice(scenario: Scenario, spent_s: float) -> str | None:
+    """Return a line that recommends compiling, if that would have saved much of `spent_s` of CPU.
+
+    The saving is the estimated share of the time that was spent. It is capped, because that time
+    may include compiling the agents' kernels.
+    """
+    if spent_s <= _WORTH_SAVING_S or os.environ.get(SWITCH) == "0":
+        return None
+    each = [estimate(point.scenario) for point in scenario.points()]
+    avoidable_s = sum(one.avoidable_s for one in each)
+    saved_s = spent_s * avoidable_s / sum(one.cpu_s for one in each)
+    if scenario.agents is not None:
+        saved_s = min(saved_s, 3 * avoidable_s * scenario.replicates)
+    if saved_s <= _WORTH_SAVING_S:
+        return None
+    return f"`creto-sim compile`, run once, would have saved about {_rough(saved_s, _TIMES)} of CPU"
+
+
+def memory_excess(scenario: Scenario) -> str | None:
+    """Return why a run will probably not fit into this machine's memory; None if it may.
 
     The estimate can be off by a third, so only one far above the machine's memory counts.
     """
     needed = max(estimate(point.scenario).memory_bytes for point in scenario.points())
+    available_bytes = machine_memory_bytes()
     if needed <= _FAR_ABOVE * available_bytes:
         return None
     fewer = "validators" if scenario.agents is None else "agents, requests or validators"

@@ -122,7 +122,7 @@ def test_another_python_has_machine_code_of_its_own(
     package: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     keep(package)
-    monkeypatch.setattr(sys, "version", "3.99.0 (another)")
+    monkeypatch.setattr(cache, "PYTHON", "cpython-399 cpython-399-x86_64-linux-gnu")
     assert cache.found() is None
 
 

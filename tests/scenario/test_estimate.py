@@ -12,7 +12,7 @@ from typer.testing import CliRunner
 from sim import load_scenario
 from sim.cli.main import app
 from sim.cli.scenarios import find
-from sim.scenario.estimate import estimate, estimate_text, view_s
+from sim.scenario.estimate import compile_advice, estimate, estimate_text, view_s
 from tests.engine.worlds import EAST, EUROPE, WEST, ran, scenario
 
 
@@ -89,6 +89,48 @@ def test_what_is_large_or_long_is_said(monkeypatch: pytest.MonkeyPatch) -> None:
     ):
         asked = load_scenario(find("threats/double_voting"), [setting])
         assert re.search(words, estimate_text(asked))
+
+
+def test_a_run_far_above_the_memory_is_refused_unless_asked_for(tmp_path, monkeypatch) -> None:
+    monkeypatch.setattr("sim.scenario.estimate.machine_memory_bytes", lambda: 100 << 20)
+    scenario(tmp_path, duration="500 ms")
+    command = ["run", str(tmp_path / "case.yaml"), "--out", str(tmp_path / "out")]
+    refused = CliRunner().invoke(app, command)
+    assert refused.exit_code == 2
+    said = " ".join(refused.output.split())
+    assert "needs roughly 160 MiB of memory, and this machine has 100 MiB: simulate fewer" in said
+    assert "--ignore-memory" in said
+    assert not (tmp_path / "out").exists()
+    assert CliRunner().invoke(app, [*command, "--ignore-memory"]).exit_code == 0
+
+
+@pytest.mark.parametrize(
+    ("name", "core", "switch", "spent_s", "saving"),
+    [
+        ("clouds/dr_two_regions_warm", "interpreted", "", 200, "about 100 s"),
+        ("clouds/dr_two_regions_warm", "interpreted", "", 40, None),
+        ("clouds/dr_two_regions_warm", "compiled", "", 200, None),
+        ("clouds/dr_two_regions_warm", "interpreted", "0", 200, None),
+        # A first run spends most of its time on compiling kernels, which is no reason.
+        ("million_agents", "interpreted", "", 120, None),
+    ],
+)
+def test_compiling_is_advised_where_it_saves_half_a_minute(
+    name, core, switch, spent_s, saving, monkeypatch
+) -> None:
+    monkeypatch.setattr("sim.scenario.estimate.core", lambda: core)
+    monkeypatch.setenv("CRETO_SIM_COMPILED", switch)
+    advice = compile_advice(load_scenario(find(name)), spent_s)
+    assert advice == (saving and f"`creto-sim compile`, run once, would have saved {saving} of CPU")
+
+
+def test_run_prints_that_advice_before_the_path(tmp_path, monkeypatch) -> None:
+    monkeypatch.setattr("sim.scenario.estimate._WORTH_SAVING_S", 0)
+    monkeypatch.setattr("sim.scenario.estimate.core", lambda: "interpreted")
+    monkeypatch.delenv("CRETO_SIM_COMPILED")
+    scenario(tmp_path, duration="500 ms")
+    result = CliRunner().invoke(app, ["run", str(tmp_path / "case.yaml"), "--out", str(tmp_path)])
+    assert result.stdout.splitlines()[-2].startswith("`creto-sim compile`, run once, would have")
 
 
 def test_check_and_run_print_the_estimate(tmp_path: Path) -> None:

@@ -151,3 +151,28 @@ def test_the_folder_changes_with_any_source(
     assert kernel_cache.sources_digest() == before
     far.write_text("B = 2\n", encoding="utf-8")
     assert kernel_cache.sources_digest() != before
+
+
+SHIP = """
+import os, pathlib
+from sim.world.kernels import cache
+cache.SHIPPED = pathlib.Path(os.environ["SHIPPED"])
+cache._X86_64_V3 += tuple(os.environ["ALSO_NEEDED"].split())
+"""
+
+
+@pytest.mark.skipif(places.portable_processor() == "generic", reason="one level of processors")
+def test_shipped_kernels_are_loaded_only_by_a_processor_that_runs_them(root, monkeypatch) -> None:
+    shipped = root.with_name("shipped")
+    with monkeypatch.context() as building:
+        building.setenv("NUMBA_CACHE_DIR", str(shipped))
+        building.setenv("NUMBA_CPU_NAME", places.portable_processor())
+        building.setenv("NUMBA_CPU_FEATURES", "")
+        assert use("4") == ("[8] 1", "")
+    monkeypatch.setenv("SHIPPED", str(shipped))
+    monkeypatch.setenv("ALSO_NEEDED", "")
+    assert use("4", program=SHIP + USE) == ("[8] 0", "")
+    assert not files(root)
+    monkeypatch.setenv("ALSO_NEEDED", "an-instruction-that-no-processor-has")
+    assert use("4", program=SHIP + USE) == ("[8] 1", "")
+    assert len(files(root)) == len(files(shipped)) == 1

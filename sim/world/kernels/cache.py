@@ -14,7 +14,6 @@ import logging
 import os
 import pickle
 import shutil
-import sys
 import tempfile
 from collections.abc import Callable
 from contextlib import suppress
@@ -25,18 +24,21 @@ from typing import Any
 
 import numba
 
-from sim.compiled.cache import roots
+from sim.compiled.cache import PYTHON, SHIPPED, portable_processor, roots
 from sim.world.kernels.helper import Helper
 
 compiler: Any = import_module("numba.core.compiler")
 event: Any = import_module("numba.core.event")
 runtime: Any = import_module("numba.core.runtime")
+binding: Any = import_module("llvmlite.binding")
 serialize: Any = import_module("numba.core.serialize")
 
 log = logging.getLogger("creto-sim")
 
 _FOLDERS_KEPT = 3
 _DIGEST_BYTES = hashlib.sha256().digest_size
+_X86_64_V3 = ("avx", "avx2", "bmi", "bmi2", "cx16", "f16c", "fma", "lzcnt", "movbe", "popcnt")
+"""What that level asks of a processor, by LLVM's names; AVX implies the older extensions."""
 _WORLD = Path(__file__).resolve().parents[1]
 
 
@@ -68,7 +70,7 @@ class KernelCache:
     def load_overload(self, signature: Any, target: Any) -> Any:
         """Return what was compiled for a signature, None if it has to be compiled."""
         name = self._file_name(signature, target)
-        data = self._kept(name) or self._helped(name)
+        data = self._kept(name) or self._shipped(signature, target) or self._helped(name)
         if data is None:
             target.refresh()
             return None
@@ -87,7 +89,8 @@ class KernelCache:
 
     def prepare(self, signature: Any, target: Any) -> None:
         """Start compiling for a signature in another process, unless the machine code is there."""
-        if (os.cpu_count() or 1) > 1 and self._kept(self._file_name(signature, target)) is None:
+        there = self._kept(self._file_name(signature, target)) or self._shipped(signature, target)
+        if (os.cpu_count() or 1) > 1 and there is None:
             with suppress(OSError):
                 function = self._function
                 self._helper = Helper(function.__module__, function.__qualname__, signature)
@@ -95,6 +98,11 @@ class KernelCache:
     def _kept(self, name: str) -> bytes | None:
         found = (_read(root / folder_name() / name) for root in roots())
         return next((data for data in found if data is not None), None)
+
+    def _shipped(self, signature: Any, target: Any) -> bytes | None:
+        """Return the machine code that a platform wheel has brought, if this processor runs it."""
+        name = self._file_name(signature, target, portable=True)
+        return _read(SHIPPED / folder_name() / name) if _runs_shipped_code() else None
 
     def _helped(self, name: str) -> bytes | None:
         """Wait for the helper, if there is one; return what it compiled, and keep it."""
@@ -108,15 +116,31 @@ class KernelCache:
         _write(*made)
         return made[1]
 
-    def _file_name(self, signature: Any, target: Any) -> str:
-        facts = (str(signature), target.codegen().magic_tuple(), numba.__version__, sys.version)
+    def _file_name(self, signature: Any, target: Any, *, portable: bool = False) -> str:
+        system, *processor = target.codegen().magic_tuple()
+        if portable:
+            processor = [portable_processor(), ""]
+        facts = (str(signature), system, processor, numba.__version__, PYTHON)
         return f"{self._name}-{hashlib.sha256(repr(facts).encode()).hexdigest()[:16]}.code"
+
+
+@cache
+def _runs_shipped_code() -> bool:
+    """Return whether the processor has every instruction that a platform wheel's kernels use."""
+    if not SHIPPED.is_dir():
+        return False
+    if portable_processor() == "generic":
+        return True
+    with suppress(RuntimeError):
+        return all(map(binding.get_host_cpu_features().get, _X86_64_V3))
+    return False
 
 
 def is_compiled(kernel: str) -> bool:
     """Return whether a kernel (`agents.kernels.stages.deliver`) is kept for any signature."""
+    folders = [root / folder_name() for root in roots() + (SHIPPED,) * _runs_shipped_code()]
     with suppress(OSError):
-        return any(any((root / folder_name()).glob(f"{kernel}-*.code")) for root in roots())
+        return any(any(folder.glob(f"{kernel}-*.code")) for folder in folders)
     return False
 
 

@@ -54,7 +54,7 @@ def test_an_overload_names_the_station_that_fills_up(tmp_path: Path) -> None:
     found = lines(done)
     assert found["overloaded"].startswith("from ")
     assert "nearest to its limit: " in found["overloaded"]
-    assert "batches of every validator" in found["busiest"]
+    assert "link for transaction batches of validator" in found["busiest"]
     metrics = done.outcome.results[0].metrics
     assert isinstance(metrics["commit_latency_p99_ns"], AtLeast)
     assert done.metric("transactions_pending") > 500

@@ -35,6 +35,14 @@ _WIDE = 100
 """Columns of a terminal from which on tables have a last column with explanations."""
 _MINUTE_NS = 60 * 10**9
 _AGENTS_SCENARIO, _DHT_SCENARIO = "million_agents", "million_agents_dht"
+DhtScenario = Annotated[
+    str | None,
+    typer.Option(
+        metavar="SCENARIO",
+        help="Scenario whose agents are found through a DHT. Unless --run or another "
+        f"--scenario is given, the default is {_DHT_SCENARIO}.",
+    ),
+]
 
 
 def _write(
@@ -170,14 +178,7 @@ def targets(
         bool, typer.Option("--skip-agents", help="Leave the agents' rows open: they take longest.")
     ] = False,
     out: Out = Path("results"),
-    dht_scenario: Annotated[
-        str | None,
-        typer.Option(
-            metavar="SCENARIO",
-            help="Scenario whose agents are found through a DHT. Unless --run or another "
-            f"--scenario is given, the default is {_DHT_SCENARIO}.",
-        ),
-    ] = None,
+    dht_scenario: DhtScenario = None,
     dht_run: Annotated[
         Path | None,
         typer.Option(metavar="RUN", help="Read the DHT's rows from this run instead."),

@@ -206,11 +206,11 @@ def _lookup_row(routing: str, own_region: bool, source: tuple[Run, Scenario] | N
     found = lookup_times(run, own_region=own_region) if run.state == "complete" else None
     if found is None:
         problem = "no such lookup was answered" if run.state == "complete" else run.state
-        return replace(row, note=f"{problem}: {_name(run)}")
+        return replace(row, note=f"{problem}: {scenario.name}")
     verdict: Verdict = "met" if agents >= AGENTS else "open"
     if found.p99_ns >= AGENT_QUERY_NS or (not own_region and found.share_ppm < ANSWERED_PPM):
         verdict = "missed"
-    note = f"{'' if agents >= AGENTS else 'only '}{agents:,} agents: {_name(run)}"
+    note = f"{'' if agents >= AGENTS else 'only '}{agents:,} agents: {scenario.name}"
     row = replace(row, value=found.p99_ns, statistic="p99", share_ppm=found.share_ppm)
     return replace(row, verdict=verdict, note=note)
 
@@ -229,17 +229,13 @@ def _capacity_row(routing: str, source: tuple[Run, Scenario] | None) -> TargetRo
     agents = 0 if scenario.agents is None else scenario.agents.count
     validators = scenario.validators.count
     fits = agents >= AGENTS and validators <= VALIDATORS
-    note = f"{run.verdict}, {validators} validators: {_name(run)}"
+    note = f"{run.verdict}, {validators} validators: {scenario.name}"
     verdict: Verdict = "met" if run.verdict == "met" and fits else "missed"
     if fits and run.verdict in ("not tested", "inconclusive"):
         verdict = "open"
     if run.state != "complete":
-        verdict, note = "open", f"{run.state}: {_name(run)}"
+        verdict, note = "open", f"{run.state}: {scenario.name}"
     return replace(row, value=agents, verdict=verdict, note=note)
-
-
-def _name(run: Run) -> str:
-    return f"{run.path.parent.name}/{run.path.name}"
 
 
 def recovery_rows(topology: Scenario) -> Iterator[TargetRow]:

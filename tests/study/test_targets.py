@@ -14,6 +14,7 @@ import pytest
 from sim import load_scenario, open_run, run
 from sim.cli.main import main
 from sim.cli.studies import print_targets
+from sim.record.histogram import quantile_ns
 from sim.record.runs import Run
 from sim.scenario.model import Scenario
 from sim.study import limits, targets
@@ -101,7 +102,8 @@ def test_lookups_are_judged_over_all_regions_too(
         assert near.share_ppm == pytest.approx(1e6 * share, rel=0.01)
         assert everywhere.share_ppm == pytest.approx(1e6, rel=0.01)
         assert everywhere.verdict == "missed"
-        assert source.path.name in everywhere.note
+        buckets = dict(reads.group_by("bucket").agg(pl.col("count").sum()).iter_rows())
+        assert everywhere.value == quantile_ns(buckets, 990_000)
 
 
 def test_quick_answers_do_not_meet_the_target_where_many_lookups_fail(

@@ -5,7 +5,7 @@ question: >-
   Do the alerts name the resource that is short? Two of twelve validators sit behind a fiftieth of
   narrow links, then three computers of one worker are 500 times slower. Expected: links, then
   processors and what waits for them, are told; the chain stalls, nobody is accused.
-seed: 1
+seed: 2  # An uplink saturates only if a throttled validator comes to lead.
 duration: 40 s
 
 validators:

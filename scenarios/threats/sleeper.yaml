@@ -6,7 +6,7 @@ question: >-
   others are down and lose reputation and uptime; once a member's reputation is at 58 % they
   strike, though everybody is back. Expected: their silence halts a chain that would stand four
   silent heads.
-seed: 1
+seed: 5  # With this one an epoch ends while the four are down, and `votes_missed_high` fires.
 duration: 15 s
 
 network: {bandwidth: 1 Gbit/s}

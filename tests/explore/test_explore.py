@@ -183,8 +183,8 @@ def test_a_lost_timer_shows_only_where_blocks_are_paced(monkeypatch):
     assert not Explorer(paced).exhaust(0).broke
     PLANTS["stale timer"](monkeypatch)
     assert not Explorer(network("creto", 6)).exhaust(0).broke
-    # It crawls at first, and stands still once its timers have backed off.
-    longer = SmallNetwork({"kind": "creto"}, 4, 6, paced=True)
+    # It crawls at first, and under this seed's leaders stands still once its timers back off.
+    longer = SmallNetwork({"kind": "creto"}, 4, 6, seed=2, paced=True)
     assert Explorer(longer).exhaust(0).broke == STANDSTILL
 
 
@@ -219,7 +219,9 @@ def test_monitors_see_the_story_that_is_told():
     ("plant", "lie"), [("unproved answers", "invent"), ("shared room", "flood")]
 )
 def test_lies_of_many_blocks_break_only_a_planted_core(plant, lie, monkeypatch):
-    small, story = network("creto"), (Step(1, lie, (1,)), Step(4, "apart", (0, 1)))
+    small = network("creto")
+    first, liar = map(small.nodes()[0].core.leader, (1, 2))
+    story = (Step(1, lie, (liar,)), Step(4, "apart", tuple(sorted((first, liar)))))
     assert not small.play(story)[0]
     PLANTS[plant](monkeypatch)
     told = Telling(small, story)

@@ -93,6 +93,7 @@ def test_a_probe_says_what_a_run_says() -> None:
 def test_above_the_limits_only_conflicts_are_excused() -> None:
     twins = {"kind": "twins", "nodes": {"ids": [0, 1]}, "end": "2 s"}
     split = {**SMALL, "duration": "9 s", "adversaries": [twins]}
+    split["consensus"] = {**SMALL["consensus"], "leader": "round_robin"}
     split["expect"] = [{"safety": "violated"}]
     found = probe(split)
     assert (found.over, found.conflicts, found.monitors) == (True, True, ())

@@ -494,7 +494,7 @@ def stations(data: RunData) -> Figure | None:
     loads = station_loads(data.run, data.scenario, data.point, data.replicate)
     if not loads:
         return None
-    figure, (axis,) = new_figure(data.caption, size=(4.7, max(2.2, 0.9 + 0.19 * len(loads))))
+    figure, (axis,) = new_figure(data.caption, size=(4.7, max(2.2, 1.1 + 0.19 * len(loads))))
     places = np.arange(len(loads))[::-1]
     sustained, mean, peak = (
         np.array([(load.sustained_ppm, load.mean_ppm, load.peak_ppm) for load in loads]).T / 1e4
@@ -511,7 +511,7 @@ def stations(data: RunData) -> Figure | None:
     axis.set(xlim=(0, 103), ylim=(-0.6, len(loads) - 0.4))
     axis.set_xlabel("utilisation (% of all servers)")
     axis.set_title(f"Stations{_omits_batches(data, records_batches(loads))}")
-    axis.legend(loc="lower right", fontsize=6.2)
+    figure.legend(loc="outside upper right", ncols=3, fontsize=6.2)
     return figure
 
 

@@ -108,4 +108,5 @@ expect:
   - {metric: level_downs, at_least: 1}
   - {metric: lost_messages, at_most: 0}
   - {metric: commit_latency_p99, at_most: 10 s}
+  # Only a tenth of the lookups stay within a region. `creto-sim targets` reports on all of them.
   - {metric: directory_region_latency_p99, at_most: 10 ms}

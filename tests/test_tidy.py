@@ -6,7 +6,10 @@ import ast
 import re
 import subprocess
 import sys
+from collections.abc import Iterable, Iterator
+from functools import cache
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -24,18 +27,32 @@ def _name(path: Path) -> str:
     return str(path.relative_to(ROOT))
 
 
-def _tree(path: Path) -> ast.Module:
-    return ast.parse(path.read_text(encoding="utf-8"), filename=_name(path))
+@cache
+def _nodes(path: Path) -> list[ast.AST]:
+    """Return all nodes of a file's syntax tree, the module first."""
+    return list(ast.walk(ast.parse(path.read_text(encoding="utf-8"), filename=_name(path))))
 
 
-@pytest.mark.parametrize("path", PROTOCOL, ids=_name)
-def test_protocol_imports_the_standard_library_and_itself_only(path: Path) -> None:
+def _all_nodes(paths: Iterable[Path]) -> Iterator[tuple[str, Any]]:
+    """Yield the nodes of some files, each with its place."""
+    for path in paths:
+        name = _name(path)
+        yield from ((f"{name}:{getattr(node, 'lineno', 0)}", node) for node in _nodes(path))
+
+
+@pytest.fixture(scope="module", autouse=True)
+def _forget_trees() -> Iterator[None]:
+    yield
+    _nodes.cache_clear()
+
+
+def test_protocol_imports_the_standard_library_and_itself_only() -> None:
     banned = {"asyncio", "random", "time", "datetime", "secrets", "socket", "threading"}
-    for node in ast.walk(_tree(path)):
+    for where, node in _all_nodes(PROTOCOL):
         if isinstance(node, ast.Import):
             names = [alias.name for alias in node.names]
         elif isinstance(node, ast.ImportFrom):
-            assert node.level == 0, f"{path.name}:{node.lineno}: relative import"
+            assert node.level == 0, f"{where}: relative import"
             names = [node.module or ""]
         else:
             continue
@@ -43,14 +60,12 @@ def test_protocol_imports_the_standard_library_and_itself_only(path: Path) -> No
             top = name.split(".")[0]
             inside = name.startswith("sim.protocol")
             assert inside or (top in sys.stdlib_module_names and top not in banned), (
-                f"{path.name}:{node.lineno}: imports {name}"
+                f"{where}: imports {name}"
             )
 
 
-@pytest.mark.parametrize("path", PROTOCOL, ids=_name)
-def test_protocol_has_no_float_and_no_true_division(path: Path) -> None:
-    for node in ast.walk(_tree(path)):
-        where = f"{path.name}:{getattr(node, 'lineno', 0)}"
+def test_protocol_has_no_float_and_no_true_division() -> None:
+    for where, node in _all_nodes(PROTOCOL):
         if isinstance(node, ast.Constant):
             assert not isinstance(node.value, float | complex), f"{where}: float literal"
         if isinstance(node, ast.BinOp | ast.AugAssign):
@@ -59,39 +74,44 @@ def test_protocol_has_no_float_and_no_true_division(path: Path) -> None:
             assert node.id != "float", f"{where}: float"
 
 
-@pytest.mark.parametrize("path", SOURCES + TESTS, ids=_name)
-def test_lines_and_functions_stay_readable(path: Path) -> None:
-    lines = path.read_text(encoding="utf-8").splitlines()
-    for number, line in enumerate(lines, 1):
-        text = re.sub(r"\s*# (type: ignore|noqa).*", "", line)  # as ruff counts
-        assert len(text) <= LINE_COLUMNS, f"line {number}: {len(text)} columns"
-    for node in ast.walk(_tree(path)):
-        if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef):
-            length = (node.end_lineno or node.lineno) - node.lineno + 1
-            assert length <= FUNCTION_LINES, (
-                f"{node.name}: {length} lines; {FUNCTION_LINES} at most"
-            )
+def test_lines_stay_readable() -> None:
+    long = [
+        f"{_name(path)}:{number}"
+        for path in SOURCES + TESTS
+        for number, line in enumerate(path.read_text(encoding="utf-8").splitlines(), 1)
+        if len(line) > LINE_COLUMNS
+        and len(re.sub(r"\s*# (type: ignore|noqa).*", "", line)) > LINE_COLUMNS  # as ruff counts
+    ]
+    assert not long
 
 
-@pytest.mark.parametrize("path", SOURCES, ids=_name)
-def test_every_module_says_what_it_owns(path: Path) -> None:
-    assert ast.get_docstring(_tree(path)), "no module docstring"
+def test_functions_stay_readable() -> None:
+    long = [
+        f"{where}: {node.name}"
+        for where, node in _all_nodes(SOURCES + TESTS)
+        if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)
+        and node.end_lineno - node.lineno >= FUNCTION_LINES
+    ]
+    assert not long
+
+
+def test_every_module_says_what_it_owns() -> None:
+    assert not [_name(path) for path in SOURCES if not ast.get_docstring(_nodes(path)[0])]
 
 
 def test_no_floats_carry_time() -> None:
     """Inside the engine nothing named `_ns` is divided with `/`."""
-    for path in (ROOT / "sim" / "engine").glob("*.py"):
-        for node in ast.walk(_tree(path)):
-            if isinstance(node, ast.Assign) and isinstance(node.value, ast.BinOp):
-                targets = [t.id for t in node.targets if isinstance(t, ast.Name)]
-                if any(t.endswith("_ns") for t in targets):
-                    assert not isinstance(node.value.op, ast.Div), f"{_name(path)}:{node.lineno}"
+    for where, node in _all_nodes((ROOT / "sim" / "engine").rglob("*.py")):
+        if isinstance(node, ast.Assign) and isinstance(node.value, ast.BinOp):
+            targets = [t.id for t in node.targets if isinstance(t, ast.Name)]
+            if any(t.endswith("_ns") for t in targets):
+                assert not isinstance(node.value.op, ast.Div), where
 
 
 def test_nothing_iterates_over_a_set() -> None:
     """Order of a set of bytes or str depends on PYTHONHASHSEED: sort it, or keep a dict."""
     for path in SOURCES:
-        for node in ast.walk(_tree(path)):
+        for node in _nodes(path):
             loops = []
             if isinstance(node, ast.For):
                 loops = [node.iter]

@@ -2,7 +2,7 @@
 extends: million_agents.yaml
 title: A day of a million agents
 question: >-
-  Do the 150 validators of the main job carry their million agents from midnight to midnight UTC,
+  Do the 150 validators of million_agents carry their million agents from midnight to midnight UTC,
   while the afternoon's peak moves from Europe to the American west, all validators are upgraded in
   the quiet of the morning, and a region is lost for ten minutes of the busiest hour?
 seed: 2028
@@ -10,7 +10,7 @@ duration: 24 h
 record: {detail: rounds, step: 5 min}
 
 consensus:
-  # A block a second at most (assumption); the main job's validators make six.
+  # A block a second at most (assumption); those of million_agents make six.
   min_block_interval: 1 s
   epoch_blocks: 600
   # The validators of the lost region need all blocks that are committed while it is away.
@@ -20,7 +20,7 @@ operations: []
 adversaries: []
 
 agents:
-  # In each region the peak is the main job's load, and the night a quarter of it (assumption).
+  # In each region the peak is the load of million_agents, and the night a quarter of it (assumption).
   workload:
     messages:
       arrivals: {kind: diurnal, rate: 0.1375 /s, amplitude: 60 %, peak: 14 h, clock: local}

@@ -2,7 +2,7 @@
 extends: million_agents.yaml
 title: A million agents on 150 validators, each a node of the DHT
 question: >-
-  The main job for its whole minute, with every agent a node of the hierarchical DHT (zone, region,
+  The minute of million_agents, with every agent a node of the hierarchical DHT (zone, region,
   world) through which agents are found, while sessions end and begin. Are they found, and do
   validators commit as before? Expected: 98 of 100 lookups end at the right node within a second,
   and consensus does not notice.

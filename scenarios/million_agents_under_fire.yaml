@@ -2,7 +2,7 @@
 extends: million_agents.yaml
 title: A million agents on 150 validators, under fire
 question: >-
-  Do the 150 validators of the main job still carry their million agents while a tenth of them goes
+  Do 150 validators in 14 regions of two clouds still carry a million agents while a tenth of them goes
   down with its region, Europe is cut off for five seconds, others crash, slow down and keep bad
   clocks, and eleven attack: three vote twice, three propose late, four reach only half of the
   others, one floods with forged signatures? Agents are found through a hierarchical DHT, on three

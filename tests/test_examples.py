@@ -23,7 +23,7 @@ ROOT = Path(__file__).parents[1]
 COMMANDS: Any = typer.main.get_command(app)
 READMES = [
     file
-    for file in sorted(ROOT.rglob("README.md"))
+    for file in sorted({*ROOT.rglob("README.md"), *ROOT.glob("sim/docs/*.md")})
     if not any(part.startswith(".") for part in file.relative_to(ROOT).parts)
 ]
 SOURCES = sorted((ROOT / "sim").rglob("*.py"))
@@ -54,7 +54,7 @@ def place(tmp_path_factory: pytest.TempPathFactory) -> Path:
     folder = tmp_path_factory.mktemp("clone")
     (folder / "scenarios").symlink_to(ROOT / "scenarios")
     path = sim.run(ROOT / "scenarios/smoke.yaml", folder / "results").path
-    for name in ("a", "b", "million_agents", "erasure"):
+    for name in ("a", "b", "million_agents", "thousand_agents", "erasure"):
         (folder / "results" / name).mkdir()
         (folder / "results" / name / "latest").symlink_to(path)
     (folder / "failing.yaml").symlink_to(ROOT / "scenarios/drills/registry_alone.yaml")

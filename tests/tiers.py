@@ -52,7 +52,7 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 
 
 class Measurement:
-    """Measures the CPU time of tests where they run, and writes the list where they are reported."""
+    """Measures the CPU time of tests in the workers, and writes the list in the main process."""
 
     def __init__(self, *, writes: bool) -> None:
         self._writes = writes

@@ -1,16 +1,16 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
 extends: ../million_agents.yaml
-title: Any one of the fourteen regions of the main job is lost
+title: Any one of the fourteen regions of million_agents is lost
 question: >-
-  The main job's 150 validators lose one region after the other, a run each, with ten thousand of
+  The validators of million_agents lose one region after the other, a run each, with ten thousand of
   the agents: does the rest go on in all fourteen, and is nothing committed twice or against another?
 duration: 30 s
 record: {detail: rounds}
 adversaries: []
 operations: []
 
-# With the main job's growing timers, lost leaders in a row cost 17 s without a commit.
+# With the growing timers of million_agents, lost leaders in a row cost 17 s without a commit.
 consensus: {timer_backoff: 1}
 
 agents:

@@ -347,11 +347,11 @@ def _drive(plane: AgentPlane | Reference, from_s: int, to_s: int) -> None:
 
 @cache
 def main_job() -> Scenario:
-    """Return `bench.yaml`: 150 validators and agents of the main job, undisturbed."""
+    """Return `bench.yaml`: 150 validators and agents of `million_agents`, undisturbed."""
     return load_scenario(Path(__file__).with_name("bench.yaml"))
 
 
 def validators_alone(count: int, **changed: Any) -> Scenario:
-    """Return the main job with `count` validators, without agents, with sections `changed`."""
+    """Return `million_agents` with `count` validators, without agents, with sections `changed`."""
     job = main_job()
     return replace(job, agents=None, validators=replace(job.validators, count=count), **changed)

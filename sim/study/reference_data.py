@@ -164,7 +164,7 @@ def keep(run: Run, name: str, folder: Path) -> None:
 
 
 def find_capacity(folder: Path, workers: WorkerPool = ONE) -> None:
-    """Search the capacity of the main job and keep its tables: about five minutes of CPU."""
+    """Search the capacity of `million_agents` and keep its tables: about five minutes of CPU."""
     scenario = load_scenario(ROOT / "scenarios" / "million_agents.yaml")
     plan = CapacityPlan(
         of="load", replicates=1, duration_ns=scenario.duration_ns, precision_ppm=150_000

@@ -63,6 +63,6 @@ def test_the_readme_has_the_two_commands_that_ci_and_newcomers_use() -> None:
     lines = (ROOT / "README.md").read_text(encoding="utf-8").splitlines()
     commands = [line for line in lines if line.startswith("python3 -m venv")]
     assert len(commands) == 2
-    assert commands[0].endswith("creto-sim run scenarios/million_agents.yaml")
+    assert commands[0].endswith("creto-sim run scenarios/million_agents_under_fire.yaml")
     assert "pytest" in commands[1]
     assert len(lines) <= 150

@@ -8,6 +8,7 @@ Figures are drawn without pyplot, so nothing global is touched.
 from __future__ import annotations
 
 import io
+from bisect import bisect_right
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -272,7 +273,9 @@ def stretches(rows: pl.DataFrame, end_ns: int) -> list[tuple[int, int]]:
             group.filter(event=event)["time_ns"].unique().sort().to_list()
             for event in ("begin", "end")
         )
-        apart += [(at, next((end for end in ends if end > at), end_ns)) for at in begins]
+        apart += [
+            (at, ends[i] if (i := bisect_right(ends, at)) < len(ends) else end_ns) for at in begins
+        ]
     return _joined(apart)
 
 

@@ -3,7 +3,7 @@ schema: creto-sim/1
 title: One at a time, always the next leader
 question: >-
   Leaders are known an epoch ahead. Can an adversary that owns one validator at a time, and
-  takes another within a view, halt thirteen? Expected: it does, with 7.7 % of the weight at any
+  takes another within a view, stall thirteen? Expected: it does, with 7.7 % of the weight at any
   time.
 seed: 1
 duration: 8 s

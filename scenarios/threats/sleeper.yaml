@@ -6,25 +6,26 @@ question: >-
   others are down and lose reputation and uptime; once a member's reputation is at 58 % they
   strike, though everybody is back. Expected: their silence halts a chain that would stand four
   silent heads.
-seed: 5  # With this one an epoch ends while the four are down, and `votes_missed_high` fires.
+seed: 5  # The margin is thin: the chain halts in three of the first six replicates.
 duration: 15 s
 
 network: {bandwidth: 1 Gbit/s}
 validators: {count: 13, placement: [aws:us-gov-west-1]}
 
 consensus:
-  timer_base: 400 ms
+  timer_base: 100 ms
+  timer_max: 200 ms
   min_block_interval: 50 ms
   epoch_blocks: 10
 
 quorum: {liveness_guard: true}
 
 faults:
-  - {kind: crash, nodes: {ids: [9, 10, 11, 12]}, at: 1 s, until: 6 s}
+  - {kind: crash, nodes: {ids: [9, 10, 11, 12]}, at: 1 s, until: 12 s}
 
 adversaries:
-  - {kind: sleeper, nodes: {ids: [0, 1, 2, 3]}, then: silent, until_reputation: 58 %, start: 6 s}
+  - {kind: sleeper, nodes: {ids: [0, 1, 2, 3]}, then: silent, until_reputation: 58 %, start: 12 s}
 
 expect:
   - safety: held
-  - {metric: blocks_committed, at_most: 100}
+  - {metric: halted_since, at_most: 13 s}

@@ -80,7 +80,7 @@ def _series(column: Column, pieces: Sequence[CheckedColumn]) -> pl.Series:
         values[row : row + len(piece.values)] += len(words)
         row += len(piece.values)
         words += piece.words
-    return pl.Series(column.name, words, dtype=column.storage).gather(values)
+    return pl.Series(column.name, words, dtype=column.storage)[values]
 
 
 def _column(table: Table, column: Column, values: Any, vocabularies: Vocabularies) -> CheckedColumn:

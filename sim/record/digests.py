@@ -11,26 +11,29 @@ from __future__ import annotations
 import hashlib
 import struct
 from collections.abc import Iterable, Mapping
-from functools import lru_cache
+from functools import cache, lru_cache
+from itertools import groupby
 from typing import NamedTuple
 
 import numpy as np
 import polars as pl
 
 from sim.protocol.types import digest
-from sim.record.tables import Column, Table
+from sim.record.tables import Column, Table, table_of
 
+SMALL_ROWS = 4096
+"""Up to this many rows, calling Polars takes longer than the work that it does on them."""
 _KEY_BITS = 63
 _KEY = "(key)"
 REDUCE = {"sum": np.add, "min": np.minimum, "max": np.maximum}
 
 
-def canonical(table: Table, rows: pl.LazyFrame) -> pl.DataFrame:
+def canonical(table: Table, rows: pl.LazyFrame | pl.DataFrame) -> pl.DataFrame:
     """Return the rows in canonical form."""
-    frame = rows.select(table.names).collect()
-    if frame.is_empty():
-        return frame
+    frame = rows.select(table.names).collect() if isinstance(rows, pl.LazyFrame) else rows
     by = [c for c in table.columns if not c.wall and (c.merge == "key" or not table.additive)]
+    if frame.height <= SMALL_ROWS:
+        return _merged_by_columns(table, frame).sort([c.name for c in by])[list(table.names)]
     labels = [c.name for c in by if c.dtype == "label"]
     frame = frame.with_columns(_ranked(frame.get_column(name)) for name in labels)
     key = _packed(frame, by)
@@ -118,8 +121,7 @@ class TableHash:
 
     def _update_runs(self, name: str, words: pl.Series) -> None:
         """Hash words as runs, which sorted tables are full of; the last one stays open."""
-        runs = words.rle().struct.unnest()
-        values, lengths = runs["value"].to_list(), runs["len"].to_list()
+        values, lengths = _runs(words)
         word, length = self._runs.get(name, ("", 0))
         if values[:1] == [word]:
             lengths[0] += length
@@ -138,6 +140,15 @@ class TableHash:
         return TableDigest(self._rows, digest("table", self._table.name, self._rows, content).hex())
 
 
+def _runs(words: pl.Series) -> tuple[list[str], list[int]]:
+    """Return the word and the length of each run of equal words."""
+    if len(words) <= SMALL_ROWS:
+        found = [(word, len(list(run))) for word, run in groupby(words.to_list())]
+        return [word for word, _ in found], [length for _, length in found]
+    runs = words.rle().struct.unnest()
+    return runs["value"].to_list(), runs["len"].to_list()
+
+
 @lru_cache(maxsize=1 << 14)
 def _run_bytes(word: str, length: int) -> bytes:
     text = word.encode()
@@ -148,14 +159,26 @@ def _bytes(column: Column, values: pl.Series) -> bytes | memoryview:
     if column.dtype == "id":
         return "".join(values.to_list()).encode()  # 64 digits each
     words = "<u8" if column.dtype == "uint" else "<i8"
-    return np.ascontiguousarray(values.to_physical().to_numpy(), words).data
+    codes = values.to_physical() if column.dtype == "enum" else values
+    return np.ascontiguousarray(codes.to_numpy(), words).data
 
 
 def digest_rows(table: Table, rows: pl.LazyFrame) -> TableDigest:
     """Digest rows in any order."""
+    return digest_sorted(table, canonical(table, rows))
+
+
+def digest_sorted(table: Table, frame: pl.DataFrame) -> TableDigest:
+    """Digest rows that are in canonical form."""
     hasher = TableHash(table)
-    hasher.update(canonical(table, rows))
+    hasher.update(frame)
     return hasher.result()
+
+
+@cache
+def digest_of_nothing(name: str) -> TableDigest:
+    """Return the digest of a table without rows."""
+    return TableHash(table_of(name)).result()
 
 
 def replicate_digest(tables: Mapping[str, str]) -> str:

@@ -2,7 +2,7 @@
 
 Memory does not grow with duration: a full buffer is merged (in tables whose rows of one key add up)
 or written as a part file, in a thread, which also begins to sort the parts. `close` ends that, and
-returns the tables' digests.
+returns the tables' digests. Small tables need no parts and no threads: they are written together.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ from __future__ import annotations
 import contextlib
 import hashlib
 import shutil
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 from pathlib import Path
 from typing import Any, NamedTuple, Protocol
@@ -18,12 +18,13 @@ from typing import Any, NamedTuple, Protocol
 import numpy as np
 import polars as pl
 
+from sim.record.closed import ClosedTables
 from sim.record.columns import CheckedColumn, Chunk, Vocabularies, checked, frame_of, joined
 from sim.record.columns import RecordError as RecordError
-from sim.record.digests import TableDigest, canonical
+from sim.record.digests import SMALL_ROWS, TableDigest, canonical, digest_of_nothing, digest_sorted
 from sim.record.histogram import bucket_of
 from sim.record.pieces import PIECE_ROWS, TablePart, TableWriter
-from sim.record.store import whole_file, write_frame
+from sim.record.store import whole_file, write_frame, write_small_frames
 from sim.record.tables import DETAILS, TABLES, Table, table_of
 
 SharedParts = dict[str, list[tuple[TablePart, bytes]]]
@@ -113,7 +114,8 @@ class _Taken(NamedTuple):
         """Return all rows, once: the chunks are dropped."""
         more = [joined(self.table, self.chunks)] if self.chunks else []
         self.chunks.clear()
-        return pl.concat(self.frames + more, rechunk=False)
+        frames = self.frames + more
+        return frames[0] if len(frames) == 1 else pl.concat(frames, rechunk=False)
 
 
 class _Buffer:
@@ -177,6 +179,10 @@ class _Buffer:
     def height(self) -> int:
         return len(self.rows) + self.held_rows
 
+    def is_small(self) -> bool:
+        """Return True if the table has few rows, and all of them are still here."""
+        return not self.writer.parts and self.height() <= SMALL_ROWS
+
     def size(self) -> int:
         """Return how many values the table has by now, in memory and in parts."""
         return (self.height() + sum(part.height for part in self.writer.parts)) * len(self._names)
@@ -214,6 +220,18 @@ class _Buffer:
         self.frames, self.chunks, self.rows = [], [], []
         self.held_rows = self.bytes = 0
         return taken
+
+    def whole(self) -> pl.DataFrame:
+        """Empty the buffer; return its rows, of which there must be some, in canonical form."""
+        taken = self.take()
+        assert taken is not None
+        return canonical(self.table, taken.frame())
+
+    def finish(self, path: Path) -> TableDigest:
+        """Write the table from its parts and from the rows still here; return its digest."""
+        if (taken := self.take()) is not None:
+            self.writer.add(TablePart.of(self.table, taken.frame()))
+        return self.writer.finish(path)
 
 
 def _link(file: Path, folder: Path) -> bytes:
@@ -258,6 +276,8 @@ class Recorder:
         self._parts = directory / PARTS
         self._held_bytes = 0
         self._closed = False
+        self.tables = ClosedTables({}, {})
+        """Reads the tables once the recorder is closed; the small ones stay in memory for that."""
         self._buffers = {
             name: _Buffer(
                 table,
@@ -428,25 +448,37 @@ class Recorder:
         if self._closed:
             raise RecordError("the recorder is closed")
         self._wait_for_parts()
-        self._writer.shutdown()
-        # The largest first, so that the threads end together.
-        buffers = sorted(self._buffers.values(), key=_Buffer.size, reverse=True)
-        with ThreadPoolExecutor(_CLOSED_AT_ONCE, "recorder") as threads:
-            written = dict(zip(buffers, threads.map(self._write_table, buffers), strict=True))
+        written = self._write_tables([each for each in self._buffers.values() if each.size()])
         digests = {
-            name: written[buffer]
+            name: written.get(name) or digest_of_nothing(name)
             for name, buffer in self._buffers.items()
-            if written[buffer].rows or not buffer.table.optional
+            if name in written or not buffer.table.optional
         }
+        self._writer.shutdown()
         self._closed = True
         self._buffers = {}
-        shutil.rmtree(self._parts)
         return digests
 
-    def _write_table(self, buffer: _Buffer) -> TableDigest:
-        if (taken := buffer.take()) is not None:
-            buffer.writer.add(TablePart.of(buffer.table, taken.frame()))
-        return buffer.writer.finish(self.directory / f"{buffer.table.name}.parquet")
+    def _write_tables(self, buffers: list[_Buffer]) -> dict[str, TableDigest]:
+        """Write the tables that have rows, and remove the parts."""
+        small = [buffer for buffer in buffers if buffer.is_small()]
+        # The largest first, so that the threads end together.
+        large = sorted((b for b in buffers if b not in small), key=_Buffer.size, reverse=True)
+        files = {b.table.name: self.directory / f"{b.table.name}.parquet" for b in large}
+        frames: dict[str, pl.DataFrame] = {}
+
+        def sorted_frames() -> Iterator[tuple[str, pl.DataFrame]]:
+            for buffer in small:
+                frames[buffer.table.name] = frame = buffer.whole()
+                yield f"{buffer.table.name}.parquet", frame
+
+        with ThreadPoolExecutor(_CLOSED_AT_ONCE, "recorder") as threads:
+            finished = threads.map(_Buffer.finish, large, files.values())
+            write_small_frames(self.directory, sorted_frames())
+            written = dict(zip(files, finished, strict=True))
+        self.tables = ClosedTables(frames, files)
+        shutil.rmtree(self._parts)
+        return written | {name: digest_sorted(TABLES[name], rows) for name, rows in frames.items()}
 
     def __enter__(self) -> Recorder:
         return self

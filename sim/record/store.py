@@ -5,10 +5,11 @@ A file is written under a temporary name, synced and renamed, so it is complete 
 
 from __future__ import annotations
 
+import io
 import json
 import os
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, Literal
@@ -27,15 +28,24 @@ def sync_folder(folder: Path) -> None:
         os.close(handle)
 
 
+def _temporary(path: Path) -> Path:
+    return path.with_name(f".{path.name}.tmp")
+
+
+def _publish(path: Path) -> None:
+    """Sync the temporary file of `path`, and then give it that name."""
+    with _temporary(path).open("rb+") as handle:
+        os.fsync(handle.fileno())
+    os.replace(_temporary(path), path)
+
+
 @contextmanager
 def whole_file(path: Path) -> Iterator[Path]:
     """Yield a temporary file to write; it takes the place of `path` if that succeeds."""
-    temporary = path.with_name(f".{path.name}.tmp")
+    temporary = _temporary(path)
     try:
         yield temporary
-        with temporary.open("rb+") as handle:
-            os.fsync(handle.fileno())
-        os.replace(temporary, path)
+        _publish(path)
         sync_folder(path.parent)
     except Exception:  # Polars reports a full disk as its own kind of error
         temporary.unlink(missing_ok=True)
@@ -57,3 +67,29 @@ def write_frame(path: Path, frame: pl.DataFrame, codec: Literal["zstd", "lz4"] =
     """Write a Parquet file whole or not at all. lz4 is quicker, for files that do not stay."""
     with whole_file(path) as temporary:
         frame.write_parquet(temporary, compression=codec, statistics=True)
+
+
+def write_small_frames(folder: Path, frames: Iterable[tuple[str, pl.DataFrame]]) -> None:
+    """Write Parquet files by name into one folder, each whole or not at all.
+
+    All are written before the first is synced, so a journal commits once and not once per file.
+    If one cannot be written, those before it are kept, and no more are taken from `frames`.
+    """
+    written: list[Path] = []
+    begun: list[Path] = []
+    try:
+        for name, frame in frames:
+            content = io.BytesIO()
+            frame.write_parquet(content, compression="zstd", statistics=True)
+            begun.append(folder / name)
+            _temporary(folder / name).write_bytes(content.getbuffer())
+            written.append(folder / name)
+    finally:
+        try:
+            for path in written:
+                _publish(path)
+                begun.remove(path)
+            sync_folder(folder)
+        finally:
+            for path in begun:
+                _temporary(path).unlink(missing_ok=True)

@@ -8,18 +8,20 @@ what it measures had not ended when the run did.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Hashable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from functools import partial
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple, TypeAlias, TypeVar, cast
 
 import polars as pl
 
 from sim.record import unfinished
+from sim.record.closed import ClosedTables
 from sim.record.histogram import AtLeast, open_quantile_ns, quantile_ns
 from sim.record.outcomes import GROUPS, Outcomes, Requests, Tables
 
+T = TypeVar("T")
 Metrics: TypeAlias = dict[str, int | None]
 
 
@@ -757,7 +759,8 @@ def metrics_of(
         found["signing_weight_ppm"], found["quorum_weight_ppm"], found["halted_since_ns"] = standing
     found["routing_short_ppm"], found["routing_stale_ppm"] = routing_ppm or (None, None)
     needed = dict.fromkeys(metric.needs for metric in METRICS if metric.needs)
-    there = {name: bool(_rows(name)(tables)) for name in needed}
+    closed = tables if isinstance(tables, ClosedTables) else None
+    there = {name: closed.has_rows(name) if closed else _rows(name)(tables) for name in needed}
     figures: dict[str, dict[str, pl.Expr]] = {}
     derived: dict[str, SharedFigure] = {}
     others: dict[str, Measure] = {}
@@ -771,17 +774,54 @@ def metrics_of(
         else:
             others[metric.name] = metric.measure
 
-    def of_table(table: str) -> dict[str, Any]:
-        return tables(table).select(**figures[table]).collect().row(0, named=True)
+    def of_table(table: str) -> Metrics:
+        key = (table, *figures[table])
+        return _measured(tables, key, partial(_table_figures, table, figures[table]))
 
-    # Most queries are too small for Polars to share them out.
+    def of_measure(name: str) -> int | None:
+        return _measured(tables, name, others[name])
+
+    # Most queries are too small for Polars to share them out. Those in memory need no thread.
     with ThreadPoolExecutor(2, "metrics") as threads:
-        shared = threads.submit(Shared, tables, found["halted_since_ns"])
-        measured = threads.map(lambda measure: measure(tables), others.values())
-        for row in threads.map(of_table, figures):
-            found |= {name: None if value is None else int(value) for name, value in row.items()}
+        each = map if closed and not closed.files else threads.map
+        begun = each(partial(Shared, tables), [found["halted_since_ns"]])
+        measured = each(of_measure, others)
+        for row in each(of_table, figures):
+            found |= row
         found |= zip(others, measured, strict=True)
-    return found | {name: figure.derive(shared.result()) for name, figure in derived.items()}
+        (shared,) = begun
+    return found | {name: figure.derive(shared) for name, figure in derived.items()}
+
+
+def _table_figures(table: str, expressions: dict[str, pl.Expr], tables: Tables) -> Metrics:
+    """Return some figures of one table, from one query."""
+    row = tables(table).select(**expressions).collect().row(0, named=True)
+    return {name: None if value is None else int(value) for name, value in row.items()}
+
+
+_WITHOUT_ROWS: dict[Hashable, tuple[set[str], Any]] = {}
+"""By measure: the tables that it reads if all of them are empty, and its value then."""
+
+
+def _measured(tables: Tables, key: Hashable, measure: Callable[[Tables], T]) -> T:
+    """Return `measure(tables)`. A process evaluates a measure of empty tables only once.
+
+    Most tables of most runs are empty. `key` names the measure, which depends on nothing else.
+    """
+    if not isinstance(tables, ClosedTables):
+        return measure(tables)
+    if key in _WITHOUT_ROWS and not any(map(tables.has_rows, _WITHOUT_ROWS[key][0])):
+        return cast("T", _WITHOUT_ROWS[key][1])
+    read: set[str] = set()
+
+    def noting(name: str) -> pl.LazyFrame:
+        read.add(name)
+        return tables(name)
+
+    value = measure(noting)
+    if not any(map(tables.has_rows, read)):
+        _WITHOUT_ROWS[key] = read, value
+    return value
 
 
 def epoch_levels(tables: Tables) -> tuple[int, ...]:

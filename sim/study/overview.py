@@ -6,11 +6,13 @@ terminals, nor how replicates were run.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from functools import cached_property
 
 from sim.record.histogram import AtLeast
-from sim.record.runs import Run, RunError, StoredResult, read_result
+from sim.record.runs import ReplicateResult, Run, RunError, StoredResult, read_result
 from sim.record.summary import METRICS, RunMetric
 from sim.scenario.checks import MetricCheck, summary_name
 from sim.scenario.model import Scenario
@@ -23,24 +25,34 @@ HEADLINES = ("blocks_committed", "block_latency_p50_ns", "commit_latency_p50_ns"
 """Metrics that are shown where nobody asked for others."""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class Results:
     """Results of the replicates that are whole; `damaged`: the others that have a folder, why."""
 
     by_place: Mapping[tuple[int, int], StoredResult]
     damaged: Mapping[tuple[int, int], str]
 
+    @cached_property
+    def _by_point(self) -> dict[int, dict[int, ReplicateResult]]:
+        found: dict[int, dict[int, ReplicateResult]] = {}
+        for point, number in sorted(self.by_place):
+            found.setdefault(point, {})[number] = self.by_place[point, number].result
+        return found
+
+    def of_point(self, point: int) -> Mapping[int, ReplicateResult]:
+        """Return the whole replicates of a point by number, in order."""
+        return self._by_point.get(point, {})
+
     def by_number(self, point: int, metric: str) -> dict[int, float | None]:
         """Return a metric of a point's whole replicates by number; None: nothing to measure."""
         return {
-            number: None if (value := stored.result.metrics.get(metric)) is None else float(value)
-            for (place, number), stored in sorted(self.by_place.items())
-            if place == point
+            number: None if (value := result.metrics.get(metric)) is None else float(value)
+            for number, result in self.of_point(point).items()
         }
 
     def mark(self, point: int, metric: str) -> str:
         """Return what stands before a mean that may be larger, or in place of a missing one."""
-        found = [each.result.metrics for (at, _), each in self.by_place.items() if at == point]
+        found = [result.metrics for result in self.of_point(point).values()]
         if any(metric not in figures for figures in found):
             return "not recorded"
         return "> " * any(isinstance(figures[metric], AtLeast) for figures in found)
@@ -119,18 +131,15 @@ def overview(
     wanted = int(run.manifest["replicates"])
     rows = []
     for point, settings in enumerate(run.settings):
-        places = [place for place in sorted(results.by_place) if place[0] == point]
-        verdicts: dict[str, int] = {}
-        for place in places:
-            verdict = results.by_place[place].result.verdict
-            verdicts[verdict] = verdicts.get(verdict, 0) + 1
+        whole = results.of_point(point)
+        verdicts = dict(Counter(result.verdict for result in whole.values()))
         means: dict[str, Interval | None] = {}
         unmeasured = {}
         for name in names:
             there, unmeasured[name] = measured(results.values(point, name))
             means[name] = mean_interval(there, confidence) if there else None
-        most = max([wanted, *(number + 1 for p, number in places if p == point)])
+        most = max([wanted, *(number + 1 for number in whole)])
         rows.append(
-            PointRow(point, settings, len(places), most - len(places), verdicts, means, unmeasured)
+            PointRow(point, settings, len(whole), most - len(whole), verdicts, means, unmeasured)
         )
     return rows

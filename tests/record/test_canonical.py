@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from itertools import pairwise
 from typing import Any
+from unittest import mock
 
 import polars as pl
 import pytest
@@ -71,12 +72,18 @@ def test_canonical_form_equals_its_twin(
     table = TABLES[name]
     rows = data.draw(values_of(table, integers))
     frame = pl.LazyFrame(rows, schema=table.schema, orient="row")
-    found = canonical(table, frame)
-    assert dict(found.schema) == table.schema
-    assert found.rows() == twin(table, rows)
+    digests = set()
+    for small_rows in (0, module.SMALL_ROWS):
+        with mock.patch.object(module, "SMALL_ROWS", small_rows):
+            found = canonical(table, frame)
+            digests.add(digest_rows(table, frame))
+        assert dict(found.schema) == table.schema
+        assert found.rows() == twin(table, rows)
+    assert len(digests) == 1
 
 
 def test_both_ways_of_sorting_are_taken(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(module, "SMALL_ROWS", 0)
     taken = []
     packed = module._packed
     monkeypatch.setattr(
@@ -89,8 +96,9 @@ def test_both_ways_of_sorting_are_taken(monkeypatch: pytest.MonkeyPatch) -> None
     assert taken == [True, False]
 
 
-def test_one_column_may_take_all_bits_of_the_key() -> None:
+def test_one_column_may_take_all_bits_of_the_key(monkeypatch: pytest.MonkeyPatch) -> None:
     """A factor of 2**63 for the columns before it would be wider than the key."""
+    monkeypatch.setattr(module, "SMALL_ROWS", 0)
     table = TABLES["rounds"]
     rows = [(0, time_ns, "certificate", 0, 0, 0) for time_ns in (0, 2**62)]
     frame = pl.LazyFrame(rows[::-1], schema=table.schema, orient="row")

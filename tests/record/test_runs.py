@@ -57,6 +57,24 @@ def test_the_manifest_has_the_memory_of_a_worker_that_took_more(tmp_path: Path) 
     assert open_run(writer.path).manifest["peak_memory_bytes"] == 1 << 50
 
 
+def test_a_table_of_one_point_is_read_without_listing_the_others(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    writer = start(tmp_path, points=3, replicates=2)
+    for point, replicate in [(0, 0), (1, 1), (1, 0), (2, 0)]:
+        record(writer, point, replicate, rows=1)
+    writer.finish("interrupted")
+    run = open_run(writer.path)
+    monkeypatch.setattr(type(run), "replicates", lambda _: pytest.fail("all points were listed"))
+
+    def times(**place: int) -> list[int]:
+        return run.table("views", **place).collect()["time_ns"].to_list()
+
+    assert times(point=1) == [100, 110]
+    assert times(point=1, replicate=1) == [110]
+    assert times(point=2, replicate=1) == times(point=7) == []
+
+
 def test_the_manifest_comes_first_and_done_last(tmp_path: Path) -> None:
     writer = start(tmp_path)
     path = writer.path

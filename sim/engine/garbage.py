@@ -1,0 +1,88 @@
+"""When Python's cyclic garbage collector runs during a simulation and between two of them."""
+
+from __future__ import annotations
+
+import gc
+import sys
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+_COLLECT_EVERY = 1_000_000
+"""New containers between two looks for cycles; Python's own 700 costs a tenth of a run."""
+_SWITCH_EVERY_S = 0.00005
+"""How long one thread may keep another from running Python. The agents' thread needs little of it,
+but often, and would wait for Python's own 5 ms each time."""
+_WORK_PER_COLLECTION = 20
+"""Between two full collections, a process works this many times as long as the first one took."""
+_LONGEST_WAIT_NS = 2_000_000_000
+"""CPU time after which a full collection is due, however long it takes."""
+
+
+class OldWorlds:
+    """Frees the worlds of earlier runs, which are full of reference cycles.
+
+    A full collection searches all that the process holds, and that can take longer than a small
+    run. So several small runs share one, and at most two CPU-seconds of them are left lying.
+    """
+
+    def __init__(self) -> None:
+        self._due_ns: int | None = None
+        """The CPU time of this process from which a collection is due; None before any run."""
+        self._frozen_for_good = False
+        self.frozen_for_a_run = False
+
+    def can_freeze(self) -> bool:
+        """Return True if nothing is set aside by `gc.freeze`.
+
+        Python walks through all that is frozen to count it, so a process that has set its imports
+        aside is asked only once.
+        """
+        if self.frozen_for_a_run:
+            return False
+        self._frozen_for_good = self._frozen_for_good or gc.get_freeze_count() > 0
+        return not self._frozen_for_good
+
+    def collect(self, *, large: bool) -> None:
+        """Collect before a run if that is due, as it always is before and after a `large` one."""
+        began_ns = time.process_time_ns()
+        if self._due_ns is not None and (large or began_ns >= self._due_ns):
+            gc.collect()
+            now_ns = time.process_time_ns()
+            self._due_ns = now_ns + min(
+                (now_ns - began_ns) * _WORK_PER_COLLECTION, _LONGEST_WAIT_NS
+            )
+        if self._due_ns is None or large:
+            self._due_ns = 0
+
+
+_OLD_WORLDS = OldWorlds()
+
+
+@contextmanager
+def rare_collections(*, large: bool = False) -> Iterator[None]:
+    """Collect reference cycles seldom (cores and deliveries make none); switch threads quickly.
+
+    What is built lives as long as the run and is set aside (`gc.freeze`), unless the process has
+    set its imports aside for good: then many runs are to come, and each one's world has to go.
+    `large`: the world takes much memory, however little time its run may take.
+    """
+    before = gc.get_threshold()
+    _OLD_WORLDS.collect(large=large)
+    alone = _OLD_WORLDS.can_freeze()
+    if alone:
+        gc.freeze()
+        _OLD_WORLDS.frozen_for_a_run = True
+    gc.set_threshold(_COLLECT_EVERY, 20, 20)
+    switch_s = sys.getswitchinterval()
+    sys.setswitchinterval(_SWITCH_EVERY_S)
+    try:
+        yield
+    finally:
+        sys.setswitchinterval(switch_s)
+        if alone:
+            gc.freeze()  # What the run made is old, too: else the next allocation searches it all.
+        gc.set_threshold(*before)
+        if alone:
+            gc.unfreeze()
+            _OLD_WORLDS.frozen_for_a_run = False

@@ -50,19 +50,23 @@ def outcome_of(reason: str) -> str:
     return "refused" if reason in _REFUSED else "expired" if reason in _EXPIRED else "failed"
 
 
+def few(query: pl.LazyFrame) -> pl.DataFrame:
+    """Collect a query that reads few rows, or keeps most: streaming would only cost time."""
+    return query.collect(engine="in-memory")
+
+
 def ended_ns(tables: Tables) -> int | None:
     """Return when the run ended; None where that is not recorded."""
     try:
-        found: int | None = tables("ending").select(pl.col("time_ns").max()).collect().item()
+        return max(few(tables("ending"))["time_ns"].to_list(), default=None)
     except NotRecorded:
         return None
-    return found
 
 
 def flows(tables: Tables) -> pl.LazyFrame:
     """Return the agents' traffic by second: a run with steps has a table of its own for it."""
     with suppress(NotRecorded):
-        if tables("flows").head(1).collect().height:
+        if few(tables("flows").head(1)).height:
             return tables("flows")
     return tables("traffic").filter(lane="agents")
 

@@ -19,7 +19,7 @@ import polars as pl
 from sim.record import unfinished
 from sim.record.closed import ClosedTables
 from sim.record.histogram import AtLeast, open_quantile_ns, quantile_ns
-from sim.record.outcomes import GROUPS, Outcomes, Requests, Tables
+from sim.record.outcomes import GROUPS, Outcomes, Requests, Tables, few
 
 T = TypeVar("T")
 Metrics: TypeAlias = dict[str, int | None]
@@ -257,7 +257,7 @@ def _slashed(tables: Tables) -> int | None:
     """Return the stake that the blocks which lasted burned."""
     lasted = tables("blocks").filter(status="committed").select("block")
     burned = tables("slashes").join(lasted, on="block", how="semi").select(pl.col("burned").sum())
-    return int(burned.collect().item())
+    return int(few(burned).item())
 
 
 def _unrecorded(tables: Tables) -> int:
@@ -775,8 +775,9 @@ def metrics_of(
             others[metric.name] = metric.measure
 
     def of_table(table: str) -> Metrics:
-        key = (table, *figures[table])
-        return _measured(tables, key, partial(_table_figures, table, figures[table]))
+        is_small = closed is not None and table in closed.frames
+        measure = partial(_table_figures, table, figures[table], is_small)
+        return _measured(tables, (table, *figures[table]), measure)
 
     def of_measure(name: str) -> int | None:
         return _measured(tables, name, others[name])
@@ -793,9 +794,12 @@ def metrics_of(
     return found | {name: figure.derive(shared) for name, figure in derived.items()}
 
 
-def _table_figures(table: str, expressions: dict[str, pl.Expr], tables: Tables) -> Metrics:
+def _table_figures(
+    table: str, expressions: dict[str, pl.Expr], is_small: bool, tables: Tables
+) -> Metrics:
     """Return some figures of one table, from one query."""
-    row = tables(table).select(**expressions).collect().row(0, named=True)
+    query = tables(table).select(**expressions)
+    row = (few(query) if is_small else query.collect()).row(0, named=True)
     return {name: None if value is None else int(value) for name, value in row.items()}
 
 
@@ -826,4 +830,4 @@ def _measured(tables: Tables, key: Hashable, measure: Callable[[Tables], T]) -> 
 
 def epoch_levels(tables: Tables) -> tuple[int, ...]:
     """Return the quorum level of each epoch, in order."""
-    return tuple(tables("epochs").sort("epoch").select("level").collect().to_series())
+    return tuple(few(tables("epochs").sort("epoch").select("level")).to_series())

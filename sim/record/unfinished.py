@@ -11,7 +11,7 @@ from itertools import accumulate, pairwise
 
 import polars as pl
 
-from sim.record.outcomes import Outcomes
+from sim.record.outcomes import Outcomes, few
 from sim.record.outcomes import Tables as Tables
 from sim.record.outcomes import ended_ns as ended_ns
 from sim.record.outcomes import flows as flows
@@ -23,7 +23,7 @@ _USUAL_GAPS = 10
 def commits_ns(tables: Tables) -> list[int]:
     """Return when the blocks that lasted were committed first, in order."""
     times = tables("blocks").filter(status="committed").select("committed_ns")
-    return sorted(times.collect().to_series().to_list())
+    return sorted(few(times).to_series().to_list())
 
 
 def longest_gap_ns(tables: Tables) -> int | None:
@@ -72,14 +72,13 @@ def block_times(tables: Tables) -> tuple[dict[int, int], dict[int, int]]:
     end_ns = ended_ns(tables) or 0
     blocks = tables("blocks").filter(pl.col("status") != "tail")
     lasted = blocks.filter(pl.col("quorum_committed_ns") >= 0, status="committed")
-    rows = (
-        blocks.join(lasted.select("height", had_ns="quorum_committed_ns"), on="height", how="left")
-        .select(taken=pl.col("had_ns") - pl.col("proposed_ns"), age=end_ns - pl.col("proposed_ns"))
-        .collect()
+    both = blocks.join(
+        lasted.select("height", had_ns="quorum_committed_ns"), on="height", how="left"
     )
+    times = few(both.select("proposed_ns", "had_ns")).rows()
     # What was proposed after its height was committed came too late to count.
-    ended = rows.filter(pl.col("taken") >= 0)["taken"].to_list()
-    waiting = rows.filter(pl.col("taken").is_null(), pl.col("age") >= 0)["age"].to_list()
+    ended = (had - began for began, had in times if had is not None and had >= began)
+    waiting = (end_ns - began for began, had in times if had is None and end_ns >= began)
     return Counter(ended), Counter(waiting)
 
 

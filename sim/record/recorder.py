@@ -291,6 +291,9 @@ class Recorder:
         self._writer = ThreadPoolExecutor(1, "parts")
         self._writing: list[tuple[Future[None], int]] = []
         """Parts that were begun, oldest first, with the bytes that each holds meanwhile."""
+        self._make_folder()
+
+    def _make_folder(self) -> None:
         self._parts.mkdir(parents=True, exist_ok=False)
 
     def keeps(self, table: str) -> bool:
@@ -493,3 +496,24 @@ class Recorder:
             with contextlib.suppress(Exception):
                 self.flush()
             self._writer.shutdown()
+
+
+class MemoryRecorder(Recorder):
+    """A recorder that writes no file: all rows stay in memory, and `tables` reads them."""
+
+    def __init__(self, *, detail: str, window: Window | None, vocabularies: Vocabularies) -> None:
+        super().__init__(Path(), detail=detail, window=window, vocabularies=vocabularies)
+
+    def _make_folder(self) -> None:
+        """Make nothing."""
+
+    def _begin_part(self, buffer: _Buffer, *, merge_only: bool) -> None:
+        """Leave the rows in their buffer."""
+
+    def _make_room(self, fullest: _Buffer) -> None:
+        """Let the buffers grow."""
+
+    def _write_tables(self, buffers: list[_Buffer]) -> dict[str, TableDigest]:
+        frames = {buffer.table.name: buffer.whole() for buffer in buffers}
+        self.tables = ClosedTables(frames, {})
+        return {name: digest_sorted(TABLES[name], rows) for name, rows in frames.items()}

@@ -75,11 +75,12 @@ def block_times(tables: Tables) -> tuple[dict[int, int], dict[int, int]]:
     both = blocks.join(
         lasted.select("height", had_ns="quorum_committed_ns"), on="height", how="left"
     )
-    times = few(both.select("proposed_ns", "had_ns")).rows()
+    times = few(both.select("proposed_ns", pl.col("had_ns").fill_null(-1)))
+    proposed_ns, had_ns = (column.to_numpy() for column in times)
     # What was proposed after its height was committed came too late to count.
-    ended = (had - began for began, had in times if had is not None and had >= began)
-    waiting = (end_ns - began for began, had in times if had is None and end_ns >= began)
-    return Counter(ended), Counter(waiting)
+    ended = (had_ns - proposed_ns)[had_ns >= proposed_ns]
+    waiting = end_ns - proposed_ns[(had_ns < 0) & (proposed_ns <= end_ns)]
+    return Counter(ended.tolist()), Counter(waiting.tolist())
 
 
 def backlog(tables: Tables, kind: str) -> tuple[dict[int, int], list[int]]:

@@ -17,7 +17,8 @@ from typing import TYPE_CHECKING, Any
 
 import polars as pl
 
-from sim.engine.build import Replicate, build
+from sim.engine.build import Replicate
+from sim.engine.probe import Probe
 from sim.record.recorder import NullRecorder
 from sim.scenario.checks import Safety
 from sim.scenario.model import Scenario
@@ -148,18 +149,15 @@ def measured_commits(asked: Scenario, commits: int, step_ns: int) -> CommitTimes
 
     Raises TimeoutError where the chain stands still.
     """
-    probe = CommitTimes()
-    world = probe.world = build(asked, 0, probe)
-    world.start()
-    now_ns = 0
-    while len(probe.commits) < commits:
-        if now_ns >= LIMIT_NS:
-            kind, count = asked.protocol.kind, asked.validators.count
-            raise TimeoutError(f"{kind}, {count} validators: no {commits} commits")
-        now_ns += step_ns
-        world.advance(now_ns)
-    world.close(now_ns)
-    return probe
+    times = CommitTimes()
+    probe = Probe(asked, rows=times)
+    times.world = probe.world
+    probe.run(lambda _: len(times.commits) >= commits, to_ns=LIMIT_NS, every_ns=step_ns)
+    if len(times.commits) < commits:
+        kind, count = asked.protocol.kind, asked.validators.count
+        raise TimeoutError(f"{kind}, {count} validators: no {commits} commits")
+    probe.end()
+    return times
 
 
 def scenario(protocol: Protocol, validators: int, plan: ProtocolComparison) -> Scenario:

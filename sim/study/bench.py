@@ -26,7 +26,7 @@ from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar
 
 from sim.attacks.leading import DelayProposals
-from sim.engine.build import build
+from sim.engine.probe import Probe
 from sim.engine.reference.plane import Reference
 from sim.engine.run import Progress, rare_collections, run
 from sim.record.machine import peak_memory_bytes
@@ -215,9 +215,7 @@ def measure_pbft(
 
 def _consensus(asked: Scenario, seconds: int, warm_up_s: int) -> ConsensusSpeed:
     tally = _Tally()
-    world = build(asked, 0, tally)
-    world.start()
-    world.advance(warm_up_s * SECOND_NS)
+    world = Probe(asked, rows=tally).run(to_ns=warm_up_s * SECOND_NS).world
     blocks, before = world.chain_rows.blocks_committed, dict(tally.delivered)
     with rare_collections():
         # The last instant closes the last second, which hands its counts to the tally.

@@ -12,9 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 import polars as pl
 
-from sim.engine.build import Replicate
-from sim.engine.resolved import resolve
-from sim.engine.row_stream import RowStream
+from sim.engine.probe import Probe
 from sim.engine.validators.protocol_parameters import consensus_parameters
 from sim.faults.kinds import Crash, Partition
 from sim.protocol.effects import Effect, SetTimer
@@ -31,7 +29,6 @@ from sim.settings.fields import Placement
 from sim.settings.selection import Ids, IdsEnd
 from sim.study.figures import COLOURS, new_figure, style, thousands
 from sim.study.recovery import back_ns
-from sim.world.chance import Chance
 
 if TYPE_CHECKING:
     from matplotlib.figure import Figure
@@ -91,13 +88,13 @@ def _waits(lengths_ns: Sequence[int], seed: int) -> Iterator[dict[str, object]]:
         for number, length_ns in enumerate(lengths_ns):
             scenario = _scenario(length_ns, down, seed + number)
             for pace, core in (("steady", Validator), ("growing", GrowingPause)):
-                resolved = resolve(scenario, Chance(scenario.seed, 0))
-                assert resolved.ledger is not None
-                for index, node in enumerate(resolved.nodes):
-                    made: Any = core(index, consensus_parameters(scenario), resolved.ledger)
+                probe = Probe(scenario, rows=NullRecorder())
+                ledger = probe.world.ledger
+                assert ledger is not None
+                for index, node in enumerate(probe.world.nodes):
+                    made: Any = core(index, consensus_parameters(scenario), ledger)
                     node.validator = made
-                world = Replicate(resolved, RowStream(NullRecorder()), None)
-                waited_ns = back_ns(world, CUT_NS + length_ns, scenario.duration_ns)
+                waited_ns = back_ns(probe, CUT_NS + length_ns)
                 yield {
                     "pace": pace,
                     "down": len(down),

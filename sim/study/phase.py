@@ -20,8 +20,8 @@ import polars as pl
 from sim.attacks.kinds import Attack
 from sim.attacks.silence import Silent
 from sim.attacks.twins import Twins
-from sim.engine.build import Replicate, build
-from sim.engine.run import rare_collections
+from sim.engine.build import Replicate
+from sim.engine.probe import Probe
 from sim.monitor.binomial import interval_ppm
 from sim.protocol.adaptive_quorum import LEVELS, quorum_weight
 from sim.protocol.types import WEIGHT_UNIT
@@ -155,17 +155,14 @@ def phase_diagram(
 
 def happened(unit: DiagramTask) -> bool:
     """Simulate one run until its outcome is settled; return True if it is the unit's."""
-    world = build(scenario(unit), unit.replicate, NullRecorder())
-    breaks = unit.outcome == "safety_violated"
-    with rare_collections():
-        world.start()
-        for now_ns in range(LOOK_NS, DURATION_NS + 1, LOOK_NS):
-            world.advance(now_ns)
-            if breaks and _disagree(world):
-                return True
-            if not breaks and world.chain_rows.blocks_committed:
-                return False
-    return not breaks
+    probe = Probe(scenario(unit), unit.replicate, rows=NullRecorder())
+    if unit.outcome == "safety_violated":
+        return _disagree(probe.run(_disagree, every_ns=LOOK_NS).world)
+    return not _has_committed(probe.run(_has_committed, every_ns=LOOK_NS).world)
+
+
+def _has_committed(world: Replicate) -> bool:
+    return world.chain_rows.blocks_committed > 0
 
 
 def _disagree(world: Replicate) -> bool:

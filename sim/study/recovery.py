@@ -28,7 +28,7 @@ from sim.world.network.links import FOREVER_NS
 from sim.world.network.regions import provider_of, spread_over_zones
 
 if TYPE_CHECKING:
-    from sim.engine.build import Replicate
+    from sim.engine.probe import Probe
 
 RTO_NS, RPO_NS = 30 * 60 * 10**9, 15 * 60 * 10**9
 """Targets of the source document ("Multi-Region Replication")."""
@@ -203,7 +203,7 @@ def confirm(
     the longest timer may take, or `PATIENCE_NS` where the region has to come up at its site.
     `regions`: only these are lost.
     """
-    from sim.engine.build import build
+    from sim.engine.probe import Probe
     from sim.record.recorder import NullRecorder
 
     regions = regions or [place.name for place in places(scenario) if place.scope == "region"]
@@ -225,8 +225,7 @@ def confirm(
             seed=scenario.seed + number,
             duration_ns=until_ns,
         )
-        world = build(alone, 0, NullRecorder())
-        yield region, back_ns(world, at_ns, until_ns)
+        yield region, back_ns(Probe(alone, rows=NullRecorder()), at_ns)
 
 
 def standing(scenario: Scenario) -> tuple[str, ...]:
@@ -236,20 +235,16 @@ def standing(scenario: Scenario) -> tuple[str, ...]:
     return tuple(loss.place.name for loss in lost if loss.place.name in sites)
 
 
-def back_ns(world: Replicate, at_ns: int, until_ns: int) -> int:
+def back_ns(probe: Probe, at_ns: int) -> int:
     """Return the time from `at_ns` to the first commit of a later block; -1: none in time."""
-    observer, waited = world.chain_rows, list[int]()
+    observer, waited = probe.world.chain_rows, list[int]()
 
     def first_commit(block: Block, now_ns: int) -> None:
         if observer.proposed_ns(block.id) > at_ns:
             waited.append(now_ns - at_ns)
 
     observer.first_commits.append(first_commit)
-    world.start()
-    now_ns = at_ns
-    while now_ns < until_ns and not waited:
-        now_ns += STEP_NS
-        world.advance(now_ns)
+    probe.run(lambda world: waited, every_ns=STEP_NS)
     return waited[0] if waited else -1
 
 

@@ -101,7 +101,7 @@ def test_it_does_what_its_docstring_says(kind: str, struck: dict[str, Ran], tmp_
 def test_it_is_deterministic(kind: str, struck: dict[str, Ran], tmp_path: Path) -> None:
     case = CASES[kind]
     again = ran(tmp_path, **case.sections(case.strikes))
-    assert again.run.digests() == struck[kind].run.digests()
+    assert again.digests() == struck[kind].digests()
 
 
 @pytest.mark.parametrize("kind", KINDS)

@@ -54,7 +54,7 @@ def test_real_signatures_refuse_the_same(seed: int, tmp_path: Path) -> None:
     ]
     assert found[0].reasons("rejected")["invalid_signature"] > 10
     assert found[0].reasons("rejected") == found[1].reasons("rejected")
-    assert found[0].run.digests() == found[1].run.digests()
+    assert found[0].digests() == found[1].digests()
 
 
 def test_a_garbled_signature_does_not_verify_though_the_statement_was_made() -> None:

@@ -87,7 +87,7 @@ def test_it_does_what_its_docstring_says(
 def test_it_is_deterministic(kind: str, attacked: dict[str, Ran], tmp_path: Path) -> None:
     case = CASES[kind]
     again = ran(tmp_path, **case.sections(case.attacks))
-    assert again.run.digests() == attacked[kind].run.digests()
+    assert again.digests() == attacked[kind].digests()
 
 
 def test_every_setting_survives_a_round_trip(tmp_path: Path) -> None:

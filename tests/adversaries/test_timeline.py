@@ -10,7 +10,7 @@ from sim import load_scenario, open_run, run
 from sim.study.timeline import _recovery, course, courses
 from tests.adversaries.effects import owned
 from tests.adversaries.test_threats import THREATS
-from tests.engine.worlds import MS, SECOND, ran
+from tests.engine.worlds import MS, SECOND, on_disk
 
 
 def test_the_course_of_double_voting(tmp_path: Path) -> None:
@@ -41,7 +41,7 @@ def test_who_halts_the_chain_leaves_no_recovery(tmp_path: Path) -> None:
 
 
 def test_a_silence_that_ends_is_recovered_from(tmp_path: Path) -> None:
-    done = ran(
+    done = on_disk(
         tmp_path,
         duration="8 s",
         validators={"count": 7},
@@ -58,7 +58,7 @@ def test_a_silence_that_ends_is_recovered_from(tmp_path: Path) -> None:
 
 
 def test_a_run_without_disorder_has_no_course(tmp_path: Path) -> None:
-    calm = ran(tmp_path, duration="1 s")
+    calm = on_disk(tmp_path, duration="1 s")
     assert course(calm.run) is None
     assert courses(calm.run).is_empty()
 

@@ -11,7 +11,7 @@ import pytest
 from sim.study.timeline import course
 from tests.adversaries import agent_effects, effects
 from tests.adversaries.effects import HOTSTUFF, Settings, owned
-from tests.engine.worlds import AGENTS, MS, SECOND, Ran, ran
+from tests.engine.worlds import AGENTS, MS, SECOND, Ran, on_disk, ran
 
 OWN = "pester.py:Pester"
 OWN_SOURCE = '''
@@ -137,7 +137,7 @@ def test_twins_cut_the_network_only_while_their_trigger_holds(tmp_path: Path) ->
 
 
 def test_silence_is_shown_from_the_level_that_sets_it_off(tmp_path: Path) -> None:
-    done = ran(
+    done = on_disk(
         tmp_path,
         validators={"count": 20},
         quorum=None,

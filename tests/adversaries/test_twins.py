@@ -124,7 +124,7 @@ def test_real_signatures_change_nothing_under_any_attack(tmp_path: Path) -> None
     plain = ran(tmp_path / "modelled", **sections, crypto=fast)
     real = ran(tmp_path / "real", **sections, crypto={**fast, "signatures": "real"})
     assert plain.metric("consensus_messages") > 900
-    assert real.run.digests() == plain.run.digests()
+    assert real.digests() == plain.digests()
 
 
 def test_accusations_spare_the_honest_in_every_case(tmp_path: Path) -> None:

@@ -14,7 +14,7 @@ from sim.scenario.load import load_scenario
 from sim.study.phase import DiagramCell, frame
 from sim.study.phase_figure import draw
 from tests.adversaries.effects import owned
-from tests.engine.worlds import ran, scenario_text, written
+from tests.engine.worlds import on_disk, scenario_text, written
 
 
 def call(*args: object, columns: int = 80) -> Result:
@@ -22,7 +22,7 @@ def call(*args: object, columns: int = 80) -> Result:
 
 
 def test_the_timeline_of_runs(tmp_path: Path) -> None:
-    done = ran(
+    done = on_disk(
         tmp_path,
         name="silence",
         duration="8 s",

@@ -20,7 +20,7 @@ from sim.study.dashboards import dashboards, prometheus_rules
 from sim.study.openmetrics import Figures, exposition, figures, metrics_of, names_in
 from tests.cloud.promql import evaluate, samples_of
 from tests.compliance.worlds import AUDIT, DATA, PEOPLE, SERVICE, world
-from tests.engine.worlds import EAST, SECOND, WEST, ran
+from tests.engine.worlds import EAST, SECOND, WEST, on_disk
 
 SCENARIOS = Path(__file__).parents[2] / "scenarios"
 BEGUN = datetime(2026, 3, 1, tzinfo=UTC)
@@ -181,7 +181,7 @@ def test_compliance_is_told_second_by_second(tmp_path: Path) -> None:
 
 
 def test_services_of_the_clouds_are_told_region_by_region(tmp_path: Path) -> None:
-    done = ran(
+    done = on_disk(
         tmp_path,
         duration="6 s",
         validators={"count": 4, "placement": {WEST: 2, EAST: 2}},
@@ -200,14 +200,14 @@ def test_services_of_the_clouds_are_told_region_by_region(tmp_path: Path) -> Non
 
 
 def test_a_second_export_is_the_same(tmp_path: Path) -> None:
-    done = ran(tmp_path, duration="3 s").run
+    done = on_disk(tmp_path, duration="3 s").run
     first, second = (exposition(figures(done), BEGUN) for _ in range(2))
     assert first == second
     assert first.endswith("# EOF\n")
 
 
 def test_a_run_that_comes_out_otherwise_is_refused(tmp_path: Path) -> None:
-    done = ran(tmp_path, duration="2 s").run
+    done = on_disk(tmp_path, duration="2 s").run
     file = done.path / "manifest.json"
     blocks = done.digests()[0, 0, "blocks"].digest
     file.write_text(file.read_text().replace(blocks, "0" * 64))
@@ -216,10 +216,10 @@ def test_a_run_that_comes_out_otherwise_is_refused(tmp_path: Path) -> None:
 
 
 def test_a_run_without_rules_is_refused(tmp_path: Path) -> None:
-    done = ran(tmp_path, duration="1 s", alerts={"enabled": False}).run
+    done = on_disk(tmp_path, duration="1 s", alerts={"enabled": False}).run
     with pytest.raises(RunError, match="switches alert rules off"):
         figures(done)
-    other = ran(tmp_path / "other", duration="1 s").run
+    other = on_disk(tmp_path / "other", duration="1 s").run
     with pytest.raises(RunError, match="no replicate 3"):
         figures(other, number=3)
 
@@ -227,7 +227,7 @@ def test_a_run_without_rules_is_refused(tmp_path: Path) -> None:
 def test_the_command_writes_into_the_run(tmp_path: Path) -> None:
     from typer.testing import CliRunner
 
-    done = ran(tmp_path, duration="2 s").run
+    done = on_disk(tmp_path, duration="2 s").run
     answer = CliRunner().invoke(app, ["metrics", str(done.path)])
     assert answer.exit_code == 0, answer.output
     text = (done.path / "metrics.txt").read_text(encoding="utf-8")

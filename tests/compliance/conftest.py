@@ -53,6 +53,7 @@ def life(tmp_path_factory: pytest.TempPathFactory) -> Ran:
     }
     return world(
         tmp_path_factory.mktemp("life"),
+        files=True,
         duration="12 s",
         compliance=compliance,
         faults=[crash((4, 5), "5 s", "5700 ms"), crash((3,), "5 s", "5700 ms")],

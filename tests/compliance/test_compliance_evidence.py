@@ -22,7 +22,7 @@ from sim.study.evidence import (
 from sim.study.report import render
 from sim.world.compliance import breach_register
 from tests.compliance.worlds import DATA, PEOPLE, world
-from tests.engine.worlds import SECOND, Ran, ran
+from tests.engine.worlds import SECOND, Ran, on_disk
 
 COUNTS = {"cmmc_l2": 50, "fedramp_moderate": 35, "gdpr": 11, "ncsc": 10}
 
@@ -80,7 +80,7 @@ def test_a_late_notification_contradicts_its_article(
 
 def test_a_run_without_compliance_has_none(tmp_path: Path) -> None:
     with pytest.raises(RunError, match="has no `compliance` section"):
-        collect(ran(tmp_path, duration="1 s").run)
+        collect(on_disk(tmp_path, duration="1 s").run)
 
 
 def test_the_command_writes_the_whole_table(

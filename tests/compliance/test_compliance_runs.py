@@ -39,9 +39,9 @@ def test_real_signatures_give_the_digest_of_modelled_ones(tmp_path: Path) -> Non
 
 def test_without_the_section_there_is_no_trace_of_it(tmp_path: Path) -> None:
     off = ran(tmp_path, **PLACES, duration="1 s")
-    tables = {name for _, _, name in off.run.digests()}
+    tables = {name for _, _, name in off.digests()}
     assert not tables & {"audit", "heads", "requests", "insiders", "access", "processing"}
-    assert off.outcome.results[0].metrics["audit_records"] is None
+    assert off.metrics()["audit_records"] is None
 
 
 def test_acts_of_agents_are_counted_by_class_action_and_second(tmp_path: Path) -> None:

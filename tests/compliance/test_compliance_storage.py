@@ -14,7 +14,7 @@ from sim.record.runs import RunError
 from sim.settings.errors import ScenarioErrors
 from sim.world.compliance.merkle import MerkleTree
 from tests.compliance.worlds import AUDIT, PEOPLE, PLACES, world
-from tests.engine.worlds import Ran, ran, scenario
+from tests.engine.worlds import Ran, on_disk, ran, scenario
 
 SECTIONS: dict[str, Any] = {
     "duration": "3 s",
@@ -103,7 +103,7 @@ def test_what_does_not_fit_is_refused(first: Ran, tmp_path: Path) -> None:
     with pytest.raises(ScenarioErrors, match="has no store in it"):
         scenario(tmp_path, **PLACES, start_from=str(tmp_path))
     with pytest.raises(RunError, match="has accounts of 6 validators, the scenario has 4"):
-        ran(tmp_path, start_from=str(first.outcome.path))
+        on_disk(tmp_path, start_from=str(first.outcome.path))
     with pytest.raises(ScenarioErrors, match="stakes are those of `start_from`"):
         scenario(
             tmp_path,

@@ -9,7 +9,7 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any
 
-from tests.engine.worlds import AGENTS, EAST, WEST, Ran, crash, ran
+from tests.engine.worlds import AGENTS, EAST, WEST, Ran, crash, on_disk, ran
 
 PLACES: dict[str, Any] = {"validators": {"count": 6, "placement": {WEST: 3, EAST: 3}}}
 DATA: dict[str, Any] = {"subjects": 40, "purposes": ["billing"], "regions": [WEST, EAST]}
@@ -26,9 +26,9 @@ PEOPLE: list[dict[str, Any]] = [
 SERVICE: dict[str, Any] = {"name": "bills", "purpose": "billing", "region": EAST, "rate": "50 /s"}
 
 
-def world(folder: Path, *, compliance: dict[str, Any], **sections: Any) -> Ran:
+def world(folder: Path, *, compliance: dict[str, Any], files: bool = False, **sections: Any) -> Ran:
     """Run a world with a `compliance` section; other sections replace those of the base."""
-    return ran(folder, **{**PLACES, **sections}, compliance=compliance)
+    return (on_disk if files else ran)(folder, **{**PLACES, **sections}, compliance=compliance)
 
 
 def events() -> list[dict[str, Any]]:

@@ -48,7 +48,7 @@ def test_a_higher_quorum_sees_the_same_traffic(tmp_path: Path) -> None:
     assert offered(low)["messages"].sum() > 500
     assert offered(low).equals(offered(high))
     assert not offered(low).equals(offered(other))
-    assert low.run.digests() != high.run.digests()
+    assert low.digests() != high.digests()
     # Direct messages do not pass consensus: they arrive at the same times too.
     for outcome in ("delivered", "dropped", "stored"):
         of_low, of_high = (

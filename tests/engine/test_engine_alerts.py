@@ -156,8 +156,8 @@ def test_alerting_changes_nothing_else(tmp_path: Path) -> None:
     on = ran(tmp_path / "on", **BUSY)
     assert on.frame("alerts").height
     assert off.frame("alerts").is_empty()
-    left = {key: digest for key, digest in off.run.digests().items() if key[2] != "alerts"}
-    right = {key: digest for key, digest in on.run.digests().items() if key[2] != "alerts"}
+    left = {key: digest for key, digest in off.digests().items() if key[2] != "alerts"}
+    right = {key: digest for key, digest in on.digests().items() if key[2] != "alerts"}
     assert left == right
     # Nothing fired, nothing in the digest: what is silent is as if there were no rules.
     calm = [

@@ -11,7 +11,7 @@ import pytest
 from sim import load_scenario, run
 from sim.scenario.rules.protocol import ON_WORDS
 from sim.study.headlines import headlines
-from tests.engine.worlds import AGENTS, SECOND, Ran, crash, ran
+from tests.engine.worlds import AGENTS, SECOND, Ran, crash, on_disk, ran
 
 ROOT = Path(__file__).resolve().parents[2]
 FOLDER = ROOT / "scenarios" / "baselines"
@@ -57,10 +57,10 @@ def test_the_same_seed_gives_the_same_datasets(kind: str, tmp_path: Path) -> Non
         network={"delays": {"kind": "normal", "mean": "10 ms", "deviation": "1 ms"}},
     )
     first, second = ran(tmp_path / "a", **troubled), ran(tmp_path / "b", **troubled)
-    assert first.run.digests() == second.run.digests()
+    assert first.digests() == second.digests()
     assert first.metric("blocks_committed") >= 5
     other = ran(tmp_path / "c", **troubled, seed=2)
-    assert other.run.digests() != first.run.digests()
+    assert other.digests() != first.digests()
 
 
 @pytest.mark.parametrize("kind", KINDS)
@@ -70,7 +70,7 @@ def test_signatures_real_or_modelled_give_the_same_run(kind: str, tmp_path: Path
     short["faults"] = [crash([0], "0 s", "600 ms")]
     real = ran(tmp_path / "real", **short, crypto={"signatures": "real"})
     modelled = ran(tmp_path / "modelled", **short)
-    assert real.run.digests() == modelled.run.digests()
+    assert real.digests() == modelled.digests()
     assert real.frame("blocks").height >= 2
     assert real.reasons("rejected").get("invalid_signature", 0) == 0
 
@@ -179,7 +179,7 @@ def test_names_of_messages_are_told_apart_in_traffic(tmp_path: Path) -> None:
 def test_full_blocks_are_named_as_the_limit(tmp_path) -> None:
     asked = sections("simplex", duration="8 s", validators={"count": 4}, clients={"rate": "500 /s"})
     asked["consensus"]["max_block_transactions"] = 5
-    found = ran(tmp_path, **asked)
+    found = on_disk(tmp_path, **asked)
     scenario = load_scenario(found.run.path / "scenario.yaml")
     said = dict(headlines(found.run, scenario, found.outcome.results[0]))
     assert said["overloaded"].endswith("block, transactions")

@@ -61,7 +61,7 @@ def both_ways(folder: Path, **sections: Any) -> tuple[Ran, Ran]:
 @pytest.mark.parametrize("count", [4, 7])
 def test_real_signatures_change_nothing(count: int, tmp_path: Path) -> None:
     modelled, real = both_ways(tmp_path, duration="2 s", validators={"count": count})
-    assert real.run.digests() == modelled.run.digests()
+    assert real.digests() == modelled.digests()
     assert real.metric("blocks_committed") >= 25
 
 
@@ -69,7 +69,7 @@ def test_real_signatures_change_nothing_under_faults_and_attacks(tmp_path: Path)
     modelled, real = both_ways(tmp_path, **BUSY)
     assert modelled.metric("offenders_punished") == 1
     assert modelled.metric("operations_committed") == 2
-    assert real.run.digests() == modelled.run.digests()
+    assert real.digests() == modelled.digests()
 
 
 def test_every_vote_of_a_certificate_is_truly_signed_and_checked(
@@ -239,7 +239,7 @@ def test_real_signatures_at_150_validators(tmp_path: Path, monkeypatch: pytest.M
         network={"bandwidth": "10 Gbit/s"},
         consensus={"timer_base": "2 s", "min_block_interval": None},
     )
-    assert real.run.digests() == modelled.run.digests()
+    assert real.digests() == modelled.digests()
     assert real.metric("blocks_committed") >= 5
     signer = CountingSigner.last
     checked_votes = [said for (_, said), valid in signer.checked.items() if valid]

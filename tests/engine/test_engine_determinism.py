@@ -14,7 +14,7 @@ from sim.engine import run as engine_run
 from sim.engine.run import run
 from sim.record.runs import open_run
 from sim.scenario.load import load_scenario
-from tests.engine.worlds import BUSY, Ran, ran, scenario, scenario_text, written
+from tests.engine.worlds import BUSY, Ran, on_disk, scenario, scenario_text, written
 
 ROOT = Path(__file__).parents[2]
 
@@ -42,7 +42,7 @@ def digest_elsewhere(path: Path, out: Path, hash_seed: str) -> str:
 
 @pytest.fixture(scope="module")
 def busy(tmp_path_factory: pytest.TempPathFactory) -> Ran:
-    return ran(tmp_path_factory.mktemp("busy"), **BUSY)
+    return on_disk(tmp_path_factory.mktemp("busy"), **BUSY)
 
 
 def test_a_fresh_process_agrees_under_another_hash_seed(busy: Ran, tmp_path: Path) -> None:
@@ -65,7 +65,7 @@ def test_the_busy_world_is_busy(busy: Ran) -> None:
 
 
 def test_another_seed_is_another_run(busy: Ran, tmp_path: Path) -> None:
-    other = ran(tmp_path, **BUSY | {"seed": 2})
+    other = on_disk(tmp_path, **BUSY | {"seed": 2})
     assert other.digest != busy.digest
     changed = _differing(busy, other)
     assert {"blocks", "commits", "traffic", "validators"} <= changed
@@ -86,7 +86,7 @@ def test_looking_at_the_progress_changes_nothing(
 
 def test_results_say_nothing_of_where_and_when(busy: Ran, tmp_path: Path) -> None:
     """Replicate 0 of a longer series is the run that stood alone, in another directory."""
-    series = ran(tmp_path / "elsewhere", **BUSY | {"replicates": 2})
+    series = on_disk(tmp_path / "elsewhere", **BUSY | {"replicates": 2})
     first, second = series.outcome.results
     assert first.digest == busy.outcome.results[0].digest
     assert second.digest != first.digest
@@ -94,8 +94,8 @@ def test_results_say_nothing_of_where_and_when(busy: Ran, tmp_path: Path) -> Non
 
 def test_a_replicate_depends_on_its_number_and_seed_only(tmp_path: Path) -> None:
     """Points of a sweep share each replicate's chance: the same replicate of the same world."""
-    plain = ran(tmp_path / "plain", **BUSY | {"replicates": 3})
-    swept = ran(
+    plain = on_disk(tmp_path / "plain", **BUSY | {"replicates": 3})
+    swept = on_disk(
         tmp_path / "swept",
         **BUSY | {"replicates": 3, "sweep": {"grid": {"consensus.store_blocks": [1024, 2048]}}},
     )
@@ -115,6 +115,6 @@ def test_the_written_scenario_runs_to_the_same_digest(busy: Ran, tmp_path: Path)
 
 
 def _differing(one: Ran, other: Ran) -> set[str]:
-    of_one, of_other = one.run.digests(), other.run.digests()
+    of_one, of_other = one.digests(), other.digests()
     names: set[Any] = {key[2] for key in of_one if of_one[key] != of_other[key]}
     return names

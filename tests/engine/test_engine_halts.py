@@ -229,14 +229,14 @@ def test_a_halted_chain_meets_no_liveness_expectation(tmp_path: Path) -> None:
     gap = {"metric": "longest_commit_gap"}
     expect = [LIVE, gap | {"at_most": "2 s"}, gap | {"at_least": "4 s"}]
     done = ran(tmp_path, faults=[crash([2, 3], "4500 ms", None)], expect=expect)
-    assert [line.outcome for line in done.outcome.verdict.lines] == ["violated", "missed", "met"]
+    assert [line.outcome for line in done.judgement.lines] == ["violated", "missed", "met"]
     assert "cannot commit again" in done.evidence
 
 
 def test_a_shortened_run_knows_the_restart_that_it_does_not_reach(tmp_path: Path) -> None:
     text = scenario_text(duration="60 s", faults=[crash([2, 3], "1 s", "30 s")])
     done = Ran(sim.run(sim.load_scenario(written(tmp_path, text), ["duration=3s"]), tmp_path))
-    assert done.outcome.results[0].metrics["halted_since_ns"] is None
+    assert done.metrics()["halted_since_ns"] is None
     assert done.metric("stalled_since_ns") < 1.1 * SECOND
 
 

@@ -39,7 +39,7 @@ def test_a_run_that_goes_over_to_machine_code_gives_the_same(
         monkeypatch.setattr(kernel_choice, "takes_sources", lambda _, now=sources: now)
         monkeypatch.setattr(Patience, "spent_s", spent_s)
         compiled.clear()
-        digests.append(ran(tmp_path / str(sources), agents=AGENTS).run.digests())
+        digests.append(ran(tmp_path / str(sources), agents=AGENTS).digests())
     assert from_sources
     assert compiled
     assert max(from_sources) < min(compiled)

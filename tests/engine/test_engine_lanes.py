@@ -12,7 +12,7 @@ from sim.engine.build import Replicate
 from sim.engine.validators.node import Node
 from sim.world.agents.state import CELLS
 from sim.world.network.stations import SharedLane
-from tests.engine.worlds import AGENTS, BUSY, MS, Ran, crash, ran, world
+from tests.engine.worlds import AGENTS, BUSY, MS, Ran, crash, on_disk, ran, world
 
 GRID_NS = 100 * MS
 BATCH_BITS = 8 * 2_048 * 8
@@ -147,13 +147,13 @@ TROUBLED: dict[str, Any] = {
 
 def test_loans_know_nothing_of_slices(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Faults within cells and at their boundaries, with the plane solved ahead or not."""
-    whole = ran(tmp_path / "whole", **TROUBLED)
+    whole = on_disk(tmp_path / "whole", **TROUBLED)
     monkeypatch.setattr(running, "TICK_NS", 37 * MS + 1)
-    parts = ran(tmp_path / "parts", **TROUBLED)
+    parts = on_disk(tmp_path / "parts", **TROUBLED)
     assert whole.digest == parts.digest
     assert whole.rows("violations") == []
     network = {**TROUBLED["network"], "lanes": "isolated"}
-    assert ran(tmp_path / "apart", **{**TROUBLED, "network": network}).digest != whole.digest
+    assert on_disk(tmp_path / "apart", **{**TROUBLED, "network": network}).digest != whole.digest
 
 
 def test_a_throttled_lane_gets_its_part_of_what_is_left(tmp_path: Path) -> None:

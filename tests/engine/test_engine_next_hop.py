@@ -11,7 +11,7 @@ import pytest
 from sim.engine import run as running
 from sim.engine.validators.stations import servers_of
 from sim.settings.errors import ScenarioErrors
-from tests.engine.worlds import AGENTS, EAST, EUROPE, MS, WEST, Ran, crash, ran, scenario
+from tests.engine.worlds import AGENTS, EAST, EUROPE, MS, WEST, Ran, crash, on_disk, scenario
 
 PEOPLE: dict[str, Any] = {
     **AGENTS,
@@ -29,7 +29,7 @@ ENTRY = {"kind": "entry_gateway"}
 
 
 def hopping(folder: Path, hop: dict[str, Any], **more: Any) -> Ran:
-    return ran(folder, **{**WORLD, **more}, agents={**PEOPLE, "next_hop": hop})
+    return on_disk(folder, **{**WORLD, **more}, agents={**PEOPLE, "next_hop": hop})
 
 
 def test_entries_save_batches_and_bytes_between_regions(tmp_path: Path) -> None:
@@ -52,7 +52,7 @@ def test_entries_save_batches_and_bytes_between_regions(tmp_path: Path) -> None:
 def test_batches_are_in_no_digest_where_they_are_not_counted(tmp_path: Path) -> None:
     done = hopping(tmp_path, {"kind": "direct"}, record={"detail": "rounds"}, duration="1 s")
     assert "batches" not in done.outcome.results[0].tables
-    assert done.outcome.results[0].metrics["batches_across"] is None
+    assert done.metrics()["batches_across"] is None
 
 
 def test_relays_on_shared_lanes_under_faults_know_nothing_of_slices(

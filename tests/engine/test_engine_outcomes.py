@@ -18,7 +18,7 @@ from sim.record.unfinished import backlog
 from sim.study.headlines import headlines
 from sim.study.report import render
 from sim.world.agents.kinds import KINDS, REASONS
-from tests.engine.worlds import EAST, SECOND, WEST, Ran, crash, ran, scenario
+from tests.engine.worlds import EAST, SECOND, WEST, Ran, crash, on_disk, scenario
 
 AWAY = {"kind": "weibull", "on_shape": 1, "on_scale": "4 s", "off_shape": 1, "off_scale": "2 s"}
 
@@ -114,7 +114,7 @@ def test_outcomes_add_up_to_the_counters_of_the_agent_model(seed: int, tmp_path:
 def test_transactions_of_clients_are_committed_or_wait(batches: Any, tmp_path: Path) -> None:
     clients = {"rate": "100 /s"} | ({"batches": batches} if batches else {})
     expect = [{"metric": "transactions_refused_share", "at_most": "0 %"}]
-    done = ran(tmp_path, clients=clients, faults=[crash([2, 3], "3 s", None)], expect=expect)
+    done = on_disk(tmp_path, clients=clients, faults=[crash([2, 3], "3 s", None)], expect=expect)
     served, waiting = done.metric("transactions_served"), done.metric("transactions_waiting")
     assert served + waiting == done.metric("transactions_offered") == 500
     assert 260 < served <= 300
@@ -129,7 +129,7 @@ def test_refused_transactions_are_a_share_of_their_own(tmp_path: Path) -> None:
         "faults": [{"kind": "overload_burst", "at": "2 s", "until": "3 s", "factor": 20}],
         "expect": [{"metric": "commit_latency_p99", "at_most": "1 s"}],
     }
-    done = ran(tmp_path, **sections)
+    done = on_disk(tmp_path, **sections)
     assert done.verdict == "met"
     assert not isinstance(done.metric("commit_latency_p99_ns"), AtLeast)
     # The burst offers 400; four gateways admit their 15 tokens and 15 more each.
@@ -142,7 +142,9 @@ def test_refused_transactions_are_a_share_of_their_own(tmp_path: Path) -> None:
 
 
 def test_what_leaves_a_store_does_not_lower_the_backlog(tmp_path: Path) -> None:
-    done = ran(tmp_path, duration="8 s", agents=agents({"messages": flow("3 /s")}, sessions=AWAY))
+    done = on_disk(
+        tmp_path, duration="8 s", agents=agents({"messages": flow("3 /s")}, sessions=AWAY)
+    )
     assert done.metric("messages_released") > 100
     waiting = Outcomes(done.run.table).of("message").entered["waiting"].cumsum().tolist()
     assert backlog(done.run.table, "message")[1] == waiting
@@ -154,11 +156,11 @@ def test_held_messages_are_no_backlog_and_their_expiry_is_foretold(tmp_path: Pat
         "agents": agents({"messages": flow("3 /s")}, sessions=AWAY, store={"ttl": "2 s"}),
         "record": {"detail": "messages", "sample": "100 %"},
     }
-    short = ran(tmp_path / "short", duration="4 s", **sections)
+    short = on_disk(tmp_path / "short", duration="4 s", **sections)
     held, expiring = short.metric("messages_held"), short.metric("messages_expiring")
     assert short.metric("messages_waiting") < 10 < expiring < held
     # The same run, continued, shows what becomes of them.
-    long = ran(tmp_path / "long", duration="7 s", **sections)
+    long = on_disk(tmp_path / "long", duration="7 s", **sections)
     expired = long.frame("samples").filter(pl.col("created_ns") <= 4 * SECOND, reason="expired")
     missed = expired.height - short.metric("messages_expired") - expiring
     assert 0 <= missed <= short.metric("messages_waiting")
@@ -171,7 +173,7 @@ def test_held_messages_are_no_backlog_and_their_expiry_is_foretold(tmp_path: Pat
 
 def test_lookups_that_fail_are_late(tmp_path: Path) -> None:
     asking = agents({"lookups": {"by_id": flow("1 /s")}}, retries={"limit": 0})
-    done = ran(tmp_path, agents=asking, faults=[crash([3], "1 s", "3 s")])
+    done = on_disk(tmp_path, agents=asking, faults=[crash([3], "1 s", "3 s")])
     assert done.metric("lookups_failed") > done.metric("lookups_offered") // 50
     assert done.metric("lookup_latency_p50_ns") < SECOND // 5
     assert isinstance(done.metric("lookup_latency_p99_ns"), AtLeast)

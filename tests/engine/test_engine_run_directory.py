@@ -19,7 +19,7 @@ from sim.engine.build import Replicate
 from sim.engine.run import run
 from sim.monitor.verdict import EXIT_CODES
 from sim.record.runs import Run, open_run
-from tests.engine.worlds import SECOND, ran, scenario, scenario_text, written
+from tests.engine.worlds import SECOND, on_disk, scenario, scenario_text, written
 
 ROOT = Path(__file__).parents[2]
 LONG: dict[str, Any] = {
@@ -104,8 +104,8 @@ def test_ctrl_c_finishes_the_slice_and_flushes(tmp_path: Path) -> None:
     assert blocks["proposed_ns"].max() <= row["simulated_ns"]  # type: ignore[operator]
     assert (path / "DONE").read_text().split() == ["interrupted", done.digest]
     # What was simulated is what a shorter run would have simulated.
-    again = ran(tmp_path / "again", **LONG | {"duration": f"{row['simulated_ns']} ns"})
-    assert again.run.digests() == done.digests()
+    again = on_disk(tmp_path / "again", **LONG | {"duration": f"{row['simulated_ns']} ns"})
+    assert again.digests() == done.digests()
 
 
 def test_a_second_ctrl_c_stops_at_once(tmp_path: Path) -> None:
@@ -143,12 +143,12 @@ def test_a_killed_run_is_readable_and_said_to_be_dead(tmp_path: Path) -> None:
 
 
 def test_earlier_runs_stay_untouched(tmp_path: Path) -> None:
-    first = ran(tmp_path, duration="1 s")
+    first = on_disk(tmp_path, duration="1 s")
     before = _content(first.outcome.path)
     with running(tmp_path) as (process, path):
         process.kill()
         process.wait(timeout=30)
-    second = ran(tmp_path, duration="1 s")
+    second = on_disk(tmp_path, duration="1 s")
     assert len({first.outcome.path, path, second.outcome.path}) == 3
     assert _content(first.outcome.path) == before
     assert second.digest == first.digest
@@ -204,7 +204,7 @@ def test_an_error_in_the_second_replicate_keeps_the_first(
 
 def test_the_handler_of_ctrl_c_is_given_back(tmp_path: Path) -> None:
     before = signal.getsignal(signal.SIGINT)
-    ran(tmp_path, duration="1 s")
+    on_disk(tmp_path, duration="1 s")
     assert signal.getsignal(signal.SIGINT) is before
 
 
@@ -217,8 +217,8 @@ def test_a_refused_root_starts_nothing(tmp_path: Path) -> None:
 
 
 def test_exit_codes(tmp_path: Path) -> None:
-    met = ran(tmp_path / "met", duration="1 s")
-    missed = ran(
+    met = on_disk(tmp_path / "met", duration="1 s")
+    missed = on_disk(
         tmp_path / "missed",
         duration="1 s",
         expect=[{"metric": "blocks_committed", "at_least": 10_000}],
@@ -232,6 +232,6 @@ def _content(path: Path) -> dict[str, bytes]:
 
 
 def test_a_run_directory_names_no_absolute_path(tmp_path: Path) -> None:
-    done: Run = ran(tmp_path, duration="1 s").run
+    done: Run = on_disk(tmp_path, duration="1 s").run
     for name, content in _content(done.path).items():
         assert str(tmp_path).encode() not in content, name

@@ -7,8 +7,7 @@ at a steady pace; each test states only what it changes.
 from __future__ import annotations
 
 import json
-from collections.abc import Sequence
-from dataclasses import dataclass
+from collections.abc import Mapping, Sequence
 from functools import cached_property
 from pathlib import Path
 from typing import Any
@@ -16,9 +15,13 @@ from typing import Any
 import polars as pl
 
 from sim.engine.build import Replicate, build
+from sim.engine.probe import Probe
 from sim.engine.run import RunOutcome, run
+from sim.monitor.verdict import Verdict
+from sim.record.digests import TableDigest
 from sim.record.recorder import NullRecorder, Recorder
 from sim.record.runs import Run, open_run
+from sim.record.tables import table_of
 from sim.scenario.load import load_scenario
 from sim.scenario.model import Scenario
 
@@ -85,11 +88,11 @@ def scenario(folder: Path, *, name: str = "case", **sections: Any) -> Scenario:
     return load_scenario(written(folder, scenario_text(**sections), name))
 
 
-@dataclass
 class Ran:
-    """A finished run and its tables."""
+    """A finished run and its tables, read from its directory."""
 
-    outcome: RunOutcome
+    def __init__(self, outcome: RunOutcome) -> None:
+        self.outcome = outcome
 
     @cached_property
     def run(self) -> Run:
@@ -100,15 +103,25 @@ class Ran:
         return self.outcome.digest
 
     @property
+    def judgement(self) -> Verdict:
+        return self.outcome.verdict
+
+    @property
     def verdict(self) -> str:
-        return self.outcome.verdict.outcome
+        return self.judgement.outcome
 
     @property
     def evidence(self) -> str:
-        return "\n".join(self.outcome.verdict.evidence)
+        return "\n".join(self.judgement.evidence)
+
+    def digests(self) -> dict[tuple[int, int, str], TableDigest]:
+        return self.run.digests()
+
+    def metrics(self, replicate: int = 0) -> Mapping[str, int | None]:
+        return self.outcome.results[replicate].metrics
 
     def metric(self, name: str, replicate: int = 0) -> int:
-        value = self.outcome.results[replicate].metrics[name]
+        value = self.metrics(replicate)[name]
         assert value is not None, name
         return value
 
@@ -147,10 +160,62 @@ class Ran:
         return counts
 
 
+class RanInMemory(Ran):
+    """A run without a directory. `outcome` and `run` need one, so they simulate a second time."""
+
+    def __init__(self, asked: Scenario, root: Path) -> None:
+        self._asked, self._root = asked, root
+        probe = Probe(asked).run()
+        # Not the probe itself: a run that many tests share would keep its whole world alive.
+        self._digest, self._verdict, self._metrics = probe.digest, probe.verdict, probe.metrics
+        self._tables, self._digests = probe.tables, probe.table_digests
+
+    @cached_property
+    def outcome(self) -> RunOutcome:
+        outcome = run(self._asked, self._root)
+        assert outcome.digest == self._digest, "something was patched in between: use `on_disk`"
+        return outcome
+
+    @property
+    def digest(self) -> str:
+        return self._digest
+
+    @property
+    def judgement(self) -> Verdict:
+        return self._verdict
+
+    def digests(self) -> dict[tuple[int, int, str], TableDigest]:
+        return {(0, 0, name): digest for name, digest in self._digests.items()}
+
+    def metrics(self, replicate: int = 0) -> Mapping[str, int | None]:
+        assert replicate == 0
+        return self._metrics
+
+    def frame(self, table: str) -> pl.DataFrame:
+        record = self._asked.record
+        is_kept = table_of(table).kept_at(record.detail, record.window and record.window.detail)
+        if table == "runs" or not is_kept:
+            return super().frame(table)
+        place = dict.fromkeys(("point", "replicate"), pl.lit(0, pl.Int64))
+        return (
+            self._tables(table).select(**place, **{n: n for n in table_of(table).names}).collect()
+        )
+
+
 def ran(folder: Path, *, name: str = "case", **sections: Any) -> Ran:
-    """Run BASE with `sections` over it into a results root below `folder`."""
+    """Run BASE with `sections` over it; in memory if that is one replicate without a store.
+
+    A test that reads `outcome` or `run`, or that patches `sim.engine.run`, takes `on_disk`.
+    """
     asked = scenario(folder, name=name, **sections)
-    return Ran(run(asked, folder / "results"))
+    if asked.sweep or asked.until or asked.replicates > 1 or asked.storage == "rocksdb":
+        return Ran(run(asked, folder / "results"))
+    return RanInMemory(asked, folder / "results")
+
+
+def on_disk(folder: Path, *, name: str = "case", **sections: Any) -> Ran:
+    """Run BASE with `sections` over it into a results root below `folder`."""
+    return Ran(run(scenario(folder, name=name, **sections), folder / "results"))
 
 
 def world(folder: Path, *, recorder: Recorder | None = None, **sections: Any) -> Replicate:

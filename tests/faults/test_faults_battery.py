@@ -124,7 +124,7 @@ def test_it_is_on_the_record_and_harms_nobody_honest(kind: str, faulty: dict[str
 def test_it_is_deterministic(kind: str, faulty: dict[str, Ran], tmp_path: Path) -> None:
     case = CASES[kind]
     again = ran(tmp_path, **case.sections(case.faults))
-    assert again.run.digests() == faulty[kind].run.digests()
+    assert again.digests() == faulty[kind].digests()
 
 
 def test_every_setting_survives_a_round_trip(tmp_path: Path) -> None:

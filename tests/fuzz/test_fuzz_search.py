@@ -109,7 +109,7 @@ def test_what_is_no_scenario_is_refused_and_an_exception_is_a_failure(
     def broken(*arguments: object) -> None:
         raise ZeroDivisionError("a bug")
 
-    monkeypatch.setattr("sim.study.fuzz.probe.build", broken)
+    monkeypatch.setattr("sim.engine.probe.build", broken)
     found = probe(SMALL)
     assert found.monitors == (INTERNAL_ERROR,)
     assert found.breaches[0].text == "ZeroDivisionError: a bug"

@@ -144,7 +144,7 @@ def test_in_a_run_whose_validators_believe_forged_certificates(
     assert done.rows("forks", kind="finality")
     assert done.rows("violations", monitor="agreement")
     assert done.evidence.startswith("violated: safety held: agreement broken at ")
-    assert done.outcome.exit_code == 1
+    assert done.judgement.exit_code == 1
 
 
 @pytest.mark.parametrize("kind", ["view_change", "partition", "amnesia", "equivocation"])

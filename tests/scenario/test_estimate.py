@@ -13,7 +13,7 @@ from sim import load_scenario
 from sim.cli.main import app
 from sim.cli.scenarios import find
 from sim.scenario.estimate import estimate, estimate_text, view_s
-from tests.engine.worlds import EAST, EUROPE, WEST, ran, scenario
+from tests.engine.worlds import EAST, EUROPE, WEST, on_disk, scenario
 
 
 @pytest.mark.parametrize(
@@ -26,7 +26,9 @@ from tests.engine.worlds import EAST, EUROPE, WEST, ran, scenario
     ids=["signing", "distance", "bandwidth"],
 )
 def test_the_pace_is_foreseen_whatever_limits_it(sections: dict[str, Any], tmp_path: Path) -> None:
-    done = ran(tmp_path, **sections, consensus={"min_block_interval": "0 s", "epoch_blocks": 100})
+    done = on_disk(
+        tmp_path, **sections, consensus={"min_block_interval": "0 s", "epoch_blocks": 100}
+    )
     asked = load_scenario(done.run.path / "scenario.yaml")
     assert 0.5 < asked.duration_ns / 1e9 / view_s(asked) / done.metric("blocks_committed") < 2
 

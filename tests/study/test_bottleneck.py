@@ -19,7 +19,7 @@ from sim.study.capacity import Capacity, CapacityRequest, measure_capacity, open
 from sim.study.resources import relief
 from sim.study.saturation import busiest_resource, class_loads
 from sim.study.sweep import WorkerPool
-from tests.engine.worlds import EAST, WEST, Ran, ran, scenario
+from tests.engine.worlds import EAST, WEST, Ran, on_disk, scenario
 
 TRANSACTION_BITS = 5_120 * 8
 LANE_BITS_PER_S = 20e6
@@ -44,7 +44,7 @@ def hot_gateway(per_second: float, **sections: Any) -> dict[str, Any]:
 
 
 def with_scenario(folder: Path, sections: dict[str, Any]) -> tuple[Ran, Scenario]:
-    return ran(folder, **sections), scenario(folder, **sections)
+    return on_disk(folder, **sections), scenario(folder, **sections)
 
 
 def searched(folder: Path, sections: dict[str, Any]) -> Capacity:

@@ -19,7 +19,7 @@ from sim.record.runs import ReplicateResult, RunError
 from sim.record.unfinished import ended_ns
 from sim.study.headlines import headlines
 from sim.study.overview import results_of
-from tests.engine.worlds import AGENTS, SECOND, WEST, Ran, ran, scenario
+from tests.engine.worlds import AGENTS, SECOND, WEST, Ran, on_disk, scenario
 from tests.record.test_summary import small_run
 
 STORED = Path(__file__).resolve().parents[1] / "release" / "stored"
@@ -36,7 +36,7 @@ def lines(done: Ran) -> dict[str, str]:
 
 def test_a_halted_chain_is_said_to_stand_still_and_why(tmp_path: Path) -> None:
     fault = {"kind": "crash", "nodes": {"ids": [2, 3]}, "at": "3 s"}
-    found = lines(ran(tmp_path, duration="20 s", agents=AGENTS, faults=[fault]))
+    found = lines(on_disk(tmp_path, duration="20 s", agents=AGENTS, faults=[fault]))
     assert found["halted"].startswith("since 2.9")
     assert (
         "only 50 % of the weight can still sign together, and the quorum is 67 %" in found["halted"]
@@ -50,12 +50,12 @@ def test_a_halted_chain_is_said_to_stand_still_and_why(tmp_path: Path) -> None:
 def test_an_overload_names_the_station_that_fills_up(tmp_path: Path) -> None:
     flow = {"size": "20 KiB", "arrivals": {"kind": "poisson", "rate": "4 /s"}}
     agents = {"count": 60, "placement": [WEST], "workload": {"transactions": flow}}
-    done = ran(tmp_path, duration="12 s", agents=agents, network={"bandwidth": "40 Mbit/s"})
+    done = on_disk(tmp_path, duration="12 s", agents=agents, network={"bandwidth": "40 Mbit/s"})
     found = lines(done)
     assert found["overloaded"].startswith("from ")
     assert "nearest to its limit: " in found["overloaded"]
     assert "batches of every validator" in found["busiest"]
-    metrics = done.outcome.results[0].metrics
+    metrics = done.metrics()
     assert isinstance(metrics["commit_latency_p99_ns"], AtLeast)
     assert done.metric("transactions_pending") > 500
 

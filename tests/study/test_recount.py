@@ -10,7 +10,7 @@ import polars as pl
 import pytest
 
 from sim import load_scenario, open_run, run
-from tests.engine.worlds import AGENTS, WEST, Ran, ran
+from tests.engine.worlds import AGENTS, WEST, Ran, on_disk
 from tests.study.recount import quorum_times, recount, table_reader
 
 SCENARIOS = Path(__file__).resolve().parents[2] / "scenarios"
@@ -55,7 +55,7 @@ def differences(done: Any) -> list[str]:
 @pytest.mark.parametrize("name", WORLDS)
 def test_the_recount_finds_the_same_figures(name: str, tmp_path: Path) -> None:
     sections = {"duration": "6 s", "agents": AGENTS, "validators": SEVEN, **WORLDS[name]}
-    done = ran(tmp_path, record={"detail": "messages"}, **sections)
+    done = on_disk(tmp_path, record={"detail": "messages"}, **sections)
     assert not differences(done.outcome)
     read = table_reader(done.run, 0, 0)
     had = read("blocks").filter(pl.col("quorum_committed_ns") >= 0)
@@ -142,7 +142,7 @@ def test_no_figure_gets_better_as_a_network_gets_worse(
 ) -> None:
     """The worst network's latencies and gaps are the largest, but for a tenth."""
     seen = [
-        ran(
+        on_disk(
             tmp_path / name.split()[0],
             **{"duration": "12 s", "agents": AGENTS, "validators": SEVEN, **step},
         )

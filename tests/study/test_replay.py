@@ -16,7 +16,7 @@ from sim.study.figures import save_figure
 from sim.study.replay import Stretch, compare_replay, first_violation, replay
 from sim.study.replay_events import ClusterView, ReplayEvent, Scene, cluster_lines, scene
 from sim.study.spacetime import draw
-from tests.engine.worlds import BUSY, MS, SECOND, Ran, crash, ran
+from tests.engine.worlds import BUSY, MS, SECOND, Ran, crash, on_disk
 
 BLOCKS: dict[str, Any] = {**BUSY, "record": {"detail": "blocks"}}
 
@@ -24,7 +24,7 @@ BLOCKS: dict[str, Any] = {**BUSY, "record": {"detail": "blocks"}}
 @pytest.fixture(scope="module")
 def busy(tmp_path_factory: pytest.TempPathFactory) -> Ran:
     """A run with every source of chance and disorder, recorded without messages."""
-    return ran(tmp_path_factory.mktemp("busy"), **BLOCKS)
+    return on_disk(tmp_path_factory.mktemp("busy"), **BLOCKS)
 
 
 def replayed(run: Run, begin: int, end: int, **more: Any) -> Run:
@@ -43,7 +43,7 @@ def test_tables_that_both_keep_have_equal_rows_in_the_stretch(
     assert same.different == ()
     assert same.left_out == ()
     # All but `runs`, which is of the whole, and what has no rows in a run without compliance.
-    without = {key[2] for key, digest in busy.run.digests().items() if digest.rows}
+    without = {key[2] for key, digest in busy.digests().items() if digest.rows}
     assert same.tables >= len(without)
     assert same.rows > 0 or begin == end
     assert set(again.tables()) - set(busy.run.tables()) == {"messages", "samples"}
@@ -51,7 +51,7 @@ def test_tables_that_both_keep_have_equal_rows_in_the_stretch(
 
 
 def test_the_comparison_sees_a_run_of_other_chance(busy: Ran, tmp_path: Path) -> None:
-    other = ran(tmp_path, **{**BLOCKS, "seed": 2})
+    other = on_disk(tmp_path, **{**BLOCKS, "seed": 2})
     again = replayed(busy.run, SECOND, 2 * SECOND)
     different = compare_replay(other.run, again).different
     tables = [line.split(":")[0] for line in different]
@@ -62,7 +62,7 @@ def test_the_comparison_sees_a_run_of_other_chance(busy: Ran, tmp_path: Path) ->
 
 def test_every_message_of_the_tables_is_there_one_by_one(tmp_path: Path) -> None:
     """Kept from the start to the end, single messages add up to the counts by second."""
-    whole = ran(tmp_path, **BUSY)
+    whole = on_disk(tmp_path, **BUSY)
     rows = whole.frame("messages")
     traffic = whole.frame("traffic").filter(pl.col("lane") == "consensus")
     counted = {
@@ -105,7 +105,7 @@ def test_a_window_keeps_messages_that_it_meets_and_no_others(busy: Ran) -> None:
 
 
 def test_one_replicate_of_one_point_is_replayed_in_its_place(tmp_path: Path) -> None:
-    swept = ran(
+    swept = on_disk(
         tmp_path,
         duration="1500 ms",
         replicates=2,
@@ -135,7 +135,7 @@ def test_a_stretch_that_is_not_there_is_refused(busy: Ran) -> None:
 @pytest.fixture(scope="module")
 def stall(tmp_path_factory: pytest.TempPathFactory) -> tuple[Run, Scene]:
     """Seven validators, two of which crash and come back: their turns to lead time out."""
-    done = ran(
+    done = on_disk(
         tmp_path_factory.mktemp("stall"),
         duration="4 s",
         validators={"count": 7},

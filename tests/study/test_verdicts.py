@@ -42,7 +42,7 @@ def agents(**workload: Any) -> dict[str, Any]:
 
 
 def outcomes(done: Ran) -> list[str]:
-    return [line.outcome for line in done.outcome.verdict.lines]
+    return [line.outcome for line in done.judgement.lines]
 
 
 # -- what never happened ---------------------------------------------------------------------------
@@ -96,7 +96,7 @@ def test_what_fails_even_without_the_fault_is_missed(tmp_path: Path) -> None:
     ]
     done = ran(tmp_path, duration="2 s", faults=[RARE], expect=expect)
     assert outcomes(done) == ["missed"] * 2 + ["not tested"] * 3
-    assert done.outcome.exit_code == 1
+    assert done.judgement.exit_code == 1
 
 
 def test_a_duration_on_the_command_line_shortens_and_in_a_file_is_an_error(tmp_path: Path) -> None:

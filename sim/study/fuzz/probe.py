@@ -12,7 +12,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from sim.engine.build import Replicate, build
+from sim.engine.build import Replicate
+from sim.engine.probe import Probe
 from sim.monitor.base import Violation
 from sim.monitor.progress import Liveness as LivenessMonitor
 from sim.monitor.verdict import CONFLICT
@@ -56,21 +57,15 @@ class Found:
 
 
 def probe(plain: Mapping[str, Any]) -> Found:
-    """Run a scenario given as plain YAML values, replicate 0, and say what broke.
-
-    Who probes many should hold `sim.engine.run.rare_collections`: a look for garbage costs as much
-    as a scenario.
-    """
+    """Run a scenario given as plain YAML values, replicate 0, and return what broke."""
     scenario, findings = validate(plain)
     if scenario is None:
         path, message = findings[0]
         where = ".".join(str(step) for step in path)
         return Found((), over=False, conflicts=False, refused=f"{where}: {message}")
     try:
-        world = build(scenario, 0, NullRecorder())
-        world.start()
-        world.advance(scenario.duration_ns)
-        violations = world.close(scenario.duration_ns)
+        ran = Probe(scenario, rows=NullRecorder()).run()
+        world, violations = ran.world, ran.violations
     except Exception as error:
         breach = BrokenInvariant(INTERNAL_ERROR, 0, f"{type(error).__name__}: {error}")
         if isinstance(error, AuthorError):

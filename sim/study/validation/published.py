@@ -13,7 +13,7 @@ from pathlib import Path
 from statistics import fmean
 from typing import Any, NamedTuple, cast
 
-from sim.engine.build import build
+from sim.engine.probe import Probe
 from sim.engine.validators.clients import ClientPayload
 from sim.protocol.types import Block, BlockId, PayloadRef
 from sim.record.recorder import NullRecorder
@@ -136,16 +136,15 @@ def measure(scenario: Scenario) -> dict[str, float]:
     leave out batches of orphaned blocks, which the authors' nodes lose. `plain block` is over
     blocks, and `plain client` over all that is committed. `interval`: between commits.
     """
-    world = build(scenario, 0, NullRecorder())
+    probe = Probe(scenario, rows=NullRecorder())
+    world = probe.world
     blocks: dict[BlockId, Proposed] = {}
 
     def note(block: Block, now_ns: int) -> None:
         blocks.update((each[0].id, Proposed(*each)) for each in world.chain_rows.unwritten())
 
     world.chain_rows.first_commits.append(note)
-    world.start()
-    world.advance(scenario.duration_ns)
-    world.close(scenario.duration_ns)
+    probe.run().end()
     first: dict[PayloadRef, Proposed] = {}
     for each in reversed(blocks.values()):
         first.update(dict.fromkeys(each.block.payload, each))

@@ -20,7 +20,7 @@ import polars as pl
 
 from sim.attacks.leading import Forking
 from sim.attacks.silence import Silent
-from sim.engine.build import build
+from sim.engine.probe import Probe
 from sim.engine.reference.plane import Reference
 from sim.record.recorder import NullRecorder
 from sim.scenario.checks import Safety
@@ -232,16 +232,16 @@ def growth(attack: Attacked, byzantine: int, blocks: int) -> tuple[float, int]:
             adversary = Forking(kind="forking", nodes=nodes)
         asked = replace(asked, adversaries=(adversary,))
     fates = _Fates()
-    world = build(asked, 0, fates)
-    world.start()
-    now_ns = 0
-    while sum(fates.of.values()) < blocks:
-        now_ns += 100 * MS
-        world.advance(now_ns)
-        # A lost view costs a timer, and fewer than all views are lost.
-        if now_ns >= blocks * _TIMER_NS:
-            raise RuntimeError(f"{attack} by {byzantine}: {dict(fates.of)} in {now_ns / NS:g} s")
-    broken = world.monitors.finish(now_ns)
+    probe = Probe(asked, rows=fates)
+    # A lost view costs a timer, and fewer than all views are lost.
+    probe.run(
+        lambda _: sum(fates.of.values()) >= blocks, to_ns=blocks * _TIMER_NS, every_ns=100 * MS
+    )
+    now_ns = probe.world.now_ns
+    if now_ns >= blocks * _TIMER_NS:
+        raise RuntimeError(f"{attack} by {byzantine}: {dict(fates.of)} in {now_ns / NS:g} s")
+    # Ending the probe would add the blocks that are still open to the fates.
+    broken = probe.world.monitors.finish(now_ns)
     if broken:
         raise RuntimeError(f"{attack} by {byzantine}: {broken}")
     settled = fates.of["committed"] + fates.of["orphaned"]
@@ -312,10 +312,7 @@ def gateways() -> pl.DataFrame:
     for rate_nhz in RATES_NHZ:
         kept = _Stations()
         asked = _people(rate_nhz, people.Station(servers=1, service_ns=INGRESS_NS), WAIT_SECONDS)
-        world = build(asked, 0, kept)
-        world.start()
-        world.advance(WAIT_SECONDS * NS)
-        world.close(WAIT_SECONDS * NS)
+        Probe(asked, rows=kept).run().end()
         rows.append(_gateway_wait(pl.concat(kept.frames)))
     return frame(rows)
 

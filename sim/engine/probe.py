@@ -1,0 +1,141 @@
+"""Run one replicate of a scenario in memory, for searches and tests that need no files.
+
+A probe that runs to the end has the digests, metrics and verdict that `sim.run` gives the same
+replicate. It has no run directory and no checkpoints; `sim/docs/small-runs.md` has examples.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager
+from functools import cached_property
+
+from sim.engine.build import Replicate, build
+from sim.engine.garbage import rare_collections
+from sim.engine.run import TICK_NS, is_large, judged, recording_of
+from sim.monitor.base import Violation
+from sim.monitor.verdict import Verdict
+from sim.record.closed import ClosedTables
+from sim.record.digests import TableDigest, replicate_digest, run_digest
+from sim.record.recorder import MemoryRecorder, Sink
+from sim.record.steps import end_step, stepped
+from sim.scenario.model import Scenario
+
+
+class Probe:
+    """One replicate of a scenario without a sweep: `Probe(scenario).run().verdict`.
+
+    Each result is computed when it is first read, and reading one ends the replicate. The tables
+    stay in memory, so a long or large run belongs in `sim.run`.
+
+    With `rows`, that sink takes the rows instead: a `NullRecorder` drops them, which is quicker.
+    Then only `world` and `violations` can be read, and agents run on compiled kernels.
+    """
+
+    def __init__(self, scenario: Scenario, replicate: int = 0, *, rows: Sink | None = None) -> None:
+        if scenario.sweep is not None:
+            raise ValueError("a probe runs one point of a sweep: scenario.points()[n].scenario")
+        self._replicate = replicate
+        self._recorder: MemoryRecorder | None = None
+        self._on_sources = self._has_started = self._has_ended = False
+        if rows is None:
+            self._recorder = MemoryRecorder(**recording_of(scenario))
+            rows = stepped(self._recorder, scenario.record.step_ns)
+            if scenario.agents is not None:
+                from sim.engine.agents.kernel_choice import takes_sources
+
+                self._on_sources = takes_sources(scenario)
+        with self._kernels():
+            self.world: Replicate = build(scenario, replicate, rows)
+        """The validators, the agents and the monitors. Listeners may be added before `run`."""
+
+    @contextmanager
+    def _kernels(self) -> Iterator[None]:
+        """Go on with the kernels' sources if they were chosen, until compiling pays."""
+        if not self._on_sources:
+            yield
+            return
+        from sim.world.kernels.compiler import interpreted, is_interpreted
+
+        with interpreted():
+            yield
+            self._on_sources = is_interpreted()
+
+    def run(
+        self,
+        until: Callable[[Replicate], object] | None = None,
+        *,
+        to_ns: int | None = None,
+        every_ns: int = TICK_NS,
+    ) -> Probe:
+        """Simulate up to `to_ns`, by default the scenario's duration; return this probe.
+
+        The run stops earlier once `until(world)` is true, which is asked after every `every_ns` of
+        simulated time. Another call goes on from there. Raises RuntimeError once a result was read.
+        """
+        if self._has_ended:
+            raise RuntimeError("this probe has ended: one of its results was read")
+        world = self.world
+        end_ns = world.scenario.duration_ns if to_ns is None else to_ns
+        if until is None and self._recorder is not None:
+            world.runs_until_ns = end_ns  # Agents may run ahead only where nothing ends early.
+        with self._kernels(), rare_collections(large=is_large(world.scenario)):
+            if not self._has_started:
+                self._has_started = True
+                world.start()
+            while world.now_ns < end_ns:
+                world.advance(min(world.now_ns + every_ns, end_ns))
+                if until is not None and until(world):
+                    break
+        return self
+
+    def end(self) -> tuple[Violation, ...]:
+        """End the replicate where it stands, which writes its last rows; return `violations`."""
+        return self.violations
+
+    @cached_property
+    def violations(self) -> tuple[Violation, ...]:
+        """The invariants that were broken, as the monitors state them at the end."""
+        if not self._has_started:
+            raise RuntimeError("this probe has not run: call its `run` first")
+        self._has_ended = True
+        with self._kernels():
+            return self.world.close(self.world.now_ns)
+
+    @cached_property
+    def table_digests(self) -> Mapping[str, TableDigest]:
+        """The number of rows and the digest of each table."""
+        if self._recorder is None:
+            raise RuntimeError("this probe has no tables: they went to its `rows`")
+        violations = self.end()
+        end_step(self.world.rows.recorder)
+        for violation in violations:
+            self._recorder.append_row("violations", **violation.row())
+        return self._recorder.close()
+
+    @property
+    def tables(self) -> ClosedTables:
+        """Returns a table by name, as a lazy frame: `probe.tables("blocks")`."""
+        _ = self.table_digests
+        assert self._recorder is not None
+        return self._recorder.tables
+
+    @property
+    def digest(self) -> str:
+        """The digest of a run that consists of this replicate alone, as `sim.run` gives it."""
+        own = replicate_digest({name: table.digest for name, table in self.table_digests.items()})
+        return run_digest([(0, self._replicate, own)])
+
+    @cached_property
+    def _judged(self) -> tuple[Mapping[str, int | None], Verdict]:
+        return judged(self.world, self.violations, self.tables)
+
+    @property
+    def metrics(self) -> Mapping[str, int | None]:
+        """Every metric by name; None where there was nothing to measure."""
+        return self._judged[0]
+
+    @property
+    def verdict(self) -> Verdict:
+        """The verdict on the scenario's expectations; after an early stop at best inconclusive."""
+        return self._judged[1]

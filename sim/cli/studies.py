@@ -194,11 +194,9 @@ def targets(
     from sim.record.runs import open_run
     from sim.study import targets as study
 
-    for option, value in (("--run", run), ("--dht-run", dht_run), ("--dht-scenario", dht_scenario)):
-        if value is not None and skip_agents:
-            raise UsageError(f"{option} and --skip-agents: give only one of them")
-    if dht_run is not None and dht_scenario is not None:
-        raise UsageError("--dht-run and --dht-scenario: give only one of them")
+    _refuse_clashes(
+        skip_agents, {"--run": run, "--dht-run": dht_run, "--dht-scenario": dht_scenario}
+    )
     simulates = not skip_agents and run is None
     if simulates and scenario == _AGENTS_SCENARIO and dht_run is None:
         dht_scenario = dht_scenario or _DHT_SCENARIO
@@ -228,6 +226,15 @@ def targets(
     for file in study.write(rows, out / "targets", *runs):
         screen.out(f"wrote {file}")
     return study.exit_code(rows)
+
+
+def _refuse_clashes(skip_agents: bool, sources: dict[str, object]) -> None:
+    """Raise UsageError for options of `targets` that exclude each other."""
+    given = [option for option, value in sources.items() if value is not None]
+    if given and skip_agents:
+        raise UsageError(f"{given[0]} and --skip-agents: give only one of them")
+    if {"--dht-run", "--dht-scenario"} <= set(given):
+        raise UsageError("--dht-run and --dht-scenario: give only one of them")
 
 
 def print_targets(screen: Console, rows: Iterable[TargetRow]) -> None:

@@ -42,7 +42,7 @@ def agents(**workload: Any) -> dict[str, Any]:
 
 
 def outcomes(done: Ran) -> list[str]:
-    return [line.outcome for line in done.outcome.verdict.lines]
+    return [line.outcome for line in done.judgement.lines]
 
 
 # -- what never happened ---------------------------------------------------------------------------
@@ -96,7 +96,7 @@ def test_what_fails_even_without_the_fault_is_missed(tmp_path: Path) -> None:
     ]
     done = ran(tmp_path, duration="2 s", faults=[RARE], expect=expect)
     assert outcomes(done) == ["missed"] * 2 + ["not tested"] * 3
-    assert done.outcome.exit_code == 1
+    assert done.judgement.exit_code == 1
 
 
 def test_a_duration_on_the_command_line_shortens_and_in_a_file_is_an_error(tmp_path: Path) -> None:
@@ -170,7 +170,7 @@ def test_an_overload_of_messages_is_said(tmp_path: Path) -> None:
     said = lines(done)
     assert done.metric("delivery_share_ppm") < 500_000
     assert re.search(r"delivered, latency .* p99 > .*\nof \d+ offered", said["messages"])
-    assert said["overloaded"].endswith("messages wait; nearest to its limit: ingress, agents")
+    assert "messages wait; nearest to its limit: ingress servers of validator" in said["overloaded"]
 
 
 def test_two_offences_burn_what_the_ledger_says(tmp_path: Path) -> None:
@@ -215,7 +215,7 @@ def test_each_point_has_its_verdict_and_all_tables_fit(
         replicates=2,
         faults=[crash([2, 3], "1 s", None)],
         expect=[{"metric": name, "at_most": "1 s"} for name in names],
-        sweep={"grid": {"faults.0.at": ["2990 ms", "1 s"]}},
+        sweep={"zip": {"faults.0.at": ["2990 ms", "1 s"], "faults.0.nodes.ids": [[3], [2, 3]]}},
     )
     file = written(tmp_path, text)
     one, other = (

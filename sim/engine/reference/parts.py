@@ -477,7 +477,8 @@ class Ledgers:
             if served or dropped
         ]
         rows: list[Any] = [traffic, latency, stations, samples, asked, answers, events, sent]
-        return Drained(*map(_columns, tables.COLUMNS, (*rows, moved, copies, queues)))
+        rows += [moved, copies, queues]
+        return Drained(*map(_columns, tables.COLUMNS, rows))
 
 
 def _columns(names: tuple[str, ...], rows: list[tuple[int, ...]]) -> dict[str, I64]:

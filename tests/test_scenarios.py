@@ -7,7 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from sim import load_scenario, open_run, run
+from sim import open_run
+from tests.shared_runs import shared_run
 
 ROOT = Path(__file__).resolve().parent.parent
 QUICK = ("smoke", "seven_nodes", "thousand_agents", "live")
@@ -16,8 +17,8 @@ DIRECTORY = ("registry_storm", "churn", "flat_vs_hierarchical", "dht_million", "
 
 
 @pytest.mark.parametrize("name", QUICK)
-def test_the_scenario_meets_what_it_expects(name: str, tmp_path: Path) -> None:
-    outcome = run(load_scenario(ROOT / "scenarios" / f"{name}.yaml"), tmp_path)
+def test_the_scenario_meets_what_it_expects(name: str) -> None:
+    outcome = shared_run(ROOT / "scenarios" / f"{name}.yaml")
     assert outcome.verdict.outcome == "met", outcome.verdict.evidence
     assert outcome.exit_code == 0
     opened = open_run(outcome.path)
@@ -27,15 +28,15 @@ def test_the_scenario_meets_what_it_expects(name: str, tmp_path: Path) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", MILLION)
-def test_the_main_job_is_met(name: str, tmp_path: Path) -> None:
-    outcome = run(load_scenario(ROOT / "scenarios" / f"{name}.yaml"), tmp_path)
+def test_the_main_job_is_met(name: str) -> None:
+    outcome = shared_run(ROOT / "scenarios" / f"{name}.yaml")
     assert outcome.verdict.outcome == "met", outcome.verdict.evidence
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", DIRECTORY)
-def test_the_scenario_of_the_directory_is_met(name: str, tmp_path: Path) -> None:
-    outcome = run(load_scenario(ROOT / "scenarios" / f"{name}.yaml"), tmp_path)
+def test_the_scenario_of_the_directory_is_met(name: str) -> None:
+    outcome = shared_run(ROOT / "scenarios" / f"{name}.yaml")
     assert outcome.verdict.outcome == "met", outcome.verdict.evidence
 
 

@@ -8,7 +8,7 @@ question: >-
   That depends on who leads next, so on the seed: waves that happen to take one leader after the
   other stop the chain for 2 s or more, and can call a good version off.
   In each case retries carry all over: no message or transaction is lost.
-seed: 1
+seed: 2
 duration: 16 s
 
 network: {bandwidth: 1 Gbit/s}

@@ -41,7 +41,9 @@ class _CodedSums:
         if len(new):
             at = self._keys.searchsorted(new)
             self._keys = np.insert(self._keys, at, new)
-            self._sums = {name: np.insert(sums, at, 0) for name, sums in self._sums.items()}
+            for name, merge in self._merges.items():
+                # A maximum starts at -1, which stands for "not measured".
+                self._sums[name] = np.insert(self._sums[name], at, -(merge is np.maximum))
             places += new.searchsorted(keys)
         for name, merge in self._merges.items():
             merge.at(self._sums[name], places, columns[name])

@@ -45,7 +45,7 @@ from sim.world.routing.parameters import RoutingParameters
 
 HOSTS, ZONES = 150, 3
 NEAR_ACCESS_NS, FAR_ACCESS_NS, FAR_PERMILLE = 8_000_000, 35_000_000, 150
-"""Median access delays of `million_agents`, and the share of its agents that have the longer one."""
+"""Median access delays of `million_agents`, and the share of agents with the longer one."""
 MINUTE_NS = 60 * 10**9
 TABLE_UNIT_NS = 1_000
 """Tables of durations hold microseconds."""

@@ -8,8 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from sim import load_scenario, run
+from sim import load_scenario
 from sim.scenario.model import Scenario
+from tests.shared_runs import shared_run
 
 THREATS = Path(__file__).resolve().parents[2] / "scenarios" / "threats"
 FILES = sorted(THREATS.glob("*.yaml"))
@@ -23,8 +24,8 @@ def threats() -> tuple[Scenario, ...]:
 
 
 @pytest.mark.parametrize("path", FILES, ids=lambda path: path.stem)
-def test_the_threat_has_the_expected_answer(path: Path, tmp_path: Path) -> None:
-    outcome = run(load_scenario(path), tmp_path)
+def test_the_threat_has_the_expected_answer(path: Path) -> None:
+    outcome = shared_run(path)
     assert outcome.verdict.outcome == "met", outcome.verdict.evidence
 
 

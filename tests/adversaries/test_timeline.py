@@ -6,15 +6,16 @@ from pathlib import Path
 
 import pytest
 
-from sim import load_scenario, open_run, run
+from sim import open_run
 from sim.study.timeline import _recovery, course, courses
 from tests.adversaries.effects import owned
 from tests.adversaries.test_threats import THREATS
 from tests.engine.worlds import MS, SECOND, on_disk
+from tests.shared_runs import shared_run
 
 
-def test_the_course_of_double_voting(tmp_path: Path) -> None:
-    outcome = run(load_scenario(THREATS / "double_voting.yaml"), tmp_path)
+def test_the_course_of_double_voting() -> None:
+    outcome = shared_run(THREATS / "double_voting.yaml")
     seen = course(open_run(outcome.path))
     assert seen is not None
     assert seen.attack_ns == SECOND
@@ -30,8 +31,8 @@ def test_the_course_of_double_voting(tmp_path: Path) -> None:
     assert seen.recovered_ns == 0
 
 
-def test_who_halts_the_chain_leaves_no_recovery(tmp_path: Path) -> None:
-    outcome = run(load_scenario(THREATS / "level_then_silence.yaml"), tmp_path)
+def test_who_halts_the_chain_leaves_no_recovery() -> None:
+    outcome = shared_run(THREATS / "level_then_silence.yaml")
     seen = course(open_run(outcome.path))
     assert seen is not None
     assert seen.level_ns is not None

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 from ruamel.yaml import YAML
 
-from sim import load_scenario, run
+from sim import load_scenario
 from sim.settings.errors import ScenarioErrors
 from sim.study.deployment import deployment, plans
 from sim.world.cloud import deployer
@@ -23,6 +23,7 @@ from sim.world.cloud.settings import Clouds, ServiceKeys
 from tests.cloud.aws_double import carry_out
 from tests.engine.worlds import EAST, MS, SECOND, WEST, ran, scenario
 from tests.faults.effects import refused
+from tests.shared_runs import shared_run
 
 ROOT = Path(__file__).parents[2]
 AZURE = "az:usgovvirginia"
@@ -106,8 +107,8 @@ def test_faults_of_key_services_act_on_it(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("name", ["kms_throttled_at_peak", "kms_local_at_peak"])
-def test_the_scenario_meets_what_it_expects(name: str, tmp_path: Path) -> None:
-    outcome = run(load_scenario(ROOT / "scenarios" / "clouds" / f"{name}.yaml"), tmp_path)
+def test_the_scenario_meets_what_it_expects(name: str) -> None:
+    outcome = shared_run(ROOT / "scenarios" / "clouds" / f"{name}.yaml")
     assert outcome.verdict.outcome == "met", outcome.verdict.evidence
 
 

@@ -11,13 +11,14 @@ from sim.engine.clouds.resolve import firewall_rules
 from sim.settings.errors import ScenarioErrors
 from sim.world.cloud.deployment import Site, default_blocks, holds
 from sim.world.cloud.settings import Clouds, ValidatorTraffic
+from tests.shared_runs import shared_run
 
 ROOT = Path(__file__).parents[2]
 
 
 @pytest.mark.parametrize("name", ["misconfigured_nsg", "narrow_rules"])
-def test_the_scenario_meets_what_it_expects(name: str, tmp_path: Path) -> None:
-    outcome = run(load_scenario(ROOT / "scenarios" / "clouds" / f"{name}.yaml"), tmp_path)
+def test_the_scenario_meets_what_it_expects(name: str) -> None:
+    outcome = shared_run(ROOT / "scenarios" / "clouds" / f"{name}.yaml")
     assert outcome.verdict.outcome == "met", outcome.verdict.evidence
 
 

@@ -17,6 +17,7 @@ from sim.settings.errors import ScenarioErrors
 from sim.world.cloud.replication import ReplicatedRecord, Stream
 from tests.cloud.lost_regions import EAST, VIRGINIA, WEST, S, fixed, lost, sections
 from tests.engine.worlds import scenario
+from tests.shared_runs import shared_run
 
 ROOT = Path(__file__).parents[2]
 
@@ -346,8 +347,8 @@ SCENARIOS = (
 @pytest.mark.parametrize(
     "name", [SCENARIOS[0], *(pytest.param(each, marks=pytest.mark.slow) for each in SCENARIOS[1:])]
 )
-def test_the_scenario_meets_what_it_expects(name: str, tmp_path: Path) -> None:
-    outcome = run(load_scenario(ROOT / "scenarios" / "clouds" / f"{name}.yaml"), tmp_path)
+def test_the_scenario_meets_what_it_expects(name: str) -> None:
+    outcome = shared_run(ROOT / "scenarios" / "clouds" / f"{name}.yaml")
     assert outcome.verdict.outcome == "met", outcome.verdict.evidence
 
 

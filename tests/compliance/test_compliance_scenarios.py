@@ -7,7 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from sim import load_scenario, run
+from sim import load_scenario
+from tests.shared_runs import shared_run
 
 FOLDER = Path(__file__).resolve().parents[2] / "scenarios" / "compliance"
 FILES = sorted(FOLDER.glob("*.yaml"))
@@ -21,8 +22,8 @@ CASES = [
 
 
 @pytest.mark.parametrize("path", CASES)
-def test_the_scenario_has_the_expected_answer(path: Path, tmp_path: Path) -> None:
-    outcome = run(load_scenario(path), tmp_path)
+def test_the_scenario_has_the_expected_answer(path: Path) -> None:
+    outcome = shared_run(path)
     assert outcome.verdict.outcome == "met", outcome.verdict.evidence
 
 

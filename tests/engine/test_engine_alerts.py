@@ -15,6 +15,7 @@ from sim.settings.alerting import METRICS
 from tests.adversaries.effects import owned
 from tests.adversaries.test_threats import THREATS
 from tests.engine.worlds import BUSY, SECOND, WEST, Ran, crash, ran, scenario
+from tests.shared_runs import shared_run
 
 HEALTHY = ("faults=[]", "adversaries=[]", "network.rules=[]", "expect=[{safety: held}]")
 
@@ -54,9 +55,8 @@ FIRES = {
 
 
 @pytest.mark.parametrize("name", FIRES)
-def test_a_threat_is_told(name: str, tmp_path: Path) -> None:
-    asked = load_scenario(THREATS / f"{name}.yaml")
-    rows = open_run(run(asked, tmp_path).path).table("alerts").collect()
+def test_a_threat_is_told(name: str) -> None:
+    rows = open_run(shared_run(THREATS / f"{name}.yaml").path).table("alerts").collect()
     assert set(FIRES[name]) <= set(rows["rule"]), rows["rule"].unique().to_list()
     assert (rows["fired_ns"] % SECOND == 0).all()
 

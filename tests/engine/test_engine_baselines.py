@@ -8,10 +8,11 @@ from typing import Any
 
 import pytest
 
-from sim import load_scenario, run
+from sim import load_scenario
 from sim.scenario.rules.protocol import ON_WORDS
 from sim.study.headlines import headlines
 from tests.engine.worlds import AGENTS, SECOND, Ran, crash, on_disk, ran
+from tests.shared_runs import shared_run
 
 ROOT = Path(__file__).resolve().parents[2]
 FOLDER = ROOT / "scenarios" / "baselines"
@@ -36,8 +37,8 @@ def sections(kind: str, **more: Any) -> dict[str, Any]:
 
 
 @pytest.mark.parametrize("path", FILES, ids=lambda path: path.stem)
-def test_the_scenario_meets_what_it_expects(path: Path, tmp_path: Path) -> None:
-    outcome = run(load_scenario(path), tmp_path)
+def test_the_scenario_meets_what_it_expects(path: Path) -> None:
+    outcome = shared_run(path)
     assert outcome.verdict.outcome == "met", outcome.verdict.evidence
     assert path.read_text(encoding="utf-8").splitlines()[0] == COMMENT
 
@@ -182,4 +183,4 @@ def test_full_blocks_are_named_as_the_limit(tmp_path) -> None:
     found = on_disk(tmp_path, **asked)
     scenario = load_scenario(found.run.path / "scenario.yaml")
     said = dict(headlines(found.run, scenario, found.outcome.results[0]))
-    assert said["overloaded"].endswith("block, transactions")
+    assert said["overloaded"].endswith("space for transactions in blocks: 100.0 % in use")

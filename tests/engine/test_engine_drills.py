@@ -10,6 +10,7 @@ from sim import load_scenario, open_run, run
 from sim.scenario.alerts import shipped_rules
 from tests.adversaries.test_threats import THREATS
 from tests.engine.test_engine_alerts import FIRES, HEALTHY
+from tests.shared_runs import shared_run
 
 DRILLS = {
     "narrow_and_slow": (
@@ -60,8 +61,8 @@ NEVER = {"messages_unaccounted"}
 
 
 @pytest.mark.parametrize("name", DRILLS)
-def test_a_drill_is_told(name: str, tmp_path: Path) -> None:
-    outcome = run(load_scenario(THREATS.parent / "drills" / f"{name}.yaml"), tmp_path)
+def test_a_drill_is_told(name: str) -> None:
+    outcome = shared_run(THREATS.parent / "drills" / f"{name}.yaml")
     # An invariant breaks where the only copy of a registration is gone.
     expected = "violated" if name == "registry_alone" else "met"
     assert outcome.verdict.outcome == expected, outcome.verdict.evidence
@@ -70,8 +71,8 @@ def test_a_drill_is_told(name: str, tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("name", ELSEWHERE)
-def test_others_are_told_elsewhere(name: str, tmp_path: Path) -> None:
-    outcome = run(load_scenario(THREATS.parent / f"{name}.yaml"), tmp_path)
+def test_others_are_told_elsewhere(name: str) -> None:
+    outcome = shared_run(THREATS.parent / f"{name}.yaml")
     rules = set(open_run(outcome.path).table("alerts").collect()["rule"])
     assert set(ELSEWHERE[name]) <= rules, sorted(rules)
 

@@ -168,7 +168,7 @@ def test_a_throttled_lane_gets_its_part_of_what_is_left(tmp_path: Path) -> None:
     assert made.plane is not None
     factor = int(made.plane._world.uplink.state["factor_ppm"][0])
     assert factor == -(-15_000_000 * 10**6 // link.agents.rate_in(16))
-    assert made.plane._payload._lanes.uplink_ppm[0] == factor
+    assert made.plane._copies._net.queues["factor_ppm"][0, 0] == factor
 
 
 def test_use_is_taken_once_at_each_boundary(tmp_path: Path) -> None:

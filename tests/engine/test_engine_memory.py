@@ -69,6 +69,10 @@ SWINGS = {
     "Validator._by_view": 10 * VIEWS,
     "Validator._proposals": 10 * VIEWS,
     "VoteCollector._first": 10 * VIEWS,
+    # How many of the 64 stored blocks follow a timeout depends on the order of the leaders.
+    "TC.timeouts": 64 * 10,
+    # Room for twice the largest commit so far, eleven columns per transaction.
+    "TrafficCounts.samples": 2 * 40 * 11,
 }
 """What varies by more than chance, and its bound."""
 

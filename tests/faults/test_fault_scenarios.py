@@ -7,7 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from sim import load_scenario, run
+from sim import load_scenario
+from tests.shared_runs import shared_run
 
 SCENARIOS = Path(__file__).resolve().parents[2] / "scenarios"
 FAULTS = sorted((SCENARIOS / "faults").glob("*.yaml"))
@@ -16,8 +17,8 @@ COMMENT = "# yaml-language-server: $schema=../../sim/scenario/schema.json"
 
 
 @pytest.mark.parametrize("path", FAULTS, ids=lambda path: path.stem)
-def test_the_question_has_the_expected_answer(path: Path, tmp_path: Path) -> None:
-    outcome = run(load_scenario(path), tmp_path)
+def test_the_question_has_the_expected_answer(path: Path) -> None:
+    outcome = shared_run(path)
     assert outcome.verdict.outcome == "met", outcome.verdict.evidence
 
 

@@ -83,14 +83,9 @@ def test_it_is_documented(kind: str, tmp_path: Path) -> None:
     assert "Shows in" in " ".join(words)
 
 
-@pytest.mark.parametrize("kind", KINDS)
-def test_a_scenario_uses_it(kind: str) -> None:
-    used = [
-        path.stem
-        for path in FILES
-        if any(fault.kind == kind for fault in load_scenario(path).faults)
-    ]
-    assert used, f"no scenario under scenarios/faults or scenarios/threats uses {kind}"
+def test_a_scenario_uses_each() -> None:
+    used = {fault.kind for path in FILES for fault in load_scenario(path).faults}
+    assert not set(KINDS) - used, "not used under scenarios/faults or scenarios/threats"
 
 
 @pytest.mark.parametrize("kind", KINDS)

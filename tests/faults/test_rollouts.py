@@ -8,13 +8,14 @@ from typing import Any
 
 import pytest
 
-from sim import load_scenario, open_run, run
+from sim import load_scenario, open_run
 from sim.faults.rollout import MONITORS
 from sim.settings.errors import ScenarioErrors
 from sim.study.fuzz.probe import probe
 from sim.study.replay import Stretch, compare_replay, replay
 from sim.study.report import render
 from tests.engine.worlds import MS, SECOND, Ran, ran, scenario_text, world
+from tests.shared_runs import shared_run
 
 Settings = dict[str, Any]
 ROOT = Path(__file__).parents[2]
@@ -297,6 +298,6 @@ def test_metrics_of_rollouts_need_one(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("name", ["canary_with_safety_bug", "blue_green_under_load"])
-def test_the_scenario_meets_what_it_expects(name: str, tmp_path: Path) -> None:
-    outcome = run(load_scenario(ROOT / "scenarios" / "clouds" / f"{name}.yaml"), tmp_path)
+def test_the_scenario_meets_what_it_expects(name: str) -> None:
+    outcome = shared_run(ROOT / "scenarios" / "clouds" / f"{name}.yaml")
     assert outcome.verdict.outcome == "met", outcome.verdict.evidence

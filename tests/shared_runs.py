@@ -1,0 +1,37 @@
+"""Run each shipped scenario once per test session, whichever tests and processes ask for it."""
+
+from __future__ import annotations
+
+import os
+import pickle
+import shutil
+import tempfile
+from functools import partial
+from pathlib import Path
+
+import pytest
+
+_FOLDER = "CRETO_SIM_TEST_RUNS"
+"""Environment variable by which the main process tells its workers where the runs are."""
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    if not hasattr(config, "workerinput"):
+        os.environ[_FOLDER] = folder = tempfile.mkdtemp(prefix="creto-sim-test-runs-")
+        config.add_cleanup(partial(shutil.rmtree, folder, ignore_errors=True))
+
+
+def shared_run(file: Path):
+    """Return the outcome of `sim.run` for a scenario file.
+
+    Other tests get the same run: do not change its folder, and do not call this with code patched.
+    """
+    import sim
+
+    scenario = sim.load_scenario(file)
+    kept = Path(os.environ[_FOLDER]) / f"{scenario.digest}.pickle"
+    if not kept.exists():
+        mine = Path(tempfile.mkdtemp(dir=kept.parent))
+        (mine / kept.name).write_bytes(pickle.dumps(sim.run(scenario, mine)))
+        os.replace(mine / kept.name, kept)
+    return pickle.loads(kept.read_bytes())

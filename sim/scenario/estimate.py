@@ -72,7 +72,7 @@ def memory_shortage(scenario: Scenario, available_bytes: int) -> str | None:
 # -- estimates ------------------------------------------------------------------------------------
 
 # Fitted to runs of 4 to 2,000 validators and up to a million agents on one core of a shared Xeon.
-_RUN_S = 0.5
+_RUN_S = 0.1
 _SECOND_S = 1e-3
 """Of a simulated second in which nothing happens."""
 _MESSAGE_S, _MEMBER_S = 35e-6, 0.11e-6

@@ -47,6 +47,7 @@ class Script:
     def __init__(self) -> None:
         self.asked = [0] * 4
         self._next = [0] * 4
+        self._ready_ns: dict[tuple[int, tuple[PayloadRef, ...]], int] = {}
         self.transactions: list[PayloadRef] = []
 
     def new_refs(self, validator: int, now_ns: int) -> tuple[PayloadRef, ...]:
@@ -58,7 +59,7 @@ class Script:
         return (PayloadRef(validator, first, first + count - 1, 200 * count),)
 
     def ready_ns(self, validator: int, refs: tuple[PayloadRef, ...], now_ns: int) -> int:
-        return now_ns + (3 * MS if validator % 2 else 0)
+        return self._ready_ns.setdefault((validator, refs), now_ns + validator % 2 * 3 * MS)
 
     def give_back(self, validator: int, refs: tuple[PayloadRef, ...]) -> None:
         raise AssertionError("the mempool holds all that the script brings in")

@@ -634,7 +634,7 @@ def _comparison_notes(found: Comparison, confidence: float) -> list[str]:
             notes.append(f"in {side} only: {plural(len(points), 'point')}")
     if any(row.unmeasured for row in found.differences):
         notes.append("(-n): pairs where one side had nothing to measure; they are left out")
-    return notes
+    return [*notes, *found.caveats]
 
 
 @app.command(epilog="Example: creto-sim verify results/smoke/latest")
@@ -680,7 +680,8 @@ def verify(run: options.RunFolder) -> int:
         for difference in differences:
             print(f"runs differ: {difference}")
         if differences:
-            # Equal digests are promised for equal versions only.
+            if other_versions:
+                print("digests are equal for equal versions only: see sim/docs/upgrading.md")
             return INCONCLUSIVE if other_versions else FAILED
     print(f"run again in a fresh process: every digest equal, {first.digest}")
     return MET

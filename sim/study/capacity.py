@@ -520,7 +520,7 @@ def _growing_queue(run: Run, scenario: Scenario) -> str:
 def _overruled(trial: Trial, verdict: str, found: str) -> Trial:
     """Return a trial with the verdict that its backlog gives it."""
     runs = tuple(replace(each, verdict=verdict) for each in trial.runs)
-    missed = (f"no backlog that grows: {found}", *trial.missed)
+    missed = (f"a growing backlog: {found}", *trial.missed)
     return replace(trial, verdict=verdict, missed=missed, runs=runs)
 
 

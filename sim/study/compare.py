@@ -6,7 +6,7 @@ the same number means the same chance, so what both share cancels. Must not know
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from statistics import fmean
 
@@ -50,7 +50,7 @@ class Comparison:
     """Differences by point and metric. `equal`: (point, metric) rows whose pairs are all equal.
 
     `left_only`, `right_only`: points that have no partner. `unpaired`: whole replicates that the
-    other side lacks.
+    other side lacks. `caveats`: what else, beside the settings, can explain a difference.
     """
 
     differences: Sequence[Difference]
@@ -59,6 +59,7 @@ class Comparison:
     right_only: Sequence[Settings]
     pairs: int
     unpaired: int
+    caveats: Sequence[str] = ()
 
 
 def compare(
@@ -109,7 +110,20 @@ def compare(
         [settings for settings in right.settings if settings not in left_settings],
         pairs,
         len(ours.by_place) + len(theirs.by_place) - 2 * pairs,
+        list(_caveats(left, right)),
     )
+
+
+def _caveats(left: Run, right: Run) -> Iterator[str]:
+    """Yield that two runs differ in length, and that they were made by different source code."""
+    lengths = [
+        {stored.result.simulated_ns for stored in results_of(run).by_place.values()}
+        for run in (left, right)
+    ]
+    if lengths[0] != lengths[1]:
+        yield "A and B simulate different lengths of time, so their counts are not comparable"
+    if left.manifest["versions"].get("source") != right.manifest["versions"].get("source"):
+        yield "A and B were made by different versions of creto-sim, which can explain differences"
 
 
 def _first(run: Run) -> str:

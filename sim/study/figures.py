@@ -690,6 +690,10 @@ def _alerts(data: RunData) -> Iterator[EventLane]:
         yield EventLane("alerts", str(rule), _SEVERITIES[str(severity)], spans)
 
 
+def _dispensable(lane: EventLane) -> int:
+    return 0 if lane.group != "alerts" else 1 if lane.colour == _SEVERITIES["critical"] else 2
+
+
 @style()
 def events(data: RunData) -> Figure | None:
     """Draw faults, attacks, forks, levels, punishments and alerts over the time of the run.
@@ -699,7 +703,8 @@ def events(data: RunData) -> Figure | None:
     found = lanes(data)
     if not found:
         return None
-    first = sorted(found, key=lambda lane: lane.first_ns)[:MOST_LANES]
+    # Alerts give way to their causes, and lesser alerts to critical ones.
+    first = sorted(found, key=lambda lane: (_dispensable(lane), lane.first_ns))[:MOST_LANES]
     shown = [lane for lane in found if lane in first]
     rest = len(found) - len(shown)
     figure, (axis,) = new_figure(data.caption, size=(4.7, max(1.6, 0.75 + 0.17 * len(shown))))
@@ -715,7 +720,7 @@ def events(data: RunData) -> Figure | None:
     data.time_axis(axis)
     axis.grid(visible=False, axis="y")
     groups = ", ".join(dict.fromkeys(lane.group for lane in shown)).capitalize()
-    axis.set_title(f"{groups} over time" + (f" ({rest} more later)" if rest else ""))
+    axis.set_title(f"{groups}\n({rest} more not shown)" if rest else f"{groups} over time")
     return figure
 
 

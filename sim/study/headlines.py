@@ -5,8 +5,10 @@ A metric that an older run lacks is "not recorded".
 
 from __future__ import annotations
 
+from contextlib import suppress
+
 from sim.record.outcomes import GROUPS, OUTCOMES, Requests, outcome_of
-from sim.record.runs import ReplicateResult, Run
+from sim.record.runs import ReplicateResult, Run, RunError
 from sim.scenario.model import Scenario
 from sim.settings.quantities import BANDWIDTH, SHARE
 from sim.study.saturation import busiest_resource
@@ -24,6 +26,7 @@ _SERVED = {
 }
 """By group of requests: the word for being served, and the metric of its latency."""
 _DIGITS = 3
+_NAMED_ALERTS = 3
 _PPM = 1_000_000
 _SECOND_NS = 1_000_000_000
 
@@ -42,6 +45,8 @@ def headlines(run: Run, scenario: Scenario, result: ReplicateResult) -> list[tup
             requests = None if outcomes is None else outcomes.of(*kinds)
             lines = [_served(figures, group, lasted_ns), *_counts(figures, group, requests)]
             found.append((group, "\n".join(lines)))
+    if alerts := _alerts(run, result):
+        found.append(("alerts", alerts))
     found.append(("network", _network(figures, lasted_ns)))
     return [*found, ("busiest", UNRECORDED if busiest is None else busiest.description)]
 
@@ -83,7 +88,23 @@ def _share(value: int | None) -> str:
 
 def _blocks(figures: Figures, duration_ns: int) -> str:
     pace = _rate(figures.get("blocks_committed"), duration_ns)
-    return f"{pace} committed, latency {_latency(figures, 'block_latency')}"
+    text = f"{pace} committed, latency {_latency(figures, 'block_latency')}"
+    gap_ns = figures.get("longest_commit_gap_ns")
+    return text if gap_ns is None else f"{text}\nlongest time without a commit: {time_text(gap_ns)}"
+
+
+def _alerts(run: Run, result: ReplicateResult) -> str:
+    """Return how many rules fired, and name the critical ones; nothing if none fired."""
+    fired: list[tuple[str, str]] = []
+    with suppress(RunError):
+        rows = run.table("alerts", point=result.point, replicate=result.replicate)
+        fired = sorted(rows.select("rule", "severity").unique().collect().iter_rows())
+    if not fired:
+        return ""
+    critical = [rule for rule, severity in fired if severity == "critical"]
+    rest = len(critical) - _NAMED_ALERTS
+    named = ", ".join(critical[:_NAMED_ALERTS]) + (f" and {rest} more" if rest > 0 else "")
+    return f"{len(fired)} rule{'s' * (len(fired) > 1)} fired; critical: {named or 'none'}"
 
 
 def _network(figures: Figures, duration_ns: int) -> str:

@@ -27,6 +27,8 @@ DIGITS = 3
 _PPM = 1_000_000
 _REFUSED_PPM = 10_000
 """Limits that refuse this share of the requests of a group, or more, are an overload."""
+_SATURATED_PPM = 900_000
+"""A station this busy can be the cause of a stall, and not only its victim."""
 _OTHER_LATENCIES = ("delivery", "lookup", "registration")
 
 Figures = Mapping[str, int | None]
@@ -174,9 +176,13 @@ def _group_overloads(
 ) -> Iterator[str]:
     """Yield that the backlog of a group grows to the end, and that limits refuse its requests."""
     # Requests also pile up behind a stopped chain or a gateway that is down: that is no overload.
-    is_busy = busiest is not None and busiest.sustained_ppm > _PPM // 2
+    busy_ppm = 0 if busiest is None else busiest.sustained_ppm
+    if group == "transactions":
+        is_load = not has_stopped or busy_ppm >= _SATURATED_PPM
+    else:
+        is_load = busy_ppm > _PPM // 2
     since_ns = requests.overloaded_since_ns
-    if since_ns is not None and (not has_stopped if group == "transactions" else is_busy):
+    if since_ns is not None and is_load:
         full = "" if busiest is None else f"; nearest to its limit: {busiest.description}"
         yield f"from {time_text(since_ns)} on, {requests.count('waiting'):,} {group} wait{full}"
     refused = requests.over_a_limit

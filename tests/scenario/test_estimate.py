@@ -109,7 +109,7 @@ def test_a_run_far_above_the_memory_is_refused_unless_asked_for(tmp_path, monkey
 @pytest.mark.parametrize(
     ("name", "core", "switch", "spent_s", "saving"),
     [
-        ("clouds/dr_two_regions_warm", "interpreted", "", 200, "about 100 s"),
+        ("clouds/dr_two_regions_warm", "interpreted", "", 200, "about 110 s"),
         ("clouds/dr_two_regions_warm", "interpreted", "", 40, None),
         ("clouds/dr_two_regions_warm", "compiled", "", 200, None),
         ("clouds/dr_two_regions_warm", "interpreted", "0", 200, None),

@@ -45,6 +45,16 @@ def test_a_halted_chain_is_said_to_stand_still_and_why(tmp_path: Path) -> None:
     # Half of all were submitted between the halt and second 13.
     assert "latency p50 > 7 s, p99 > 17 s" in found["transactions"]
     assert "overloaded" not in found
+    assert found["blocks"].endswith("longest time without a commit: 17 s")
+    assert re.match(r"\d+ rules fired; critical: .*commits_stalled", found["alerts"])
+
+
+def test_a_stall_behind_a_saturated_link_is_also_an_overload(tmp_path: Path) -> None:
+    clients = {"rate": "10000 /s", "size": "500 B", "batches": {"size": "50 kB"}}
+    network = {"bandwidth": "10 Mbit/s"}
+    found = lines(on_disk(tmp_path, duration="20 s", clients=clients, network=network))
+    assert list(found)[:2] == ["stalled", "overloaded"]
+    assert "uplink for transaction batches" in found["overloaded"]
 
 
 def test_an_overload_names_the_station_that_fills_up(tmp_path: Path) -> None:

@@ -18,6 +18,7 @@ from sim.cli.main import main
 from sim.record.histogram import bucket_edges
 from sim.record.runs import Run, open_run
 from sim.study.directory_figures import registry
+from sim.study import figures
 from sim.study.figures import RunData, _short, lanes, pair_quantiles, stretches, svg, utilisation
 from sim.study.report import (
     FIGURES,
@@ -186,6 +187,17 @@ def test_what_happened_stands_on_one_time_axis(finished: Run) -> None:
         mine = alerts.filter(rule=row["rule"])
         assert (row["times"], row["first_ns"]) == (mine.height, min(mine["fired_ns"]))
         assert rules[row["rule"]].first_ns == row["first_ns"]
+
+
+def test_faults_and_attacks_keep_their_lanes_where_alerts_would_crowd_them_out(
+    finished: Run, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    data = RunData(finished, load_scenario(finished.path / "scenario.yaml"))
+    causes = [lane.name for lane in lanes(data) if lane.group != "alerts"]
+    monkeypatch.setattr(figures, "MOST_LANES", len(causes))
+    axis = figures.events(data).axes[0]
+    assert [label.get_text() for label in axis.get_yticklabels()] == causes
+    assert axis.get_title(loc="left").endswith("more not shown)")
 
 
 def test_forks_are_counted_once_however_many_saw_them(tmp_path: Path) -> None:

@@ -121,7 +121,13 @@ def test_runs_without_a_sweep_compare_too(call: Callable[..., Result], tmp_path:
     assert result.exit_code == 0
     assert "a single pair has no interval" in result.stdout
     assert "blocks_committed" in result.stdout
+    assert "simulate different lengths of time" in result.stdout
     same = call("compare", left, left)
+    assert "different" not in same.stdout
+    assert compare(open_run(left), open_run(left)).caveats == []
+    older = open_run(left)
+    older.manifest["versions"]["source"] = "0"
+    assert "different versions" in compare(older, open_run(left)).caveats[0]
     assert same.exit_code == 0
     assert re.search(r"\d+ metrics are equal in every pair", same.stdout)
 

@@ -7,6 +7,7 @@ Left out: link rules, downlinks and outages of receivers, which delay no batch.
 
 from __future__ import annotations
 
+from heapq import heappop, heappush
 from typing import NamedTuple
 
 from sim.engine.resolved import ResolvedScenario
@@ -62,6 +63,8 @@ class BatchedPayload(ClientPayload):
         self._open: list[dict[int, _Batch]] = [{} for _ in range(count)]
         """Batches that are not committed, by validator and first transaction."""
         self._arrived_ns = [[0] * count for _ in range(count)]
+        self._leaving: list[tuple[int, int, int, int]] = []
+        """A heap of the copies on uplinks: when each will have left, its regions and its size."""
         self._connections: list[list[Connection]] = []
         for node in self._nodes:
             if tcp := batches.tcp:
@@ -92,7 +95,8 @@ class BatchedPayload(ClientPayload):
         for peer in self._nodes[me + 1 :] + self._nodes[:me]:
             to, back_ns, bits = peer.id, medians[peer.region], proceed(begun, peer.id)
             left_ns = uplink.send(now_ns, size, to)
-            self._traffic.offer_other("batches", _KIND, source.region, peer.region, size)
+            heappush(self._leaving, (uplink.free_ns, source.region, peer.region, size))
+            self.queued_bytes += size
             if self._connections:
                 let_ns = self._connections[me][to].send(now_ns, size, 2 * back_ns, filled_ns)
                 left_ns = max(left_ns, let_ns)
@@ -105,6 +109,14 @@ class BatchedPayload(ClientPayload):
         needed = 2 * len(held) // 3 + 1 if self._acknowledged else 1
         held[me] = max(held[me], sorted(answers)[:needed][-1])
         return list(held)
+
+    def close_second(self, now_ns: int) -> None:
+        """Also count the copies that have left their uplinks by `now_ns`."""
+        super().close_second(now_ns)
+        while self._leaving and self._leaving[0][0] <= now_ns:
+            _, source, target, size = heappop(self._leaving)
+            self.queued_bytes -= size
+            self._traffic.offer_other("batches", _KIND, source, target, size)
 
     def _batch_of(self, ref: PayloadRef) -> _Batch | None:
         known = 0 <= ref.gateway < len(self._open) and self._open[ref.gateway].get(ref.first)

@@ -29,6 +29,9 @@ _BLOCKS_AHEAD = 8
 class ClientPayload:
     """The transactions of clients, and their rows in `traffic` and `latency`."""
 
+    queued_bytes = 0
+    """Bytes that uplinks have taken on, and that are recorded only once they have left."""
+
     def __init__(
         self, clients: Clients, limits: Consensus, regions: Sequence[str], rows: RowStream
     ) -> None:

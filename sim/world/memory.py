@@ -36,7 +36,7 @@ def peak_memory_bytes() -> int:
 def release_free_memory() -> None:
     """Hand the pages back that the GNU C library keeps between live blocks; elsewhere nothing.
 
-    Large tables that are made anew leave such holes, 20 MiB at a time in the main job.
+    Large tables that are made anew leave such holes, 20 MiB at a time in `million_agents`.
     """
     if sys.platform == "linux" and hasattr(library := ctypes.CDLL(None), "malloc_trim"):
         library.malloc_trim(0)

@@ -1,6 +1,6 @@
 """Measure the agent plane: delivered messages per CPU-second and bytes, at any population.
 
-The figures that are quoted come from `creto-sim bench` (sim.study.bench), on the main job's world;
+The figures that are quoted come from `creto-sim bench` (sim.study.bench), on `million_agents`;
 this is a denser one, for tests of the plane alone.
 """
 
@@ -50,7 +50,7 @@ REGIONS = (
 )
 NODES = 150
 OFFERED_PER_S = 200_000
-"""Offered requests of all kinds a second: the main job's 10 million messages in 60 s, and the
+"""Offered requests of all kinds a second: `million_agents`' 10 million messages in 60 s, and the
 transactions, lookups, registrations and renewals beside them, if all agents were online."""
 
 _SHARES_PPM = {

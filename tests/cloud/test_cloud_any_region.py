@@ -1,4 +1,4 @@
-"""The main job without any one of its regions, and without either provider."""
+"""`million_agents` without any one of its regions, and without either provider."""
 
 from __future__ import annotations
 

@@ -17,8 +17,8 @@ from sim import load_scenario, run
 from sim.cli.main import main
 from sim.record.histogram import bucket_edges
 from sim.record.runs import Run, open_run
-from sim.study.directory_figures import registry
 from sim.study import figures
+from sim.study.directory_figures import registry
 from sim.study.figures import RunData, _short, lanes, pair_quantiles, stretches, svg, utilisation
 from sim.study.report import (
     FIGURES,

@@ -190,7 +190,7 @@ agents:
     limit: 3
   store:
     messages_per_agent: 100
-    ttl: 0 ms
+    ttl: 5 min
     release_delay: 100 ms
 faults: []
 adversaries: []

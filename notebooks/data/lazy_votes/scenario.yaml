@@ -2,7 +2,8 @@ schema: creto-sim/1
 name: lazy_votes
 title: Three of seven vote late and without looking
 question: 'What do votes cost that come 200 ms late? Three of seven are more than the quorum can spare.
-  Expected: every view waits for one of them, and the chain runs at a third of its pace; no view is lost.'
+  Expected: every view waits for one of them, and the chain runs at a quarter of its pace; no view is
+  lost.'
 seed: 1
 replicates: 1
 duration: 8 s

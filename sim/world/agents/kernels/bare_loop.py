@@ -1,6 +1,6 @@
 """The draws and the accesses to memory of the agents' plane, and nothing else: its yardstick.
 
-A million agents, the messages of the main job, rows of the plane's own layout. Nothing is sorted,
+A million agents, the messages of `million_agents`, rows of the plane's layout. Nothing is sorted,
 queued or decided, so the values mean nothing.
 """
 

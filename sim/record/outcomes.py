@@ -72,7 +72,7 @@ def flows(tables: Tables) -> pl.LazyFrame:
 
 
 @dataclass(frozen=True)
-class Requests:
+class RequestCounts:
     """The requests of some kinds in one replicate. Each array has one count per second."""
 
     end_ns: int
@@ -174,15 +174,15 @@ class Outcomes:
         self._end_ns = ended_ns(tables) or seconds * SECOND_NS
         self._seconds = max(seconds, self._end_ns // SECOND_NS)
         self._rows = rows.partition_by(keys, as_dict=True)
-        self._requests: dict[tuple[str, ...], Requests] = {}
+        self._requests: dict[tuple[str, ...], RequestCounts] = {}
 
-    def of(self, *kinds: str) -> Requests:
+    def of(self, *kinds: str) -> RequestCounts:
         """Return the requests of these kinds together."""
         if kinds not in self._requests:
             self._requests[kinds] = self._gathered(kinds)
         return self._requests[kinds]
 
-    def _gathered(self, kinds: tuple[str, ...]) -> Requests:
+    def _gathered(self, kinds: tuple[str, ...]) -> RequestCounts:
         none = np.zeros(self._seconds, np.int64)
         events = dict.fromkeys(("offered", "delivered", "stored", "released"), none)
         dropped: dict[str, I64] = {}
@@ -198,4 +198,4 @@ class Outcomes:
             entered[outcome_of(reason)] = entered[outcome_of(reason)] + counts
         entered["waiting"] = events["offered"] - sum(entered.values())
         released = int(events["released"].sum())
-        return Requests(self._end_ns, events["offered"], entered, dropped, released)
+        return RequestCounts(self._end_ns, events["offered"], entered, dropped, released)

@@ -19,7 +19,7 @@ import polars as pl
 from sim.record import unfinished
 from sim.record.closed import ClosedTables
 from sim.record.histogram import AtLeast, open_quantile_ns, quantile_ns
-from sim.record.outcomes import GROUPS, Outcomes, Requests, Tables, few
+from sim.record.outcomes import GROUPS, Outcomes, RequestCounts, Tables, few
 
 T = TypeVar("T")
 Metrics: TypeAlias = dict[str, int | None]
@@ -155,12 +155,12 @@ def _buckets(tables: Tables, table: str, *conditions: pl.Expr, **words: Words) -
     return dict(rows.agg(pl.col("count").sum()).collect(engine="streaming").iter_rows())
 
 
-def _of_requests(group: str, value: Callable[[Requests], int | None]) -> SharedFigure:
+def _of_requests(group: str, value: Callable[[RequestCounts], int | None]) -> SharedFigure:
     """Return a metric of the requests of one group."""
     return SharedFigure(lambda shared: value(shared.outcomes.of(*GROUPS[group])))
 
 
-def _pending(requests: Requests) -> int:
+def _pending(requests: RequestCounts) -> int:
     return requests.count("waiting") + requests.count("held")
 
 
@@ -178,12 +178,12 @@ def _outcomes(group: str, what: str, served: str, *more: str) -> dict[str, State
     stated: dict[str, Stated] = {
         f"{group}_{outcome}": (
             f"{what} {meaning}",
-            _of_requests(group, partial(Requests.count, outcome=outcome)),
+            _of_requests(group, partial(RequestCounts.count, outcome=outcome)),
         )
         for outcome, meaning in meanings.items()
         if outcome in more or outcome not in ("held", "expired")
     }
-    share = _of_requests(group, partial(Requests.share_ppm, outcome="refused"))
+    share = _of_requests(group, partial(RequestCounts.share_ppm, outcome="refused"))
     return stated | {f"{group}_refused_share_ppm": (f"share of the {what} that was refused", share)}
 
 
@@ -356,7 +356,7 @@ METRICS: tuple[RunMetric, ...] = (
         messages_delivered=("direct messages delivered to agents", _direct("delivered")),
         delivery_share_ppm=(
             "share of the direct messages offered that was delivered",
-            _of_requests("messages", partial(Requests.share_ppm, outcome="served")),
+            _of_requests("messages", partial(RequestCounts.share_ppm, outcome="served")),
         ),
         messages_pending=(
             "direct messages waiting in the network or held for offline agents at the end",

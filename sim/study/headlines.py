@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from contextlib import suppress
 
-from sim.record.outcomes import GROUPS, OUTCOMES, Requests, outcome_of
+from sim.record.outcomes import GROUPS, OUTCOMES, RequestCounts, outcome_of
 from sim.record.runs import ReplicateResult, Run, RunError
 from sim.scenario.model import Scenario
 from sim.settings.quantities import BANDWIDTH, SHARE
@@ -134,7 +134,7 @@ def _served(figures: Figures, group: str, duration_ns: int) -> str:
     return text
 
 
-def _counts(figures: Figures, group: str, requests: Requests | None) -> list[str]:
+def _counts(figures: Figures, group: str, requests: RequestCounts | None) -> list[str]:
     """Return a line for what was offered and served, and one for each other outcome that occurs."""
     offered = figures[f"{group}_offered"] or 0
     served = counted(figures[f"{group}_served"] or 0, offered)
@@ -153,7 +153,7 @@ def _will_expire(figures: Figures) -> str:
     return f"; {expiring:,} of them will expire" if expiring else "; none will expire"
 
 
-def _reason(requests: Requests | None, outcome: str) -> str:
+def _reason(requests: RequestCounts | None, outcome: str) -> str:
     """Return the commonest reason for which requests were dropped with an outcome."""
     dropped = {} if requests is None else requests.dropped
     counts = sorted((int(n.sum()), why) for why, n in dropped.items() if outcome_of(why) == outcome)

@@ -13,7 +13,7 @@ import polars as pl
 
 from sim.protocol.adaptive_quorum import LEVELS
 from sim.record.histogram import AtLeast
-from sim.record.outcomes import GROUPS, Outcomes, Requests
+from sim.record.outcomes import GROUPS, Outcomes, RequestCounts
 from sim.record.runs import ReplicateResult, Run, RunError
 from sim.scenario.model import Scenario
 from sim.settings.quantities import DURATION, SHARE
@@ -172,7 +172,7 @@ def _overload(outcomes: Outcomes | None, busiest: ClassLoad | None, has_stopped:
 
 
 def _group_overloads(
-    group: str, requests: Requests, busiest: ClassLoad | None, has_stopped: bool
+    group: str, requests: RequestCounts, busiest: ClassLoad | None, has_stopped: bool
 ) -> Iterator[str]:
     """Yield that the backlog of a group grows to the end, and that limits refuse its requests."""
     # Requests also pile up behind a stopped chain or a gateway that is down: that is no overload.

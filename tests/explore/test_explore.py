@@ -183,7 +183,7 @@ def test_a_lost_timer_shows_only_where_blocks_are_paced(monkeypatch):
     assert not Explorer(paced).exhaust(0).broke
     PLANTS["stale timer"](monkeypatch)
     assert not Explorer(network("creto", 6)).exhaust(0).broke
-    # It crawls at first, and under this seed's leaders stands still once its timers back off.
+    # It is slow at first, and with this seed's leaders it stalls once its timers back off.
     longer = SmallNetwork({"kind": "creto"}, 4, 6, seed=2, paced=True)
     assert Explorer(longer).exhaust(0).broke == STANDSTILL
 

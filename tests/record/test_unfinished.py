@@ -11,7 +11,7 @@ import polars as pl
 import pytest
 
 from sim.record.histogram import AtLeast, bucket_edges, bucket_of, open_quantile_ns, quantile_ns
-from sim.record.outcomes import OUTCOMES, SECOND_NS, Outcomes, Requests, Tables
+from sim.record.outcomes import OUTCOMES, SECOND_NS, Outcomes, RequestCounts, Tables
 from sim.record.runs import ReplicateResult, read_result, write_result
 from sim.record.tables import table_of
 from sim.record.unfinished import backlog, block_times, longest_gap_ns, stalled_since_ns
@@ -46,7 +46,7 @@ def traffic(end_s: int, **by_second: list[int]) -> Tables:
     return tables_of(ending=[{"time_ns": end_s * S}], traffic=rows)
 
 
-def messages(end_s: int, **by_second: list[int]) -> Requests:
+def messages(end_s: int, **by_second: list[int]) -> RequestCounts:
     return Outcomes(traffic(end_s, **by_second)).of("message")
 
 

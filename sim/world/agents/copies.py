@@ -29,7 +29,7 @@ _CLASS_OF_QUEUE = np.array([STATION_CLASSES.index(name) for name in ("uplink", "
 
 
 @by_address
-class Network(NamedTuple):
+class CopyQueues(NamedTuple):
     """The tables that `kernels.copies` works on; their rows are described there."""
 
     batches: Any
@@ -66,7 +66,7 @@ class BatchNetwork:
         cursor = records(np.zeros(1, copies.CURSOR_ROW))
         cursor["wanted"] = NONE
         flows = (state.TRAFFIC_COLUMNS, len(tables.COPY_KINDS), regions, regions)
-        self._net = Network(
+        self._net = CopyQueues(
             batches=records(np.zeros(_FIRST_PLACES, copies.BATCH_ROW)),
             held=np.zeros((_FIRST_PLACES, nodes), np.int64),
             copies=aligned_rows(copies.COPY_ROW, 0),

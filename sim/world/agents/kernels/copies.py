@@ -66,7 +66,7 @@ COPY_ROW = line_dtype(
 
 `time_ns`, `stage`: of its next event, or of its arrival at the queue that it is in. `ident` (of the
 batch) and `attempt` key its draws, and order simultaneous arrivals; `attempt` is its receiver, or
-for a pulled copy `pull_attempt`. `place`: the batch's row of `Network.batches`. `following`: the
+for a pulled copy `pull_attempt`. `place`: the batch's row of `CopyQueues.batches`. `following`: the
 next copy in its queue or list. `child`: the first of the copies that its receiver is to pass on.
 `is_last`: no other copy of its batch leaves the gateway after it."""
 

@@ -37,7 +37,9 @@ app(["run", *sys.argv[2:]])
 def found_and_shrunk(name: str, out: Path) -> None:
     """Search with the bug planted; check what is found, and that the file alone reproduces it."""
     bug = PLANTS[name]
-    found = search(1, runs=bug.runs, workers=1, most_failures=1, out=out, warm=planted(name))
+    found = search(
+        1, runs=bug.runs, first=bug.first, workers=1, most_failures=1, out=out, warm=planted(name)
+    )
     caught = [each for each in found.failures if each.monitor in bug.caught_by]
     assert caught, f"{found.tally.runs} scenarios: {[each.monitor for each in found.failures]}"
     for failure in caught:

@@ -243,7 +243,7 @@ def _bottleneck(found: Capacity) -> Iterator[tuple[str, str]]:
 
 
 def _relief(found: Capacity, relieved: Relieved) -> str:
-    """Return what doubling one resource changed."""
+    """Describe how doubling one resource moved the knee."""
     from sim.study.resources import amount_text, grows
 
     relief, old, new, of = relieved.relief, found.bracket, relieved.bracket, found.plan.of

@@ -511,7 +511,7 @@ class MemoryRecorder(Recorder):
         """Leave the rows in their buffer."""
 
     def _make_room(self, fullest: _Buffer) -> None:
-        """Let the buffers grow."""
+        """Do nothing: this recorder keeps all rows in its buffers until the end."""
 
     def _write_tables(self, buffers: list[_Buffer]) -> dict[str, TableDigest]:
         frames = {buffer.table.name: buffer.whole() for buffer in buffers}

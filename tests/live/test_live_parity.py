@@ -32,7 +32,7 @@ MS = 1_000_000
 
 @pytest.fixture
 def golden_leaders(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Give every seed the leaders of a ledger without one: under some others, delays do matter."""
+    """Use the unseeded order of leaders: under some other orders the chain depends on delays."""
     for module in ("sim.engine.genesis", "sim.live.cluster"):
         monkeypatch.setattr(f"{module}.leader_seed", lambda chance: None)
 

@@ -15,24 +15,26 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from sim.compiled.finder import install as _install_compiled
+from sim.moved import install as _install_moved
 
 if TYPE_CHECKING:
     from sim.engine.run import run
     from sim.record.runs import open_run
     from sim.scenario.load import load_scenario
-    from sim.study.sweep import resume_study, run_study
+    from sim.study.runner import resume_study, run_study
 
 __all__ = ["__version__", "load_scenario", "open_run", "resume_study", "run", "run_study"]
 __version__ = "0.1.0"
 
 _install_compiled()
+_install_moved()
 
 _HOMES = {
     "load_scenario": "sim.scenario.load",
     "open_run": "sim.record.runs",
-    "resume_study": "sim.study.sweep",
+    "resume_study": "sim.study.runner",
     "run": "sim.engine.run",
-    "run_study": "sim.study.sweep",
+    "run_study": "sim.study.runner",
 }
 
 

@@ -15,9 +15,9 @@ import typer
 import sim
 from sim.attacks import voting
 from sim.cli.main import app
+from sim.experiments.dht import STUDIES
 from sim.faults import kinds
 from sim.scenario.load import load_scenario
-from sim.study.dht import STUDIES
 
 ROOT = Path(__file__).parents[1]
 COMMANDS: Any = typer.main.get_command(app)
@@ -108,21 +108,21 @@ def begin(*_: object, **__: object) -> None:
 
 LONG_WORK: dict[str, tuple[str, object]] = {
     "run": ("sim.engine.run.run", begin),
-    "resume": ("sim.study.sweep.resume_study", begin),
-    "evidence": ("sim.study.evidence.write_evidence", begin),
-    "capacity": ("sim.study.capacity.run_study", begin),
-    "dht": ("sim.study.dht.STUDIES", dict.fromkeys(STUDIES, begin)),
-    "baselines": ("sim.study.baselines.compare", begin),
-    "targets": ("sim.study.targets.MEASURED", (begin,)),
+    "resume": ("sim.study.runner.resume_study", begin),
+    "evidence": ("sim.export.report.controls.write_evidence", begin),
+    "capacity": ("sim.search.capacity.search.run_study", begin),
+    "dht": ("sim.experiments.dht.STUDIES", dict.fromkeys(STUDIES, begin)),
+    "baselines": ("sim.experiments.protocols.compare", begin),
+    "targets": ("sim.experiments.targets.MEASURED", (begin,)),
     "timeline": ("sim.engine.run.run", begin),
-    "phase": ("sim.study.phase.phase_diagram", begin),
-    "recovery": ("sim.study.recovery.recoveries", begin),
-    "published": ("sim.study.validation.published.compare", begin),
-    "fuzz": ("sim.study.fuzz.campaign.search", begin),
-    "shrink": ("sim.study.fuzz.probe.probe", begin),
-    "explore": ("sim.study.explore.search.Explorer.exhaust", begin),
+    "phase": ("sim.experiments.phase_diagram.phase_diagram", begin),
+    "recovery": ("sim.experiments.recovery.recoveries", begin),
+    "published": ("sim.experiments.published.compare", begin),
+    "fuzz": ("sim.search.fuzz.campaign.search", begin),
+    "shrink": ("sim.search.fuzz.probe.probe", begin),
+    "explore": ("sim.search.explore.search.Explorer.exhaust", begin),
     "live": ("sim.live.comparison.compare", begin),
-    "bench": ("sim.study.bench.bench", begin),
+    "bench": ("sim.experiments.bench.bench", begin),
     "compile": ("sim.compiled.build.build", begin),
     "calibrate": ("sim.world.crypto.costs.calibrate", begin),
 }
@@ -143,7 +143,7 @@ def test_the_example_in_the_help_passes_validation(
         return
     target, stand_in = LONG_WORK[name]
     # A module that is first imported while the stand-in is in place would keep it for ever.
-    for module in ("sim.study.sweep", "sim.study.fuzz.campaign", "sim.study.fuzz.shrink"):
+    for module in ("sim.study.runner", "sim.search.fuzz.campaign", "sim.search.fuzz.shrink"):
         pkgutil.resolve_name(module)
     monkeypatch.setattr(target, stand_in)
     with pytest.raises(WorkBegan):

@@ -38,8 +38,8 @@ from sim.cli.terminal import console, figures, interval, percent, plural, print_
 
 if TYPE_CHECKING:
     from sim.scenario.model import Scenario
-    from sim.study.capacity import Capacity, CapacityRequest, Forecast, Relieved, Trial
-    from sim.study.sweep import WorkerPool
+    from sim.search.capacity.search import Capacity, CapacityRequest, Forecast, Relieved, Trial
+    from sim.study.runner import WorkerPool
 
 app = typer.Typer()
 
@@ -94,8 +94,8 @@ def capacity(
     The same command continues a search that ended early. Exits with 0 if the scenario holds as it
     stands.
     """
-    from sim.study.capacity import CapacityRequest
-    from sim.study.resources import RESOURCES
+    from sim.search.capacity.resources import RESOURCES
+    from sim.search.capacity.search import CapacityRequest
 
     asked = workers_of(workers, scheduler, time_limit, attempts)
     resource = next((name for name in RESOURCES if name == of), None)
@@ -115,8 +115,8 @@ def _search(
     scenario: str, loaded: Scenario, plan: CapacityRequest, out: Path, workers: WorkerPool
 ) -> int:
     """Search the knee, print the page, return the exit code."""
-    from sim.study.capacity import Interrupted, SearchCallbacks, measure_capacity
-    from sim.study.resources import Unworkable
+    from sim.search.capacity.resources import Unworkable
+    from sim.search.capacity.search import Interrupted, SearchCallbacks, measure_capacity
     from sim.study.workers import ExecutorLost
 
     screen = console()
@@ -170,7 +170,7 @@ def _trial_ns(text: str | None, own_ns: int) -> int:
 
 def _print_trial(screen: Console, trial: Trial, plan: CapacityRequest) -> None:
     """Print the result of a trial."""
-    from sim.study.resources import amount_text
+    from sim.search.capacity.resources import amount_text
 
     words = amount_text(plan.of, trial.amount)
     if trial.setting:
@@ -198,7 +198,7 @@ def show(screen: Console, found: Capacity) -> None:
 
 def _facts(found: Capacity) -> list[tuple[str, str]]:
     """Return (name, text) of what the search found."""
-    from sim.study.resources import amount_text, grows
+    from sim.search.capacity.resources import amount_text, grows
 
     of, edge = found.plan.of, found.bracket
     facts = []
@@ -244,7 +244,7 @@ def _bottleneck(found: Capacity) -> Iterator[tuple[str, str]]:
 
 def _relief(found: Capacity, relieved: Relieved) -> str:
     """Describe how doubling one resource moved the knee."""
-    from sim.study.resources import amount_text, grows
+    from sim.search.capacity.resources import amount_text, grows
 
     relief, old, new, of = relieved.relief, found.bracket, relieved.bracket, found.plan.of
     if not relieved.moved and new.why:
@@ -261,7 +261,7 @@ def _relief(found: Capacity, relieved: Relieved) -> str:
 
 def _print_stations(screen: Console, found: Capacity) -> None:
     """Print sustained utilisation by class at a few amounts, the knee among them."""
-    from sim.study.resources import amount_text
+    from sim.search.capacity.resources import amount_text
 
     of, edge = found.plan.of, found.bracket
     plain = sorted((t for t in found.trials if not t.setting), key=lambda t: t.amount)
@@ -335,8 +335,8 @@ def _plain(value: float) -> str:
 
 def _draw(screen: Console, found: Capacity) -> None:
     try:
-        from sim.study.capacity_figures import draw
-        from sim.study.figures import save_figure
+        from sim.plots.style import save_figure
+        from sim.search.capacity.plot import draw
 
         files = save_figure(draw(found), found.path, "capacity")
     except ModuleNotFoundError as error:

@@ -30,8 +30,8 @@ from sim.cli.terminal import console, join, plural
 from sim.compiled.cache import SWITCH
 
 if TYPE_CHECKING:
-    from sim.study.explore.network import SmallNetwork
-    from sim.study.explore.search import Exploration
+    from sim.search.explore.network import SmallNetwork
+    from sim.search.explore.search import Exploration
 
 app = typer.Typer()
 
@@ -82,8 +82,8 @@ def explore(
     if protocol.lower() in ("core", "creto") or not protocol.isalpha():
         os.environ[SWITCH] = "0"  # These may be pickled, which machine code cannot be.
     from sim.engine.run import graceful
-    from sim.study.explore.network import SmallNetwork
-    from sim.study.explore.search import Explorer
+    from sim.search.explore.network import SmallNetwork
+    from sim.search.explore.search import Explorer
 
     screen, chosen = console(), parts_of(protocol)["protocol"]
     if epoch_blocks is not None:
@@ -163,14 +163,13 @@ def _line(found: Exploration, network: SmallNetwork) -> str:
 
 def _tell(screen: Console, network: SmallNetwork, found: Exploration, out: Path) -> None:
     """Print a story, write its scenario, run that, and draw the run."""
+    from sim.analysis.message_trace import Stretch, scene
     from sim.engine.run import run
+    from sim.plots.spacetime import draw
+    from sim.plots.style import save_figure
     from sim.record.runs import open_run
-    from sim.study.explore.telling import HEADLINES, Telling
-    from sim.study.explore.watched import STANDSTILL
-    from sim.study.figures import save_figure
-    from sim.study.replay import Stretch
-    from sim.study.replay_events import scene
-    from sim.study.spacetime import draw
+    from sim.search.explore.counterexample import HEADLINES, Telling
+    from sim.search.explore.watched import STANDSTILL
 
     told = Telling(network, found.story)
     screen.print(f"{plural(len(found.story), 'fault')}: {HEADLINES[told.broke]}", style="bold red")

@@ -26,7 +26,7 @@ from sim.cli.scenarios import find, label, parts_of, ships
 from sim.cli.terminal import console, join, plural, print_data
 
 if TYPE_CHECKING:
-    from sim.study.fuzz.campaign import Failure, FuzzProgress, Search
+    from sim.search.fuzz.campaign import Failure, FuzzProgress, Search
 
 app = typer.Typer()
 
@@ -73,8 +73,8 @@ def fuzz(
     has to move. Scenario K of a seed is always the same. A failure is saved as a file that
     `creto-sim run` alone reproduces. Exits with 1 if something broke, with 3 if a worker failed.
     """
-    from sim.study.fuzz.campaign import get_ready, search
-    from sim.study.sweep import warm_up
+    from sim.search.fuzz.campaign import get_ready, search
+    from sim.study.runner import warm_up
     from sim.study.workers import ExecutorLost
 
     parts = None if protocol is None else parts_of(protocol)
@@ -108,8 +108,8 @@ def fuzz(
 
 
 def _show(parts: dict[str, Any] | None, seed: int, number: int) -> int:
-    from sim.study.fuzz.around import draw_around
-    from sim.study.fuzz.text import scenario_text
+    from sim.search.fuzz.around import draw_around
+    from sim.search.fuzz.text import scenario_text
 
     print_data(scenario_text(draw_around(parts, seed, number)))
     return MET
@@ -214,10 +214,10 @@ def shrink(
 ) -> None:
     """Make a scenario that breaks an invariant as small as possible, by delta debugging."""
     from sim.scenario.load import load_scenario
+    from sim.search.fuzz.campaign import Failure, reduced, save
+    from sim.search.fuzz.probe import probe
+    from sim.search.fuzz.shrink import MOST_PROBES
     from sim.settings.fields import to_plain
-    from sim.study.fuzz.campaign import Failure, reduced, save
-    from sim.study.fuzz.probe import probe
-    from sim.study.fuzz.shrink import MOST_PROBES
 
     file = find(scenario)
     plain: dict[str, Any] = to_plain(load_scenario(file))

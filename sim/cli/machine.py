@@ -26,7 +26,7 @@ def bench(
 ) -> None:
     """Measure this machine: messages per CPU-second of agents and validators, cores, memory."""
     from sim.compiled.finder import core
-    from sim.study.bench import bench as measure
+    from sim.experiments.bench import bench as measure
 
     screen = console()
     screen.out(f"validators: {core()}")

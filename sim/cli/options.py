@@ -10,7 +10,7 @@ import typer
 from sim.cli.exit_codes import UsageError
 
 if TYPE_CHECKING:
-    from sim.study.sweep import WorkerPool
+    from sim.study.runner import WorkerPool
 
 ScenarioFile = Annotated[
     str,
@@ -88,7 +88,7 @@ def workers_of(
     count: int | None, scheduler: str | None, time_limit: str | None, attempts: int
 ) -> WorkerPool:
     """Return the workers that the options of a study ask for."""
-    from sim.study.sweep import WorkerPool
+    from sim.study.runner import WorkerPool
 
     if scheduler is not None and count is not None:
         raise UsageError("--scheduler and --workers: the cluster has its own workers; give one")

@@ -18,7 +18,7 @@ from sim.cli.terminal import join, plural
 if TYPE_CHECKING:
     from sim.engine.phases import Phase
     from sim.engine.run import Progress
-    from sim.study.sweep import StudyProgress
+    from sim.study.runner import StudyProgress
 
 PLAIN_EVERY_S = 5.0
 """Wall-clock time between two plain progress lines, seconds."""

@@ -16,7 +16,7 @@ from sim.cli.terminal import console
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from sim.study.validation.published import Row
+    from sim.experiments.published import Row
 
 app = typer.Typer()
 _LINE = "{:<14}{:<8}{:>9}{:>12}{:>7}{:>7}{:>12}{:>6}{}"
@@ -45,7 +45,7 @@ def published(
     Before: the bare protocol. After: with the authors' batches, connections, pauses and way of
     counting. All deployments take minutes. A miss is marked, and does not change the exit code.
     """
-    from sim.study.validation import published as study
+    from sim.experiments import published as study
 
     if quirks and overrides:
         raise UsageError("--quirks takes no --set: its model reads few of the settings")

@@ -16,9 +16,9 @@ from sim.cli.progress import run_progress
 from sim.cli.terminal import console, figures, plural, table
 
 if TYPE_CHECKING:
+    from sim.analysis.message_trace import Scene, Stretch
     from sim.record.runs import Run
-    from sim.study.replay import ReplayComparison, Stretch
-    from sim.study.replay_events import Scene
+    from sim.study.replay import ReplayComparison
 
 app = typer.Typer()
 
@@ -98,7 +98,8 @@ def _stretch(
     run: Run, begin: str | None, end: str | None, point: int | None, replicate: int | None
 ) -> Stretch:
     """Return the part of the run that the options name, or that of the first violation."""
-    from sim.study.replay import Stretch, first_violation
+    from sim.analysis.message_trace import Stretch
+    from sim.study.replay import first_violation
 
     if (begin is None) != (end is None):
         raise UsageError("give both --from and --to, or neither")
@@ -136,9 +137,9 @@ def _print_replay(
     screen: Console, run: Run, stretch: Stretch, validators: str | None, rows: int, png: bool
 ) -> None:
     """Print events and messages of the chosen validators; draw their space-time diagram."""
-    from sim.study.figures import save_figure
-    from sim.study.replay_events import scene
-    from sim.study.spacetime import draw
+    from sim.analysis.message_trace import scene
+    from sim.plots.spacetime import draw
+    from sim.plots.style import save_figure
 
     shown = scene(run, stretch)
     nodes = chosen(validators, shown.validators)
@@ -154,7 +155,7 @@ def _print_replay(
 
 def _print_events(screen: Console, shown: Scene, nodes: Sequence[int]) -> None:
     """Print one line an event, with one glyph a validator."""
-    from sim.study.replay_events import GLYPHS, cluster_lines
+    from sim.analysis.message_trace import GLYPHS, cluster_lines
 
     lines = cluster_lines(shown, nodes)
     legend = "  ".join(f"{glyph} {state.replace('_', ' ')}" for state, glyph in GLYPHS.items())

@@ -19,7 +19,7 @@ from rich.console import Console
 from rich.table import Column, Table
 
 if TYPE_CHECKING:
-    from sim.study.statistics.intervals import Interval
+    from sim.analysis.stats.intervals import Interval
 
 WIDEST = 110
 """Lines longer than this are hard to read, whatever the terminal is."""
@@ -184,3 +184,7 @@ def print_data(text: str) -> None:
         buffer.flush()
     except BrokenPipeError:
         stream.flush()  # which discards all further output, if the stream is ours
+
+
+WIDE = 100
+"""Columns of a terminal from which on tables have a last column with explanations."""

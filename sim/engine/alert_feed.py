@@ -21,6 +21,7 @@ from sim.monitor.alerts import GRID_NS, AlertEvaluator, Sample
 from sim.monitor.monitors import Monitors
 from sim.protocol.chain import Chain
 from sim.protocol.types import Block
+from sim.protocol.units import PPM
 from sim.record.histogram import bucket_edges
 from sim.scenario.alerts import block_interval_ns
 from sim.scenario.model import Scenario
@@ -30,7 +31,6 @@ from sim.world.agents.kinds import KINDS, REASONS, STATION_CLASSES
 if TYPE_CHECKING:
     from sim.world.agents.plane import AgentPlane
 
-_PPM = 1_000_000
 _P50_PPM, _P99_PPM = 500_000, 990_000
 _HEARD_AFTER = 3
 """Messages of a second to a region from which on it says something that none arrived."""
@@ -191,7 +191,7 @@ class AlertFeed:
         wait of a rule, which could then never fire.
         """
         if took_ns:
-            rank = -(-len(took_ns) * _P99_PPM // _PPM)
+            rank = -(-len(took_ns) * _P99_PPM // PPM)
             self._latest[metric] = (now_ns, sorted(took_ns)[rank - 1])
             took_ns.clear()
         if metric in self._latest:
@@ -210,7 +210,7 @@ class AlertFeed:
 
     def _proven_ppm(self) -> int:
         guilty = sum(self._weights.get(who, 0) for who in self._accused)
-        return int(guilty * _PPM // self._epoch["total_weight"])
+        return int(guilty * PPM // self._epoch["total_weight"])
 
     def _weigh(self) -> None:
         epoch, weights = self._epoch, self._weights
@@ -235,7 +235,7 @@ class AlertFeed:
         down = [node.id for node in members if not node.up]
         weight = sum(self._weights[node] for node in down)
         self.gauge("validators_down", len(down))
-        self.gauge("weight_down", weight * _PPM // self._epoch["total_weight"])
+        self.gauge("weight_down", weight * PPM // self._epoch["total_weight"])
         there = [node.id for node in members if node.up] if chains else []
         heights = [chains[node].tree.final.height for node in there]
         front = max(heights, default=0)
@@ -283,7 +283,7 @@ class AlertFeed:
             self.count("stake_slashed", row["slashed"])
 
     def _epoch_began(self, row: Mapping[str, Any]) -> None:
-        self._missed_ppm = row["missed_weight"] * _PPM // self._epoch["total_weight"]
+        self._missed_ppm = row["missed_weight"] * PPM // self._epoch["total_weight"]
         self._most_members = max(self._most_members, row["members"])
         self._weights_before = self._weights
         self._epoch, self._weights = {**row, "total_weight": max(1, row["total_weight"])}, {}
@@ -352,9 +352,9 @@ class AlertFeed:
         for (kind, lane), busy_ns in busiest.items():
             whole_ns = self._servers[kind, lane] * GRID_NS
             if lane == "consensus":
-                self._most(f"{kind}_utilisation", busy_ns * _PPM // whole_ns)
+                self._most(f"{kind}_utilisation", busy_ns * PPM // whole_ns)
             else:
-                self._most("batch_utilisation", busy_ns * _PPM // whole_ns, kind)
+                self._most("batch_utilisation", busy_ns * PPM // whole_ns, kind)
         self._most("verification_wait", longest_ns)
 
     # -- agents' rows ------------------------------------------------------------------------
@@ -386,7 +386,7 @@ class AlertFeed:
             mine = kinds == code
             below = np.bincount(buckets[mine], counts[mine]).cumsum()
             for name, ppm in (("p50", _P50_PPM), ("p99", _P99_PPM)):
-                rank = -(-int(below[-1]) * ppm // _PPM)
+                rank = -(-int(below[-1]) * ppm // PPM)
                 latency_ns = bucket_edges(int(below.searchsorted(rank)))[1]
                 self.gauge(f"request_latency_{name}", latency_ns, KINDS[int(code)])
 
@@ -396,7 +396,7 @@ class AlertFeed:
             name, mine = STATION_CLASSES[int(code)], classes == code
             busy_ns = int(columns["busy_ns"][mine].max())
             # A service is booked to the second in which it begins, and may outlast it.
-            share = min(_PPM, busy_ns * _PPM // (self._servers[name, columns["lane"]] * GRID_NS))
+            share = min(PPM, busy_ns * PPM // (self._servers[name, columns["lane"]] * GRID_NS))
             if columns["lane"] == "batches" or name == "cpu":
                 self._most("batch_utilisation", share, name)
             else:

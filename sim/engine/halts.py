@@ -23,8 +23,8 @@ from sim.engine.validators.node import Chained, Core, Node
 from sim.faults.machine import Disk
 from sim.protocol.hosting.replica import Replica
 from sim.protocol.types import EpochParameters
+from sim.protocol.units import PPM
 from sim.protocol.validator import Validator
-from sim.protocol.weighted_voting import PPM
 from sim.record.summary import Standing
 from sim.settings.own import is_own
 from sim.world.network.links import CORRUPT, DROP, FOREVER_NS, PPB, LinkRule, LinkRules, stopped

@@ -8,11 +8,8 @@ means, the event loop.
 
 from __future__ import annotations
 
-from typing import Final
-
+from sim.protocol.units import PPM
 from sim.world.chance import mix
-
-PPM: Final = 1_000_000
 
 
 class Disk:

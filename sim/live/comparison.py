@@ -15,7 +15,7 @@ from typing import Any
 
 import polars as pl
 
-from sim.engine.build import SECOND_NS, Replicate, build
+from sim.engine.build import Replicate, build
 from sim.engine.genesis import validator_regions
 from sim.engine.row_stream import RowStream
 from sim.engine.validators.clients import ClientPayload
@@ -23,6 +23,7 @@ from sim.live.launch import run_live
 from sim.live.plan import LiveError, LivePlan, obstacles
 from sim.live.process import PACE_NS, ProcessReport
 from sim.protocol.types import QC, Block, BlockId
+from sim.protocol.units import SECOND_NS
 from sim.record.histogram import AtLeast
 from sim.record.recorder import NullRecorder
 from sim.record.summary import METRICS

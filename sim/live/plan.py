@@ -12,10 +12,10 @@ from typing import NamedTuple
 from sim.engine.faults.resolve import fault_injections
 from sim.engine.resolved import ResolvedScenario
 from sim.faults.kinds import Crash, LinkDelay, LinkLoss, LinkReordering, Outage, Partition
-from sim.live.cluster import MAX_LIMIT_NS
 from sim.live.node import HOST
 from sim.scenario.model import Scenario
 
+MAX_LIMIT_NS = 600_000_000_000
 MAX_PROCESSES = 64
 _FAULTS = (Crash, Outage, Partition, LinkLoss, LinkDelay, LinkReordering)
 _ONLY_SIMULATED = (

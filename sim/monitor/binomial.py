@@ -10,7 +10,7 @@ from __future__ import annotations
 from bisect import bisect_left
 from math import comb
 
-PPM = 1_000_000
+from sim.protocol.units import PPM
 
 
 def at_most_ppm_exceeds(failures: int, runs: int, chance_ppm: int, level_ppm: int) -> bool:

@@ -12,8 +12,8 @@ from dataclasses import replace
 from sim.monitor.base import NOBODY, Monitor, MonitorContext, remember
 from sim.protocol.chain import Chain
 from sim.protocol.types import EpochParameters, WeightTable
+from sim.protocol.units import PPM
 
-_PPM = 1_000_000
 _EPOCHS_KEPT = 64
 _JUDGEMENTS_KEPT = 8
 """Different tables and quorums of one epoch that are held against one another."""
@@ -88,7 +88,7 @@ class QuorumOverlap(Monitor):
                     total=parameters.weights.total,
                     other_quorum=other.quorum,
                     other_total=weights.total,
-                    drift_ppm=moved * _PPM // whole,
+                    drift_ppm=moved * PPM // whole,
                 )
 
 
@@ -109,8 +109,8 @@ class WeightCap(Monitor):
 
     def _judge(self, node: int, now_ns: int, epoch: int, table: WeightTable) -> None:
         members = sum(1 for weight in table.weights if weight)
-        cap_ppm = max(self._context.cap_ppm, -(-_PPM // max(1, members)))
-        most = (table.total + len(table.weights)) * cap_ppm // _PPM + 1
+        cap_ppm = max(self._context.cap_ppm, -(-PPM // max(1, members)))
+        most = (table.total + len(table.weights)) * cap_ppm // PPM + 1
         heaviest = max(table.weights)
         if heaviest > most:
             self._fire(

@@ -15,7 +15,7 @@ from sim.protocol.effects import Accused, Certified, Committed, Dropped, ViewCha
 from sim.protocol.messages import Message, VoteMessage
 from sim.protocol.stake_manager import StakeState
 from sim.protocol.types import Block, BlockId, Vote
-from sim.protocol.weighted_voting import PPM
+from sim.protocol.units import PPM
 
 OffenceKey: TypeAlias = tuple[str, int, int, int]
 """(kind, offender, epoch, view)."""

@@ -10,7 +10,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from sim.protocol.weighted_voting import PPM
+from sim.protocol.units import PPM
 
 LEVELS = ((67, 100), (75, 100), (82, 100))
 """Quorum shares as exact ratios (phase7.md, "Adaptive Quorum Thresholds": 67 %, 75 %, 82 %)."""

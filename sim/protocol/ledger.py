@@ -40,7 +40,8 @@ from sim.protocol.types import (
     PayloadRef,
     digest,
 )
-from sim.protocol.weighted_voting import PPM, weight_table
+from sim.protocol.units import PPM
+from sim.protocol.weighted_voting import weight_table
 
 __all__ = ["GenesisAccount", "Ledger", "LedgerParameters", "LedgerState", "NextEpoch"]
 

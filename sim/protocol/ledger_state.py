@@ -12,7 +12,8 @@ from sim.protocol.adaptive_quorum import LevelState, QuorumParameters
 from sim.protocol.reputation_tracker import ReputationParameters, ReputationState
 from sim.protocol.stake_manager import StakeParameters, StakeState, supply
 from sim.protocol.types import BlockId, WeightTable, digest
-from sim.protocol.weighted_voting import PPM, WeightParameters
+from sim.protocol.units import PPM
+from sim.protocol.weighted_voting import WeightParameters
 
 OffenceKey: TypeAlias = tuple[str, int, int, int]
 """(kind, offender, epoch, view)."""

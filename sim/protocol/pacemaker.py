@@ -14,8 +14,8 @@ from typing import Final, NamedTuple, TypeAlias
 from sim.protocol.effects import SetTimer, ViewChanged
 from sim.protocol.multi_signature import AcceptedTimeout, RejectedVote, TimeoutCollector
 from sim.protocol.types import EpochParameters, Timeout, ValidatorId, digest
+from sim.protocol.units import PPM
 
-PPM = 1_000_000
 VIEWS_AHEAD: Final = 64
 """Votes and timeouts of views further ahead than this are refused: collectors stay bounded."""
 VIEWS_BEHIND: Final = 8

@@ -11,7 +11,7 @@ from functools import lru_cache
 from typing import NamedTuple
 
 from sim.protocol.types import ValidatorId
-from sim.protocol.weighted_voting import PPM
+from sim.protocol.units import PPM
 
 _FIXED = 32
 

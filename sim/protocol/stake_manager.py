@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from sim.protocol.types import Operation, ValidatorId
-from sim.protocol.weighted_voting import PPM
+from sim.protocol.units import PPM
 
 NEVER = 1 << 62
 """`jailed_until` of who may not return (a tombstone)."""

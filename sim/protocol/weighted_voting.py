@@ -10,9 +10,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from sim.protocol.types import WEIGHT_UNIT, WeightTable
-
-PPM = 1_000_000
-"""Parts per million: shares, scores and fractions are integers of this unit."""
+from sim.protocol.units import PPM
 
 COMBINE = ("additive", "stake_multiplied")
 

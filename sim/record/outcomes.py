@@ -17,6 +17,7 @@ from typing import TypeAlias
 import numpy as np
 import polars as pl
 
+from sim.protocol.units import SECOND_NS
 from sim.record.histogram import AtLeast, bucket_edges, open_quantile_ns
 from sim.record.runs import NotRecorded
 from sim.world.chance import I64
@@ -24,7 +25,6 @@ from sim.world.chance import I64
 Tables: TypeAlias = Callable[[str], pl.LazyFrame]
 """Returns a table by name: `lambda name: run.table(name, point=0, replicate=0)`."""
 
-SECOND_NS = 1_000_000_000
 OUTCOMES = ("served", "waiting", "held", "refused", "expired", "failed")
 GROUPS: Mapping[str, tuple[str, ...]] = {
     "transactions": ("transaction",),

@@ -11,6 +11,7 @@ from typing import Any
 
 import numpy as np
 
+from sim.protocol.units import SECOND_NS
 from sim.record.digests import REDUCE
 from sim.record.recorder import Sink
 from sim.record.tables import Table, table_of
@@ -19,7 +20,6 @@ from sim.world.chance import I64
 STEPPED = frozenset(
     ("traffic", "latency", "stations", "lookups", "lookup_latency", "registry", "batches")
 )
-_SECOND_NS = 1_000_000_000
 
 
 class _CodedSums:
@@ -117,7 +117,7 @@ class SteppedRecorder:
         finished_ns: int,
         latency_ns: int,
     ) -> None:
-        inside_ns = self._floor((finished_ns - 1) // _SECOND_NS) * _SECOND_NS + 1
+        inside_ns = self._floor((finished_ns - 1) // SECOND_NS) * SECOND_NS + 1
         self._recorder.latency(kind, source_region, destination_region, inside_ns, latency_ns)
 
     def flush(self) -> None:
@@ -132,7 +132,7 @@ class SteppedRecorder:
 
 def stepped(recorder: Sink, step_ns: int | None) -> Sink:
     """Return what takes the rows of a run."""
-    step_s = (step_ns or _SECOND_NS) // _SECOND_NS
+    step_s = (step_ns or SECOND_NS) // SECOND_NS
     return recorder if step_s == 1 else SteppedRecorder(recorder, step_s)
 
 

@@ -12,6 +12,7 @@ from functools import cache
 from pathlib import Path
 from typing import Annotated, Any, TypeAlias
 
+from sim.protocol.units import SECOND_NS
 from sim.scenario.protocols import Protocol, Streamlet, Tendermint
 from sim.scenario.sections import Consensus
 from sim.settings.alerting import AlertRule, DurationRule, ShareRule
@@ -21,7 +22,6 @@ RULES_FILE = Path(__file__).with_name("alert_rules.yaml")
 """The rules that ship: what a scenario could write under `rules`."""
 WRITTEN_FOR_NS = 500_000_000
 """The longest block interval for which the shipped rules hold as they are written."""
-_SECOND_NS = 1_000_000_000
 _PACED = {
     "commits_stalled": ("threshold_ns",),
     "commits_slow": ("window_ns",),
@@ -139,7 +139,7 @@ def _paced(rule: AlertRule, interval_ns: int) -> AlertRule:
     if interval_ns <= WRITTEN_FOR_NS:
         return rule
     longer: dict[str, Any] = {
-        name: -(-getattr(rule, name) * interval_ns // (WRITTEN_FOR_NS * _SECOND_NS)) * _SECOND_NS
+        name: -(-getattr(rule, name) * interval_ns // (WRITTEN_FOR_NS * SECOND_NS)) * SECOND_NS
         for name in _PACED.get(rule.name, ())
     }
     return replace(rule, **longer)

@@ -1,1 +1,1 @@
-"""Sweeps, statistics, capacity, targets, comparison, benchmarks, reports."""
+"""Run many replicates of a scenario, and replay parts of a run."""

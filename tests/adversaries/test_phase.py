@@ -12,8 +12,7 @@ from itertools import pairwise
 
 import pytest
 
-from sim.protocol.adaptive_quorum import quorum_weight
-from sim.study.phase import (
+from sim.experiments.phase_diagram import (
     DiagramCell,
     DiagramTask,
     Outcome,
@@ -24,6 +23,7 @@ from sim.study.phase import (
     scenario,
     theory,
 )
+from sim.protocol.adaptive_quorum import quorum_weight
 
 OUTCOMES: tuple[Outcome, ...] = ("safety_violated", "halted")
 

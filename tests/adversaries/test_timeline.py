@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from sim import open_run
-from sim.study.timeline import _recovery, course, courses
+from sim.analysis.timeline import _recovery, course, courses
 from tests.adversaries.effects import owned
 from tests.adversaries.test_threats import THREATS
 from tests.engine.worlds import MS, SECOND, on_disk

@@ -8,7 +8,7 @@ from typing import Any
 import polars as pl
 import pytest
 
-from sim.study.timeline import course
+from sim.analysis.timeline import course
 from tests.adversaries import agent_effects, effects
 from tests.adversaries.effects import HOTSTUFF, Settings, owned
 from tests.engine.worlds import AGENTS, MS, SECOND, Ran, on_disk, ran

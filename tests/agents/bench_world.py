@@ -1,6 +1,7 @@
 """Measure the agent plane: delivered messages per CPU-second and bytes, at any population.
 
-The figures that are quoted come from `creto-sim bench` (sim.study.bench), on `million_agents`;
+The figures that are quoted come from `creto-sim bench` (sim.experiments.bench), on
+`million_agents`;
 this is a denser one, for tests of the plane alone.
 """
 
@@ -9,16 +10,15 @@ from __future__ import annotations
 import time
 from dataclasses import dataclass
 
+from sim.protocol.units import PPM, SECOND_NS
 from sim.world.agents.directory_settings import Directory
 from sim.world.agents.kinds import (
     GRID_NS,
     LOOKUP_CAPABILITY,
     LOOKUP_ID,
     MESSAGE,
-    PPM,
     REGISTRATION,
     RENEWAL,
-    SECOND_NS,
     TRANSACTION,
 )
 from sim.world.agents.parameters import Dissemination, Link, PlaneParameters, Traffic

@@ -9,8 +9,9 @@ import pytest
 
 from sim.engine.reference.plane import Reference
 from sim.protocol.types import PayloadRef
+from sim.protocol.units import PPM, SECOND_NS
 from sim.world.agents import changes
-from sim.world.agents.kinds import GRID_NS, PPM, SECOND_NS, UNDER_WAY
+from sim.world.agents.kinds import GRID_NS, UNDER_WAY
 from sim.world.agents.plane import AgentPlane
 from sim.world.agents.tables import Counters, Drained
 from sim.world.chance import Chance, mix

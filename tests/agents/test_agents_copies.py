@@ -8,10 +8,11 @@ from dataclasses import replace
 import numpy as np
 import pytest
 
+from sim.protocol.units import PPM
 from sim.world.agents import changes, kinds, tables
 from sim.world.agents import parameters as p
 from sim.world.agents import settings as s
-from sim.world.agents.kinds import NEVER, PPM
+from sim.world.agents.kinds import NEVER
 from sim.world.agents.plane import AgentPlane
 from sim.world.chance import Chance
 from tests.agents.cases import MS, Case, basic, network

@@ -11,7 +11,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from sim.study.theory import wait_m_d_1, wait_m_m_c
+from sim.analysis.stats.theory import wait_m_d_1, wait_m_m_c
 from sim.world.agents.draws import jittered
 from sim.world.agents.kernels.offered import alias_table
 from sim.world.agents.kernels.outcomes import bucket64

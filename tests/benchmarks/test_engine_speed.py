@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from sim.study.bench import (
+from sim.experiments.bench import (
     BenchFigure,
     ConsensusSpeed,
     PlaneSpeed,

@@ -7,6 +7,7 @@ from typing import Literal
 
 import pytest
 
+from sim.experiments.target_timings import BLOCKS, fork, weigh
 from sim.protocol.adaptive_quorum import quorum_weight
 from sim.protocol.ledger import GenesisAccount, Ledger, LedgerParameters
 from sim.protocol.multi_signature import (
@@ -18,8 +19,8 @@ from sim.protocol.multi_signature import (
 )
 from sim.protocol.stake_manager import StakeParameters
 from sim.protocol.types import QC, WEIGHT_UNIT, Block, EpochParameters, Vote
-from sim.protocol.weighted_voting import PPM, WeightParameters, weight_table
-from sim.study.limits import BLOCKS, fork, weigh
+from sim.protocol.units import PPM
+from sim.protocol.weighted_voting import WeightParameters, weight_table
 
 pytestmark = pytest.mark.benchmark
 

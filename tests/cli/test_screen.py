@@ -8,12 +8,12 @@ from pathlib import Path
 import pytest
 from rich.console import Console
 
+from sim.analysis.stats.intervals import Interval
 from sim.cli import runs
 from sim.cli.terminal import amount, interval
 from sim.engine.run import RunOutcome
 from sim.monitor.verdict import Verdict, VerdictLine
 from sim.scenario.load import load_scenario
-from sim.study.statistics.intervals import Interval
 
 ROOT = Path(__file__).parents[2]
 

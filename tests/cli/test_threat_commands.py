@@ -10,9 +10,9 @@ from typer.testing import CliRunner, Result
 
 from sim.cli.main import app
 from sim.engine.run import Progress, run
+from sim.experiments.phase_diagram import DiagramCell, frame
+from sim.experiments.phase_plot import draw
 from sim.scenario.load import load_scenario
-from sim.study.phase import DiagramCell, frame
-from sim.study.phase_figure import draw
 from tests.adversaries.effects import owned
 from tests.engine.worlds import on_disk, scenario_text, written
 

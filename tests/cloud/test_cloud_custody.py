@@ -13,12 +13,12 @@ import pytest
 from ruamel.yaml import YAML
 
 from sim import load_scenario
+from sim.export.deploy import render as deployer
+from sim.export.deploy.checks import inspect
+from sim.export.deploy.plans import deployment, plans
 from sim.settings.errors import ScenarioErrors
-from sim.study.deployment import deployment, plans
-from sim.world.cloud import deployer
 from sim.world.cloud.custody import OFFERS, Custody, custody_of
 from sim.world.cloud.deployment import CloudDeployment
-from sim.world.cloud.inspection import inspect
 from sim.world.cloud.settings import Clouds, ServiceKeys
 from tests.cloud.aws_double import carry_out
 from tests.engine.worlds import EAST, MS, SECOND, WEST, ran, scenario

@@ -11,13 +11,13 @@ import pytest
 
 from sim import load_scenario, open_run, run
 from sim.cli.main import app
+from sim.export.deploy.dashboards import dashboards, prometheus_rules
+from sim.export.openmetrics import Figures, exposition, figures, metrics_of, names_in
 from sim.monitor.alerts import exported, promql
 from sim.record.runs import Run, RunError
 from sim.scenario.alerts import rules_in_force
 from sim.scenario.model import Scenario
 from sim.settings.alerting import METRICS
-from sim.study.dashboards import dashboards, prometheus_rules
-from sim.study.openmetrics import Figures, exposition, figures, metrics_of, names_in
 from tests.cloud.promql import evaluate, samples_of
 from tests.compliance.worlds import AUDIT, DATA, PEOPLE, SERVICE, world
 from tests.engine.worlds import EAST, SECOND, WEST, on_disk

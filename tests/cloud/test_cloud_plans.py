@@ -13,15 +13,15 @@ from typing import Any
 import pytest
 from ruamel.yaml import YAML
 
+from sim.export.deploy import render as deployer
+from sim.export.deploy.checks import CHECKS, inspect
+from sim.export.deploy.dashboards import dashboards, prometheus_rules
+from sim.export.deploy.plans import PlanRefused, deployment, monitoring, plans, write
 from sim.monitor.alerts import exported_name, promql
 from sim.scenario.load import load_scenario
 from sim.scenario.model import Scenario
 from sim.settings.alerting import METRICS
-from sim.study.dashboards import dashboards, prometheus_rules
-from sim.study.deployment import PlanRefused, deployment, monitoring, plans, write
-from sim.world.cloud import deployer
 from sim.world.cloud.deployment import CloudDeployment
-from sim.world.cloud.inspection import CHECKS, inspect
 from tests.cloud.aws_double import carry_out, read_back
 
 ROOT = Path(__file__).parents[2]

@@ -11,11 +11,10 @@ from typing import Literal
 import polars as pl
 import pytest
 
+from sim.analysis.stats.intervals import proportion_interval
 from sim.cli.main import main
 from sim.engine.clouds.resolve import stages_of
-from sim.scenario.load import load_scenario
-from sim.settings.distributions import Fixed
-from sim.study.recovery import (
+from sim.experiments.recovery import (
     chosen,
     confirm,
     losses,
@@ -26,7 +25,8 @@ from sim.study.recovery import (
     recoveries,
     standing,
 )
-from sim.study.statistics.intervals import proportion_interval
+from sim.scenario.load import load_scenario
+from sim.settings.distributions import Fixed
 from sim.world.chance import Chance
 from sim.world.cloud.recovery import (
     BY_ITS_END,
@@ -131,7 +131,7 @@ def test_views_of_lost_leaders_cost_what_the_walk_says() -> None:
 
 
 def test_more_trials_than_integers_can_take_have_nearly_the_same_bounds() -> None:
-    from sim.study.statistics import intervals
+    from sim.analysis.stats import intervals
 
     for successes in (0, 1, 17, 399, 400):
         exact = proportion_interval(successes, 400)

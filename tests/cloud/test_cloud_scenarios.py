@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from sim import load_scenario, open_run, run
-from sim.engine.clouds.resolve import firewall_rules
+from sim.engine.faults.resolve import firewall_rules
 from sim.settings.errors import ScenarioErrors
 from sim.world.cloud.deployment import Site, default_blocks, holds
 from sim.world.cloud.settings import Clouds, ValidatorTraffic

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from sim.study.bench import measure_consensus
+from sim.experiments.bench import measure_consensus
 
 
 def test_the_bench_counts_deliveries_of_every_block() -> None:

@@ -9,8 +9,7 @@ import pytest
 
 from sim.cli.main import app
 from sim.engine.compliance import events
-from sim.record.runs import RunError
-from sim.study.evidence import (
+from sim.export.report.controls import (
     DISCLAIMER,
     FRAMEWORKS,
     LEVELS,
@@ -19,7 +18,8 @@ from sim.study.evidence import (
     controls,
     summary,
 )
-from sim.study.report import render
+from sim.export.report.page import render
+from sim.record.runs import RunError
 from sim.world.compliance import breach_register
 from tests.compliance.worlds import DATA, PEOPLE, world
 from tests.engine.worlds import SECOND, Ran, on_disk

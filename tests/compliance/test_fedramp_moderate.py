@@ -6,7 +6,7 @@ from itertools import pairwise
 
 import pytest
 
-from sim.study.evidence import collect
+from sim.export.report.controls import collect
 from tests.engine.worlds import MS, SECOND, Ran
 
 

@@ -11,11 +11,11 @@ import numpy as np
 import pytest
 
 import sim
+from sim.analysis.headlines import headlines
 from sim.engine import checkpoints
 from sim.engine.image import read_image, write_image
 from sim.engine.run import ReplicateIndex, StopRequest, replicate
-from sim.study.headlines import headlines
-from sim.study.sweep import WorkerPool, resume_study
+from sim.study.runner import WorkerPool, resume_study
 from sim.world.pages import fresh_bytes
 from tests.release.facts import ROOT, STORED, read
 from tests.release.worlds import WORLDS
@@ -132,7 +132,7 @@ def test_time_limits_add_up_to_the_whole_run(limit_s, tmp_path, monkeypatch):
     scenario = seven_nodes("duration=1500 ms")
     whole, ticks = sim.run(scenario, tmp_path), iter(range(1000))
     clock = SimpleNamespace(monotonic=lambda: next(ticks), monotonic_ns=time.monotonic_ns)
-    monkeypatch.setattr("sim.study.sweep.time", clock)
+    monkeypatch.setattr("sim.study.runner.time", clock)
     pool = WorkerPool(count=0, time_limit_s=limit_s)
     turns = [sim.run_study(scenario, tmp_path, workers=pool)]
     while turns[-1].state != "complete" and len(turns) < 9:

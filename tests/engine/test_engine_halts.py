@@ -12,8 +12,8 @@ from typer.testing import CliRunner
 import sim
 from sim.cli.main import app
 from sim.engine.halts import standing
+from sim.export.report.page import render
 from sim.record.summary import Standing
-from sim.study.report import render
 from tests.engine.worlds import (
     AGENTS,
     EAST,

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from sim.study.dashboards import prometheus_rules
+from sim.export.deploy.dashboards import prometheus_rules
 from tests.engine.worlds import AGENTS, EAST, EUROPE, SECOND, WEST, crash, ran, scenario
 
 TWO_REGIONS = {"placement": [WEST, EAST]}

@@ -8,14 +8,16 @@ import pytest
 from polars.testing import assert_frame_equal
 
 import sim
+from sim.analysis.headlines import headlines
+from sim.analysis.message_trace import Stretch
+from sim.analysis.replicate import RunData
+from sim.analysis.utilisation import class_loads
+from sim.plots import run as figures
 from sim.record.digests import canonical
 from sim.record.steps import STEPPED
 from sim.record.tables import table_of
 from sim.scenario.offered import offered
-from sim.study import figures
-from sim.study.headlines import headlines
-from sim.study.replay import Stretch, compare_replay, replay
-from sim.study.saturation import class_loads
+from sim.study.replay import compare_replay, replay
 
 SCENARIOS = Path(__file__).resolve().parents[2] / "scenarios"
 SECOND = 10**9
@@ -28,7 +30,7 @@ def pair(out, name, *settings):
     for step in ([], ["record.step=4s"]):
         scenario = sim.load_scenario(SCENARIOS / f"{name}.yaml", [*settings, *step])
         outcome = sim.run(scenario, out)
-        found.append((figures.RunData(sim.open_run(outcome.path), scenario), outcome))
+        found.append((RunData(sim.open_run(outcome.path), scenario), outcome))
     return found
 
 

@@ -5,10 +5,10 @@ from collections import Counter
 import pytest
 
 import sim
+from sim.analysis.utilisation import class_loads
 from sim.live.comparison import simulated
 from sim.live.process import ProcessReport
 from sim.settings.errors import ScenarioErrors
-from sim.study.saturation import class_loads
 from tests.live.agreement import plan
 
 FREE = dict.fromkeys(("receive", "send", "block", "propose", "storage", "sign", "verify"), "0 s")

@@ -11,11 +11,11 @@ os.environ["CRETO_SIM_COMPILED"] = "0"
 
 import pytest
 
-from sim.study.explore.network import SmallNetwork
-from sim.study.explore.search import Explorer
-from sim.study.explore.telling import Telling
-from sim.study.fuzz.draw import draw
-from sim.study.fuzz.probe import probe
+from sim.search.explore.counterexample import Telling
+from sim.search.explore.network import SmallNetwork
+from sim.search.explore.search import Explorer
+from sim.search.fuzz.generate import draw
+from sim.search.fuzz.probe import probe
 from tests.fuzz.plants import PLANTS as FUZZED
 from tests.fuzz.plants import Plant
 from tests.protocol.schedule_plants import forgetful_restart, unbonded_go_free

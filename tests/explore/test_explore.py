@@ -12,14 +12,14 @@ from sim.cli.scenarios import parts_of
 from sim.engine.build import build
 from sim.record.recorder import NullRecorder
 from sim.scenario.model import validate
-from sim.study.explore.network import SmallNetwork, Step
-from sim.study.explore.search import Explorer, random_story
-from sim.study.explore.snapshots import Snapshots
-from sim.study.explore.symmetry import SymmetricSnapshots
-from sim.study.explore.telling import Telling
-from sim.study.explore.watched import CONFLICT, CONTRADICTION, STANDSTILL
-from sim.study.fuzz.draw import Die
-from sim.study.fuzz.probe import probe
+from sim.search.explore.counterexample import Telling
+from sim.search.explore.network import SmallNetwork, Step
+from sim.search.explore.search import Explorer, random_story
+from sim.search.explore.snapshots import Snapshots
+from sim.search.explore.symmetry import SymmetricSnapshots
+from sim.search.explore.watched import CONFLICT, CONTRADICTION, STANDSTILL
+from sim.search.fuzz.generate import Die
+from sim.search.fuzz.probe import probe
 from sim.world.chance import Chance
 from tests.fuzz.plants import forgetful_penalty
 from tests.protocol.schedule_plants import PLANTS

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from sim import load_scenario, open_run, run
+from sim.search.fuzz.probe import probe
 from sim.settings.fields import to_plain
-from sim.study.fuzz.probe import probe
 
 HERE = Path(__file__).parent
 CORPUS = sorted((HERE / "corpus").glob("*.yaml"))

@@ -15,9 +15,9 @@ from pathlib import Path
 import pytest
 
 from sim.scenario.load import load_scenario
+from sim.search.fuzz.campaign import search
+from sim.search.fuzz.probe import INTERNAL_ERROR, probe
 from sim.settings.fields import to_plain
-from sim.study.fuzz.campaign import search
-from sim.study.fuzz.probe import INTERNAL_ERROR, probe
 from tests.fuzz.plants import PLANTS, planted
 
 LINES = 15

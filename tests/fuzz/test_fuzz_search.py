@@ -14,12 +14,12 @@ from sim.cli.main import app
 from sim.monitor.binomial import upper_bound_ppm
 from sim.scenario.load import load_scenario
 from sim.scenario.model import validate
-from sim.study.fuzz import campaign
-from sim.study.fuzz.campaign import search
-from sim.study.fuzz.draw import FEATURES, draw, heals_in_time
-from sim.study.fuzz.probe import INTERNAL_ERROR, probe
-from sim.study.fuzz.shrink import candidates, shrink
-from sim.study.fuzz.text import scenario_text
+from sim.search.fuzz import campaign
+from sim.search.fuzz.campaign import search
+from sim.search.fuzz.generate import FEATURES, draw, heals_in_time
+from sim.search.fuzz.probe import INTERNAL_ERROR, probe
+from sim.search.fuzz.shrink import candidates, shrink
+from sim.search.fuzz.text import scenario_text
 
 SMALL: dict[str, Any] = {
     "schema": "creto-sim/1",

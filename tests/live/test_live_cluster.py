@@ -8,7 +8,6 @@ from typing import Any
 
 import pytest
 
-from sim.live.cluster import Cluster, ClusterPlan, ClusterRun, run_cluster
 from sim.live.codec import encode
 from sim.live.line import CONNECT_S, PeerQueue
 from sim.live.node import HOST
@@ -19,6 +18,7 @@ from sim.protocol.types import Block, PayloadRef, Vote
 from sim.world.crypto.signer import ModelledSigner, RealSigner, Signer
 from sim.world.crypto.suites import SIGNATURE_BYTES, suite
 from sim.world.payload import NoPayload
+from tests.live.cluster import Cluster, ClusterPlan, ClusterRun, run_cluster
 from tests.protocol.harness import MS, accounts, rules
 from tests.protocol.harness import settings as consensus
 

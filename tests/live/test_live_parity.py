@@ -14,13 +14,13 @@ import pytest
 
 from sim.engine.build import build
 from sim.engine.validators.protocol_parameters import consensus_parameters, ledger_parameters
-from sim.live.cluster import ClusterPlan, run_cluster
 from sim.protocol.effects import Committed, Observation, Rejected, ViewChanged
 from sim.protocol.ledger import GenesisAccount
 from sim.protocol.types import Block, Operation, PayloadRef
 from sim.record.recorder import NullRecorder
 from sim.scenario.load import load_scenario
 from sim.scenario.model import Scenario
+from tests.live.cluster import ClusterPlan, run_cluster
 
 HERE = Path(__file__).parent
 SCENARIO = HERE / "parity.yaml"
@@ -33,7 +33,7 @@ MS = 1_000_000
 @pytest.fixture
 def golden_leaders(monkeypatch: pytest.MonkeyPatch) -> None:
     """Use the unseeded order of leaders: under some other orders the chain depends on delays."""
-    for module in ("sim.engine.genesis", "sim.live.cluster"):
+    for module in ("sim.engine.genesis", "tests.live.cluster"):
         monkeypatch.setattr(f"{module}.leader_seed", lambda chance: None)
 
 

@@ -13,12 +13,12 @@ import polars as pl
 import pytest
 
 from sim import load_scenario, open_run
+from sim.analysis.replicate import RunData
+from sim.analysis.timeline import course
+from sim.docs.notebook_data import CAPACITY, FOLDER, FRAMES, RUNS, execute, main, simulate
+from sim.plots.attacks import block_tree
 from sim.record.runs import Run
-from sim.study.figures import RunData
-from sim.study.gallery import block_tree
-from sim.study.reference_data import CAPACITY, FOLDER, FRAMES, RUNS, execute, main, simulate
-from sim.study.sweep import WorkerPool
-from sim.study.timeline import course
+from sim.study.runner import WorkerPool
 
 ROOT = Path(__file__).resolve().parent.parent.parent
 NOTEBOOKS = sorted((ROOT / "notebooks").glob("*.ipynb"))
@@ -133,7 +133,7 @@ def _tables(run: Run) -> dict[Any, str]:
 
 
 def _remedy(name: str) -> str:
-    return f"the program gives other data now: python -m sim.study.reference_data {name}"
+    return f"the program gives other data now: python -m sim.docs.notebook_data {name}"
 
 
 @pytest.mark.parametrize("name", QUICK)

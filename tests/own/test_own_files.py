@@ -13,11 +13,11 @@ import sim
 from sim.cli.main import app
 from sim.cli.scenarios import parts_of
 from sim.record.runs import RunError
+from sim.search.fuzz.around import draw_around
+from sim.search.fuzz.campaign import search
+from sim.search.fuzz.probe import probe
 from sim.settings.errors import ScenarioErrors
 from sim.settings.fields import to_plain
-from sim.study.fuzz.around import draw_around
-from sim.study.fuzz.campaign import search
-from sim.study.fuzz.probe import probe
 
 ROOT = Path(__file__).parents[2]
 SHORT = ["duration=3 s", "faults=[]", "validators.count=4"]

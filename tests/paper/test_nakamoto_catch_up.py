@@ -15,8 +15,8 @@ from math import sqrt
 
 import pytest
 
-from sim.study.theory import nakamoto, rosenfeld
-from sim.study.validation.parts import caught_up
+from sim.analysis.stats.theory import nakamoto, rosenfeld
+from sim.experiments.validation.components import caught_up
 
 TABLE = {(0.1, 1): 0.2045873, (0.1, 2): 0.0509779, (0.3, 5): 0.1773523, (0.3, 10): 0.0416605}
 """[N], section 11: P for q = 0.1 at z = 1, 2 and for q = 0.3 at z = 5, 10."""

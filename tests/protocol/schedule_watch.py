@@ -23,7 +23,8 @@ from sim.protocol.messages import (
     VoteMessage,
 )
 from sim.protocol.types import QC, Block, EpochParameters, Timeout, Vote
-from sim.protocol.weighted_voting import PPM, effective_cap_ppm
+from sim.protocol.units import PPM
+from sim.protocol.weighted_voting import effective_cap_ppm
 from tests.protocol.schedule_world import Broken, World, holds
 
 LIVE_BLOCKS = 300

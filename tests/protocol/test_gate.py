@@ -26,7 +26,11 @@ from sim.protocol.types import QC, TC, Block, Operation, Timeout
 from sim.protocol.validator import Validator
 from tests.protocol.harness import MS, Network, rules, sign
 
-MAKE_UP_BLOCKS = ("protocol/gate.py", "study/limits.py", "study/validation/parts.py")
+MAKE_UP_BLOCKS = (
+    "protocol/gate.py",
+    "experiments/target_timings.py",
+    "experiments/validation/components.py",
+)
 """Beside the gate only studies that drive a block tree by itself."""
 
 

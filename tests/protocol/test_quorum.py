@@ -18,7 +18,8 @@ from sim.protocol.adaptive_quorum import (
     quorum_weight,
 )
 from sim.protocol.types import WEIGHT_UNIT
-from sim.protocol.weighted_voting import PPM, WeightParameters, weight_table
+from sim.protocol.units import PPM
+from sim.protocol.weighted_voting import WeightParameters, weight_table
 
 # n, then for 67 / 75 / 82 %: votes needed, most Byzantine nodes for safety, most faulty for
 # liveness. Formula: need = ceil(q n); safety 2 need - n - 1; liveness n - need.

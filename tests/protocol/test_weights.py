@@ -9,7 +9,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from sim.protocol.types import WEIGHT_UNIT
-from sim.protocol.weighted_voting import PPM, WeightParameters, effective_cap_ppm, weight_table
+from sim.protocol.units import PPM
+from sim.protocol.weighted_voting import WeightParameters, effective_cap_ppm, weight_table
 
 STAKE_ONLY = {"stake_ppm": PPM, "reputation_ppm": 0, "uptime_ppm": 0}
 

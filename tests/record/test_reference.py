@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from sim.record.reference import readme
+from sim.docs.tables import readme
 from sim.record.summary import METRICS
 from sim.record.tables import DETAILS, TABLES, Table
 
@@ -17,7 +17,7 @@ README = readme()
 
 def test_the_readme_is_fresh() -> None:
     committed = (REPOSITORY / "results" / "README.md").read_text(encoding="utf-8")
-    assert committed == README, "run: python -m sim.record.reference > results/README.md"
+    assert committed == README, "run: python -m sim.docs.tables > results/README.md"
 
 
 @pytest.mark.parametrize("table", TABLES.values(), ids=lambda t: t.name)

@@ -7,7 +7,7 @@ import math
 import numpy as np
 import pytest
 
-from sim.study.theory import blocked, fastest, hottest
+from sim.analysis.stats.theory import blocked, fastest, hottest
 from sim.world.chance import Chance, mix_array
 from sim.world.registry.agent_registry import AgentRegistry, RegistryParameters
 from sim.world.registry.limits import RegistrationBuckets, RegistrationMeter, TokenBucket
@@ -40,7 +40,7 @@ def test_records_spread_like_balls_over_bins() -> None:
 def test_the_hottest_shard_is_as_hot_as_balls_in_bins_say() -> None:
     """The mean maximum over 200 placements of 60,000 keys on 150 shards.
 
-    See `sim.study.theory.hottest`.
+    See `sim.analysis.stats.theory.hottest`.
     """
     balls, bins, runs = 60_000, 150, 200
     tops = np.array([loads(balls, bins, seed=seed).max() for seed in range(runs)])

@@ -5,7 +5,7 @@ from __future__ import annotations
 import numpy as np
 import pytest
 
-from sim.study.theory import hops_distribution, mean_hops, poisoned_success
+from sim.analysis.stats.theory import hops_distribution, mean_hops, poisoned_success
 from sim.world.routing.kernels.lookups import route_many
 from sim.world.routing.nodes import Bundle, declare
 from sim.world.routing.parameters import FOUND

@@ -9,11 +9,12 @@ import polars as pl
 import pytest
 from typer.testing import CliRunner
 
+from sim.analysis.stats.intervals import mean_interval
 from sim.cli.main import app
-from sim.study import dht, dht_figures
-from sim.study.dht import StudySize
-from sim.study.figures import save_figure
-from sim.study.statistics.intervals import mean_interval
+from sim.experiments import dht
+from sim.experiments import dht_plots as dht_figures
+from sim.experiments.dht import StudySize
+from sim.plots.style import save_figure
 from sim.world.agents.draws import weibull_mean_ns
 from sim.world.chance import Chance
 from sim.world.routing.parameters import DROP, HIERARCHICAL, ITERATIVE, POISON, RECURSIVE

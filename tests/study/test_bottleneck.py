@@ -12,13 +12,14 @@ import pytest
 from rich.console import Console
 
 from sim import open_run
+from sim.analysis.replicate import RunData
+from sim.analysis.utilisation import busiest_resource, class_loads
 from sim.cli.capacity import show
+from sim.plots import run as figures
 from sim.scenario.model import Scenario
-from sim.study import figures
-from sim.study.capacity import Capacity, CapacityRequest, measure_capacity, open_capacity
-from sim.study.resources import relief
-from sim.study.saturation import busiest_resource, class_loads
-from sim.study.sweep import WorkerPool
+from sim.search.capacity.resources import relief
+from sim.search.capacity.search import Capacity, CapacityRequest, measure_capacity, open_capacity
+from sim.study.runner import WorkerPool
 from tests.engine.worlds import EAST, WEST, Ran, on_disk, scenario
 
 TRANSACTION_BITS = 5_120 * 8
@@ -124,7 +125,7 @@ def test_a_run_without_the_stations_of_batches_names_no_bottleneck(
         pl.read_parquet(file).filter(pl.col("lane") != "batches").write_parquet(file)
     assert busiest_resource(open_run(older), asked, done.outcome.results[0]) is None
     for draw in (figures.stations, figures.traffic):
-        figure = draw(figures.RunData(open_run(older), asked))
+        figure = draw(RunData(open_run(older), asked))
         assert figure is not None
         assert figure.axes[0].get_title("left").endswith("(transaction batches not recorded)")
 
@@ -133,7 +134,7 @@ def test_figures_name_the_busiest_validator_and_count_each_byte_once(
     calm: tuple[Ran, Scenario],
 ) -> None:
     done, asked = calm
-    data = figures.RunData(done.run, asked)
+    data = RunData(done.run, asked)
     stations, traffic = figures.stations(data), figures.traffic(data)
     assert stations is not None
     assert traffic is not None

@@ -12,11 +12,23 @@ import polars as pl
 import pytest
 
 from sim import load_scenario, open_run
+from sim.analysis.utilisation import WARM_UP_SHARE, class_loads
 from sim.cli.main import main
+from sim.plots.style import save_figure
 from sim.record.runs import RunError
 from sim.scenario.checks import CountCheck, Safety
 from sim.scenario.model import Scenario
-from sim.study.capacity import (
+from sim.search.capacity.plot import draw
+from sim.search.capacity.resources import (
+    Unworkable,
+    amount_text,
+    checked,
+    expectations,
+    relief,
+    trial_scenario,
+    turned,
+)
+from sim.search.capacity.search import (
     Capacity,
     CapacityRequest,
     SearchCallbacks,
@@ -27,19 +39,7 @@ from sim.study.capacity import (
     measure_capacity,
     open_capacity,
 )
-from sim.study.capacity_figures import draw
-from sim.study.figures import save_figure
-from sim.study.resources import (
-    Unworkable,
-    amount_text,
-    checked,
-    expectations,
-    relief,
-    trial_scenario,
-    turned,
-)
-from sim.study.saturation import WARM_UP_SHARE, class_loads
-from sim.study.sweep import WorkerPool
+from sim.study.runner import WorkerPool
 
 SECOND = 1_000_000_000
 HERE = WorkerPool(count=0)

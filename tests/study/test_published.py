@@ -10,8 +10,8 @@ from typer.testing import CliRunner
 
 from sim import load_scenario, run
 from sim.cli.main import app
-from sim.study.validation.published import deployments, measure, model
-from sim.study.validation.published_quirks import QUIRKS
+from sim.experiments.published import deployments, measure, model
+from sim.experiments.published_quirks import QUIRKS
 
 FOLDER = Path(__file__).parents[2] / "scenarios" / "published"
 NAMED = {one.name: one for one in deployments()}

@@ -10,12 +10,19 @@ import polars as pl
 import pytest
 from typer.testing import CliRunner
 
+from sim.analysis.message_trace import (
+    ClusterView,
+    ReplayEvent,
+    Scene,
+    Stretch,
+    cluster_lines,
+    scene,
+)
 from sim.cli.main import app
+from sim.plots.spacetime import draw
+from sim.plots.style import save_figure
 from sim.record.runs import Run, RunError, open_run
-from sim.study.figures import save_figure
-from sim.study.replay import Stretch, compare_replay, first_violation, replay
-from sim.study.replay_events import ClusterView, ReplayEvent, Scene, cluster_lines, scene
-from sim.study.spacetime import draw
+from sim.study.replay import compare_replay, first_violation, replay
 from tests.engine.worlds import BUSY, MS, SECOND, Ran, crash, on_disk
 
 BLOCKS: dict[str, Any] = {**BUSY, "record": {"detail": "blocks"}}

@@ -14,23 +14,25 @@ import polars as pl
 import pytest
 
 from sim import load_scenario, run
+from sim.analysis.formatting import quantity
+from sim.analysis.replicate import RunData
 from sim.cli.main import main
-from sim.record.histogram import bucket_edges
-from sim.record.runs import Run, open_run
-from sim.study import figures
-from sim.study.directory_figures import registry
-from sim.study.figures import RunData, _short, lanes, pair_quantiles, stretches, svg, utilisation
-from sim.study.report import (
+from sim.export.report.page import (
     FIGURES,
     alert_rows,
     biases,
     content,
     fork_rows,
-    quantity,
     render,
     without_time_limit,
     write_report,
 )
+from sim.plots import run as figures
+from sim.plots.registry import registry
+from sim.plots.run import _short, lanes, pair_quantiles, stretches, utilisation
+from sim.plots.style import svg
+from sim.record.histogram import bucket_edges
+from sim.record.runs import Run, open_run
 from tests.study.browsers import problems_in
 
 ROOT = Path(__file__).resolve().parents[2]

@@ -9,8 +9,8 @@ import pytest
 from typer.testing import CliRunner
 
 from sim.cli.main import app
+from sim.experiments.protocols import MS, PROTOCOLS, ProtocolComparison, epoch_ns, measure
 from sim.scenario.protocols import Protocol
-from sim.study.baselines import MS, PROTOCOLS, ProtocolComparison, epoch_ns, measure
 
 KINDS = [protocol.kind for protocol in PROTOCOLS]
 

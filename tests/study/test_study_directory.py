@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from sim.study.directory import table_state
+from sim.analysis.directory import table_state
 
 
 def test_tables_are_declared_by_the_worst_that_lookups_met() -> None:

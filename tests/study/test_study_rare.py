@@ -7,9 +7,9 @@ from math import comb
 import numpy as np
 import pytest
 
-from sim.study.statistics.rare import exact_shortfall, quorum_shortfall
-from sim.study.statistics.splitting import LateWeight, pilot_levels, split
-from sim.study.theory import shortfall_in_time
+from sim.analysis.stats.rare import exact_shortfall, quorum_shortfall
+from sim.analysis.stats.splitting import LateWeight, pilot_levels, split
+from sim.analysis.stats.theory import shortfall_in_time
 from sim.world.chance import Chance
 
 VALIDATORS = 150

@@ -12,14 +12,14 @@ from typing import Any
 import pytest
 
 from sim import open_run, run_study
+from sim.analysis.stats.intervals import paired_interval
+from sim.analysis.sweep_axes import Study, against_first, axis, brief, path_name
 from sim.cli.main import main
+from sim.export.report.page import render, study_section
+from sim.plots.study import curves, differences, heat_map, met, sensitivity
+from sim.plots.style import svg
 from sim.record.runs import Run
-from sim.study.figures import svg
-from sim.study.report import render, study_section
-from sim.study.statistics.intervals import paired_interval
-from sim.study.study_figures import curves, differences, heat_map, met, sensitivity
-from sim.study.sweep import WorkerPool
-from sim.study.swept import Study, against_first, axis, brief, path_name
+from sim.study.runner import WorkerPool
 from tests.study.browsers import problems_in
 from tests.study.studies import study
 

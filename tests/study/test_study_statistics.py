@@ -8,29 +8,29 @@ from pathlib import Path
 import numpy as np
 import pytest
 
-from sim.record.runs import RunError, open_run
-from sim.scenario.load import load_scenario
-from sim.scenario.sweep import sobol_design
-from sim.scenario.until import Until
-from sim.study.statistics.censored import survival, survival_of, transaction_times
-from sim.study.statistics.intervals import (
+from sim.analysis.stats.censored import survival, survival_of, transaction_times
+from sim.analysis.stats.intervals import (
     mean_interval,
     paired_interval,
     proportion_interval,
     quantile_interval,
     quantile_ranks,
 )
-from sim.study.statistics.sensitivity import (
+from sim.analysis.stats.sensitivity import (
     sobol_indices,
     sobol_of,
 )
-from sim.study.statistics.steady import (
+from sim.analysis.stats.steady import (
     NoSteadyState,
     mser5,
     overlapping_batch_means,
     steady_mean,
 )
-from sim.study.sweep import WorkerPool, next_target, run_study
+from sim.record.runs import RunError, open_run
+from sim.scenario.load import load_scenario
+from sim.scenario.sweep import sobol_design
+from sim.scenario.until import Until
+from sim.study.runner import WorkerPool, next_target, run_study
 from sim.world.chance import Chance
 from tests.study.studies import study, study_file
 

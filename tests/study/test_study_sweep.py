@@ -10,12 +10,12 @@ from pathlib import Path
 import pytest
 from typer.main import get_command
 
+from sim.analysis.results import overview, results_of
 from sim.cli.main import app
 from sim.engine.run import RunOutcome, run
 from sim.record.machine import lock_is_held
 from sim.record.runs import RunError, open_run
-from sim.study.overview import overview, results_of
-from sim.study.sweep import STAGING, StudyProgress, WorkerPool, resume_study, run_study
+from sim.study.runner import STAGING, StudyProgress, WorkerPool, resume_study, run_study
 from tests.study.studies import kill, start, study, study_file, wait_until, whole_units, workers_of
 
 GRID = {"grid": {"validators.count": [4, 7]}}

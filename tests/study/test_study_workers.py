@@ -8,8 +8,8 @@ import pytest
 
 from sim.record.runs import open_run
 from sim.scenario.estimate import least_memory_bytes
-from sim.study import sweep
-from sim.study.sweep import StudyProgress, WorkerPool, run_study
+from sim.study import runner as sweep
+from sim.study.runner import StudyProgress, WorkerPool, run_study
 from sim.study.workers import OVER_LEAST, MemoryBudget, available_memory_bytes, cores
 from tests.study.studies import study
 

@@ -12,14 +12,23 @@ import polars as pl
 import pytest
 
 from sim import load_scenario, open_run, run
+from sim.cli.experiments import print_targets
 from sim.cli.main import main
-from sim.cli.studies import print_targets
+from sim.experiments import target_timings as limits
+from sim.experiments import targets
+from sim.experiments.target_timings import (
+    aggregate,
+    fork,
+    median_ns,
+    p99_ns,
+    query_audit,
+    query_registry,
+    weigh,
+)
+from sim.experiments.targets import TargetRow, agent_rows, exit_code, recovery_rows, write
 from sim.record.histogram import quantile_ns
 from sim.record.runs import Run
 from sim.scenario.model import Scenario
-from sim.study import limits, targets
-from sim.study.limits import aggregate, fork, median_ns, p99_ns, query_audit, query_registry, weigh
-from sim.study.targets import TargetRow, agent_rows, exit_code, recovery_rows, write
 
 ROOT = Path(__file__).resolve().parent.parent.parent
 

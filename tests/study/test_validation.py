@@ -5,9 +5,11 @@ from __future__ import annotations
 import polars as pl
 import pytest
 
-from sim.study import theory
-from sim.study.validation import figures, parts, worlds
-from sim.study.validation.rows import COLUMNS, SIGMAS, Compared, frame, judged, table
+from sim.analysis.stats import theory
+from sim.experiments.validation import components as parts
+from sim.experiments.validation import plots as figures
+from sim.experiments.validation import systems as worlds
+from sim.experiments.validation.rows import COLUMNS, SIGMAS, Compared, frame, judged, table
 
 
 def test_closed_forms_have_their_textbook_values() -> None:

@@ -11,9 +11,9 @@ import pytest
 
 from sim import load_scenario, open_run, run
 from sim.engine.untested import foreseen
+from sim.experiments.recovery import recoveries, rpo_ns
+from sim.export.report.page import render, study_section
 from sim.settings.errors import ScenarioErrors
-from sim.study.recovery import recoveries, rpo_ns
-from sim.study.report import render, study_section
 from tests.engine.worlds import (
     EAST,
     SECOND,

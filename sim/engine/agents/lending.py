@@ -14,8 +14,9 @@ from simpy.events import URGENT
 
 from sim.engine.loop import Loop
 from sim.engine.validators.node import Node
+from sim.protocol.units import PPM, SECOND_NS
 from sim.world.agents.changes import LinkRates
-from sim.world.agents.kinds import GRID_NS, PPM, SECOND_NS
+from sim.world.agents.kinds import GRID_NS
 from sim.world.network.stations import AccessLink, SharedLane
 
 if TYPE_CHECKING:

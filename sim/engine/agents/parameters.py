@@ -9,6 +9,7 @@ from __future__ import annotations
 from typing import Any
 
 from sim.engine.genesis import Census, validator_regions
+from sim.protocol.units import PPM
 from sim.scenario.model import Scenario
 from sim.scenario.offered import longitude_udeg
 from sim.scenario.protocols import Constant, Normal
@@ -25,7 +26,7 @@ from sim.world.agents.directory_settings import (
     OneHop,
     RouterNodes,
 )
-from sim.world.agents.kinds import MESSAGE, PPM
+from sim.world.agents.kinds import MESSAGE
 from sim.world.agents.settings import Agents, AlwaysOn, Direct, EntryGateway, Uniform
 from sim.world.crypto.costs import CostModel
 from sim.world.crypto.suites import SIGNATURE_BYTES

@@ -25,6 +25,7 @@ from sim.protocol.chain import Chain
 from sim.protocol.effects import PersistentState
 from sim.protocol.messages import BlocksResponse, wire_size_bytes
 from sim.protocol.types import Block
+from sim.protocol.units import SECOND_NS
 from sim.record.recorder import Sink
 from sim.world.chance import begin, proceed
 from sim.world.cloud.recovery import Stages
@@ -36,7 +37,6 @@ from sim.world.network.stations import NS, AccessLink, Lane, serialisation_ns
 if TYPE_CHECKING:
     from sim.engine.resolved import ResolvedScenario
 
-SECOND_NS = NS
 RETRY_NS = NS
 """When a cut link is tried again (assumption: about the retransmission timeout of TCP)."""
 _PIECES_PER_S = 10

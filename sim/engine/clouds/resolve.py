@@ -6,7 +6,6 @@ Must not know: plans, templates, faults.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from itertools import product
 from typing import TYPE_CHECKING
 
 from sim.engine.clouds.replication import Marks, Pair, Replication, depot, piece_bytes
@@ -20,37 +19,9 @@ from sim.settings.distributions import Known
 from sim.world.cloud.recovery import Stages
 from sim.world.cloud.replication import ReplicatedRecord, Stream
 from sim.world.cloud.settings import Clouds
-from sim.world.network.links import FOREVER_NS, PPB, LinkRule, NodeGroup
 
 if TYPE_CHECKING:
     from sim.engine.resolved import ResolvedScenario
-
-
-def firewall_rules(clouds: Clouds | None, sites: Sequence[str]) -> tuple[LinkRule, ...]:
-    """Return the link rules that drop what security groups would refuse.
-
-    `sites`: region or zone of each identity. No other rule opens a link that no allowance opens.
-    Where agents, operators and metrics come from is for plans alone: a run has no addresses outside
-    the validators' networks.
-    """
-    if clouds is None:
-        return ()
-    # Inside a region too: machines of one network need an allowance as well.
-    regions = [site.partition("/")[0] for site in sites]
-    return tuple(
-        LinkRule(
-            "drop",
-            NodeGroup(regions=(source,)),
-            NodeGroup(regions=(target,)),
-            both_ways=False,
-            start_ns=0,
-            end_ns=FOREVER_NS,
-            probability_ppb=PPB,
-            delay_ns=0,
-        )
-        for source, target in product(dict.fromkeys(regions), repeat=2)
-        if not clouds.connects(source, target)
-    )
 
 
 def stages_of(scenario: Scenario) -> Stages:

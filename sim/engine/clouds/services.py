@@ -16,6 +16,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from sim.faults.base import Injection
+from sim.protocol.units import SECOND_NS
 from sim.record.recorder import Sink
 from sim.settings.distributions import Distribution
 from sim.world.chance import Chance
@@ -24,7 +25,6 @@ from sim.world.cloud.settings import Clouds, entry_at
 from sim.world.network.regions import provider_of
 
 NEVER = -1
-_SECOND_NS = 1_000_000_000
 
 
 class _Record(NamedTuple):
@@ -180,7 +180,7 @@ class KeyServices:
                 continue
             recorder.append_row(
                 "signatures",
-                second=(now_ns - 1) // _SECOND_NS,
+                second=(now_ns - 1) // SECOND_NS,
                 region=account.region,
                 asked=account.asked,
                 took_ns=account.took_ns,

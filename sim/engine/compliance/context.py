@@ -19,6 +19,7 @@ from sim.engine.loop import Loop
 from sim.engine.resolved import ResolvedScenario
 from sim.engine.validators.node import Node
 from sim.engine.validators.transport import Transport
+from sim.protocol.units import SECOND_NS
 from sim.record.recorder import Sink
 from sim.world.chance import Chance, mix
 from sim.world.compliance.access_controller import AccessController
@@ -29,7 +30,6 @@ from sim.world.network.links import added_ns, stopped
 
 ALLOWED, DENIED, REFUSED = "", "denied", "refused"
 """Result of an act. Refused: it could not be recorded, so it did not happen."""
-SECOND_NS = 1_000_000_000
 _KIB = 1024
 
 

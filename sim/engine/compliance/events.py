@@ -10,15 +10,10 @@ from collections.abc import Generator
 from functools import singledispatchmethod
 from typing import Any
 
-from sim.engine.compliance.context import (
-    ALLOWED,
-    REFUSED,
-    SECOND_NS,
-    ComplianceContext,
-    CompliancePart,
-)
+from sim.engine.compliance.context import ALLOWED, REFUSED, ComplianceContext, CompliancePart
 from sim.engine.compliance.personal_data import Subjects, name_of
 from sim.engine.compliance.staff import Incidents, Staff
+from sim.protocol.units import SECOND_NS
 from sim.world.compliance import settings
 from sim.world.compliance.audit_logger import LogUnwritable
 from sim.world.compliance.breach_register import NOTIFY_WITHIN_NS, BreachRegister

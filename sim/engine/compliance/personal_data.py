@@ -22,11 +22,11 @@ from sim.engine.compliance.context import (
     ALLOWED,
     DENIED,
     REFUSED,
-    SECOND_NS,
     ComplianceContext,
     CompliancePart,
 )
 from sim.engine.compliance.staff import Staff
+from sim.protocol.units import PPM, SECOND_NS
 from sim.world.chance import mix
 from sim.world.compliance.audit_logger import LogUnwritable, Outcome
 from sim.world.compliance.data_manager import (
@@ -45,7 +45,6 @@ CONSENTS_BYTES = 1_024
 REFRESHES = 4
 """Refreshes within the bound on staleness: three may be lost in a row (assumption)."""
 REQUESTS = ("access", "export", "erasure", "withdrawal")
-_PPM = 1_000_000
 REQUEST_BYTES = 512
 """Of a message that asks a replica to delete, or confirms it, with its signature left out."""
 
@@ -123,7 +122,7 @@ class Subjects(CompliancePart):
             yield name_of(subject), purposes, self.stored(subject, purposes)
 
     def _consents(self, subject: int, purpose: int) -> bool:
-        return mix(self._key, subject, purpose) % _PPM < self._data.consenting_ppm
+        return mix(self._key, subject, purpose) % PPM < self._data.consenting_ppm
 
     def stored(self, subject: int, purposes: Sequence[str]) -> list[tuple[str, dict[str, str]]]:
         """Return what is stored of a subject: rows of synthetic text, by purpose."""

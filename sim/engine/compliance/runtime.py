@@ -28,6 +28,7 @@ from sim.engine.resolved import ResolvedScenario
 from sim.engine.validators.transport import Transport
 from sim.monitor.compliance import AuditLogIntact, ErasureComplete
 from sim.monitor.monitors import Monitors
+from sim.protocol.units import PPM
 from sim.record.recorder import Sink
 from sim.record.rocks import RocksStore
 from sim.settings.selection import Random
@@ -48,7 +49,6 @@ from sim.world.compliance.head_keys import HeadKeys
 from sim.world.compliance.settings import Audit
 from sim.world.crypto.signer import RealSigner
 
-_PPM = 1_000_000
 ACTIONS: Mapping[str, str] = {
     "message": "send_message",
     "lookup_id": "look_up",
@@ -307,7 +307,7 @@ class ComplianceRuntime(CompliancePart):
             self.log.forget(now_ns - audit.retention_ns)
         capacity = audit.capacity_bytes
         if capacity is not None and audit.rotate_at_ppm is not None:
-            full = self.log.used_bytes * _PPM >= capacity * audit.rotate_at_ppm
+            full = self.log.used_bytes * PPM >= capacity * audit.rotate_at_ppm
             officer = self.staff.on_duty("records_officer")
             if (
                 full

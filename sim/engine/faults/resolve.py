@@ -5,16 +5,15 @@ Must not know what a fault does.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import partial
-from itertools import groupby
+from itertools import groupby, product
 from operator import attrgetter
 from typing import Any
 
 from sim.attacks.twins import Twins
 from sim.engine.agents.parameters import region_names, registration_bytes, shard_hosts
-from sim.engine.clouds.resolve import firewall_rules
 from sim.engine.genesis import Census
 from sim.faults.base import AgentTargets, Injection, OwnFault, Span, ValidatorFault
 from sim.faults.kinds import LinkFault, OnLinks, Outage, Partition
@@ -23,7 +22,8 @@ from sim.faults.rollout import Rollout
 from sim.scenario.model import Scenario
 from sim.settings.own import instance
 from sim.settings.selection import End, RunningVersion
-from sim.world.network.links import LinkRule
+from sim.world.cloud.settings import Clouds
+from sim.world.network.links import FOREVER_NS, PPB, LinkRule, NodeGroup
 
 
 def ends(end: End, census: Census) -> tuple[int, ...]:
@@ -184,3 +184,30 @@ def _targets(fault: Any, draws: str, census: Census) -> Iterator[tuple[Any, ...]
 
 def _end_text(end: End | None) -> str:
     return "all" if end is None else ",".join(map(str, names_of(end)[1]))
+
+
+def firewall_rules(clouds: Clouds | None, sites: Sequence[str]) -> tuple[LinkRule, ...]:
+    """Return the link rules that drop what security groups would refuse.
+
+    `sites`: region or zone of each identity. No other rule opens a link that no allowance opens.
+    Where agents, operators and metrics come from is for plans alone: a run has no addresses outside
+    the validators' networks.
+    """
+    if clouds is None:
+        return ()
+    # Inside a region too: machines of one network need an allowance as well.
+    regions = [site.partition("/")[0] for site in sites]
+    return tuple(
+        LinkRule(
+            "drop",
+            NodeGroup(regions=(source,)),
+            NodeGroup(regions=(target,)),
+            both_ways=False,
+            start_ns=0,
+            end_ns=FOREVER_NS,
+            probability_ppb=PPB,
+            delay_ns=0,
+        )
+        for source, target in product(dict.fromkeys(regions), repeat=2)
+        if not clouds.connects(source, target)
+    )

@@ -15,10 +15,11 @@ import numpy as np
 import simpy
 
 from sim.engine.reference.lanes import MeterReference, Sending
+from sim.protocol.units import PPM, SECOND_NS
 from sim.world.agents import kinds, tables
 from sim.world.agents.changes import LinkChange
 from sim.world.agents.draws import below, jittered, scaled
-from sim.world.agents.kinds import DELIVERED, GATEWAY_DOWN, NEVER, PPB, PPM, SECOND_NS
+from sim.world.agents.kinds import DELIVERED, GATEWAY_DOWN, NEVER, PPB
 from sim.world.agents.parameters import PlaneParameters
 from sim.world.agents.state import CELLS
 from sim.world.agents.tables import Counters, Drained, capped_bucket

@@ -42,6 +42,7 @@ from sim.engine.reference.stations import (
 )
 from sim.engine.reference.transit import TransitReference
 from sim.protocol.types import PayloadRef
+from sim.protocol.units import PPM, SECOND_NS
 from sim.world.agents import draws, kinds
 from sim.world.agents.changes import (
     Attack,
@@ -56,7 +57,7 @@ from sim.world.agents.changes import (
     Surge,
 )
 from sim.world.agents.draws import below, jittered, scaled
-from sim.world.agents.kinds import GRID_NS, MESSAGE, PPM
+from sim.world.agents.kinds import GRID_NS, MESSAGE
 from sim.world.agents.parameters import PlaneParameters, Traffic, Workers, work_ns
 from sim.world.agents.population import affine, draw_population
 from sim.world.agents.settings import ClosedLoop
@@ -171,7 +172,7 @@ class Reference:
         return self.meter.take(self.env.now)
 
     def drain(self, final: bool = False) -> Drained:
-        return self.ledgers.drain(None if final else (self.env.now - 1) // kinds.SECOND_NS)
+        return self.ledgers.drain(None if final else (self.env.now - 1) // SECOND_NS)
 
     def counters(self) -> Counters:
         stored = [0] * len(kinds.KINDS)

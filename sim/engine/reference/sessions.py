@@ -8,10 +8,11 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from sim.engine.reference.parts import Lost, Message, at_priority
+from sim.protocol.units import PPM
 from sim.world.agents import draws, kinds
 from sim.world.agents.changes import Disconnect
 from sim.world.agents.draws import scaled
-from sim.world.agents.kinds import GRID_NS, PPM
+from sim.world.agents.kinds import GRID_NS
 from sim.world.agents.population import session_tables
 from sim.world.agents.tables import RELEASED
 from sim.world.chance import mix

@@ -30,12 +30,12 @@ from sim.protocol.ledger import Ledger, LedgerState
 from sim.protocol.messages import Sizes, TimeoutMessage
 from sim.protocol.multi_signature import members as signers_of
 from sim.protocol.types import QC, TC, Block, BlockId, EpochParameters, Evidence, Operation, digest
-from sim.protocol.weighted_voting import PPM, effective_cap_ppm
+from sim.protocol.units import PPM, SECOND_NS
+from sim.protocol.weighted_voting import effective_cap_ppm
 from sim.protocol.words import Certificate
 from sim.record.tables import NO_ID, table_of
 from sim.world.recent import Recent
 
-_SECOND = 1_000_000_000
 _SETTLED_AFTER = 64
 """A block so many heights below the highest commit is written, and forgotten."""
 _EPOCHS_KEPT = 64
@@ -529,7 +529,7 @@ class ChainRows:
     def close_second(self, now_ns: int) -> None:
         """Write what was counted or gathered in the second that ends at `now_ns`."""
         self._closed_ns = now_ns
-        second = (now_ns - 1) // _SECOND
+        second = (now_ns - 1) // SECOND_NS
         written: dict[str, Sequence[Any]] = {
             "commits": self._commits,
             "views": self._views,

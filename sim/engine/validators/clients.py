@@ -13,13 +13,13 @@ import numpy as np
 
 from sim.engine.row_stream import RowStream
 from sim.protocol.types import Block, PayloadRef
+from sim.protocol.units import SECOND_NS
 from sim.scenario.protocols import Clients
 from sim.scenario.sections import Consensus
 from sim.world.agents.kinds import NEVER
 from sim.world.latency_buckets import bucket_of
 
-_SECOND_NS = 1_000_000_000
-_NS_NHZ = _SECOND_NS**2
+_NS_NHZ = SECOND_NS**2
 _BATCH_NS = 1_000_000
 """A batch holds what is submitted in this time, and one transaction at least."""
 _BLOCKS_AHEAD = 8
@@ -99,7 +99,7 @@ class ClientPayload:
 
         def write(table: str, region: str, **values: int | str) -> None:
             values |= {"source_region": region, "destination_region": region}
-            second = (now_ns - 1) // _SECOND_NS
+            second = (now_ns - 1) // SECOND_NS
             self._rows.append_row(table, second=second, kind="transaction", **values)
 
         for (region, bucket), count in self._latencies.items():

@@ -4,12 +4,11 @@ from __future__ import annotations
 
 from sim.engine.row_stream import RowStream
 from sim.engine.validators.node import Node
+from sim.protocol.units import SECOND_NS
 from sim.record.tables import table_of
 from sim.scenario.model import Scenario
 from sim.world.agents.settings import EntryGateway
 from sim.world.network.stations import Cpu, Lane
-
-_SECOND = 1_000_000_000
 
 
 class StationSums:
@@ -46,7 +45,7 @@ class StationRows:
 
     def close_second(self, now_ns: int) -> None:
         """Write the second that ends with `now_ns`; idle stations have no row."""
-        second, span_ns = (now_ns - 1) // _SECOND, now_ns - self._closed_ns
+        second, span_ns = (now_ns - 1) // SECOND_NS, now_ns - self._closed_ns
         self._closed_ns = now_ns
         rows: list[tuple[object, ...]] = []
         for sums in self._sums:

@@ -5,9 +5,8 @@ from __future__ import annotations
 from sim.engine.row_stream import RowStream
 from sim.monitor.base import kind_of
 from sim.protocol.messages import Message
+from sim.protocol.units import SECOND_NS
 from sim.record.tables import table_of
-
-_SECOND = 1_000_000_000
 
 
 class PairCounts:
@@ -94,7 +93,7 @@ class ConsensusTraffic:
 
     def close_second(self, now_ns: int) -> None:
         """Write the second that ends with `now_ns`, that instant included."""
-        second, names, regions = (now_ns - 1) // _SECOND, self._names, self.regions
+        second, names, regions = (now_ns - 1) // SECOND_NS, self._names, self.regions
         rows: list[tuple[object, ...]] = []
 
         def add(kind: str, pair: int, outcome: str, reason: str, count: int, size: int) -> None:

@@ -8,14 +8,13 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
+from sim.protocol.units import SECOND_NS
 from sim.scenario.alerts import shipped_rules
 from sim.scenario.rules.rulebook import Finding, needs
 from sim.settings.alerting import METRIC
 from sim.settings.errors import Path
 from sim.settings.fields import to_plain
 from sim.settings.quantities import DURATION
-
-_SECOND_NS = 1_000_000_000
 
 
 @needs("alerts!", "agents", "compliance", "clouds")
@@ -55,7 +54,7 @@ def _condition(path: Path, rule: Any) -> Iterator[Finding]:
 
 
 def _whole(path: Path, span_ns: int | None) -> Iterator[Finding]:
-    if span_ns is not None and span_ns % _SECOND_NS:
+    if span_ns is not None and span_ns % SECOND_NS:
         yield path, f"{DURATION.format(span_ns)}: rules are evaluated each second, state whole ones"
 
 

@@ -12,9 +12,10 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
+from sim.protocol.units import SECOND_NS
 from sim.world.agents.kernels.outcomes import free_messages
 from sim.world.agents.kernels.payload import COUNT, commit_batches
-from sim.world.agents.kinds import KINDS, SECOND_NS, TRANSACTION
+from sim.world.agents.kinds import KINDS, TRANSACTION
 from sim.world.agents.room import with_samples
 from sim.world.agents.state import (
     DELIVERED_COLUMN,

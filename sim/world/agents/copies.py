@@ -11,10 +11,11 @@ from typing import Any, NamedTuple
 import numpy as np
 from numpy.typing import NDArray
 
+from sim.protocol.units import PPM
 from sim.world.agents import state, tables
 from sim.world.agents.kernels import copies
 from sim.world.agents.kernels.copies import CPU, DOWNLINK, NONE, QUEUE_SUMS, QUEUES, UPLINK
-from sim.world.agents.kinds import PPM, STATION_CLASSES
+from sim.world.agents.kinds import STATION_CLASSES
 from sim.world.agents.parameters import Dissemination
 from sim.world.agents.state import I32, JobBlock, PlaneState
 from sim.world.agents.traffic_rows import Rows, taken

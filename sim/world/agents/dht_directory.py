@@ -13,9 +13,9 @@ from typing import Any
 
 import numpy as np
 
+from sim.protocol.units import SECOND_NS
 from sim.world.agents.dht_nodes import Askers, DhtNodes
 from sim.world.agents.kernels.dht import list_requests, send_questions
-from sim.world.agents.kinds import SECOND_NS
 from sim.world.agents.state import ROUTING, PlaneState, bytes_of
 from sim.world.kernels.compiler import is_interpreted
 from sim.world.kernels.shared import records

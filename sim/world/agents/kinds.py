@@ -4,7 +4,6 @@ from __future__ import annotations
 
 GRID_NS = 100_000_000
 """The workload grid. Every feedback takes at least this long."""
-SECOND_NS = 1_000_000_000
 NEVER = 1 << 62
 """A time that does not come."""
 UNDER_WAY = NEVER - 1
@@ -91,5 +90,4 @@ RE_HOME_ID_BIT = 1 << 59
 """Marks the question that a message's arrival at another gateway than its sender's home raised."""
 ID_INDEX_BITS = 24
 
-PPM = 1_000_000
 PPB = 1_000_000_000

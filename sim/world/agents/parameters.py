@@ -14,8 +14,9 @@ from typing import Any, TypeAlias
 import numpy as np
 from numpy.typing import NDArray
 
+from sim.protocol.units import PPM
 from sim.world.agents.directory_settings import Directory
-from sim.world.agents.kinds import GRID_NS, PPM
+from sim.world.agents.kinds import GRID_NS
 from sim.world.agents.settings import (
     AccessClass,
     Admission,

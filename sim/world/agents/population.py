@@ -16,8 +16,9 @@ from typing import Any, NamedTuple
 import numpy as np
 from numpy.typing import NDArray
 
+from sim.protocol.units import PPM
 from sim.world.agents.draws import weibull_mean_ns, weibull_residual_table, weibull_table
-from sim.world.agents.kinds import NEVER, PPM
+from sim.world.agents.kinds import NEVER
 from sim.world.agents.parameters import PlaneParameters
 from sim.world.agents.settings import WeibullSessions
 from sim.world.chance import I64, U64, interpolate_array, mix, mix_array

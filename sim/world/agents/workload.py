@@ -15,6 +15,7 @@ from typing import Any, NamedTuple
 import numpy as np
 from numpy.typing import NDArray
 
+from sim.protocol.units import PPM
 from sim.world.agents import kinds
 from sim.world.agents.changes import Surge
 from sim.world.agents.kernels.offered import (
@@ -32,7 +33,7 @@ from sim.world.agents.kernels.offered import (
     draw_times,
     draw_uniform,
 )
-from sim.world.agents.kinds import GRID_NS, KINDS, MESSAGE, PPM
+from sim.world.agents.kinds import GRID_NS, KINDS, MESSAGE
 from sim.world.agents.parameters import Flood, PlaneParameters, Traffic
 from sim.world.agents.population import (
     Affine,

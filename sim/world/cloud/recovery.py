@@ -14,13 +14,13 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from sim.protocol.units import PPM
 from sim.settings.distributions import Distribution
 from sim.world.cloud.settings import Recovery
 
 if TYPE_CHECKING:
     import numpy as np
 
-PPM = 1_000_000
 BY_ITSELF, BY_STANDBY, BY_ITS_END = "consensus", "standby", "end of the incident"
 """How the chain came back."""
 

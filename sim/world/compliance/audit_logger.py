@@ -20,11 +20,11 @@ import numpy as np
 import polars as pl
 from numpy.typing import NDArray
 
+from sim.protocol.units import SECOND_NS
 from sim.world.compliance.merkle import MerkleTree
 
 _LEAF = Struct(">QQIIIBQII")
 _NAME = Struct(">II")
-_NS_PER_SECOND = 1_000_000_000
 _COLUMNS = {
     "time_ns": "q",
     "actor": "I",
@@ -203,12 +203,12 @@ class AuditLogger:
         count: int = 1,
     ) -> None:
         """Count cached allows; `flush` writes one record a class, action and second."""
-        key = (time_ns // _NS_PER_SECOND, principal_class, action, policy)
+        key = (time_ns // SECOND_NS, principal_class, action, policy)
         self._tallies[key] = self._tallies.get(key, 0) + count
 
     def flush(self, now_ns: int, *, everything: bool = False) -> None:
         """Write the tallies of all seconds that are over at `now_ns`, or `everything`."""
-        over = now_ns // _NS_PER_SECOND + everything
+        over = now_ns // SECOND_NS + everything
         due = sorted(key for key in self._tallies if key[0] < over)
         for key in due:
             second, principal_class, action, policy = key

@@ -29,7 +29,6 @@ _36, _52 = np.uint64(36), np.uint64(52)
 _FRACTION = np.uint64(0xFFFF)
 _ONE = np.uint64(1)
 _PPB = np.uint64(1_000_000_000)
-PPM = 1_000_000
 
 compiled = kept(_nrt=False, nogil=True)
 """Compile what Python calls, without Numba's run time: kernels own no memory, and counting

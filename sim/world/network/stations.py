@@ -11,11 +11,12 @@ from __future__ import annotations
 from heapq import heapify, heappush, heapreplace
 from typing import TYPE_CHECKING, Final
 
+from sim.protocol.units import PPM
+
 if TYPE_CHECKING:
     from mypy_extensions import i64
 
 NS: Final = 1_000_000_000
-PPM: Final = 1_000_000
 GRID_NS: Final = 100_000_000
 """Cell of the simulated grid on which the lanes of a shared link measure each other."""
 MEMORY_CELLS = 64

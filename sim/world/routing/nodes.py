@@ -17,6 +17,7 @@ from typing import Any, NamedTuple
 import numpy as np
 from numpy.typing import NDArray
 
+from sim.protocol.units import PPM
 from sim.world.chance import I64, U64, Chance, mix, mix_array
 from sim.world.kernels.compiler import by_address
 from sim.world.kernels.shared import LINE_BYTES, aligned_rows, line_dtype, records
@@ -28,7 +29,6 @@ from sim.world.routing.parameters import (
     ITERATIVE,
     MAX_ALPHA,
     MAX_K,
-    PPM,
     REGION,
     WORLD,
     ZONE,

@@ -14,6 +14,7 @@ from dataclasses import dataclass, replace
 
 import numpy as np
 
+from sim.protocol.units import PPM
 from sim.world.chance import interpolate, mix, proceed
 from sim.world.routing.nodes import (
     AGENT_KEY,
@@ -34,7 +35,6 @@ from sim.world.routing.parameters import (
     NOT_FOUND,
     POISON,
     POISONED,
-    PPM,
     REGION,
     TIMED_OUT,
     WORLD,

@@ -15,13 +15,14 @@ from typing import Any
 
 import numpy as np
 
+from sim.protocol.units import PPM
 from sim.world.agents import kinds, state
 from sim.world.agents.kernels.lanes import book_ahead
 from sim.world.agents.kernels.payload import CLOSED, COUNT, FIRST, GATEWAY, SIZE
 from sim.world.agents.kernels.replicas import blocked
 from sim.world.agents.kernels.transit import wire_ns
 from sim.world.agents.kernels.ways import link_delay, over_links
-from sim.world.agents.kinds import GRID_NS, NEVER, PPM, UNDER_WAY
+from sim.world.agents.kinds import GRID_NS, NEVER, UNDER_WAY
 from sim.world.kernels import events
 from sim.world.kernels.events import SLOT, ask_near, take_by_station, take_due
 from sim.world.kernels.shared import (

@@ -10,7 +10,8 @@ from typing import Any, NamedTuple
 import numpy as np
 from numpy.typing import NDArray
 
-from sim.world.agents.kinds import GRID_NS, LOOKUP_CAPABILITY, LOOKUP_ID, MESSAGE, PPM
+from sim.protocol.units import PPM
+from sim.world.agents.kinds import GRID_NS, LOOKUP_CAPABILITY, LOOKUP_ID, MESSAGE
 from sim.world.chance import I64
 from sim.world.kernels.compiler import by_address, kept
 from sim.world.kernels.shared import (

@@ -9,8 +9,9 @@ from typing import Any
 
 import numpy as np
 
+from sim.protocol.units import PPM
 from sim.world.agents import kinds, state
-from sim.world.agents.kinds import GRID_NS, PPM
+from sim.world.agents.kinds import GRID_NS
 from sim.world.agents.tables import BUCKETS
 from sim.world.kernels.events import AHEAD, SLOT, TIME_SHIFT, schedule
 from sim.world.kernels.shared import (

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from sim.protocol.units import SECOND_NS
 from sim.world.agents import kinds, state
 from sim.world.agents.kernels.answers import shard_pass
 from sim.world.agents.kernels.egress import arrival_pass
@@ -20,7 +21,7 @@ from sim.world.agents.kernels.requests import new_message
 from sim.world.agents.kernels.resolve import fail_pass
 from sim.world.agents.kernels.shelf import release
 from sim.world.agents.kernels.transit import entry_pass, locate_pass, relay_pass
-from sim.world.agents.kinds import GRID_NS, SECOND_NS
+from sim.world.agents.kinds import GRID_NS
 from sim.world.agents.population import ALWAYS_NS
 from sim.world.kernels.events import SLOT, TIME_SHIFT, schedule, take_due
 from sim.world.kernels.shared import compiled, interpolate64, mix64, modulo64, passed

@@ -12,17 +12,10 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
+from sim.protocol.units import PPM
 from sim.world.chance import I64
 from sim.world.kernels.events import KEY_END, SLOT, TIME_SHIFT, ask_near, order_keys, schedule
-from sim.world.kernels.shared import (
-    LANES,
-    PPM,
-    apart,
-    choose,
-    inlined,
-    passed,
-    records,
-)
+from sim.world.kernels.shared import LANES, apart, choose, inlined, passed, records
 
 _RANKED = 64
 """Up to so many jobs, to compare each with all costs less than to sort them."""

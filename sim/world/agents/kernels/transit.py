@@ -13,12 +13,13 @@ from typing import Any
 
 import numpy as np
 
+from sim.protocol.units import PPM
 from sim.world.agents import kinds, state
 from sim.world.agents.kernels.lanes import book_through
 from sim.world.agents.kernels.requests import completions, gateway_of, lose, lose_refused
 from sim.world.agents.kernels.stations import serve, weigh
 from sim.world.agents.kernels.ways import enter, over_links, schedule_all
-from sim.world.agents.kinds import MESSAGE, PPM
+from sim.world.agents.kinds import MESSAGE
 from sim.world.kernels.events import (
     AHEAD,
     KEY_END,

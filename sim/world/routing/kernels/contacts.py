@@ -10,6 +10,7 @@ from typing import Any
 
 import numpy as np
 
+from sim.protocol.units import PPM
 from sim.world.kernels.shared import apart, inlined, mix64, passed, prefetch, scaled64, seldom
 from sim.world.routing.nodes import (
     MOMENT_LAST,
@@ -20,7 +21,6 @@ from sim.world.routing.nodes import (
     SPARE_DRAWS,
     TRIES,
 )
-from sim.world.routing.parameters import PPM
 
 _GOLDEN = np.uint64(0x9E3779B97F4A7C15)
 _M1 = np.uint64(0xBF58476D1CE4E5B9)

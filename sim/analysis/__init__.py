@@ -1,0 +1,1 @@
+"""Read stored runs and return frames and numbers."""

@@ -1,0 +1,56 @@
+"""How long the lookups of a stored run took, within a region and over all regions.
+
+Owns: which lookups count as queries, and what share of them a latency describes.
+Must not know: limits, terminals.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+import polars as pl
+
+from sim.analysis.results import results_of
+from sim.protocol.units import PPM
+from sim.record.histogram import quantile_ns
+from sim.record.runs import Run
+
+_P99_PPM = 990_000
+_READS = ("message", "lookup_id", "lookup_capability")
+"""The kinds of requests whose lookups only read the registry; the others write to it."""
+
+
+@dataclass(frozen=True, slots=True)
+class LookupTimes:
+    """Some of the answered lookups of a run.
+
+    `p99_ns`: 99 % of them took no longer, from the gateway's question to the answer's arrival
+    there. `share_ppm`: their share of all lookups, failed ones included.
+    """
+
+    p99_ns: int
+    share_ppm: int
+
+
+def lookup_times(run: Run, *, own_region: bool) -> LookupTimes | None:
+    """Return the highest latency and the lowest share among a run's complete replicates.
+
+    `own_region`: take only lookups that a host in the asking gateway's region answered. Returns
+    None if no replicate has answered such a lookup.
+    """
+    near = pl.col("source_region") == pl.col("destination_region")
+    found = []
+    for (point, replicate), stored in results_of(run).by_place.items():
+        table = run.table("lookup_latency", point=point, replicate=replicate)
+        reads = table.filter(pl.col("kind").is_in(_READS))
+        chosen = reads.filter(near) if own_region else reads
+        buckets = dict(chosen.group_by("bucket").agg(pl.col("count").sum()).collect().iter_rows())
+        p99_ns = quantile_ns(buckets, _P99_PPM)
+        if p99_ns is not None:
+            answered = reads.select(pl.col("count").sum()).collect().item()
+            success_ppm = stored.result.metrics.get("lookup_success_ppm")
+            success_ppm = PPM if success_ppm is None else success_ppm
+            found.append((p99_ns, success_ppm * sum(buckets.values()) // answered))
+    if not found:
+        return None
+    return LookupTimes(max(p99_ns for p99_ns, _ in found), min(share for _, share in found))

@@ -1,0 +1,182 @@
+"""What other programs read: reports, control evidence, OpenMetrics and deployment plans."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+from rich.table import Column, Table
+from rich.text import Text
+
+from sim.cli.exit_codes import FAILED, MET, UsageError, print_error, with_exit_code
+from sim.cli.options import Overrides, ReportFile, RunFolder, ScenarioFile
+from sim.cli.progress import run_progress
+from sim.cli.scenarios import load, print_found
+from sim.cli.terminal import console, figures, plural, table
+
+if TYPE_CHECKING:
+    from sim.export.report.controls import ControlEvidence
+
+app = typer.Typer()
+
+
+@app.command(epilog="Example: creto-sim evidence results/erasure/latest --framework gdpr")
+@with_exit_code
+def evidence(
+    run: RunFolder,
+    framework: Annotated[
+        str | None,
+        typer.Option(help="Print its controls: cmmc_l2, fedramp_moderate, gdpr or ncsc."),
+    ] = None,
+    out: ReportFile = None,
+) -> None:
+    """List what a run shows for each control: mechanism, proof, level, and what it cannot show.
+
+    The whole table is written as Parquet. It certifies nothing.
+    """
+    from sim.export.report.controls import DISCLAIMER, FRAMEWORKS, write_evidence
+    from sim.record.runs import open_run
+
+    if framework is not None and framework not in FRAMEWORKS:
+        raise UsageError(f"--framework {framework}: one of {', '.join(FRAMEWORKS)}")
+    written, lines = write_evidence(open_run(run), out)
+    screen = console()
+    if framework is None:
+        screen.print(_counts(lines))
+    else:
+        screen.print(_controls([line for line in lines if line.framework == framework]))
+    screen.print(DISCLAIMER, style="dim")
+    screen.out(f"wrote {written}")
+
+
+def _counts(lines: list[ControlEvidence]) -> Table:
+    """Return the number of controls by framework, level and result."""
+    from sim.export.report.controls import LEVELS, summary
+
+    counts = table("framework", *figures("controls", *LEVELS, "shown", "against", "absent"))
+    for row in summary(lines):
+        names = ("controls", *LEVELS, "shown", "contradicted", "not_in_this_run")
+        counts.add_row(row["framework"], *(str(row[name]) for name in names))
+    return counts
+
+
+def _controls(lines: list[ControlEvidence]) -> Table:
+    """Return one row a control."""
+    colours = {"shown": "green", "contradicted": "red", "not in this run": "yellow"}
+    controls = table(
+        Column("control", no_wrap=True),
+        Column("level", no_wrap=True),
+        Column("in this run", min_width=12),
+        Column("rows", justify="right", no_wrap=True),
+        Column("mechanism; proof; limit", ratio=1),
+    )
+    for line in lines:
+        parts = (line.mechanism, line.proof, f"not: {line.limit}" if line.limit else "")
+        shown = Text(line.shown, style=colours.get(line.shown, "dim"))
+        text = "; ".join(filter(None, parts))
+        controls.add_row(line.control, line.level, shown, f"{line.rows:,}", text)
+    return controls
+
+
+@app.command(epilog="Example: creto-sim metrics results/smoke/latest")
+@with_exit_code
+def metrics(
+    run: RunFolder,
+    to: Annotated[
+        Path | None,
+        typer.Option(
+            "--to",
+            metavar="FILE",
+            help="File to write. Default: metrics.txt in the run.",
+            dir_okay=False,
+        ),
+    ] = None,
+    point: Annotated[int, typer.Option(min=0, help="Point of a sweep.")] = 0,
+    replicate: Annotated[int, typer.Option(min=0, help="Replicate of the point.")] = 0,
+) -> None:
+    """Write the figures that the alert rules of a run saw each second, as OpenMetrics.
+
+    For the dashboards and rules that `export` writes. Runs don't keep these figures: the replicate
+    is simulated again, and its datasets are compared with those of the run.
+    """
+    from datetime import UTC, datetime
+
+    from sim.export import openmetrics
+    from sim.record.runs import open_run
+
+    opened = open_run(run)
+    screen = console()
+    with run_progress(screen) as status:
+        found = openmetrics.figures(
+            opened, point=point, number=replicate, progress=status, phase=status.phase
+        )
+    stamp = str(opened.manifest["started_utc"])
+    started = datetime.strptime(stamp, "%Y-%m-%dT%H:%M:%SZ").replace(tzinfo=UTC)
+    file = to or opened.path / "metrics.txt"
+    file.parent.mkdir(parents=True, exist_ok=True)
+    file.write_text(openmetrics.exposition(found, started), encoding="utf-8")
+    names = dict.fromkeys(series.metric.name for series in found.series)
+    screen.out(
+        f"{plural(len(names), 'metric')}, {len(found.series)} series, "
+        f"{plural(len(found.ends_ns), 'second')} from {stamp}"
+    )
+    if found.silent:
+        silent = ", ".join(metric.name for metric in found.silent)
+        screen.out(f"nothing of these in the run: {silent}")
+    screen.out(f"wrote {file}")
+    screen.out(f"into Prometheus: promtool tsdb create-blocks-from openmetrics {file} DATA")
+
+
+@app.command(epilog="Example: creto-sim export million_agents --to plans")
+@with_exit_code
+def export(
+    scenario: ScenarioFile,
+    to: Annotated[
+        Path, typer.Option("--to", metavar="DIR", help="Folder for the plans.", file_okay=False)
+    ],
+    overrides: Overrides = None,
+) -> int:
+    """Write deployment plans of the simulated network, with its alert rules and dashboards.
+
+    CloudFormation, ARM, Kubernetes, Helm, Prometheus rules and Grafana dashboards: topology,
+    limits, settings and alert rules are the scenario's. All plans are inspected first, and none is
+    written if one lacks what a deployment must have. Their README.md says what was checked, and
+    what was not: no provider has read them, and nothing was started.
+    """
+    from sim.export.deploy import plans as deployment
+    from sim.export.deploy.checks import CHECKS
+
+    loaded = load(scenario, overrides)
+    try:
+        whole = deployment.deployment(loaded)
+        plans = deployment.write(loaded, to)
+    except deployment.PlanRefused as refused:
+        for check, finding in refused.findings:
+            print_error(f"refused: {check.replace('_', ' ')}: {finding}")
+        return FAILED
+    except (FileExistsError, ValueError) as error:
+        raise UsageError(str(error)) from None
+    screen = console()
+    print_found(screen, scenario)
+    sites = table(
+        Column("region", no_wrap=True),
+        Column("network", no_wrap=True),
+        *figures("zones", "validators"),
+        Column("sends to", overflow="fold"),
+    )
+    for site in whole.sites:
+        reached = [other.region for other in whole.reached(site)]
+        everywhere = len(reached) == len(whole.sites)
+        shown = "all regions" if everywhere else ", ".join(reached) or "nobody"
+        sites.add_row(site.region, site.block, str(site.zones), str(site.validators), shown)
+    screen.print(sites)
+    screen.print(
+        f"{plural(len(CHECKS), 'check')} of what the plans state found nothing wrong. Not checked: "
+        f"whether a provider accepts them, and whether the network starts"
+    )
+    for what in dict.fromkeys(plan.what for plan in plans):
+        paths = [plan.path for plan in plans if plan.what == what]
+        more = f" and {len(paths) - 1} more" if len(paths) > 1 else ""
+        screen.out(f"wrote {to / paths[0]}{more} ({what})")
+    return MET

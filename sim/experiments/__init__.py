@@ -1,0 +1,1 @@
+"""Fixed experiments, each with a plan, a frame and a plot."""

@@ -1,0 +1,355 @@
+"""Measure how fast this machine simulates: validators, agents, the agents' reference, memory.
+
+Owns: what is measured and how the figure is made. A figure is work done in a world (never
+estimated) over CPU time of the process, all threads (`time.process_time_ns`), so that a busy
+machine changes it little; wall time would measure the neighbours. Building a world and the warm-up
+before the clock starts (kernels loaded or compiled, queues filled, memories warm) are left out.
+Python's cyclic garbage collector runs as in a run (`rare_collections`); its work counts.
+Rows are thrown away, so that it is the simulation that is measured and not the recorder. The
+whole run is the exception: it records, and goes by the wall clock.
+
+Must not know: how figures are printed, or which of them is enough.
+"""
+
+from __future__ import annotations
+
+import itertools
+import time
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from concurrent.futures import ProcessPoolExecutor
+from dataclasses import dataclass, replace
+from functools import cache, partial
+from multiprocessing import get_context
+from operator import sub
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar
+
+from sim.attacks.leading import DelayProposals
+from sim.engine.agents.standalone import plane_of
+from sim.engine.probe import Probe
+from sim.engine.reference.plane import Reference
+from sim.engine.run import Progress, rare_collections, run
+from sim.protocol.units import SECOND_NS
+from sim.record.machine import peak_memory_bytes
+from sim.record.recorder import NullRecorder
+from sim.scenario.load import load_scenario
+from sim.scenario.model import Scenario
+from sim.scenario.protocols import Pbft
+from sim.scenario.sections import Consensus, EqualStake
+from sim.settings.selection import Random
+from sim.world.chance import Chance
+
+if TYPE_CHECKING:
+    from sim.world.agents.plane import AgentPlane
+
+P = ParamSpec("P")
+R = TypeVar("R")
+
+GRID_NS = 100_000_000
+"""Simulated time between two advances of the plane: the grid of its workload."""
+COMMIT_NS = 500_000_000
+"""Simulated time between two commits of what a validator holds, where no validators run."""
+SIZES = (10_000, 100_000, 1_000_000, 10_000_000)
+REFERENCE_AGENTS = 10_000
+"""Agents of the reference: it needs a hundred times the time for each message."""
+WARM_UP_S = 2
+VALIDATORS = 150
+MAIN_AGENTS = 1_000_000
+
+
+@dataclass(frozen=True, slots=True)
+class BenchFigure:
+    """One figure as it is shown."""
+
+    what: str
+    value: int
+    unit: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Speed:
+    """Messages delivered within `simulated_ns`, and what they took."""
+
+    simulated_ns: int
+    messages: int
+    cpu_ns: int
+    peak_memory_bytes: int
+    """Largest resident set of the process so far, libraries included."""
+
+    @property
+    def messages_per_cpu_s(self) -> int:
+        return self.messages * SECOND_NS // max(1, self.cpu_ns)
+
+    @property
+    def message_ns(self) -> int:
+        return self.cpu_ns // max(1, self.messages)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ConsensusSpeed(Speed):
+    """Validators end to end: uplink, wire, downlink, processor, SimPy events and core.
+
+    `messages`: deliveries to cores; `by_kind` adds up to it.
+    """
+
+    validators: int
+    by_kind: Mapping[str, int]
+    blocks: int
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PlaneSpeed(Speed):
+    """Agents through all stages; `messages`: of all kinds."""
+
+    agents: int
+    offered: int
+    conserved: bool
+    """True if every message offered since the start is accounted for."""
+
+
+def bench(agents: Sequence[int] = SIZES, seconds: int = 10) -> Iterator[BenchFigure]:
+    """Measure everything, one figure after the other; each world in a process of its own.
+
+    `agents`: populations; `seconds`: simulated ones that are measured of each world, after a
+    warm-up. Validators that nothing disturbs are given six times as many: they have little to do,
+    and are a tenth slower after a minute than at first. The reference simulates `REFERENCE_AGENTS`
+    in the same run, and no more than 3 s.
+    """
+    steady = isolated(measure_consensus, 6 * seconds)
+    yield from _consensus_figures("steady", steady)
+    yield from _consensus_figures("view-change storm", isolated(measure_storm, seconds))
+    yield from _consensus_figures("PBFT", isolated(measure_pbft, seconds))
+    reference = isolated(measure_reference, min(seconds, 3))
+    name = f"SimPy reference, {reference.agents:,} agents"
+    yield BenchFigure(f"{name}: delivered", reference.messages_per_cpu_s, "messages/CPU-s")
+    for count in agents:
+        yield from _plane_figures(isolated(measure_plane, count, seconds), reference)
+        if count == MAIN_AGENTS:
+            yield from _bare_figures(*isolated(measure_beside_bare_loop, 4 * seconds))
+    count = min(max(agents), MAIN_AGENTS)
+    yield from isolated(whole_run_figures, count, 6 * seconds)
+
+
+def _consensus_figures(state: str, speed: ConsensusSpeed) -> Iterator[BenchFigure]:
+    name = f"consensus, {speed.validators} validators, {state}"
+    yield BenchFigure(f"{name}: delivered", speed.messages_per_cpu_s, "messages/CPU-s")
+    yield BenchFigure(f"{name}: peak memory", speed.peak_memory_bytes >> 20, "MiB")
+
+
+def _plane_figures(plane: PlaneSpeed, reference: PlaneSpeed) -> Iterator[BenchFigure]:
+    name = f"agent plane, {plane.agents:,} agents"
+    yield BenchFigure(f"{name}: delivered", plane.messages_per_cpu_s, "messages/CPU-s")
+    times = plane.messages_per_cpu_s // max(1, reference.messages_per_cpu_s)
+    yield BenchFigure(f"{name}: against the reference", times, "times")
+    yield BenchFigure(f"{name}: peak memory", plane.peak_memory_bytes >> 20, "MiB")
+
+
+def _bare_figures(plane: Speed, bare: Speed) -> Iterator[BenchFigure]:
+    name = f"a message, {MAIN_AGENTS:,} agents"
+    yield BenchFigure(f"{name}: on the plane", plane.message_ns, "CPU-ns")
+    yield BenchFigure(f"{name}: in the bare loop", bare.message_ns, "CPU-ns")
+    share = 100 * bare.messages_per_cpu_s // max(1, plane.messages_per_cpu_s)
+    yield BenchFigure(f"{name}: the plane costs", share, "% of the loop")
+
+
+def isolated(measure: Callable[P, R], *args: P.args, **kwargs: P.kwargs) -> R:
+    """Call `measure` in a fresh process: its peak memory is then its own."""
+    with ProcessPoolExecutor(max_workers=1, mp_context=get_context("spawn")) as pool:
+        return pool.submit(measure, *args, **kwargs).result()
+
+
+# -- validators ---------------------------------------------------------------------------------
+
+
+class _Tally(NullRecorder):
+    """Keep nothing but how many messages reached cores, by kind."""
+
+    def __init__(self) -> None:
+        self.delivered: dict[str, int] = {}
+
+    def append_rows(self, table: str, names: Sequence[str], rows: Sequence[Sequence[Any]]) -> None:
+        if table != "traffic":
+            return
+        kind, outcome, count = (names.index(name) for name in ("kind", "outcome", "messages"))
+        for row in rows:
+            if row[outcome] == "delivered":
+                self.delivered[row[kind]] = self.delivered.get(row[kind], 0) + row[count]
+
+
+def measure_consensus(
+    seconds: int = 60, *, validators: int = VALIDATORS, warm_up_s: int = WARM_UP_S
+) -> ConsensusSpeed:
+    """Measure validators that commit block after block, over whole simulated seconds."""
+    return _consensus(validators_alone(validators), seconds, warm_up_s)
+
+
+def measure_storm(
+    seconds: int = 10, *, validators: int = VALIDATORS, warm_up_s: int = WARM_UP_S
+) -> ConsensusSpeed:
+    """Measure validators that never see a proposal: every view times out, n^2 messages each.
+
+    An adversary owns all of them and holds each proposal back, which is the one way to let all
+    views fail and everybody talk. So each message is checked at the edge too, as honest ones are
+    not: the figure is low rather than high.
+    """
+    impatient = Consensus(
+        timer_base_ns=SECOND_NS, timer_backoff_ppm=1_000_000, timer_max_ns=SECOND_NS
+    )
+    held_back = DelayProposals(
+        kind="delay_proposals", nodes=Random(random=validators), amount_ns=600 * SECOND_NS
+    )
+    asked = validators_alone(validators, consensus=impatient, adversaries=(held_back,))
+    return _consensus(asked, seconds, warm_up_s)
+
+
+def measure_pbft(
+    seconds: int = 10, *, validators: int = VALIDATORS, warm_up_s: int = WARM_UP_S
+) -> ConsensusSpeed:
+    """Measure PBFT among validators of the same places: n^2 prepares and commits a block."""
+    patient = Consensus(timer_base_ns=10 * SECOND_NS)
+    asked = validators_alone(validators, consensus=patient, protocol=Pbft(kind="pbft"))
+    equal = replace(asked.validators, stake=EqualStake())
+    return _consensus(replace(asked, validators=equal), seconds, warm_up_s)
+
+
+def _consensus(asked: Scenario, seconds: int, warm_up_s: int) -> ConsensusSpeed:
+    tally = _Tally()
+    world = Probe(asked, rows=tally).run(to_ns=warm_up_s * SECOND_NS).world
+    blocks, before = world.chain_rows.blocks_committed, dict(tally.delivered)
+    with rare_collections():
+        # The last instant closes the last second, which hands its counts to the tally.
+        cpu_ns = _cpu_ns(world.advance, (warm_up_s + seconds) * SECOND_NS)
+    by_kind = {kind: n - before.get(kind, 0) for kind, n in sorted(tally.delivered.items())}
+    return ConsensusSpeed(
+        validators=asked.validators.count,
+        simulated_ns=seconds * SECOND_NS,
+        messages=sum(by_kind.values()),
+        by_kind=by_kind,
+        blocks=world.chain_rows.blocks_committed - blocks,
+        cpu_ns=cpu_ns,
+        peak_memory_bytes=peak_memory_bytes(),
+    )
+
+
+# -- agents -------------------------------------------------------------------------------------
+
+
+def measure_plane(agents: int, seconds: int = 10, *, warm_up_s: int = WARM_UP_S) -> PlaneSpeed:
+    """Measure the columns: all stages, sessions, lookups, transactions, at 150 gateways."""
+    # Kernels compile at their first import: who measures consensus only does without them.
+    from sim.world.agents.plane import AgentPlane
+
+    return _agents(AgentPlane, agents, seconds, warm_up_s)
+
+
+def measure_reference(
+    seconds: int = 3, *, agents: int = REFERENCE_AGENTS, warm_up_s: int = 1
+) -> PlaneSpeed:
+    """Measure the same model with one SimPy process a message."""
+    return _agents(Reference, agents, seconds, warm_up_s)
+
+
+def measure_beside_bare_loop(seconds: int = 40) -> tuple[Speed, Speed]:
+    """Measure the plane of a million agents, and its draws and accesses to memory without it.
+
+    They take turns by the simulated second: a shared machine's speed changes by a third from one
+    moment to the next. The loop runs twice: first to fill the processor's caches again.
+    """
+    from sim.world.agents.kernels.bare_loop import bare_cell, bare_state
+    from sim.world.agents.plane import AgentPlane
+
+    chance, state, cells = Chance(1, 0), bare_state(), itertools.count()
+    plane = AgentPlane(*plane_of(_with_agents(MAIN_AGENTS), chance), chance)
+    _drive(plane, 0, WARM_UP_S)
+
+    def bare_second() -> None:
+        for cell in itertools.islice(cells, SECOND_NS // GRID_NS):
+            bare_cell(state, cell)
+
+    before, plane_ns, bare_ns = sum(plane.counters().delivered), 0, 0
+    with rare_collections():
+        for second in range(WARM_UP_S, WARM_UP_S + seconds):
+            plane_ns += _cpu_ns(_drive, plane, second, second + 1)
+            bare_second()
+            bare_ns += _cpu_ns(bare_second)
+    speed = partial(Speed, simulated_ns=seconds * SECOND_NS, peak_memory_bytes=peak_memory_bytes())
+    delivered, looped = sum(plane.counters().delivered) - before, int(state.latencies.sum()) // 2
+    return speed(messages=delivered, cpu_ns=plane_ns), speed(messages=looped, cpu_ns=bare_ns)
+
+
+def _cpu_ns(work: Callable[..., None], *arguments: Any) -> int:
+    start_ns = time.process_time_ns()
+    work(*arguments)
+    return time.process_time_ns() - start_ns
+
+
+def whole_run_figures(agents: int, seconds: int) -> list[BenchFigure]:
+    """Run validators, agents and recorder together; time it from the warm-up to the last second."""
+    marks: dict[int, tuple[int, int]] = {}
+
+    def mark(progress: Progress) -> None:
+        marks[progress.simulated_ns] = time.monotonic_ns(), time.process_time_ns()
+
+    end_ns = (WARM_UP_S + seconds) * SECOND_NS
+    with TemporaryDirectory() as out:
+        run(replace(_with_agents(agents), duration_ns=end_ns), out, progress=mark)
+    wall_ns, cpu_ns = map(sub, marks[end_ns], marks[WARM_UP_S * SECOND_NS])
+    name = f"whole run, {agents:,} agents"
+    return [
+        BenchFigure(f"{name}: a simulated minute", wall_ns * 60 // seconds // 10**6, "ms"),
+        BenchFigure(f"{name}: two cores busy", 50 * cpu_ns // wall_ns, "%"),
+        BenchFigure(f"{name}: peak memory", peak_memory_bytes() >> 20, "MiB"),
+    ]
+
+
+def _with_agents(count: int) -> Scenario:
+    job = main_job()
+    assert job.agents is not None
+    return replace(job, agents=replace(job.agents, count=count))
+
+
+def _agents(
+    make: type[AgentPlane | Reference], agents: int, seconds: int, warm_up_s: int
+) -> PlaneSpeed:
+    """Advance a plane on its grid; what a validator holds is committed twice a second."""
+    chance = Chance(1, 0)
+    plane = make(*plane_of(_with_agents(agents), chance), chance)
+    _drive(plane, 0, warm_up_s)
+    before = plane.counters()
+    with rare_collections():
+        cpu_ns = _cpu_ns(_drive, plane, warm_up_s, warm_up_s + seconds)
+    after = plane.counters()
+    return PlaneSpeed(
+        agents=agents,
+        simulated_ns=seconds * SECOND_NS,
+        offered=sum(after.offered) - sum(before.offered),
+        messages=sum(after.delivered) - sum(before.delivered),
+        conserved=after.conserved(),
+        cpu_ns=cpu_ns,
+        peak_memory_bytes=peak_memory_bytes(),
+    )
+
+
+def _drive(plane: AgentPlane | Reference, from_s: int, to_s: int) -> None:
+    for now_ns in range(from_s * SECOND_NS + GRID_NS, to_s * SECOND_NS + 1, GRID_NS):
+        plane.advance(now_ns)
+        if now_ns % COMMIT_NS == 0:
+            plane.commit(plane.new_refs(0, now_ns), now_ns)
+        if now_ns % SECOND_NS == 0:
+            plane.drain()
+
+
+# -- the measured world -------------------------------------------------------------------------
+
+
+@cache
+def main_job() -> Scenario:
+    """Return `bench.yaml`: 150 validators and agents of `million_agents`, undisturbed."""
+    return load_scenario(Path(__file__).with_name("bench.yaml"))
+
+
+def validators_alone(count: int, **changed: Any) -> Scenario:
+    """Return `million_agents` with `count` validators, without agents, with sections `changed`."""
+    job = main_job()
+    return replace(job, agents=None, validators=replace(job.validators, count=count), **changed)

@@ -1,0 +1,291 @@
+"""Figures and short tables of the lookup studies, with intervals over replicates.
+
+Owns: what is shown of `sim.experiments.dht`. Must not know: how it is measured.
+Intervals are Student's over replicates, at 95 %; with one replicate there are none.
+"""
+
+from __future__ import annotations
+
+from math import isnan, log2
+from typing import TYPE_CHECKING
+
+import numpy as np
+import polars as pl
+
+from sim.analysis.stats.intervals import Interval, mean_interval, paired_interval
+from sim.experiments.base import ShortTable, short_table
+from sim.plots.style import COLOURS, FAINT, INK, draw_curve, new_figure, style
+from sim.world.routing.parameters import (
+    DROP,
+    HIERARCHICAL,
+    ITERATIVE,
+    KADEMLIA,
+    KINDS,
+    MALICE,
+    POISON,
+    RECURSIVE,
+    STYLES,
+)
+
+if TYPE_CHECKING:
+    from matplotlib.figure import Figure
+
+MS = 1e6
+WAYS = (RECURSIVE, ITERATIVE)
+DRAWN_PATHS = {1: "1 path", 2: "2 paths", 4: "4 paths", 8: "8 paths"}
+
+
+def means(data: pl.DataFrame, x: str, value: pl.Expr) -> list[tuple[float, Interval]]:
+    """Return the mean of `value` over replicates with its interval, for each `x`."""
+    by_x = data.select(pl.col(x), value.alias("value")).sort(x).group_by(x, maintain_order=True)
+    return [(float(at), mean_interval(rows["value"].to_numpy())) for (at,), rows in by_x]
+
+
+def mean(data: pl.DataFrame, value: pl.Expr) -> Interval:
+    """Return the mean of `value` over the replicates of one point."""
+    return mean_interval(data.select(value).to_series().to_numpy())
+
+
+def per_lookup(column: str) -> pl.Expr:
+    """Return a column's mean a lookup."""
+    return pl.col(column) / pl.col("lookups")
+
+
+SUCCESS = per_lookup("found") * 100
+DELAY_MS = pl.col("delay_ns") / pl.max_horizontal(pl.col("found"), 1) / MS
+
+
+def plus_minus(interval: Interval, digits: int = 2) -> str:
+    """Write a mean and half the width of its interval."""
+    if isnan(interval.lower):
+        return f"{interval.estimate:,.{digits}f}"
+    return f"{interval.estimate:,.{digits}f} ± {interval.half_width:.{digits}f}"
+
+
+def _caption(data: pl.DataFrame) -> str:
+    return f"n = {data['replicate'].n_unique()} worlds a point"
+
+
+# -- cost ---------------------------------------------------------------------------------------
+
+
+def draw_cost(data: pl.DataFrame) -> Figure:
+    """Draw CPU time a lookup and memory against the number of nodes."""
+    figure, (left, right) = new_figure(_caption(data), 1, 2, (7.4, 2.9))
+    for way, colour in zip(WAYS, COLOURS, strict=False):
+        rows = data.filter(style=way).sort("nodes")
+        n = rows["nodes"].to_numpy()
+        us = rows["cpu_ns"].to_numpy() / rows["lookups"].to_numpy() / 1e3
+        left.plot(n, us, "o-", ms=3, color=colour, label=STYLES[way])
+        line = us[0] * np.log2(n) / log2(n[0])
+        left.plot(n, line, ":", color=colour, lw=1, label=f"{STYLES[way]}: log n through the first")
+    left.set(ylabel="CPU time (µs a lookup)", title="Cost of a lookup")
+    rows = data.filter(style=RECURSIVE).sort("nodes")
+    for column, label, colour in (
+        ("peak_memory_bytes", "process, libraries included", COLOURS[2]),
+        ("bundle_bytes", "arrays of the DHT", COLOURS[3]),
+    ):
+        mib = rows[column].to_numpy() / 2**20
+        right.plot(rows["nodes"].to_numpy(), mib, "o-", ms=3, color=colour, label=label)
+    right.set(ylabel="memory (MiB)", title="Memory")
+    for axes in (left, right):
+        axes.set(xscale="log", yscale="log", xlabel="nodes")
+        axes.legend()
+    return figure
+
+
+def show_cost(data: pl.DataFrame) -> ShortTable:
+    return short_table(
+        "cost against nodes",
+        data.sort("style", "nodes"),
+        {
+            "nodes": lambda row: f"{row['nodes']:,}",
+            "style": lambda row: STYLES[row["style"]],
+            "lookups a CPU-s": lambda row: f"{row['lookups'] * 10**9 // row['cpu_ns']:,}",
+            "µs": lambda row: f"{row['cpu_ns'] / row['lookups'] / 1e3:.2f}",
+            "ns an RPC": lambda row: f"{row['cpu_ns'] / max(1, row['rpcs']):,.0f}",
+            "depth": lambda row: f"{row['depth'] / row['lookups']:.3f}",
+            "RPCs": lambda row: f"{row['rpcs'] / row['lookups']:.2f}",
+            "arrays MiB": lambda row: f"{row['bundle_bytes'] / 2**20:,.0f}",
+            "peak MiB": lambda row: f"{row['peak_memory_bytes'] / 2**20:,.0f}",
+        },
+    )
+
+
+# -- depth --------------------------------------------------------------------------------------
+
+
+def draw_depth(data: pl.DataFrame) -> Figure:
+    """Draw mean depth against size, over the exact expectation."""
+    figure, (left, right) = new_figure(_caption(data), 1, 2, (7.4, 2.9))
+    by_k = data.sort("k", "bits").group_by("k", maintain_order=True)
+    for number, ((k,), rows) in enumerate(by_k):
+        colour = COLOURS[number % len(COLOURS)]
+        exact = rows.unique("bits", maintain_order=True)
+        left.plot(exact["bits"], exact["expected_micro"] / 1e6, "-", color=colour, lw=1)
+        points = means(rows, "bits", per_lookup("depth"))
+        left.plot([x for x, _ in points], [i.estimate for _, i in points], "o", ms=3, color=colour)
+        left.plot([], [], "o-", color=colour, ms=3, label=f"k = {k}")
+        error = per_lookup("depth") * 1e8 / pl.col("expected_micro") - 100
+        draw_curve(right, means(rows, "bits", error), colour, f"k = {k}")
+    left.set(ylabel="mean depth (hops)", title="Measured (dots) and exact (lines)")
+    left.legend()
+    right.axhspan(-0.5, 0.5, color=FAINT, alpha=0.12, lw=0)
+    right.set(ylabel="measured less exact (%)", ylim=(-1, 1), title="Difference; shaded: 0.5 %")
+    for axes in (left, right):
+        axes.set_xlabel("log2 nodes, full id space")
+    return figure
+
+
+def show_depth(data: pl.DataFrame) -> ShortTable:
+    rows = []
+    ends = data.filter(pl.col("bits").is_in([data["bits"].min(), data["bits"].max()]))
+    for (bits, k), part in ends.sort("bits", "k").group_by("bits", "k", maintain_order=True):
+        exact = part["expected_micro"][0] / 1e6
+        found = mean(part, per_lookup("depth"))
+        error = f"{(found.estimate / exact - 1) * 100:+.3f} %"
+        rows.append((f"2^{bits}", str(k), plus_minus(found, 4), f"{exact:.4f}", error))
+    return ShortTable("mean depth", ("nodes", "k", "measured", "exact", "difference"), rows)
+
+
+# -- rings --------------------------------------------------------------------------------------
+
+_RING_FIGURES = (
+    ("crossings", "borders crossed a lookup", per_lookup("crossings")),
+    ("delay", "delay to the owner (ms)", DELAY_MS),
+    ("depth", "depth (hops)", per_lookup("depth")),
+)
+
+
+def draw_hierarchy(data: pl.DataFrame) -> Figure:
+    """Draw crossings, delay and depth against the share of lookups for the own region."""
+    figure, panels = new_figure(_caption(data), 1, 3, (9.0, 2.9))
+    for axes, (_, label, value) in zip(panels, _RING_FIGURES, strict=True):
+        for kind, name in ((KADEMLIA, "flat"), (HIERARCHICAL, "rings")):
+            points = means(data.filter(kind=kind), "own_percent", value)
+            draw_curve(axes, points, COLOURS[kind], name)
+        axes.set(xlabel="lookups drawn for the own region (%)", ylabel=label)
+        axes.set_ylim(bottom=0)
+    panels[0].set_title("Flat and in rings, the same traffic")
+    panels[0].legend()
+    return figure
+
+
+def show_hierarchy(data: pl.DataFrame) -> ShortTable:
+    rows = []
+    for (percent,), part in data.sort("own_percent").group_by("own_percent", maintain_order=True):
+        share = f"{percent} %"
+        for name, _, value in _RING_FIGURES:
+            of = part.sort("replicate").select("kind", value.alias("value"))
+            flat, rings = (of.filter(kind=kind)["value"].to_numpy() for kind in range(len(KINDS)))
+            found = mean_interval(flat), mean_interval(rings), paired_interval(flat, rings)
+            rows.append((share, name, *map(plus_minus, found)))
+        inside = part.filter(kind=HIERARCHICAL)["own_crossings"].sum()
+        rows.append((share, "crossings, own region", "", f"{inside:,}", ""))
+    heads = ("own region", "figure", "flat", "rings", "rings less flat, paired")
+    return ShortTable("rings against flat tables", heads, rows)
+
+
+# -- churn and attacks --------------------------------------------------------------------------
+
+
+def draw_churn(data: pl.DataFrame) -> Figure:
+    """Draw success and delay against the age at which tables are renewed, by paths."""
+    figure, panels = new_figure(_caption(data), 2, 2, (7.4, 5.2))
+    ages = data["refresh_min"].unique().sort().to_list()
+    for way, found, delay in zip(WAYS, panels[::2], panels[1::2], strict=True):
+        for colour, (paths, label) in zip(COLOURS, DRAWN_PATHS.items(), strict=False):
+            rows = data.filter(style=way, paths=paths)
+            draw_curve(found, means(rows, "refresh_min", SUCCESS), colour, label)
+            draw_curve(delay, means(rows, "refresh_min", DELAY_MS / 1e3), colour, label)
+        found.set(ylabel="found (% of lookups)", title=f"Kad sessions, {STYLES[way]}")
+        found.set_ylim(top=101)
+        delay.set_ylabel("delay to the owner (s)")
+        delay.set_ylim(bottom=0)
+    for axes in panels:
+        axes.set(xscale="log", xlabel="refresh (min)")
+        axes.set_xticks(ages, [str(age) for age in ages])
+        axes.minorticks_off()
+    panels[1].legend()
+    return figure
+
+
+def show_churn(data: pl.DataFrame) -> ShortTable:
+    rows = []
+    keys = ("style", "refresh_min", "paths")
+    wanted = data.filter(pl.col("paths").is_in([1, 8])).sort(*keys)
+    for (way, refresh, paths), part in wanted.group_by(*keys, maintain_order=True):
+        rows.append(
+            (
+                STYLES[int(str(way))],
+                f"{refresh} min",
+                str(paths),
+                f"{mean(part, pl.col('stale_ppm') / 1e4).estimate:.1f}",
+                plus_minus(mean(part, SUCCESS), 1),
+                plus_minus(mean(part, DELAY_MS), 0),
+                plus_minus(mean(part, per_lookup("timeouts"))),
+            )
+        )
+    heads = ("style", "refresh", "paths", "stale %", "found %", "delay ms", "timeouts")
+    return ShortTable("lookups under churn", heads, rows)
+
+
+def draw_attack(data: pl.DataFrame) -> Figure:
+    """Draw success and delay against the share of malicious nodes, by paths."""
+    figure, panels = new_figure(_caption(data), 2, 4, (12.0, 5.2))
+    columns = [(way, malice) for way in WAYS for malice in (POISON, DROP)]
+    for (way, malice), found, delay in zip(columns, panels[:4], panels[4:], strict=True):
+        part = data.filter(style=way, malice=malice)
+        for colour, (paths, label) in zip(COLOURS, DRAWN_PATHS.items(), strict=False):
+            of = part.filter(paths=paths)
+            draw_curve(found, means(of, "malicious_percent", SUCCESS), colour, label)
+            seconds = means(of.filter(pl.col("found") > 0), "malicious_percent", DELAY_MS / 1e3)
+            draw_curve(delay, seconds, colour, label)
+        if (way, malice) == (RECURSIVE, POISON):
+            theory = means(part.filter(paths=1), "malicious_percent", pl.col("expected_ppm") / 1e4)
+            x, y = [x for x, _ in theory], [i.estimate for _, i in theory]
+            found.plot(x, y, "--", color=INK, lw=1, label="1 path, theory")
+        found.set(ylim=(0, 102), ylabel="found (% of lookups)")
+        found.set_title(f"{STYLES[way]}, {MALICE[malice]}")
+        delay.set(xlabel="malicious nodes (%)", ylabel="delay where found (s)")
+        delay.set_ylim(bottom=0)
+    panels[0].legend()
+    return figure
+
+
+def show_attack(data: pl.DataFrame) -> ShortTable:
+    rows = []
+    keys = ("style", "malice", "malicious_percent")
+    wanted = data.filter(pl.col("malicious_percent").is_in([10, 20, 30, 50])).sort(*keys)
+    for (way, malice, percent), part in wanted.group_by(*keys, maintain_order=True):
+        found = [plus_minus(mean(part.filter(paths=paths), SUCCESS), 1) for paths in DRAWN_PATHS]
+        theory = ""
+        if (way, malice) == (RECURSIVE, POISON):
+            expected = mean(part.filter(paths=1), pl.col("expected_ppm") / 1e4)
+            theory = f"{expected.estimate:.1f}"
+        names = STYLES[int(str(way))], MALICE[int(str(malice))], f"{percent} %"
+        rows.append((*names, *found, theory))
+    heads = ("style", "nodes", "share", *DRAWN_PATHS.values(), "1 path, theory")
+    return ShortTable("found (%) among malicious nodes", heads, rows)
+
+
+FIGURES = {
+    "cost": draw_cost,
+    "depth": draw_depth,
+    "hierarchy": draw_hierarchy,
+    "churn": draw_churn,
+    "attack": draw_attack,
+}
+SHORT_TABLES = {
+    "cost": show_cost,
+    "depth": show_depth,
+    "hierarchy": show_hierarchy,
+    "churn": show_churn,
+    "attack": show_attack,
+}
+
+
+@style()
+def drawn(name: str, data: pl.DataFrame) -> Figure:
+    """Draw a study's figure, with the number of worlds behind each point in its caption."""
+    return FIGURES[name](data)

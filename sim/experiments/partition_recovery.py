@@ -1,0 +1,168 @@
+"""How long a network that was cut waits for its next commit after it has healed.
+
+Owns: the cuts, the pace of repeated timeouts that it compares, the figure. `GrowingPause` is the
+pace that pacemakers have whose timer also grows while a view lasts; the protocol's own does not.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any
+
+import polars as pl
+
+from sim.analysis.formatting import thousands
+from sim.engine.probe import Probe
+from sim.engine.validators.protocol_parameters import consensus_parameters
+from sim.experiments.recovery import back_ns
+from sim.faults.kinds import Crash, Partition
+from sim.plots.style import COLOURS, new_figure, style
+from sim.protocol.effects import Effect, SetTimer
+from sim.protocol.events import Event, TimerFired
+from sim.protocol.ledger import Ledger
+from sim.protocol.pacemaker import ConsensusParameters, healing_ns
+from sim.protocol.types import ValidatorId
+from sim.protocol.units import PPM
+from sim.protocol.validator import Validator
+from sim.record.recorder import NullRecorder
+from sim.scenario.checks import Safety
+from sim.scenario.model import Scenario
+from sim.scenario.sections import Consensus, Network, Validators
+from sim.settings.fields import Placement
+from sim.settings.selection import Ids, IdsEnd
+
+if TYPE_CHECKING:
+    from matplotlib.figure import Figure
+
+NS, MS = 10**9, 10**6
+VALIDATORS = 7
+SIDE = (0, 1, 2)
+"""One side of the cut. Neither has a quorum."""
+DOWN = ((), (3, 5))
+"""Who is down from the cut on. Leaders in turn lose most views to two with one between them."""
+CUT_NS = 5 * NS
+LONGEST_PAUSE_NS = 60 * NS
+MESSAGE_NS = 250 * MS
+"""More than a message between the two regions takes, until its receiver has dealt with it."""
+PATIENCE_NS = 600 * NS
+LENGTHS_NS = tuple(round(10 ** (9 + step / 16)) for step in range(49))
+"""Of the cuts: 1 s to 1,000 s."""
+CONSENSUS = Consensus(timer_base_ns=2 * NS, min_block_interval_ns=250 * MS, leader="round_robin")
+
+
+class GrowingPause:
+    """A validator that repeats a timeout after pauses that grow by the backoff factor, up to a
+    minute. It holds the validator: no class can inherit from one that may be machine code."""
+
+    def __init__(self, me: ValidatorId, parameters: ConsensusParameters, ledger: Ledger) -> None:
+        self._core = Validator(me, parameters, ledger)
+        self._pause: tuple[object, int] = (None, 0)
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._core, name)
+
+    def handle(self, event: Event, now_ns: int) -> list[Effect]:
+        """Answer as a validator does, but set the timer of a view that goes on for longer."""
+        out = self._core.handle(event, now_ns)
+        if isinstance(event, TimerFired) and event.timer_id[2] == "view":
+            out = [self._slowed(e, event) if isinstance(e, SetTimer) else e for e in out]
+        return out
+
+    def _slowed(self, timer: SetTimer, fired: TimerFired) -> SetTimer:
+        if timer.timer_id != fired.timer_id:
+            return timer
+        view, pause_ns = self._pause
+        if view != timer.timer_id:
+            pause_ns = timer.delay_ns
+        pause_ns = min(pause_ns * self.parameters.timer_backoff_ppm // PPM, LONGEST_PAUSE_NS)
+        self._pause = timer.timer_id, pause_ns
+        return SetTimer(timer.timer_id, pause_ns)
+
+
+def waits(seed: int, lengths_ns: Sequence[int] = LENGTHS_NS) -> pl.DataFrame:
+    """Measure the time from the healing to the next commit; one row a cut, pace and who is down."""
+    return pl.DataFrame(list(_waits(lengths_ns, seed)))
+
+
+def _waits(lengths_ns: Sequence[int], seed: int) -> Iterator[dict[str, object]]:
+    for down in DOWN:
+        for number, length_ns in enumerate(lengths_ns):
+            scenario = _scenario(length_ns, down, seed + number)
+            for pace, core in (("steady", Validator), ("growing", GrowingPause)):
+                probe = Probe(scenario, rows=NullRecorder())
+                ledger = probe.world.ledger
+                assert ledger is not None
+                for index, node in enumerate(probe.world.nodes):
+                    made: Any = core(index, consensus_parameters(scenario), ledger)
+                    node.validator = made
+                waited_ns = back_ns(probe, CUT_NS + length_ns)
+                yield {
+                    "pace": pace,
+                    "down": len(down),
+                    "cut_ns": length_ns,
+                    "waited_ns": waited_ns,
+                    "bound_ns": bound_ns(len(down)),
+                }
+
+
+def bound_ns(down: int) -> int:
+    """Return what the wait cannot exceed at a steady pace."""
+    parameters = consensus_parameters(_scenario(NS, (), 0))
+    return healing_ns(parameters, 4 * down, MESSAGE_NS)
+
+
+def _scenario(length_ns: int, down: tuple[int, ...], seed: int) -> Scenario:
+    healed_ns = CUT_NS + length_ns
+    cut = Partition(kind="partition", groups=(IdsEnd(ids=SIDE),), at_ns=CUT_NS, until_ns=healed_ns)
+    scenario = Scenario(
+        schema_version="creto-sim/1",
+        name="healing",
+        title="A cut that heals",
+        question="When is the next commit?",
+        seed=seed,
+        duration_ns=healed_ns + PATIENCE_NS,
+        network=Network(bandwidth_bits_per_s=10**9),
+        validators=Validators(
+            count=VALIDATORS, placement=Placement(("aws:us-gov-west-1", "aws:us-gov-east-1"))
+        ),
+        consensus=CONSENSUS,
+        faults=(cut,),
+        expect=(Safety(safety="held"),),
+    )
+    if not down:
+        return scenario
+    crash = Crash(kind="crash", nodes=Ids(ids=down), at_ns=CUT_NS)
+    return replace(scenario, faults=(cut, crash))
+
+
+LOOKS = (
+    ("growing", "timeouts repeated after pauses that grow, up to 60 s", COLOURS[1]),
+    ("steady", "timeouts repeated at one pace", COLOURS[0]),
+)
+
+
+@style()
+def draw(data: pl.DataFrame, seed: int) -> Figure:
+    """Draw the frame of `waits`: a panel for each number of validators that are down."""
+    shortest_s, longest_s = CONSENSUS.timer_base_ns // NS, CONSENSUS.longest_timer_ns // NS
+    caption = (
+        f"{VALIDATORS} validators, leaders in turn, view timers of {shortest_s} to {longest_s} s; "
+        f"one run a point; seeds from {seed}"
+    )
+    figure, panels = new_figure(caption, 1, 2, (9.5, 3.6), sharey=True)
+    for axes, down in zip(panels, map(len, DOWN), strict=True):
+        rows = data.filter(down=down)
+        for pace, label, colour in LOOKS:
+            part = rows.filter(pace=pace)
+            x, y = (part[name].to_numpy() / NS for name in ("cut_ns", "waited_ns"))
+            axes.plot(x, y, "o", ms=3.2, color=colour, label=label)
+        axes.axhline(rows["bound_ns"][0] / NS, color=COLOURS[0], ls="--", label="bound at one pace")
+        axes.set_xscale("log")
+        axes.xaxis.set_major_formatter(thousands)
+        axes.set(xlabel="length of the cut (s)", ylim=(0, 100))
+        axes.set_title(f"{down} validators down" if down else "All validators up")
+    panels[0].set_ylabel("from the healing to a commit (s)")
+    handles, labels = panels[0].get_legend_handles_labels()
+    figure.legend(handles, labels, loc="outside upper center", ncols=3)
+    return figure

@@ -1,0 +1,64 @@
+"""How the phase diagram is shown: probability by Byzantine share and level, beside theory."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import polars as pl
+
+from sim.experiments.phase_diagram import Outcome
+from sim.plots.style import COLOURS, INK, new_figure, style
+
+if TYPE_CHECKING:
+    from matplotlib.axes import Axes
+    from matplotlib.figure import Figure
+
+OUTCOMES: dict[Outcome, str] = {
+    "safety_violated": "safety is violated",
+    "halted": "the chain halts",
+}
+_STRATEGY: dict[Outcome, str] = {
+    "safety_violated": "Twins on both sides of a cut",
+    "halted": "Silence",
+}
+QUORUMS = ("67 %", "75 %", "82 %")
+_LABELLED = 16
+"""Most cells in a row that have room for their counts."""
+
+
+@style()
+def draw(data: pl.DataFrame, seed: int) -> Figure:
+    """Draw both diagrams from the frame of `phase_diagram.frame`, one row per quorum.
+
+    The more runs of a cell had the outcome, the darker it is. It is hatched if a run went against
+    the count of votes. A mark above each row is its limit, 2q - 1 or 1 - q.
+    """
+    validators, runs = data.select("validators", "runs").row(0)
+    caption = (
+        f"{validators} validators, {runs} runs a cell; orange: runs with the outcome; hatched, if "
+        f"any: against the count of votes; seed {seed}"
+    )
+    figure, panels = new_figure(caption, 1, 2, (9.5, 3.0), sharey=True)
+    for axis, (outcome, words) in zip(panels, OUTCOMES.items(), strict=True):
+        limit = "1 - q" if outcome == "halted" else "2q - 1"
+        for part in data.filter(outcome=outcome).partition_by("level"):
+            _draw_level(axis, part, limit)
+        axis.set(xlabel="Byzantine share of the weight (%)", ylim=(-0.4, 2.7))
+        axis.set_title(f"{_STRATEGY[outcome]}: {words}")
+        axis.grid(visible=False)
+    panels[0].set_yticks(range(len(QUORUMS)), QUORUMS)
+    panels[0].set_ylabel("quorum q")
+    return figure
+
+
+def _draw_level(axis: Axes, part: pl.DataFrame, limit: str) -> None:
+    level, validators, line_ppm = part.select("level", "validators", "line_ppm").row(0)
+    for ppm, hits, runs, expected in part.select("share_ppm", "hits", "runs", "expected").rows():
+        colour = (COLOURS[1], 0.2 + 0.6 * hits / runs) if hits else (COLOURS[0], 0.15)
+        hatch = None if hits == runs * expected else "////"
+        axis.bar(ppm / 1e4, 0.56, 94 / validators, level - 0.28, facecolor=colour, hatch=hatch)
+        if validators <= _LABELLED:
+            axis.text(ppm / 1e4, level, f"{hits}/{runs}", ha="center", va="center", fontsize=7)
+    at = line_ppm / 1e4
+    axis.plot(at, level + 0.36, "v", ms=5, color=INK)
+    axis.text(at, level + 0.36, f"  {limit} = {at:.0f} %", fontsize=7)

@@ -1,0 +1,223 @@
+"""Published deployments beside their simulation, with one cause of latency added after the other.
+
+Owns: which settings make up a cause, and latencies as the authors count them. The points and their
+sources are in `published.toml`. Must not know how results are printed.
+"""
+
+from __future__ import annotations
+
+import tomllib
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
+from pathlib import Path
+from statistics import fmean
+from typing import Any, NamedTuple, cast
+
+from sim.engine.probe import Probe
+from sim.engine.validators.clients import ClientPayload
+from sim.experiments.published_quirks import QUIRKS, Model
+from sim.protocol.types import Block, BlockId, PayloadRef
+from sim.record.recorder import NullRecorder
+from sim.scenario.load import load_scenario
+from sim.scenario.model import Scenario
+from sim.scenario.sections import Star
+
+TOLERANCE = 0.25
+_MS = 1_000_000
+_WARM_UP_PARTS = 4
+"""The first of so many parts of a run is not measured: the published runs are much longer."""
+
+_OF_HOTSTUFF: dict[str, dict[str, Any]] = {
+    "leaders": {"consensus.leader": "round_robin"},
+    "timeouts": {"protocol.leave_on_vote": None},
+    # Without batches transactions are inside the blocks: 100 a second keep those small.
+    "batches": {
+        "clients.batches": None,
+        "clients.rate_nhz": 100 * 10**9,
+        "consensus.max_block_refs": 100_000,
+    },
+    "window": {"clients.batches.tcp": None},
+    "Nagle": {"clients.batches.tcp.nagle": False},
+}
+_OF_COMETBFT: dict[str, dict[str, Any]] = {
+    "commit wait": {"protocol.commit_wait_ns": None, "consensus.min_block_interval_ns": 10**9},
+    "send rate": {"network.flow_limit_bits_per_s": 5 * 10**9},
+    "mesh": {"consensus.dissemination": Star()},
+}
+"""Causes in the order in which they are added, each with what takes it out of a scenario."""
+
+
+@dataclass(frozen=True)
+class Deployment:
+    """One published configuration. `ms`: by figure, the result of each of the authors' runs."""
+
+    system: str
+    name: str
+    path: str
+    set: Sequence[str]
+    seeds: int
+    ms: Mapping[str, Sequence[int]]
+    lost_percent: Sequence[int] = ()
+    """Load that was never committed, in each run."""
+
+    @property
+    def chain(self) -> int | None:
+        """The version of HotStuff, if its quirks are modelled."""
+        return {"two_chain": 2, "three_chain": 3}.get(self.system)
+
+    @property
+    def causes(self) -> Mapping[str, Mapping[str, Any]]:
+        return _OF_COMETBFT if self.system == "cometbft" else _OF_HOTSTUFF
+
+    def scenarios(self, folder: Path, causes: int, changes: Sequence[str] = ()) -> list[Scenario]:
+        """Return one scenario a seed, with only the first so many causes."""
+        found = []
+        for seed in range(1, self.seeds + 1):
+            one = load_scenario(folder / f"{self.system}.yaml", [*self.set, *changes], seed)
+            for cause in list(self.causes.values())[causes:]:
+                for path, value in cause.items():
+                    one = _with(one, path, value)
+            found.append(one)
+        return found
+
+
+def _with(section: Any, path: str, value: Any) -> Any:
+    """Return settings with the field at a dotted path replaced, if they have it."""
+    name, _, rest = path.partition(".")
+    if not hasattr(section, name):
+        return section
+    return replace(section, **{name: _with(getattr(section, name), rest, value) if rest else value})
+
+
+@dataclass(frozen=True)
+class Row:
+    """One published figure beside its simulation, in milliseconds but for `lost %`."""
+
+    deployment: str
+    figure: str
+    runs: Sequence[int]
+    steps: Mapping[str, float]
+    """The figure `before`, and then with each cause added, as far as these were simulated."""
+    seeds: Sequence[float]
+    """The figure with all causes, at each seed."""
+
+    @property
+    def ratio(self) -> float:
+        """Simulated with all causes, over published."""
+        return fmean(self.seeds) / fmean(self.runs)
+
+    @property
+    def within(self) -> bool:
+        return abs(self.ratio - 1) <= TOLERANCE
+
+
+class Proposed(NamedTuple):
+    """A block, with its first commit anywhere; -1 if there was none."""
+
+    block: Block
+    proposed_ns: int
+    committed_ns: int
+
+
+class TooFewBlocks(ValueError):
+    """A run has committed too little for a mean."""
+
+
+def deployments() -> list[Deployment]:
+    """Return all published deployments."""
+    systems = tomllib.loads(Path(__file__).with_suffix(".toml").read_text("utf-8"))
+    return [Deployment(name, **one) for name in systems for one in systems[name]["deployments"]]
+
+
+def measure(scenario: Scenario) -> dict[str, float]:
+    """Run a scenario with clients and return its mean times, each up to the first commit anywhere.
+
+    `block`: from the proposal, over batches. `client`: from the submission, over transactions. Both
+    leave out batches of orphaned blocks, which the authors' nodes lose. `plain block` is over
+    blocks, and `plain client` over all that is committed. `interval`: between commits.
+    """
+    probe = Probe(scenario, rows=NullRecorder())
+    world = probe.world
+    blocks: dict[BlockId, Proposed] = {}
+
+    def note(block: Block, now_ns: int) -> None:
+        blocks.update((each[0].id, Proposed(*each)) for each in world.chain_rows.unwritten())
+
+    world.chain_rows.first_commits.append(note)
+    probe.run().end()
+    first: dict[PayloadRef, Proposed] = {}
+    for each in reversed(blocks.values()):
+        first.update(dict.fromkeys(each.block.payload, each))
+    warm_ns = scenario.duration_ns // _WARM_UP_PARTS
+    final = [each for each in blocks.values() if each.committed_ns >= warm_ns]
+    batches = [(ref, each) for each in final for ref in each.block.payload]
+    kept = [(ref, each) for ref, each in batches if first[ref] is each]
+    if len(final) < 2 or not kept:
+        raise TooFewBlocks(f"{scenario.name}: too few transactions were committed to measure")
+    clients = cast("ClientPayload", world.driver.payload)
+
+    def waited(counted: list[tuple[PayloadRef, Proposed]]) -> float:
+        times = [each.committed_ns - clients.submitted_ns(ref) for ref, each in counted]
+        return fmean(times, [ref.tx_count for ref, _ in counted])
+
+    found = {
+        "block": fmean(each.committed_ns - each.proposed_ns for _, each in kept),
+        "plain block": fmean(each.committed_ns - each.proposed_ns for each in final),
+        "client": waited(kept),
+        "plain client": waited(batches),
+        "interval": (final[-1].committed_ns - final[0].committed_ns) / (len(final) - 1),
+    }
+    return {name: value / _MS for name, value in found.items()}
+
+
+def compare(
+    deployment: Deployment, folder: Path, changes: Sequence[str] = (), *, stepwise: bool = False
+) -> list[Row]:
+    """Simulate a deployment without and with all causes; `stepwise`: with each in between too."""
+    runs: dict[str, list[dict[str, float]]] = {}
+    previous: list[Scenario] = []
+    for count, name in enumerate(("counting", *deployment.causes)):
+        if stepwise or count in (0, len(deployment.causes)):
+            scenarios = deployment.scenarios(folder, count, changes)
+            if scenarios != previous:
+                previous, measured = scenarios, [measure(each) for each in scenarios]
+            runs[name] = measured
+    rows = []
+    plain, *_, last = runs.values()
+    for figure, published in deployment.ms.items():
+        steps = {name: fmean(run[figure] for run in found) for name, found in runs.items()}
+        if figure == "interval":
+            before = steps.pop("counting")
+        else:
+            before = fmean(run[f"plain {figure}"] for run in plain)
+        seeds = [run[figure] for run in last]
+        rows.append(Row(deployment.name, figure, published, {"before": before} | steps, seeds))
+    return rows
+
+
+def model(
+    deployment: Deployment, scenario: Scenario, quirks: Sequence[str] = QUIRKS, stretch: int = 1
+) -> dict[str, float]:
+    """Run one of a deployment's scenarios in the model of the authors' nodes."""
+    if deployment.chain is None:
+        raise ValueError(f"{deployment.name} has no model of its quirks")
+    dead = [each for crash in scenario.faults for each in cast("Any", crash).nodes.ids]
+    nodes = Model(scenario, deployment.chain, dead, quirks, stretch)
+    return nodes.run(scenario.duration_ns // _WARM_UP_PARTS, scenario.duration_ns)
+
+
+def compare_quirks(deployment: Deployment, folder: Path, *, stepwise: bool = False) -> list[Row]:
+    """Model a deployment without and with all quirks; `stepwise`: with each in between too."""
+    scenarios = deployment.scenarios(folder, len(deployment.causes))
+    runs = {
+        name: [model(deployment, each, QUIRKS[:count]) for each in scenarios]
+        for count, name in enumerate(("before", *QUIRKS))
+        if stepwise or count in (0, len(QUIRKS))
+    }
+    lost = {"lost %": deployment.lost_percent} if deployment.lost_percent else {}
+    rows = []
+    for figure, published in {**deployment.ms, **lost}.items():
+        steps = {name: fmean(run[figure] for run in found) for name, found in runs.items()}
+        seeds = [run[figure] for run in runs[QUIRKS[-1]]]
+        rows.append(Row(deployment.name, figure, published, steps, seeds))
+    return rows

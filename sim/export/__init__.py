@@ -1,0 +1,1 @@
+"""Write files for other people and tools: reports, deployment plans and OpenMetrics."""

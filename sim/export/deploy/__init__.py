@@ -1,0 +1,1 @@
+"""Deployment plans, alert rules and dashboards for a scenario."""

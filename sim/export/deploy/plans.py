@@ -1,0 +1,219 @@
+"""Deployment plans of a scenario: the same topology, rules and settings that a run simulates.
+
+Owns: what of a scenario goes into plans, which files there are, and that nothing is written that an
+inspection refuses. Must not know: how templates look, how results are printed.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+from sim.export.deploy import render as deployer
+from sim.export.deploy.checks import CHECKS, inspect
+from sim.export.deploy.dashboards import dashboards, prometheus_rules
+from sim.scenario.model import Scenario
+from sim.scenario.rules.clouds import placed_regions
+from sim.settings.quantities import DURATION, SHARE
+from sim.world.cloud.custody import Custody, custody_of
+from sim.world.cloud.deployment import (
+    PROVIDERS,
+    CloudDeployment,
+    Site,
+    default_blocks,
+    default_replica,
+)
+from sim.world.cloud.settings import Clouds
+from sim.world.network.regions import zones_of
+
+_DAY_NS, _HOUR_NS = 86_400 * 10**9, 3_600 * 10**9
+_NOT_CHECKED = (
+    "- Whether a provider accepts them: quotas, names that are taken, permissions, machine types",
+    "  and services that a region lacks. No provider has read these files.",
+    "- Whether the network starts: nothing was started. The images of the Kubernetes and Helm",
+    "  plans are placeholders; creto-sim has no validator for production.",
+    "- What it costs.",
+)
+
+
+@dataclass(frozen=True, slots=True)
+class PlanFile:
+    """One file of a deployment. `text`: all of it."""
+
+    path: str
+    what: str
+    text: str
+
+
+class PlanRefused(Exception):
+    """Plans that an inspection found wanting. `findings`: (check, what is wrong) each."""
+
+    def __init__(self, findings: list[tuple[str, str]]) -> None:
+        super().__init__(f"{len(findings)} findings")
+        self.findings = findings
+
+
+def deployment(scenario: Scenario) -> CloudDeployment:
+    """Return what a scenario's deployment consists of; without `clouds`, with their defaults.
+
+    Raises ValueError for a region of a provider that no plans are written for, and where a key
+    service is to sign that has no keys of the suite.
+    """
+    clouds = scenario.clouds or Clouds()
+    regions = placed_regions(scenario.validators)
+    for region in regions:
+        if region.partition(":")[0] not in PROVIDERS:
+            known = ", ".join(PROVIDERS)
+            raise ValueError(f"{region}: plans are written for regions of {known}")
+    blocks = {**default_blocks(list(regions)), **clouds.networks}
+    copies = {region: default_replica(region, list(regions)) for region in regions}
+    copies.update(clouds.replicas)
+    sites = tuple(
+        Site(
+            region,
+            blocks[region],
+            len(zones_of(region)),
+            count,
+            copies[region],
+            _signing(clouds, region),
+        )
+        for region, count in regions.items()
+    )
+    workers = scenario.validators.workers
+    return CloudDeployment(
+        name=scenario.name.replace("_", "-"),
+        sites=sites,
+        clouds=clouds,
+        key_rotation_days=clouds.keys.rotation_ns // _DAY_NS,
+        audit_retention_days=-(-clouds.audit.retention_ns // _DAY_NS),
+        backup_hours=clouds.backups.every_ns // _HOUR_NS,
+        backup_keep_days=-(-clouds.backups.keep_ns // _DAY_NS),
+        workers=workers.consensus + workers.agents,
+        settings=_settings(scenario),
+    )
+
+
+def _signing(clouds: Clouds, region: str) -> Custody | None:
+    custody = custody_of(clouds, region)
+    if custody is not None and not custody.offer.signs:
+        raise ValueError(
+            f"{region}: {custody.offer.service} has no ML-DSA-87 keys, so no plan can let it sign "
+            "votes, though a run can ask what it would be like: state `kind: local` for it in "
+            "`clouds.custody`"
+        )
+    return custody
+
+
+def _settings(scenario: Scenario) -> dict[str, str]:
+    """Return what validators were simulated with, as text for their configuration."""
+    consensus, weights, quorum = scenario.consensus, scenario.weights, scenario.quorum
+    return {
+        "scenario": scenario.digest,
+        "epoch-blocks": str(consensus.epoch_blocks),
+        "timer-base": DURATION.format(consensus.timer_base_ns),
+        "timer-max": DURATION.format(consensus.longest_timer_ns),
+        "leader": consensus.leader,
+        "dissemination": consensus.dissemination.kind,
+        "weight-stake": SHARE.format(weights.stake_ppm),
+        "weight-reputation": SHARE.format(weights.reputation_ppm),
+        "weight-uptime": SHARE.format(weights.uptime_ppm),
+        "weight-cap": SHARE.format(weights.cap_ppm),
+        "weight-combine": weights.combine,
+        "quorum-initial-level": str(quorum.initial_level),
+        "quorum-cooldown-epochs": str(quorum.cooldown_epochs),
+        "minimum-stake": str(scenario.ledger.min_stake),
+        "signatures": "ML-DSA-87",
+    }
+
+
+def plans(whole: CloudDeployment) -> Iterator[PlanFile]:
+    """Yield all files of a deployment. Raises PlanRefused if an inspection refuses one."""
+    templates = {site.region: deployer.template(whole, site) for site in whole.sites}
+    findings = inspect(whole, templates)
+    if findings:
+        raise PlanRefused(findings)
+    for site in whole.sites:
+        folder = "aws" if site.provider == "aws" else "azure"
+        what = "CloudFormation" if site.provider == "aws" else "ARM"
+        text = json.dumps(templates[site.region], indent=2) + "\n"
+        yield PlanFile(f"{folder}/{site.name}.template.json", what, text)
+    for site in whole.sites:
+        where = site.region.replace(":", "-")
+        yield PlanFile(
+            f"kubernetes/{where}.yaml",
+            "Kubernetes",
+            _yaml(deployer.fill("kubernetes", whole, site)),
+        )
+        yield PlanFile(
+            f"helm/{where}.values.yaml", "Helm", _yaml(deployer.fill("helm", whole, site))
+        )
+
+
+def _yaml(value: Any) -> str:
+    import io
+
+    from ruamel.yaml import YAML
+
+    writer = YAML()
+    writer.default_flow_style = False
+    writer.representer.ignore_aliases = lambda _: True
+    stream = io.StringIO()
+    writer.dump(value, stream)
+    return stream.getvalue()
+
+
+def monitoring(scenario: Scenario) -> Iterator[PlanFile]:
+    """Yield what watches a deployment: the alert rules that runs evaluate, and dashboards."""
+    yield PlanFile("prometheus/rules.yaml", "Prometheus", _yaml(prometheus_rules(scenario)))
+    for name, dashboard in dashboards(scenario).items():
+        text = json.dumps(dashboard, indent=2) + "\n"
+        yield PlanFile(f"grafana/{name}.json", "Grafana", text)
+
+
+def _read_me(scenario: Scenario, made: Sequence[PlanFile]) -> PlanFile:
+    """Return a page that says what the plans are, what was checked, and what was not."""
+    folders: dict[str, str] = {plan.path.partition("/")[0]: plan.what for plan in made}
+    checked = [f"- {(check.__doc__ or '').strip()}" for check in CHECKS.values()]
+    lines = [
+        f"# Deployment plans of {scenario.name}",
+        "",
+        f"The network that scenario `{scenario.digest[:16]}` simulates, as plans.",
+        "",
+        "| folder | for |",
+        "|---|---|",
+        *(f"| {folder}/ | {what} |" for folder, what in folders.items()),
+        "",
+        "## Checked in every plan",
+        "",
+        *checked,
+        "",
+        "## Not checked",
+        "",
+        *_NOT_CHECKED,
+    ]
+    return PlanFile("README.md", "what was checked, and what was not", "\n".join(lines) + "\n")
+
+
+def write(scenario: Scenario, folder: Path) -> list[PlanFile]:
+    """Write the plans of a scenario below `folder`; return them.
+
+    Raises PlanRefused or ValueError before anything is written, FileExistsError where a file is
+    there already with another content; a README.md that is there stays.
+    """
+    made = [*plans(deployment(scenario)), *monitoring(scenario)]
+    guide = _read_me(scenario, made)
+    mine = folder / guide.path
+    if not mine.exists() or mine.read_text(encoding="utf-8") == guide.text:
+        made.append(guide)
+    for plan in made:
+        file = folder / plan.path
+        if file.exists() and file.read_text(encoding="utf-8") != plan.text:
+            raise FileExistsError(f"{file} is there already and differs: choose another folder")
+    for plan in made:
+        file = folder / plan.path
+        file.parent.mkdir(parents=True, exist_ok=True)
+        file.write_text(plan.text, encoding="utf-8")
+    return made

@@ -1,0 +1,454 @@
+"""One HTML file that tells a run: verdict first, figures, what is modelled, how to repeat it.
+
+Owns what stands in a report and in which order; the page is `report.html.j2`. The file is whole in
+itself: no scripts, no network, figures as SVG that take the page's colours, light and dark.
+"""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Callable, Sequence
+from math import isfinite, isnan
+from pathlib import Path
+from statistics import fmean
+from typing import TYPE_CHECKING, Any, TypeVar
+
+import polars as pl
+
+from sim.analysis.formatting import quantity
+from sim.analysis.headlines import OUTCOME_WORDS, counted, headlines, study_headlines
+from sim.analysis.replicate import RunData
+from sim.analysis.results import PointRow
+from sim.analysis.stats.censored import survival_of, transaction_times
+from sim.analysis.stats.intervals import Interval, mean_interval
+from sim.analysis.sweep_axes import Study, against_first, is_sobol
+from sim.analysis.troubles import TROUBLES
+from sim.export.report.controls import compliance_section
+from sim.monitor.verdict import tally
+from sim.plots import run as figures
+from sim.plots import study as study_figures
+from sim.plots.registry import registry
+from sim.plots.style import svg
+from sim.record.histogram import AtLeast
+from sim.record.outcomes import GROUPS, OUTCOMES
+from sim.record.runs import Run, RunError, read_result, restored_metrics
+from sim.record.store import write_text
+from sim.record.summary import METRICS
+from sim.scenario.load import load_scenario
+from sim.scenario.model import Scenario
+from sim.settings.quantities import SHARE
+
+if TYPE_CHECKING:
+    from matplotlib.figure import Figure
+
+
+T = TypeVar("T")
+NAME = "report.html"
+HEADLINES = (
+    "messages_offered",
+    "messages_delivered",
+    "delivery_share_ppm",
+    "transactions_offered",
+    "transactions_committed",
+    "commit_share_ppm",
+    "transactions_refused_share_ppm",
+    "messages_refused_share_ppm",
+    "blocks_committed",
+    "epochs",
+    "commit_latency_p99_ns",
+    "delivery_latency_p99_ns",
+    "longest_commit_gap_ns",
+    "level_max",
+)
+FIGURES: tuple[figures.Draw, ...] = (
+    figures.throughput,
+    figures.consensus,
+    figures.events,
+    figures.latency,
+    figures.region_medians,
+    figures.region_tails,
+    figures.stations,
+    registry,
+    figures.traffic,
+    figures.weights,
+)
+"""The figures of a report, in order."""
+_MAP = Path(__file__).parents[2] / "README.md"
+_BIASES = "## Modelled, abstracted, left out"
+_MEANINGS = {metric.name: metric.meaning for metric in METRICS}
+
+
+def write_report(run: Run, out: Path | None = None) -> Path:
+    """Write the report of a run that has ended and return its path; into the run unless `out`.
+
+    RunError: it has no summary yet. ModuleNotFoundError: matplotlib or Jinja is missing, with what
+    to install.
+    """
+    page = render(run)
+    path = run.path / NAME if out is None else out
+    write_text(path, page)
+    return path
+
+
+def render(run: Run) -> str:
+    """Return the report as one HTML page."""
+    try:
+        from jinja2 import Environment, PackageLoader, StrictUndefined
+    except ModuleNotFoundError as error:
+        raise ModuleNotFoundError("reports need Jinja: pip install 'creto-sim[report]'") from error
+    environment = Environment(
+        loader=PackageLoader("sim.export.report", "."),
+        autoescape=True,
+        undefined=StrictUndefined,
+        trim_blocks=True,
+        lstrip_blocks=True,
+    )
+    return environment.get_template("report.html.j2").render(content(run))
+
+
+def content(run: Run) -> dict[str, Any]:
+    """Return what the page shows, by the names that its template uses."""
+    summary = run.summary
+    run = Run(run.path.resolve(), run.manifest)
+    scenario = load_scenario(run.path / "scenario.yaml")
+    places = [(entry["point"], entry["replicate"]) for entry in summary["replicates"]]
+    if not places:
+        raise RunError(f"{run.path.name}: no replicate has ended, the run {run.standing}")
+    point, replicate = places[0]
+    data = RunData(run, scenario.points()[point].scenario, point, replicate)
+    damaged: dict[str, None] = {}
+
+    def whole(make: Callable[[RunData], T], table: str | None = None) -> T | None:
+        """Return what is made of a table; None where it has no rows, or its file is damaged."""
+        try:
+            return make(data) if table is None or data.has(table) else None
+        except RunError as error:
+            damaged.setdefault(str(error))
+            return None
+
+    drawn = [figure for draw in FIGURES if (figure := whole(draw)) is not None]
+    manifest = run.manifest
+    sections = {name: whole(make, table) for name, (table, make) in SECTIONS.items()}
+    lines, metrics = whole(_headlines) or [], restored_metrics(summary["replicates"][0])
+    troubles = [line for line in lines if line[0] in TROUBLES]
+    return {
+        **sections,
+        "troubles": study_headlines(run, scenario) if len(places) > 1 else troubles,
+        "headlines": [line for line in lines if len(places) > 1 or line not in troubles],
+        "outcome_names": OUTCOME_WORDS.values(),
+        "outcomes": _outcomes(metrics),
+        "damaged": list(damaged),
+        "title": scenario.title,
+        "question": scenario.question,
+        "state": run.state,
+        "verdict": run.verdict,
+        "evidence": [_line(text) for text in summary["evidence"]],
+        "by_point": tally(summary.get("point_verdicts", ())) if len(run.settings) > 1 else "",
+        "tiles_of": f" of point {point}" if len(run.settings) > 1 else "",
+        "first_evidence": [_line(text) for text in summary["replicates"][0]["evidence"]],
+        "tiles": _tiles(run, summary["replicates"], point),
+        "of": f"replicate {replicate}" + (f" of point {point}" if len(run.settings) > 1 else ""),
+        "replicates": len(places),
+        "figures": [svg(figure) for figure in drawn],
+        "study": study_section(run),
+        "metrics": _metrics(metrics),
+        "biases": biases(),
+        "facts": _facts(scenario, run),
+        "command": shlex.join(without_time_limit(manifest["command"])),
+        "verify": shlex.join(["creto-sim", "verify", str(run.path)]),
+        "digest": run.digest or "none: the run did not end",
+        "seed": scenario.seed,
+        "versions": sorted(manifest["versions"].items()),
+        "scenario": run.scenario_text,
+    }
+
+
+def without_time_limit(command: Sequence[str]) -> list[str]:
+    """Return a command that runs to its end: the run may have got there by `resume`."""
+    pairs = zip(["", *command], command, strict=False)
+    return [
+        word for before, word in pairs if "--time-limit" not in (before, word.partition("=")[0])
+    ]
+
+
+def fork_rows(data: RunData) -> list[dict[str, Any]]:
+    """Return one row a kind of fork, and one for reconciliations."""
+    rows = (
+        figures.forks(data)
+        .group_by("kind")
+        .agg(
+            count=pl.len(),
+            first_ns=pl.col("first_ns").min(),
+            last_ns=pl.col("first_ns").max(),
+            validators=pl.col("validators").max(),
+            branches=pl.col("branches").max(),
+            depth=pl.lit(0),
+            returned=pl.lit(0),
+        )
+        .sort("kind")
+    )
+    back = data.table("forks").filter(event="reconciled").collect()
+    reconciled = back.select(
+        kind=pl.lit("reconciled"),
+        count=pl.len(),
+        first_ns=pl.col("time_ns").min(),
+        last_ns=pl.col("time_ns").max(),
+        validators=pl.col("node").n_unique(),
+        branches=pl.lit(0),
+        depth=pl.col("depth").max(),
+        returned=pl.col("returned").sum(),
+    )
+    return [*rows.to_dicts(), *(reconciled.to_dicts() if back.height else ())]
+
+
+def alert_rows(data: RunData) -> list[dict[str, Any]]:
+    """Return one row a rule that fired: how often, since when, how long in all."""
+    end = data.scenario.duration_ns
+    over = pl.when(pl.col("resolved_ns") < 0).then(end).otherwise(pl.col("resolved_ns"))
+    rows = (
+        data.table("alerts")
+        .group_by("rule", "severity", "metric")
+        .agg(
+            times=pl.len(),
+            series=pl.col("series").n_unique(),
+            first_ns=pl.col("fired_ns").min(),
+            longest_ns=(over - pl.col("fired_ns")).max(),
+            firing=(pl.col("resolved_ns") < 0).sum(),
+        )
+        .sort("first_ns", "rule")
+        .collect()
+    )
+    return rows.to_dicts()
+
+
+def _line(text: str) -> tuple[str, str, str]:
+    """Split a line of evidence into outcome, expectation and what was found."""
+    outcome, _, rest = text.partition(": ")
+    expectation, _, found = rest.partition(": ")
+    return outcome, expectation, found
+
+
+def _headlines(data: RunData) -> list[tuple[str, str]]:
+    """Return what `creto-sim run` prints before the verdict, of the replicate that is drawn."""
+    stored = read_result(data.run.folder(data.point, data.replicate))
+    return [] if stored is None else headlines(data.run, data.scenario, stored.result)
+
+
+def _outcomes(metrics: dict[str, int | None]) -> list[tuple[str, list[str]]]:
+    """Return a row for each group of requests: how many were offered, then each outcome."""
+    rows = []
+    for group in GROUPS:
+        if f"{group}_served" in metrics and (offered := metrics[f"{group}_offered"]):
+            counts = (metrics.get(f"{group}_{outcome}") for outcome in OUTCOMES)
+            cells = ["-" if n is None else counted(n, offered) if n else "0" for n in counts]
+            rows.append((group, [f"{offered:,}", *cells]))
+    return rows
+
+
+def _tiles(run: Run, entries: Sequence[dict[str, Any]], point: int) -> list[dict[str, str]]:
+    """Return name, value, meaning and spread over replicates of the headline figures, as text."""
+    chosen = [restored_metrics(entry) for entry in entries if entry["point"] == point]
+    tiles = []
+    for name in HEADLINES:
+        values = [value for m in chosen if (value := m.get(name)) is not None]
+        if not values or not (any(values) or name in ("delivery_share_ppm", "commit_share_ppm")):
+            continue
+        spread = ""
+        if len(values) > 1:
+            half = mean_interval(values).half_width
+            spread = f"mean of {len(values)} replicates, ± {quantity(name, half)} (95 %)"
+        elif name == "commit_latency_p99_ns" and not isinstance(values[0], AtLeast):
+            spread = _commit_spread(run, entries[0]["point"], entries[0]["replicate"])
+        more = "> " if any(isinstance(value, AtLeast) for value in values) else ""
+        tile = {"name": _name(name), "value": more + quantity(name, fmean(values))}
+        tiles.append({**tile, "meaning": _MEANINGS[name], "spread": spread})
+    return tiles
+
+
+def _commit_spread(run: Run, point: int, replicate: int) -> str:
+    """Return between which times the 99th percentile of commit latency lies, if that is known."""
+    found = survival_of(transaction_times(run, point, replicate)).quantile(0.99)
+    if not isfinite(found.upper):
+        return ""
+    lower, upper = (quantity("commit_latency_p99_ns", end) for end in (found.lower, found.upper))
+    return f"{lower} to {upper} (95 %)"
+
+
+def _faults(data: RunData) -> list[dict[str, Any]]:
+    """Return one row a fault or attack: from when to when, how often, on how many validators."""
+    begun, ended = (pl.col("time_ns").filter(pl.col("event") == word) for word in ("begin", "end"))
+    rows = (
+        data.table("faults")
+        .sort("time_ns")
+        .group_by("source", "index", maintain_order=True)
+        .agg(
+            kind=pl.col("kind").first(),
+            first_ns=begun.min(),
+            last_ns=pl.when(begun.len() == ended.len()).then(ended.max()),
+            times=begun.n_unique(),
+            validators=pl.col("node").filter(pl.col("node") >= 0).n_unique(),
+        )
+    )
+    return rows.collect().to_dicts()
+
+
+def _rollouts(data: RunData) -> list[tuple[str, str, str, str, str]]:
+    """Return (which, outcome, whom it reached, called off for, time to abort) by rollout."""
+    found = []
+    for row in data.table("rollouts").sort("index").collect().iter_rows(named=True):
+        which = f"{row['name'] or row['index']} ({row['strategy'].replace('_', '-')})"
+        share = SHARE.format(row["reached_weight_ppm"])
+        reached = f"{row['reached']} of {row['validators']}, {share} of the weight"
+        cause = row["cause"].replace("_", " ")
+        cause = "" if cause == "none" else " ".join((cause, row["what"])).strip()
+        took = ""
+        if row["aborted_ns"] >= 0 <= row["new_ns"]:
+            took = quantity("time_to_abort_ns", row["aborted_ns"] - row["new_ns"])
+        found.append((which, row["outcome"], reached, cause, took))
+    return found
+
+
+def _metrics(values: dict[str, int | None]) -> list[tuple[str, str, str]]:
+    return [(name, quantity(name, values[name]), _MEANINGS.get(name, "")) for name in values]
+
+
+def biases() -> tuple[list[str], list[list[str]]]:
+    """Return heading and rows of the table of what is modelled, from the map of the sources."""
+    text = _MAP.read_text(encoding="utf-8")
+    section = text[text.index(_BIASES) :].split("\n## ")[0]
+    lines = [line for line in section.splitlines() if line.startswith("|")]
+    rows = [[cell.strip() for cell in line.strip("|").split("|")] for line in lines]
+    marked = re.compile(r"`([^`]*)`|\[([^]]*)\]\([^)]*\)")
+    plain = [[marked.sub(r"\1\2", cell) for cell in row] for row in rows]
+    return plain[0], plain[2:]
+
+
+def _facts(scenario: Scenario, run: Run) -> list[tuple[str, str]]:
+    agents = scenario.agents
+    facts = [
+        ("simulated time", f"{scenario.duration_ns / 1e9:g} s"),
+        ("validators", f"{scenario.validators.count:,}"),
+        ("agents", f"{agents.count:,}" if agents is not None else "none"),
+        ("run", f"{run.path.parent.name}/{run.path.name}"),
+        ("detail", run.detail),
+    ]
+    taken = run.manifest.get("cpu_ns")
+    if taken is not None:
+        facts.append(("CPU time taken", f"{taken / 1e9:.1f} s"))
+    return facts
+
+
+def _busiest(data: RunData) -> list[dict[str, Any]]:
+    """Return the use of each class of stations; services that begin late end in the next second."""
+    shares = pl.col("mean", "p99", "largest").clip(upper_bound=100.0)
+    return figures.utilisation(data).with_columns(shares, step=pl.lit(data.step_name)).to_dicts()
+
+
+SECTIONS: dict[str, tuple[str, Callable[[RunData], Any]]] = {
+    "compliance": ("audit", lambda data: compliance_section(data.run)),
+    "busiest": ("stations", _busiest),
+    "faults": ("faults", _faults),
+    "forks": ("forks", fork_rows),
+    "alerts": ("alerts", alert_rows),
+    "rollouts": ("rollouts", _rollouts),
+    "violations": ("violations", lambda data: data.table("violations").collect().to_dicts()),
+}
+"""Sections of the page: the table that each is about, and what is made of it."""
+
+
+# -- a study ---------------------------------------------------------------------------------------
+
+
+POINTS = 40
+"""Points that the page lists; `runs.parquet` has all."""
+
+
+def study_section(run: Run) -> dict[str, Any] | None:
+    """Return what the template shows of a study; None for one run of one point."""
+    study = Study(run)
+    if len(study.rows) < 2 and study.rows[0].replicates + study.rows[0].missing < 2:
+        return None
+    failures = [
+        (f"point {point}, replicate {number}", why)
+        for (point, number), why in sorted(study.results.damaged.items())
+    ]
+    if "error" in run.manifest:
+        failures.append(("the study", str(run.manifest["error"])))
+    drawn, silent = _indices(study) if is_sobol(study) else (_figures(study), "")
+    return {
+        "caption": study.caption,
+        "metrics": [_name(metric.name) for metric in study.metrics],
+        "points": [_point(study, row) for row in study.rows[:POINTS]],
+        "more": max(0, len(study.rows) - POINTS),
+        "pairs": [] if is_sobol(study) else _pairs(study),
+        "first": _settings(study.rows[0]),
+        "figures": [svg(figure) for figure in drawn],
+        "failures": failures,
+        "silent": silent,
+    }
+
+
+def _figures(study: Study) -> list[Figure]:
+    ways = (study_figures.curves, study_figures.heat_map, study_figures.differences)
+    drawn = [draw(study, metric) for metric in study.metrics for draw in ways]
+    return [figure for figure in (*drawn, study_figures.met(study)) if figure is not None]
+
+
+def _indices(study: Study) -> tuple[list[Figure], str]:
+    """Return the figures of a Sobol sweep, and which metrics have no indices, and why."""
+    drawn, silent = [], []
+    for metric in study.metrics:
+        try:
+            drawn.append(study_figures.sensitivity(study, metric))
+        except RunError as error:
+            silent.append(f"{_name(metric.name)}: {error}")
+    return drawn, "; ".join(silent)
+
+
+def _point(study: Study, row: PointRow) -> dict[str, Any]:
+    verdicts = ", ".join(f"{count} {word}" for word, count in sorted(row.verdicts.items()))
+    return {
+        "number": row.point,
+        "point": _settings(row),
+        "verdicts": verdicts or "none whole",
+        "bad": any(word in row.verdicts for word in ("violated", "missed")),
+        "runs": f"{row.replicates}" + (f" (-{row.missing})" if row.missing else ""),
+        "values": [_mean(study, row, metric.name) for metric in study.metrics],
+    }
+
+
+def _mean(study: Study, row: PointRow, name: str) -> str:
+    mark, mean = study.results.mark(row.point, name), row.means[name]
+    return (mark or "-") if mean is None else mark + _interval(name, mean)
+
+
+def _pairs(study: Study) -> list[dict[str, Any]]:
+    """Return a row a point with its paired differences to the first one."""
+    rows: dict[int, dict[str, Any]] = {}
+    for place, metric in enumerate(study.metrics):
+        for found in against_first(study, metric):
+            empty = {
+                "point": _settings(study.rows[found.point]),
+                "values": [("-", False)] * len(study.metrics),
+            }
+            row = rows.setdefault(found.point, empty)
+            row["values"][place] = (_interval(metric.name, found.difference, "+"), found.clear)
+    return [rows[point] for point in sorted(rows)][: POINTS - 1]
+
+
+def _interval(name: str, value: Interval | None, sign: str = "") -> str:
+    if value is None:
+        return "-"
+    estimate = quantity(name, abs(value.estimate))
+    sign = "-" if value.estimate < 0 else sign if value.estimate > 0 else ""
+    half = "" if isnan(value.half_width) else f" ± {quantity(name, value.half_width)}"
+    return f"{sign}{estimate}{half}"
+
+
+def _settings(row: PointRow) -> str:
+    return ", ".join(f"{k} = {v}" for k, v in row.settings) or "all"
+
+
+def _name(name: str) -> str:
+    return name.removesuffix("_ns").removesuffix("_ppm").replace("_", " ")

@@ -1,0 +1,1 @@
+"""Draw runs and studies, in one shared style."""

@@ -1,0 +1,1 @@
+"""Searches that choose the next run from the result of the last one."""

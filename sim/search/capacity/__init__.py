@@ -1,0 +1,1 @@
+"""Find the largest load that a scenario carries, and its bottleneck."""

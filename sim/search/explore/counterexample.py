@@ -1,0 +1,151 @@
+"""Tell a story that `explore` has found: in words, as a scenario file, and as a run's picture."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from pathlib import Path
+from typing import Any
+
+from sim.engine.validators.lockstep import Letter
+from sim.protocol.messages import TimeoutMessage, VoteMessage, proposed_block
+from sim.protocol.words import NIL, YES, Word
+from sim.scenario.own import seen_from
+from sim.search.explore.network import BREACH, CUTS, SmallNetwork, Step, Story
+from sim.search.explore.watched import CONFLICT, CONTRADICTION, STANDSTILL, WatchedNode
+from sim.search.fuzz.probe import probe
+from sim.search.fuzz.text import scenario_text
+
+HEADLINES = {
+    CONFLICT: "two conflicting blocks become final",
+    CONTRADICTION: "an honest validator goes back on what it has signed",
+    STANDSTILL: "a healed network stands still",
+    BREACH: "a monitor finds an invariant broken",
+}
+_FAULTS = {
+    "unheard": "from now on nobody hears {0}",
+    "deaf": "from now on {0} hears nobody",
+    "apart": "from now on the network is cut between {all} and the rest",
+    "alone_hears": "from now on only {0} hears anybody",
+    "heal": "the cut heals",
+    "down": "{0} goes down for good",
+    "restart": "{0} restarts, and loses what was on its way to it",
+    "early": "the timer of {0} runs out early",
+    "two_faced": "{0} begins to lie: {1} gets other blocks and votes from it than the rest",
+    "withhold": "{0} begins to keep all its messages from {1}",
+    "stale": "{0} begins to lie: its blocks pass over their parent",
+    "rewrite": "{0} begins to lie: its blocks stand on genesis",
+    "forge": "{0} begins to lie: it sends certificates that it alone has signed",
+    "invent": "{0} begins to lie: it sends a history that it alone has certified",
+    "flood": "{0} begins to lie: it sends hundreds of twins of each of its blocks",
+}
+_PROPOSALS_TOLD = 4
+_AFTER_THE_HEAL = 6
+"""Rounds of a standstill that are told."""
+
+
+def _listed(nodes: Iterable[int]) -> str:
+    return ", ".join(map(str, nodes))
+
+
+def fault_text(step: Step, story: Story) -> str:
+    """Return a fault as a sentence."""
+    cuts = [each for each in story[: story.index(step) + 1] if each.kind in CUTS]
+    replaces = step in cuts[1:] and "heal" not in (step.kind, cuts[-2].kind)
+    text = _FAULTS[step.kind].format(*step.nodes, all=_listed(step.nodes))
+    return f"the cut heals, but {text}" if replaces else text
+
+
+class Telling:
+    """A story, played once more. `lines`: (round, whether it is a fault, sentence)."""
+
+    def __init__(self, network: SmallNetwork, story: Story) -> None:
+        self.network, self.story = network, story
+        self._names: dict[bytes, str] = {}
+        self._acts: dict[tuple[int, str], list[int]] = {}
+        self._told: set[tuple[int, str]] = set()
+        self._nodes: dict[int, WatchedNode] = {}
+        self.broke, last = network.play(story, self._see)
+        self.breaches = () if self.broke else probe(network.monitored(story)).breaches
+        if self.breaches:
+            self.broke, last = BREACH, min(last, 1 + self.breaches[0].time_ns // network.round_ns)
+        healed = network.heal_of(story)
+        self.last = healed + _AFTER_THE_HEAL if self.broke == STANDSTILL else last
+        lines = [(step.round, True, fault_text(step, story)) for step in story]
+        if any(step.kind not in ("down", "restart", "early") for step in story):
+            lines.append((healed, True, "all links are whole again, and nobody lies"))
+        lines += [(at, False, f"{_listed(who)}: {act}") for (at, act), who in self._acts.items()]
+        self.lines = sorted((x for x in lines if x[0] <= self.last), key=lambda line: line[0])
+
+    def _see(self, number: int, node: WatchedNode, sent: list[Letter]) -> None:
+        me = node.core.me
+        self._nodes[me] = node
+        acts = [self._words(message) for _, message in sent]
+        proposals = [act for act in dict.fromkeys(acts) if act.startswith("Proposal")]
+        if untold := set(proposals[_PROPOSALS_TOLD:]):
+            acts = [f"{len(untold)} more proposals" if act in untold else act for act in acts]
+        acts += [
+            f"{self._name(each)} is final at height {h}" for h, each in enumerate(node.chain, 1)
+        ]
+        if node.broke == CONFLICT:
+            acts.append(
+                "holds {} final, and has to commit its rival {}".format(
+                    *map(self._name, node.rivals)
+                )
+            )
+        for act in dict.fromkeys(filter(None, acts)):
+            if (me, act) not in self._told or (node.broke == CONTRADICTION and "final" not in act):
+                self._told.add((me, act))
+                self._acts.setdefault((number, act), []).append(me)
+
+    def _name(self, block: bytes) -> str:
+        return self._names.get(block, "nil" if block == NIL else "a block that it shows to nobody")
+
+    def _words(self, message: Any) -> str:
+        """Return what a message says; nothing for requests and their answers."""
+        phase = type(message).__name__.removesuffix("Message")
+        if block := proposed_block(message):
+            name = self._names.setdefault(block.id, f"B{len(self._names) + 1}")
+            parent = self._names.get(block.parent, "genesis")
+            return f"{phase} of {name} on {parent} in view {getattr(message, 'view', block.view)}"
+        if isinstance(message, VoteMessage):
+            return f"{phase} for {self._name(message.vote.block)} in view {message.vote.view}"
+        if isinstance(message, TimeoutMessage):
+            return f"{phase} in view {message.timeout.view}"
+        if not isinstance(message, Word):
+            return ""
+        named = isinstance(message.value, bytes) and message.value != YES
+        subject = f" for {self._name(message.value)}" if named else ""
+        height = f" of height {message.height}" if message.height else ""
+        return f"{phase}{subject} in view {message.view}{height}"
+
+    def deeds(self) -> list[tuple[int, int, str]]:
+        """Return round, validator and a few words for the faults that a run's picture lacks."""
+        return [
+            (at, nodes[0], "its timer runs out early" if kind == "early" else "begins to lie")
+            for at, kind, nodes in self.story
+            if kind not in (*CUTS, "down", "restart")
+        ]
+
+    def standing(self) -> str:
+        """Return where those who are up stand in the end."""
+        down = [step.nodes[0] for step in self.story if step.kind == "down"]
+        up = {me: node for me, node in self._nodes.items() if me not in down}
+        return ", ".join(f"{me} is in view {node.core.view}" for me, node in up.items())
+
+    def save(self, path: Path) -> None:
+        """Write the scenario that repeats the story, and keeps each of its messages."""
+        scenario = self.network.monitored if self.breaches else self.network.scenario
+        plain, time = seen_from(path.parent, scenario(self.story)), self.network.time
+        del plain["name"]
+        plain["record"] = {
+            "window": {"from": "0 s", "to": time(self.last + 1), "detail": "messages"}
+        }
+        if self.broke in (CONFLICT, CONTRADICTION):
+            # In rounds to its end: other delays might not lead there.
+            rounds = max(self.last, plain["lockstep"]["rounds"])
+            plain["lockstep"] |= {"rounds": rounds, "honest_from": self.network.heal_of(self.story)}
+            plain |= {"duration": time(rounds + 1), "expect": plain["expect"][:1]}
+        faults = [f"round {step.round}: {fault_text(step, self.story)}" for step in self.story]
+        path.parent.mkdir(parents=True, exist_ok=True)
+        comments = [f"creto-sim explore: {HEADLINES[self.broke]}", *faults]
+        path.write_text(scenario_text(plain, comments), encoding="utf-8")

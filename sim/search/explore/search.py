@@ -1,0 +1,380 @@
+"""Search all stories of a few faults, the fewest first; or random ones.
+
+The search goes round by round, and keeps each state of the network once, with its shortest story. A
+validator's round depends on nothing but its own state and its letters, so it is played once for all
+states that share them. A fault that changes nothing yet is left for the round in which it would.
+"""
+
+from __future__ import annotations
+
+import gc
+from collections.abc import Callable, Hashable, Iterable, Iterator
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass
+from functools import cache, partial
+from operator import mul
+from typing import Any, TypeAlias
+
+from sim.attacks.lies import AGAINST_ALL, AGAINST_ONE, AT_RANDOM
+from sim.compiled.cache import SWITCH
+from sim.compiled.finder import core
+from sim.engine.run import rare_collections
+from sim.engine.validators.lockstep import Letter
+from sim.protocol.rules import AuthorError
+from sim.search.explore.network import (
+    BREACH,
+    CUTS,
+    NO_GOAL,
+    SmallNetwork,
+    Step,
+    Story,
+    cuts,
+    longer,
+    lost_links,
+)
+from sim.search.explore.snapshots import Snapshots
+from sim.search.explore.symmetry import SymmetricSnapshots
+from sim.search.explore.watched import CONFLICT, STANDSTILL, Chain
+from sim.search.fuzz.generate import Die
+from sim.search.fuzz.probe import probe
+from sim.world.chance import Chance
+
+JITTERS = (0, 0.05, 0.15, 0.3)
+"""A standstill counts if the engine shows it under each of these delays, in rounds."""
+
+Post: TypeAlias = tuple[int, ...]
+"""For each validator at the other end, the number of a bundle of messages; 0: none."""
+Move: TypeAlias = tuple[str, tuple[int, ...]]
+
+
+@dataclass(slots=True)
+class Exploration:
+    """Where a search stands, and in the end what it has found."""
+
+    complete: int = -1
+    """Nothing breaks with up to so many faults."""
+    round: int = 0
+    states: int = 0
+    played: int = 0
+    """Rounds of single validators that were played for them."""
+    healed: int = 0
+    """Stories that were played to their end."""
+    to_heal: int = 0
+    false_alarms: int = 0
+    broke: str = ""
+    story: Story = ()
+
+
+@dataclass(slots=True, eq=False)
+class _Local:
+    """A state of one validator: there is one object for each."""
+
+    key: Hashable
+    snapshot: Any
+    next_round: int = 1 << 60
+    chain: Chain = ()
+    broke: str = ""
+    lies: tuple[Any, ...] = ()
+
+
+_DOWN = _Local(None, None, lies=("down",))
+Links: TypeAlias = tuple[Post, ...]
+"""By sender and receiver: 1 if messages arrive, else 0."""
+_State: TypeAlias = tuple[tuple[_Local, ...], tuple[Post, ...], Links, Chain, int]
+"""Validators, their letters, the cut, what is final, and the length that it owes since the heal."""
+_Layer: TypeAlias = dict[_State, Story]
+
+
+class _Over(Exception):
+    """The search has found something, or was told to end."""
+
+
+def moves(me: int, size: int) -> list[Move]:
+    """Return the faults of one validator."""
+    against = [(lie, (me, to)) for lie in AGAINST_ONE for to in range(size) if to != me]
+    return [*((kind, (me,)) for kind in ("down", "restart", "early", *AGAINST_ALL)), *against]
+
+
+class Explorer:
+    """Searches one network. `look` is called often, and ends the search by returning True.
+
+    `postpone=False` also tries faults that change nothing yet, and `symmetry=False` tells all
+    quorums apart: to measure what each saves.
+    """
+
+    def __init__(
+        self,
+        network: SmallNetwork,
+        look: Callable[[Exploration], bool] = lambda _: False,
+        *,
+        postpone: bool = True,
+        symmetry: bool = True,
+    ) -> None:
+        self.network, self.found, size = network, Exploration(), network.size
+        self._look, self._postpone = look, postpone
+        self._symmetry = symmetry and network.symmetric
+        self._snapshots: Snapshots | SymmetricSnapshots = (
+            SymmetricSnapshots(network.nodes()[0]) if self._symmetry else Snapshots()
+        )
+        self._locals: dict[Hashable, _Local] = {}
+        self._played: dict[tuple[Any, ...], tuple[_Local, Post]] = {}
+        self._bundles: list[tuple[int, ...]] = [()]
+        self._bundle_numbers: dict[tuple[int, ...], int] = {(): 0}
+        self._silence: Post = (0,) * size
+        self._cuts = [(cut, _links(lost_links(*cut, size), size)) for cut in cuts(size)]
+        self._whole = _links(frozenset(), size)
+        self._masked = cache(lambda sent, links: tuple(map(mul, sent, links)))
+
+    def exhaust(self, faults: int) -> Exploration:
+        """Try all stories of up to so many faults."""
+        if not self._symmetry and core() != "interpreted":
+            raise ValueError(f"this machine code cannot be copied: set {SWITCH}=0")
+        with _no_collections(), suppress(_Over):
+            while self.found.complete < faults:
+                self._all_of(self.found.complete + 1)
+                self.found.complete += 1
+        return self.found
+
+    def _all_of(self, faults: int) -> None:
+        network, found = self.network, self.found
+        start = tuple(map(self._local, network.nodes()))
+        layer: _Layer = {(start, (self._silence,) * network.size, self._whole, (), NO_GOAL): ()}
+        for found.round in range(1, network.last_fault + 1):
+            layer = self._next(layer, partial(self._struck, faults))
+        layer = {state: story for state, story in layer.items() if len(story) == faults}
+        found.to_heal += len(layer)
+        while self._symmetry and not network.monitors and found.round + 1 < network.healed:
+            found.round += 1
+            layer = self._next(layer, self._held)
+            found.healed = found.to_heal - len(layer)
+        # From here on few states meet again: comparing costs more than playing each to its end.
+        found.round += 1
+        self._played.clear()
+        self._locals.clear()
+        self._snapshots.forget()
+        for state, story in layer.items():
+            self._judge(story, self._end(state, story))
+
+    def _next(self, layer: _Layer, step: Callable[..., Iterable[tuple[_State, Story]]]) -> _Layer:
+        """Return the states after one more round, each with its shortest story."""
+        self._played.clear()
+        self._masked.cache_clear()
+        self._snapshots.forget()
+        self._locals = {each.key: each for each in {e: 0 for state in layer for e in state[0]}}
+        after: _Layer = {}
+        states = self.found.states
+        for count, old in enumerate(layer.items()):
+            for state, story in step(*old):
+                if len(after.setdefault(state, story)) > len(story):
+                    after[state] = story
+            self.found.states = states + len(after)
+            if not (self._symmetry or count % 1024):
+                gc.collect(0)
+            if not count % 16 and self._look(self.found):
+                raise _Over
+        return after
+
+    def _end(self, state: _State, story: Story) -> str:
+        """Play on to the end; return what breaks."""
+        locals_, letters, _, chain, goal = state
+        copy = self._snapshots.copy
+        nodes = {me: copy(each.snapshot) for me, each in enumerate(locals_) if each is not _DOWN}
+        post = {me: self._opened(letters[me]) for me in nodes}
+        broke, _ = self.network.go_on(story, self.found.round, nodes, post, chain, goal=goal)
+        if isinstance(self._snapshots, SymmetricSnapshots):
+            for node in nodes.values():
+                self._snapshots.discard(node)
+        elif not self.found.healed % 64:
+            gc.collect(0)
+        return broke
+
+    def _breaks(self, story: Story, broke: str) -> bool:
+        """Count a story that has ended, and return whether the search does."""
+        self.found.healed += 1
+        broke = broke or self._breach(story)
+        if broke and self._is_real(story, broke):
+            self.found.broke, self.found.story = broke, story
+            return True
+        self.found.false_alarms += bool(broke)
+        return self._look(self.found)
+
+    def _breach(self, story: Story) -> str:
+        """Return BREACH if monitors are asked and one objects; else nothing."""
+        if not self.network.monitors:
+            return ""
+        run = probe(self.network.monitored(story))
+        assert not run.refused, run.refused
+        gc.collect(0)
+        return BREACH if run.breaches else ""
+
+    def _is_real(self, story: Story, broke: str) -> bool:
+        if self._symmetry and broke != BREACH and not self.network.play(story)[0]:
+            raise AuthorError("these rules tell quorums apart: take `symmetric = True` out")
+        for jitter in JITTERS if broke == STANDSTILL else ():
+            run = probe(self.network.scenario(story, jitter))
+            assert not run.refused, run.refused
+            if not run.breaches:
+                return False
+        return True
+
+    # -- one round ------------------------------------------------------------------------------
+
+    def _struck(self, faults: int, state: _State, story: Story) -> Iterator[tuple[_State, Story]]:
+        """Yield each state that can follow in a story of so many faults at most."""
+        (nodes, post, links, chain, goal), left = state, faults - len(story)
+        if not left:
+            yield self._joined(map(self._play, nodes, post), links, chain, goal, story), story
+            return
+        ways: list[tuple[tuple[Any, ...], Story]] = [((), ())]
+        for me in range(len(nodes)):
+            options = list(self._options(nodes, me, post[me]))
+            ways = [
+                ((*done, result), steps + more)
+                for done, steps in ways
+                for result, more in options
+                if len(steps) + len(more) <= left
+            ]
+        for results, steps in ways:
+            if sum(bool(local.lies) for local, _ in results) > self.network.tolerated:
+                continue
+            uncut = self._joined(results, links, chain, goal, told := story + steps)
+            yield uncut, told
+            for cut, others in self._cuts if len(steps) < left else ():
+                after = self._joined(results, others, chain, goal, told)
+                if after[1] != uncut[1] or not self._postpone:
+                    yield after, (*told, Step(self.found.round, *cut))
+
+    def _held(self, state: _State, story: Story) -> list[tuple[_State, Story]]:
+        """Return what follows while cuts and lies stay; nothing if all that is owed is done."""
+        (nodes, post, links, chain, goal), number = state, self.found.round
+        if number == self.network.last_fault + 1 == self.network.heal_of(story):
+            goal = len(chain) + 2
+        after = self._joined(map(self._play, nodes, post), links, chain, goal, story)
+        return [(after, story)] if len(after[3]) < goal else []
+
+    def _joined(self, results: Any, links: Links, chain: Chain, goal: int, story: Story) -> _State:
+        """Return the state of validators that have each played a round, and judge it."""
+        nodes, sent = zip(*results, strict=True)
+        for local in nodes:
+            if local.broke or local.chain != chain[: len(local.chain)]:
+                both = longer(chain, local.chain)
+                if local.broke or both is None:
+                    self._judge(story, local.broke or CONFLICT)
+                chain = both or chain
+        post = tuple(zip(*map(self._masked, sent, links), strict=True))
+        if _DOWN in nodes:
+            post = tuple([self._silence if nodes[i] is _DOWN else p for i, p in enumerate(post)])
+        return nodes, post, links, chain, goal
+
+    def _judge(self, story: Story, broke: str) -> None:
+        if self._breaks(story, broke):
+            raise _Over
+
+    def _options(
+        self, nodes: tuple[_Local, ...], me: int, letters: Post
+    ) -> Iterator[tuple[Any, Story]]:
+        """Yield what can become of one validator in this round, each with the fault it takes."""
+        local, number = nodes[me], self.found.round
+        plain = self._play(local, letters)
+        yield plain, ()
+        faulty = sum(bool(each.lies) for each in nodes)
+        for kind, struck in moves(me, len(nodes)) if local is not _DOWN else ():
+            lasting, deed = kind not in ("restart", "early"), (kind, (*struck, None)[1])
+            too_many = lasting and not local.lies and faulty >= self.network.tolerated
+            if too_many or deed in local.lies or (kind == "restart" and number == 1):
+                continue
+            result = self._play(_DOWN if kind == "down" else local, letters, deed)
+            if not (self._postpone and lasting and result[1] == plain[1]):
+                yield result, (Step(number, kind, struck),)
+
+    def _play(self, local: _Local, letters: Post, deed: Any = None) -> tuple[_Local, Post]:
+        if known := self._played.get((local, letters, deed)):
+            return known
+        number, known = self.found.round, (local, self._silence)
+        if local is not _DOWN and (deed or any(letters) or not 1 < number < local.next_round):
+            self.found.played += 1
+            node, deeds = self._snapshots.copy(local.snapshot), [deed] if deed else []
+            sent = self._bundled(node.act(number, self._opened(letters), deeds))
+            known = (self._local(node), sent)
+        self._played[local, letters, deed] = known
+        return known
+
+    def _opened(self, letters: Post) -> list[Letter]:
+        values = self._snapshots.values
+        return [(by, values[n]) for by, bundle in enumerate(letters) for n in self._bundles[bundle]]
+
+    def _bundled(self, sent: list[Letter]) -> Post:
+        if not sent:
+            return self._silence
+        by_receiver: list[list[int]] = [[] for _ in self._silence]
+        for to, message in sent:
+            by_receiver[to].append(self._snapshots.number(message))
+        numbers = []
+        for bundle in (tuple(sorted(each)) for each in by_receiver):
+            numbers.append(self._bundle_numbers.setdefault(bundle, len(self._bundles)))
+            if numbers[-1] == len(self._bundles):
+                self._bundles.append(bundle)
+        return tuple(numbers)
+
+    def _local(self, node: Any) -> _Local:
+        key, snapshot = self._snapshots.take(node)
+        new = _Local(key, snapshot, node.next_round(), node.chain, node.broke, node.lies)
+        return self._locals.setdefault(key, new)
+
+    # -- at random ------------------------------------------------------------------------------
+
+    def wander(self, faults: int) -> Exploration:
+        """Try random stories of up to so many faults until `look` ends it; shorten what breaks."""
+        network, found = self.network, self.found
+        die = Die(Chance(network.seed, 0).stream("explore"))
+        with rare_collections():
+            while True:
+                story = random_story(die, network, faults)
+                broke, rounds = network.play(story)
+                found.states += rounds
+                if self._breaks(story, broke):
+                    break
+        for step in 2 * found.story:
+            shorter = tuple(each for each in found.story if each != step)
+            broke = network.play(shorter)[0] or self._breach(shorter)
+            if broke == found.broke and self._is_real(shorter, found.broke):
+                found.story = shorter
+        return found
+
+
+def _links(lost: frozenset[tuple[int, int]], size: int) -> Links:
+    return tuple(tuple(int((by, to) not in lost) for to in range(size)) for by in range(size))
+
+
+@contextmanager
+def _no_collections() -> Iterator[None]:
+    """Leave garbage to the search: Python's own collector would walk all states again and again."""
+    gc.disable()
+    try:
+        yield
+    finally:
+        gc.enable()
+
+
+def random_story(die: Die, network: SmallNetwork, faults: int) -> Story:
+    """Draw a story: in a round one cut at most, and one fault of each validator that is up."""
+    size, steps = network.size, dict[tuple[int, int], Step]()
+    bad = die.some(range(size), network.tolerated, network.tolerated)
+    for _ in range(faults):
+        me, number = die.whole(0, size - 1), die.whole(1, network.last_fault)
+        harmless = moves(me, size)[1 + (number == 1) : 3]
+        groups = [cuts(size), cuts(size), harmless, harmless]
+        if bad:
+            down, _, _, *lies = moves(die.pick(bad), size)
+            if network.protocol["kind"] == "creto" and not die.whole(0, 7):
+                lies += [(lie, down[1]) for lie in AT_RANDOM]
+            groups += [[down], lies]
+        kind, nodes = die.pick(die.pick(groups))
+        steps[number, size if kind in CUTS else nodes[0]] = Step(number, kind, nodes)
+    story, gone = [], set[int]()
+    for (_, who), step in sorted(steps.items()):
+        if who not in gone:
+            story.append(step)
+        if step.kind == "down":
+            gone.add(who)
+    return tuple(story)

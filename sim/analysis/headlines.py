@@ -7,14 +7,8 @@ from __future__ import annotations
 
 from contextlib import suppress
 
-from sim.analysis.troubles import (
-    UNRECORDED,
-    Figures,
-    outcomes_of,
-    study_troubles,
-    time_text,
-    troubles,
-)
+from sim.analysis.formatting import DIGITS, UNRECORDED, rate_text, time_text
+from sim.analysis.troubles import Figures, outcomes_of, study_troubles, troubles
 from sim.analysis.utilisation import busiest_resource
 from sim.protocol.units import PPM, SECOND_NS
 from sim.record.outcomes import GROUPS, OUTCOMES, RequestCounts, outcome_of
@@ -33,7 +27,6 @@ _SERVED = {
     "registrations": ("confirmed", "registration_latency"),
 }
 """By group of requests: the word for being served, and the metric of its latency."""
-_DIGITS = 3
 _NAMED_ALERTS = 3
 
 
@@ -81,19 +74,12 @@ def _latency(figures: Figures, name: str) -> str:
     return ", ".join(f"{p} {time_text(figures.get(f'{name}_{p}_ns'))}" for p in ("p50", "p99"))
 
 
-def _rate(count: int | None, duration_ns: int) -> str:
-    if count is None or not duration_ns:
-        return UNRECORDED
-    rate = count * SECOND_NS / duration_ns
-    return f"{rate:,.0f}/s" if rate >= 100 else f"{rate:.3g}/s"
-
-
 def _share(value: int | None) -> str:
-    return f"share {UNRECORDED}" if value is None else SHARE.approximate(value, _DIGITS)
+    return f"share {UNRECORDED}" if value is None else SHARE.approximate(value, DIGITS)
 
 
 def _blocks(figures: Figures, duration_ns: int) -> str:
-    pace = _rate(figures.get("blocks_committed"), duration_ns)
+    pace = rate_text(figures.get("blocks_committed"), duration_ns)
     text = f"{pace} committed, latency {_latency(figures, 'block_latency')}"
     gap_ns = figures.get("longest_commit_gap_ns")
     return text if gap_ns is None else f"{text}\nlongest time without a commit: {time_text(gap_ns)}"
@@ -119,7 +105,7 @@ def _network(figures: Figures, duration_ns: int) -> str:
     if sent is None or across is None or not duration_ns:
         return UNRECORDED
     whole, part = (
-        BANDWIDTH.approximate(size * 8 * SECOND_NS // duration_ns, _DIGITS)
+        BANDWIDTH.approximate(size * 8 * SECOND_NS // duration_ns, DIGITS)
         for size in (sent, across)
     )
     return f"{whole} between validators" + (f", {part} of it between regions" if across else "")
@@ -128,7 +114,7 @@ def _network(figures: Figures, duration_ns: int) -> str:
 def _served(figures: Figures, group: str, duration_ns: int) -> str:
     """Return the rate and latency of a group of requests, with the refused share beside it."""
     word, latency = _SERVED[group]
-    text = f"{_rate(figures[f'{group}_served'], duration_ns)} {word}"
+    text = f"{rate_text(figures[f'{group}_served'], duration_ns)} {word}"
     if figures[f"{latency}_p50_ns"] is not None:
         text += f", latency{' by id' * (group == 'lookups')} {_latency(figures, latency)}"
     if figures[f"{group}_refused"]:
@@ -172,7 +158,7 @@ def _reason(requests: RequestCounts | None, outcome: str) -> str:
 def _of_earlier_release(figures: Figures, group: str, duration_ns: int) -> str:
     """Return the lines of transactions or messages whose outcomes were not recorded apart."""
     word, latency = _SERVED[group]
-    pace = _rate(figures.get(f"{group}_{word}"), duration_ns)
+    pace = rate_text(figures.get(f"{group}_{word}"), duration_ns)
     share = _share(figures.get(latency.replace("latency", "share_ppm")))
     counts = (figures.get(f"{group}_{state}") for state in ("offered", "pending"))
     offered, pending = (UNRECORDED if count is None else f"{count:,}" for count in counts)

@@ -11,6 +11,7 @@ from functools import partial
 
 import polars as pl
 
+from sim.analysis.formatting import DIGITS, time_text
 from sim.analysis.results import results_of
 from sim.analysis.utilisation import ClassLoad
 from sim.protocol.adaptive_quorum import LEVELS
@@ -19,12 +20,10 @@ from sim.record.histogram import AtLeast
 from sim.record.outcomes import GROUPS, Outcomes, RequestCounts
 from sim.record.runs import ReplicateResult, Run, RunError
 from sim.scenario.model import Scenario
-from sim.settings.quantities import DURATION, SHARE
+from sim.settings.quantities import SHARE
 
 TROUBLES = ("forked", "halted", "stalled", "overloaded")
 """The labels of the lines, most serious first."""
-UNRECORDED = "not recorded"
-DIGITS = 3
 _REFUSED_PPM = 10_000
 """Limits that refuse this share of the requests of a group, or more, are an overload."""
 _SATURATED_PPM = 900_000
@@ -32,13 +31,6 @@ _SATURATED_PPM = 900_000
 _OTHER_LATENCIES = ("delivery", "lookup", "registration")
 
 Figures = Mapping[str, int | None]
-
-
-def time_text(value: int | None) -> str:
-    """Write a time for people: `352 ms`, `> 57 s` where it may be longer."""
-    if value is None:
-        return UNRECORDED
-    return f"{'> ' if isinstance(value, AtLeast) else ''}{DURATION.approximate(value, DIGITS)}"
 
 
 def outcomes_of(run: Run, result: ReplicateResult) -> Outcomes | None:

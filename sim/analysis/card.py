@@ -1,0 +1,127 @@
+"""Short summaries of results that display as text in a terminal and as HTML in a notebook."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from html import escape
+
+_BADGES = {"met": "#00795a", "missed": "#9a6700", "violated": "#c0392b"}
+_WARNING = "#d55e00"
+_CELL = "padding:2px 14px 2px 0;vertical-align:top;border:0;white-space:pre-line"
+
+
+@dataclass(frozen=True, slots=True)
+class TextTable:
+    """A table of formatted cells with notes below it.
+
+    The first `labels` columns hold words and are aligned to the left, the others hold numbers.
+    """
+
+    heads: Sequence[str]
+    rows: Sequence[Sequence[str]]
+    labels: int = 1
+    notes: Sequence[str] = ()
+
+    def text(self) -> list[str]:
+        """Return the lines of the table and of its notes."""
+        rows = [self.heads, *self.rows] if self.rows else []
+        widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
+        lines = [
+            "  ".join(
+                cell.ljust(width) if place < self.labels else cell.rjust(width)
+                for place, (cell, width) in enumerate(zip(row, widths, strict=True))
+            ).rstrip()
+            for row in rows
+        ]
+        return [*lines, *self.notes]
+
+    def html(self) -> str:
+        """Return the table and its notes as HTML."""
+
+        def row(cells: Sequence[str], tag: str) -> str:
+            sides = ("left" if place < self.labels else "right" for place in range(len(cells)))
+            return _row(*(_cell(tag, *pair) for pair in zip(cells, sides, strict=True)))
+
+        rows = [row(self.heads, "th"), *(row(cells, "td") for cells in self.rows)]
+        return _table(rows if self.rows else ()) + "".join(map(_note, self.notes))
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Card:
+    """A title with a verdict, labelled lines, a table and a footer. All fields are plain text.
+
+    `warnings` and `lines` are (label, text) pairs; warnings come first and stand out.
+    """
+
+    title: str
+    verdict: str = ""
+    warnings: Sequence[tuple[str, str]] = ()
+    lines: Sequence[tuple[str, str]] = ()
+    table: TextTable | None = None
+    footer: str = ""
+
+    def text(self) -> str:
+        """Return the card as plain text."""
+        pairs = [*self.warnings, *self.lines]
+        width = max((len(label) for label, _ in pairs), default=0) + 2
+        lines = [label.ljust(width) + t.replace("\n", "\n" + " " * width) for label, t in pairs]
+        body = [*lines, *(self.table.text() if self.table else ()), *filter(None, [self.footer])]
+        head = f"{self.title}: {self.verdict}" if self.verdict else self.title
+        return "\n".join([head, *body]).replace("\n", "\n  ")
+
+    def html(self) -> str:
+        """Return the card as HTML that takes the colours of the page around it."""
+        colour = _BADGES.get(self.verdict, "#6b7280")
+        badge = (
+            f' <span style="background:{colour};color:#fff;border-radius:9px;padding:1px 9px;'
+            f'margin-left:6px">{escape(self.verdict)}</span>'
+        )
+        rows = [
+            _row(_cell("th", label, "left", look), _cell("td", text, "left", look))
+            for pairs, look in ((self.warnings, f";color:{_WARNING}"), (self.lines, ""))
+            for label, text in pairs
+        ]
+        # The two classes keep MathJax from reading dollar signs in users' text as formulas.
+        return (
+            '<div class="tex2jax_ignore mathjax_ignore" style="display:inline-block;'
+            f"border:1px solid #8885;border-left:4px solid {colour};border-radius:5px;"
+            'padding:8px 12px;max-width:95%;overflow-x:auto">'
+            f"<div><b>{escape(self.title)}</b>{badge if self.verdict else ''}</div>"
+            f"{_table(rows)}{self.table.html() if self.table else ''}{_note(self.footer)}</div>"
+        )
+
+
+class Displayed:
+    """A base class for values that display as their `card()`.
+
+    A dataclass that derives from it needs `repr=False`.
+    """
+
+    __slots__ = ()
+
+    def card(self) -> Card:
+        """Return the summary that is displayed."""
+        raise NotImplementedError
+
+    def __repr__(self) -> str:
+        return self.card().text()
+
+    def _repr_html_(self) -> str:
+        return self.card().html()
+
+
+def _cell(tag: str, text: str, side: str, look: str = "") -> str:
+    return f'<{tag} style="{_CELL};text-align:{side}{look}">{escape(text)}</{tag}>'
+
+
+def _row(*cells: str) -> str:
+    return f'<tr style="background:none">{"".join(cells)}</tr>'
+
+
+def _table(rows: Sequence[str]) -> str:
+    return f'<table style="margin:6px 0;table-layout:auto">{"".join(rows)}</table>' if rows else ""
+
+
+def _note(text: str) -> str:
+    return f'<div style="opacity:.7;font-size:85%">{escape(text)}</div>' if text else ""

@@ -1,1 +1,1 @@
-"""Attacks by validators, and attacks on agents and their directory: one class each."""
+"""Attacks by Byzantine validators, and attacks on agents and their directory, one class each."""

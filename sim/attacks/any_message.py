@@ -1,8 +1,8 @@
-"""Any message: members send whatever the wire can carry and their keys allow.
+"""The `any_message` attack: a fuzzer for the messages of the main protocol.
 
-Owns how messages are taken apart, changed and put together again, by their types alone; only what
-rests on certificates is put together with care, for else everything would fail at the first check.
-Must not know what a message is good for.
+Messages are taken apart, mutated and reassembled by their types alone, without knowledge of what
+they are for. Only messages that rest on certificates are built with more care, because they would
+otherwise all fail the receiver's first check.
 """
 
 from __future__ import annotations
@@ -54,31 +54,32 @@ if TYPE_CHECKING:
     from sim.protocol.validator import Validator
 
 _KEPT = 64
-"""Values remembered of each type, and numbers of each name."""
+"""Number of received values remembered per type, and of integers per field name."""
 _VIEWS = 24
-"""Views ahead among which a member looks for one that it leads."""
+"""Number of views ahead in which an attacker looks for a view that it leads."""
 _FAR = (0, 1_000, 1 << 32, 1 << 53)
-"""Numbers that no honest validator comes to, or begins with."""
+"""Extreme integers: zero, and values that no honest validator reaches."""
 
 
 @dataclass(kw_only=True)
 class AnyMessage(ValidatorAttack):
-    """Send anything at all that has the form of a message.
+    """Attackers send arbitrary well-typed messages, in order to find unforeseen bugs.
 
-    Members run the protocol, but a quarter of what they send leaves with something exchanged: a
-    field, a signer, a view, a part of another message; so does every answer to who asks for blocks.
-    In between they repeat old messages and put new ones together from what they heard. Whatever a
-    member states is truly signed, what others have signed is copied, and all else does not verify:
-    honest validators refuse most of it, each for its reason, and convict who contradicts itself. It
-    costs views that members lead or collect; it is there to find what nobody has thought of, with
-    `creto-sim fuzz`.
+    They run the protocol, but mutate a quarter of their messages and every answer to a request for
+    blocks. A mutation replaces a field, a signer, a view or a nested part. In between, they replay
+    old messages and build new ones from parts that they received.
+
+    The attackers' own statements carry valid signatures, statements of others are copied, and all
+    other signatures are invalid. Honest validators reject most of these messages and convict
+    attackers that contradict themselves. The attack costs the views in which an attacker leads or
+    collects the votes. It is meant for use with `creto-sim fuzz`.
     """
 
     kind: Literal["any_message"]
     decides = EVERYTHING
     signs_twice = True
     every_ns: Annotated[int, duration("1 ms", "1 h")]
-    """Time between two messages that a member makes up."""
+    """Time between two additional messages that each attacker makes up."""
 
     def prepare(self) -> None:
         self._heard = Heard()
@@ -119,7 +120,7 @@ class AnyMessage(ValidatorAttack):
 
 
 class Heard:
-    """What was heard, taken apart: by type, numbers by the name of their field, oldest first."""
+    """Parts of received messages, oldest first: integers by field name, other values by type."""
 
     def __init__(self) -> None:
         self._known: dict[Any, list[Any]] = {}
@@ -128,7 +129,7 @@ class Heard:
         return self._known.get(kind, ())
 
     def add(self, value: Any, name: str = "") -> None:
-        """Remember a value and all that is in it."""
+        """Remember a value and everything nested in it."""
         kind = type(value)
         if kind is tuple:
             for item in value:
@@ -144,12 +145,12 @@ class Heard:
         known = self._known.setdefault(key, [])
         known.append(value)
         if len(known) > _KEPT:
-            # Every second one of the older half goes: the first stays for good.
+            # Drop every second value of the older half. The very first value is never dropped.
             del known[1 : _KEPT // 2 : 2]
 
 
 class Forger:
-    """Makes one message of a member; its draws are a keyed hash of (attack, `number`)."""
+    """Builds one message of an attacker, with random numbers keyed by the attack and `number`."""
 
     def __init__(self, heard: Heard, coalition: Coalition, me: int, number: int) -> None:
         self._heard = heard
@@ -160,7 +161,7 @@ class Forger:
         self._drawn = 0
 
     def below(self, bound: int) -> int:
-        """Draw a number below `bound`."""
+        """Draw a random integer from 0 to `bound` - 1."""
         self._drawn += 1
         return proceed(self._begun, self._drawn) % bound
 
@@ -168,17 +169,17 @@ class Forger:
         return options[self.below(len(options))]
 
     def message(self) -> Any:
-        """Return an old message, one with something exchanged, or one of the member's own."""
+        """Return a replayed message, a mutated one, or a newly built one."""
         kind, way = self._pick(_MESSAGES), self.below(4)
         old = self._heard.of(kind)
         if way == 0 or not old:
             return self._new(kind)
         return self._pick(old) if way == 1 else self.changed(self._pick(old))
 
-    # Parts of any type
+    # Values of any type
 
     def _any(self, hint: Any, name: str) -> Any:
-        """Return a value of a type: one that was heard, the newest most likely, or a new one."""
+        """Return a value of the given type: a received one, preferably the newest, or a new one."""
         inner = get_args(hint)
         if NoneType in inner:
             return self._any(inner[0], name) if self.below(3) else None
@@ -189,7 +190,7 @@ class Forger:
         if hint is bytes:
             return self._any(Block, name).id if self.below(8) else digest(self.below(1 << 32))
         known = self._heard.of(hint) or ((self._core.chain.tree.final,) if hint is Block else ())
-        # Blocks hold evidence, which holds blocks: only known ones, so that this comes to an end.
+        # Blocks hold evidence, which holds blocks. Using only known blocks ends the recursion.
         if known and (hint is Block or self.below(3)):
             return known[-1] if self.below(2) else self._pick(known)
         return self._new(hint)
@@ -210,9 +211,9 @@ class Forger:
         return self._signed(kind(**fields), None)
 
     def changed(self, value: Any) -> Any:
-        """Return a message or a part of one with one thing in it exchanged, or a signature spoilt.
+        """Return a message, or a part of one, with one field replaced or a signature corrupted.
 
-        Whoever has signed it signs it anew if it is a member.
+        If the signer is an attacker, the mutated value is signed again.
         """
         kind = type(value)
         names = tuple(_FIELDS[kind])
@@ -230,7 +231,7 @@ class Forger:
         return self._signed(_with(value, name, other), value)
 
     def _other(self, value: Any, hint: Any, name: str) -> Any:
-        """Return something else for a field: changed inside, or anything of its type."""
+        """Return a replacement for a field: a mutation of its value, or any value of its type."""
         if type(value) in _FIELDS:
             return self.changed(value) if self.below(3) else self._any(hint, name)
         if not isinstance(value, tuple) or not value:
@@ -246,7 +247,8 @@ class Forger:
         return (*before, self.changed(item), *after)
 
     def _signed(self, value: Any, before: Any) -> Any:
-        """Sign a statement if it is a member's; anybody else's holds only as it was."""
+        """Sign an attacker's statement. Another signer's statement stays valid only if
+        unchanged."""
         kind = type(value)
         if kind not in _SIGNERS:
             return value
@@ -256,13 +258,14 @@ class Forger:
             return value
         if self._coalition.owns(signer):
             return self._coalition.sign(signer, _SAID[kind](_with_signature(value, b"")))[0]
-        # A block may come unsigned where a quorum has certified it.
+        # A block that a quorum has certified may be sent without its proposer's signature.
         return _with_signature(value, b"" if kind is Block else FORGED)
 
-    # What rests on certificates
+    # Values that rest on certificates
 
     def _certificate(self, epoch: int, view: int, block: BlockId) -> QC:
-        """Return a certificate by all whose signatures can be had, by some of them or nobody."""
+        """Return a QC with all obtainable signatures, a subset, none, or an additional forged
+        one."""
         place, said = (epoch, view, block), dict[int, bytes]()
         for qc in self._heard.of(QC):
             if qc[:3] == place:
@@ -281,7 +284,7 @@ class Forger:
         return QC(*place, sum(1 << who for who in signers), tuple(said[who] for who in signers))
 
     def _certificate_of(self, block: Block) -> QC:
-        """Return the true certificate of a block, or one that is put together."""
+        """Return the real certificate of a block, or a fabricated one."""
         chain = self._core.chain
         if self.below(3):
             if block.id == chain.epoch.root:
@@ -292,7 +295,7 @@ class Forger:
         return self._certificate(block.epoch, block.view, block.id)
 
     def _ended(self, epoch: int, view: int) -> TC:
-        """Return a timeout certificate of a view, by members and whoever was heard, or by some."""
+        """Return a TC of a view, from a random subset of attackers' and received timeouts."""
         said = {t.signer: t for t in self._heard.of(Timeout) if (t.epoch, t.view) == (epoch, view)}
         high = self._certificate_of(self._any(Block, ""))
         seen = min(high.view, max(0, view - 1))
@@ -304,7 +307,7 @@ class Forger:
         return TC(epoch, view, tuple(said[who] for who in signers))
 
     def _proposal(self) -> Proposal:
-        """Return a proposal for a view that the member leads, on any block that was heard."""
+        """Return a proposal for a view that the attacker leads, extending any known block."""
         core = self._core
         ahead = range(max(1, core.view), core.view + _VIEWS)
         view = next((view for view in ahead if core.leader(view) == self._me), core.view)
@@ -322,7 +325,7 @@ class Forger:
         return Proposal(self._signed(block, None))
 
     def _branch(self) -> tuple[Block, ...]:
-        """Return up to eight blocks of the member's branch, ascending; now and then one changed."""
+        """Return up to eight blocks of the attacker's branch, ascending, sometimes mutated."""
         chain = self._core.chain
         above = max(0, chain.tree.final.height - self.below(12))
         blocks = chain.tree.path(chain.high_qc.block, above, 1 + self.below(8))
@@ -338,7 +341,7 @@ class Forger:
         return BlocksResponse(blocks, proof, certificate)
 
     def _proof(self) -> EpochProof:
-        """Return the true proof of an epoch, or one that other blocks of the branch would give."""
+        """Return a real epoch proof, or one fabricated from other blocks of the branch."""
         proofs = list(self._core.chain.proofs.values())
         if proofs and self.below(2):
             return proofs[self.below(len(proofs))]
@@ -354,7 +357,7 @@ class Forger:
         return signed
 
     def _accusation(self) -> Evidence:
-        """Return two statements of one signer, if there are, as an accusation of any kind."""
+        """Return evidence of a random kind, from two statements of one signer if there are two."""
         vote, kind = self._any(Vote, ""), self._pick(OFFENCES)
         who, place = vote.voter, (vote.voter, vote.epoch, vote.view)
         if kind == "double_vote":
@@ -374,7 +377,7 @@ def _with_signature(value: Any, said: bytes) -> Any:
 
 
 def _spoilt(value: Any) -> Any:
-    """Return a value in which a signature no longer verifies; no id depends on that."""
+    """Return the value with an invalid signature in it. Block ids do not cover signatures."""
     if isinstance(value, BlocksResponse):
         return value._replace(blocks=tuple(map(_spoilt, value.blocks)))
     if isinstance(value, Block):
@@ -395,10 +398,10 @@ _SIGNERS: dict[type, str] = {
     Timeout: "signer",
     Vote: "voter",
 }
-"""What carries its signer's signature, and the field that names him."""
+"""The signed types, each with the name of the field that identifies the signer."""
 _SPOILING = {BlocksResponse: 2, Block: 8, Operation: 8, QC: 8, Timeout: 8, Vote: 8}
-"""One in so many of what is changed has its signatures spoilt; in blocks that a quorum has signed
-nobody might look at them."""
+"""One in this many mutations of each type corrupts signatures. The rate is highest for synced
+blocks, where a receiver might skip the check because a quorum has certified them."""
 _SAID: dict[type, Callable[[Any], Any]] = {
     Block: Proposal,
     Operation: OperationMessage,
@@ -417,9 +420,9 @@ def _classes(module: str) -> dict[str, list[ast.stmt]]:
 
 
 def _fields(kind: type) -> dict[str, Any]:
-    """Return what can be exchanged in a type: the names of fields and their types.
+    """Return the names and types of the fields of `kind` that can be mutated.
 
-    They are read from its source, for machine code has lost the types inside tuples.
+    They are read from the source, because compiled classes lose the element types of tuples.
     """
     fixed, known = ("kind", "others", "signature", "signatures"), vars(sys.modules[kind.__module__])
     stated = [x for x in _classes(kind.__module__)[kind.__name__] if isinstance(x, ast.AnnAssign)]
@@ -437,4 +440,4 @@ _MAKERS: dict[type, Callable[[Forger], Any]] = {
     QC: lambda forger: forger._certificate_of(forger._any(Block, "")),
     TC: lambda forger: forger._ended(forger._core.epoch, forger._core.view),
 }
-"""What is made with some care; everything else field by field."""
+"""Types that have a builder of their own. All other types are built field by field."""

@@ -1,6 +1,7 @@
-"""What a member of any protocol of rules can make up, from what its own core has heard.
+"""The message fuzzer of the `any_message` attack, for protocols written as `Rules`.
 
-It goes by the types that phases hold, and is bound only by its keys. Must not know a protocol.
+It builds signed messages (`Word`) from the value type that each phase declares and from what the
+attacker has received. It is limited only by the attackers' keys and works for any protocol.
 """
 
 from __future__ import annotations
@@ -21,12 +22,15 @@ _FAR = (-1, 0, 1_000, 1 << 53, 1 << 70)
 
 
 def twin_of(block: Block, salt: int = 1) -> Block:
-    """Return a block that differs in nothing that rules look at but its id."""
+    """Return a block with another id that is equal in everything that rules examine."""
     return replace(block, justify=block.justify._replace(epoch=block.justify.epoch + salt))
 
 
 class WordForger:
-    """Makes messages of a member. `below(n)` draws; `sign(who, word)` signs for the `members`."""
+    """Builds the messages of one attacker.
+
+    `below(n)` draws a random integer below n. `sign(who, word)` signs for one of the `members`.
+    """
 
     def __init__(
         self,
@@ -42,7 +46,7 @@ class WordForger:
         return options[self.below(len(options))]
 
     def message(self) -> Any:
-        """Return a word, a word of another's, a certificate, a request, or blocks."""
+        """Return a random message: an own or replayed word, a certificate, a request or blocks."""
         core = self._core
         match self.below(12):
             case 0:
@@ -58,7 +62,7 @@ class WordForger:
         return self._word(self._slot(), core.me)
 
     def changed(self, message: Any) -> Any:
-        """Return a message with something exchanged."""
+        """Return a mutation of the message."""
         if isinstance(message, BlocksResponse):
             return BlocksResponse(tuple(twin_of(b, self.below(2)) for b in message.blocks))
         if not isinstance(message, Word):
@@ -69,7 +73,7 @@ class WordForger:
         return self._pick((message._replace(proof=()), moved, self._pick(self._phases)(*message)))
 
     def _slot(self) -> tuple[Phase, int, int]:
-        """Return a phase, a view and a height: mostly ones that are being spoken of."""
+        """Return a phase, a view and a height, mostly near those of recent messages."""
         core = self._core
         known = [*islice(reversed(core.heard.slots), _RECENT)]
         phase, view, height = self._pick([*known, (self._phases[0], core.view, core.epoch)])
@@ -98,7 +102,7 @@ class WordForger:
         return phase(view, height, value, by, proof)
 
     def _words(self, slot: tuple[Phase, int, int]) -> list[Word]:
-        """Return what others have said in a slot, and a new word of each member."""
+        """Return the words received from others in a slot, and a new word by each attacker."""
         heard = [w for w in self._core.heard.said(*slot).by.values() if w.by not in self._members]
         return heard + [self._sign(who, self._word(slot, who)) for who in self._members]
 
@@ -128,7 +132,7 @@ class WordForger:
         return inner if kinds else None
 
     def _certificate(self) -> Certificate:
-        """Return a true certificate, or all signatures that can be had for some value."""
+        """Return a real certificate, or one made of all obtainable signatures for some value."""
         phase, view, height = slot = self._slot()
         tally = self._core.heard.said(*slot)
         if not self.below(3):

@@ -1,9 +1,9 @@
-"""What attacks by validators have in common: their settings, their moments, and their means.
+"""The base class of attacks by validators, with their common settings and their coalition.
 
-An attack is one class. Its dataclass fields are the YAML keys of a scenario, its methods change
-what its members do. It holds the keys of the identities it owns and no others, so it cannot forge:
-the driver signs an owned identity's statements only, and lets nothing else pass as verified.
-Must not know: the event loop, tables.
+An attack is one class. Its dataclass fields are the keys of a scenario, and its methods change what
+the attackers do. The attackers are called the members of the attack, which "owns" them. An attack
+holds only its members' keys and cannot forge signatures: the driver signs only their statements,
+and no other statement verifies unless its signer really made it.
 """
 
 from __future__ import annotations
@@ -33,16 +33,16 @@ Withheld: TypeAlias = Literal["everything", "votes"] | None
 
 
 class Delayed(NamedTuple):
-    """An effect that its validator holds back for `delay_ns`."""
+    """An effect that the validator carries out only after `delay_ns`."""
 
     effect: Edited
     delay_ns: int
 
 
 class Alarm(NamedTuple):
-    """Request a call of `on_alarm` with `token` after `delay_ns`; a crash cancels it.
+    """A request to call `on_alarm` with `token` after `delay_ns`. A crash cancels it.
 
-    If the attack has a trigger that does not hold then, the call waits until it does.
+    If the attack has a trigger that does not hold at that time, the call waits until it does.
     """
 
     token: Any
@@ -50,20 +50,24 @@ class Alarm(NamedTuple):
 
 
 class Corrupted(NamedTuple):
-    """Mark the validator whose effects these are as no longer honest."""
+    """An effect that marks the validator that emits it as no longer honest."""
 
 
 Edited: TypeAlias = Effect | Delayed | Alarm | Corrupted
 
 
 class Coalition:
-    """The validators of one attack: their cores, their keys, and their common draws.
+    """The validators of one attack, with their protocol cores, keys and shared random numbers.
 
-    `cores`: of the members only, ascending. `identities`: how many there are to address.
-    `key`: of the attack's draws. `running`: where a version makes members of whoever runs it, those
-    who run it now. `copy(me)` makes a second core of a member, at genesis; `sign(me, message)` and
-    `sign_operation` fill in a member's own statement, outside of its computer's time. Errors:
-    PermissionError for anybody who is no member.
+    - `cores` holds the protocol state machines of the members only, in ascending order.
+    - `identities` is the number of validators that can be addressed.
+    - `key` seeds the attack's random numbers.
+    - `running` is set for an attack that a rollout spreads. It holds the validators that run the
+      malicious version now; only they are members.
+
+    `copy(me)` creates a second core for a member, at genesis. `sign(me, message)` and
+    `sign_operation` sign a member's own statement at no simulated cost. All three raise
+    PermissionError for a validator outside the coalition.
     """
 
     def __init__(
@@ -99,26 +103,26 @@ class Coalition:
         return self._sign_operation(operation)
 
     def select(self, end: End | None) -> tuple[int, ...]:
-        """Return the validators that a setting names, ascending; none for None."""
+        """Return the validators that a setting selects, ascending. None selects no validator."""
         return () if end is None else self._select(end)
 
     def shuffled(self, receivers: Iterable[int], number: int) -> list[int]:
-        """Return the receivers in an order that is drawn for `number`."""
+        """Return the receivers in a random order that depends on `number`."""
         return star_order(tuple(receivers), self.key, number)
 
     @property
     def members(self) -> tuple[int, ...]:
-        """Who is a member now, ascending."""
+        """The current members, in ascending order."""
         if self._running is None:
             return self._named
         return tuple(member for member in self._named if member in self._running)
 
     def owns(self, who: int) -> bool:
-        """Return whether a validator is a member now."""
+        """Return whether a validator is currently a member."""
         return who in self.cores and (self._running is None or who in self._running)
 
     def others(self) -> list[int]:
-        """Return all who are no members now, ascending."""
+        """Return the validators that are currently not members, in ascending order."""
         return [i for i in range(self.identities) if not self.owns(i)]
 
     def _member(self, me: int) -> int:
@@ -129,113 +133,116 @@ class Coalition:
 
 @dataclass(kw_only=True)
 class ValidatorAttack:
-    """One attack by a coalition of validators. Subclasses override the methods that they need.
+    """An attack by a coalition of validators. Subclasses override the methods that they need.
 
-    The fields are what a scenario states. The engine copies the attack for each run and calls
-    `join`; what the copy remembers are plain attributes, which `prepare` creates. All members share
-    it. Methods return effects, which are carried out in order; `me` is the member concerned.
+    The fields are the keys of the scenario. The engine copies the attack for each run and calls
+    `join`. State is kept in plain attributes, which `prepare` creates and all members share. In
+    each method, `me` is the member concerned, and the returned effects are carried out in order.
     """
 
     __pydantic_config__ = STRICT
     nodes: Owned
-    """Which validators it owns."""
+    """The validators that the attacker controls."""
     start_ns: Instant = 0
-    """When it begins; before, its validators are honest."""
+    """Time at which the attack starts. Until then, its validators behave honestly."""
     end_ns: Instant | None = None
-    """When it ends; left out, with the run."""
+    """Time at which the attack ends. Default: the end of the run."""
     when: When | None = None
-    """What else must hold for it to act; left out, it always acts."""
+    """A trigger that must also hold for the attack to act. Default: the attack always acts between
+    `start` and `end`."""
     kind: str
     """Selects the variant."""
 
     @property
     def decides(self) -> tuple[str, ...]:
-        """Aspects of its members that it decides: two attacks on one aspect contradict."""
+        """The behaviours that the attack controls. Two attacks on one validator may share none."""
         return ()
 
     @property
     def signs_twice(self) -> bool:
-        """Whether members sign conflicting statements: they may count on both sides of a fork."""
+        """Whether members sign conflicting statements, and so may count on both sides of a fork."""
         return False
 
     @property
     def corrupts(self) -> bool:
-        """Whether its members are honest until one of them is `Corrupted`."""
+        """Whether each member counts as honest until it emits the effect `Corrupted`."""
         return False
 
     @property
     def has_struck(self) -> bool:
-        """Whether it has begun on a member that was up, and waits for nothing of its own."""
+        """Whether the attack has begun on a running member and awaits no condition of its own."""
         return self.has_begun
 
     def is_dormant(self, me: int) -> bool:
-        """Return whether a member behaves honestly for now, because the attack's own plan says so.
+        """Return whether the attack's own plan makes a member behave honestly for now.
 
-        The table `faults` and the timelines leave such times out.
+        The table `faults` and the timelines omit such periods.
         """
         return False
 
     def withholds_for_good(self, me: int) -> Withheld:
-        """Return what a member keeps from all others from now on, for as long as the attack acts.
+        """Return what a member withholds from all others from now until the attack ends.
 
-        Only weight that is declared here can make a chain count as halted instead of stalled.
+        Only weight that is declared here can make a chain count as halted rather than stalled.
         """
         return None
 
     def findings(self) -> Iterator[Finding]:
-        """Yield what is wrong with its settings: the path inside the attack, and a message."""
+        """Yield each error in the settings, as the path of the key and a message."""
         yield from ()
 
     def join(self, coalition: Coalition) -> None:
-        """Take the coalition's means, before anything runs."""
+        """Bind the attack to its coalition before the run starts."""
         self.coalition = coalition
         self.has_begun = False
         self.prepare()
 
     def prepare(self) -> None:
-        """Create what the attack remembers during a run."""
+        """Create the attributes that hold the attack's state during a run."""
 
     def begin(self, me: int, now_ns: int) -> list[Edited]:
-        """Return what a member does when the attack first acts, and again after each restart."""
+        """Return a member's effects when the attack first acts, and again after each restart."""
         return []
 
     def receive(self, me: int, event: Event, now_ns: int) -> list[Edited] | None:
-        """Return None to pass an event on to the member's core.
+        """Intercept an event before it reaches the member's core.
 
-        A list of effects is carried out instead, as it is, and the core never hears of the event.
+        Return None to pass the event on. Return a list of effects to have them carried out unedited
+        instead, in which case the core never sees the event.
         """
         return None
 
     def edit(self, me: int, effects: list[Edited], now_ns: int) -> list[Edited]:
-        """Return what leaves a member instead of the effects of its core."""
+        """Return the effects to carry out in place of all effects of one step of the core."""
         return [edited for effect in effects for edited in self.change(me, effect, now_ns)]
 
     def change(self, me: int, effect: Edited, now_ns: int) -> Iterable[Edited]:
-        """Return what leaves a member instead of one effect of its core."""
+        """Return the effects to carry out in place of one effect of the member's core."""
         return (effect,)
 
     def on_alarm(self, me: int, token: Any, now_ns: int) -> list[Edited]:
-        """Return what a member does when one of its alarms is due."""
+        """Return a member's effects when one of its alarms is due."""
         return []
 
 
 @dataclass(kw_only=True)
 class OwnAttack(ValidatorAttack):
-    """An attack of your own: a subclass of `sim.attacks.base.ValidatorAttack`."""
+    """A user-defined attack, written as a subclass of `sim.attacks.base.ValidatorAttack`."""
 
     kind: ClassName
-    """`file.py:Class`, counted from the scenario's folder, or `package.module:Class`."""
+    """The class of the attack: `file.py:Class`, relative to the scenario's folder, or
+    `package.module:Class`."""
     settings: ClassSettings | None = None
     """Values for the annotated attributes of the class."""
 
 
 def message_of(effect: Edited) -> Message | None:
-    """Return what a Send or Broadcast carries, None for any other effect."""
+    """Return the message of a Send or Broadcast, or None for any other effect."""
     return effect.message if isinstance(effect, Send | Broadcast) else None
 
 
 def own_vote(effect: Edited, me: int) -> Vote | None:
-    """Return the vote of `me` that an effect sends, if it does."""
+    """Return the vote of validator `me` that an effect sends, or None."""
     message = message_of(effect)
     if isinstance(message, VoteMessage) and message.vote.voter == me:
         return message.vote
@@ -243,7 +250,7 @@ def own_vote(effect: Edited, me: int) -> Vote | None:
 
 
 def view_of(effect: Edited, core: Validator) -> tuple[int, int]:
-    """Return the (epoch, view) that an effect speaks of, else that of its validator."""
+    """Return the (epoch, view) of an effect's message, or else the validator's current one."""
     message = message_of(effect)
     if isinstance(message, VoteMessage):
         return message.vote.epoch, message.vote.view
@@ -259,9 +266,9 @@ def view_of(effect: Edited, core: Validator) -> tuple[int, int]:
 def with_blocks(
     effects: Iterable[Edited], me: int, change: Callable[[Block], Block]
 ) -> list[Edited]:
-    """Return `effects` with `change` made to each block that `me` proposes.
+    """Return `effects` with `change` applied to each block that `me` proposes.
 
-    What goes to itself and to the others stays one object, which is signed once.
+    The copies for the proposer and for the others remain one object, so that it is signed once.
     """
     known: dict[bytes, Proposal] = {}
     out: list[Edited] = []

@@ -1,4 +1,4 @@
-"""Attacks by too much: forged votes, timeouts out of turn, a view full of proposals."""
+"""Flooding attacks: forged votes, premature timeouts, and thousands of proposals in one view."""
 
 from __future__ import annotations
 
@@ -16,27 +16,27 @@ from sim.world.crypto.signer import FORGED
 
 _MESSAGE = "message"
 _IDLE_NONCE = 1 << 33
-"""No validator makes so many operations: one with this nonce has no effect but on a block's id."""
+"""A nonce that no validator reaches. An operation with it changes only the block's id."""
 
 
 @dataclass(kw_only=True)
 class InvalidSignatureFlood(ValidatorAttack):
-    """Send what others must verify in vain.
+    """Attackers flood their victims with forged votes, which the victims must verify.
 
-    The victims get in turn messages of `signatures` forged votes each. Each is verified at the
-    receiver before it is refused (reason invalid_signature), so a flood takes the victims'
-    processors and downlinks from consensus; ML-DSA-87 verifies a few thousand a second a worker. It
-    raises latency until views time out, and stops when the flood stops; it never counts as a vote.
-    The sender is known, but nothing that it signed convicts it.
+    The victims take turns to receive a message of `signatures` forged votes. A receiver verifies
+    the message before it rejects it (reason `invalid_signature`), so the flood takes CPU time and
+    downlink bandwidth away from consensus. One worker verifies a few thousand ML-DSA-87 signatures
+    per second. Latency rises until views time out, and recovers when the flood ends. A forged vote
+    never counts. The sender is known, but has signed nothing that could convict it.
     """
 
     kind: Literal["invalid_signature_flood"]
     every_ns: Annotated[int, duration("10 us", "1 h")]
-    """Time between two messages of one member."""
+    """Time between two messages of each attacker."""
     signatures: Annotated[int, Count(1, 10_000)] = 1
-    """Forged signatures a message."""
+    """Number of forged signatures in each message."""
     victims: End
-    """Who is flooded, in turn."""
+    """The validators that are flooded. They receive the messages in turn."""
 
     def prepare(self) -> None:
         self._victims = self.coalition.select(self.victims)
@@ -54,7 +54,7 @@ class InvalidSignatureFlood(ValidatorAttack):
         return [Send(victims[self._sent % len(victims)], self._forged(me)), again]
 
     def _forged(self, me: int) -> Message:
-        """Return votes that claim to be everybody's in turn, for a block that nobody has seen."""
+        """Return forged votes for an unknown block, attributed to each validator in turn."""
         core, block = self.coalition.cores[me], digest("flood", self.coalition.key, self._sent)
         first = self._sent * self.signatures
         votes = tuple(
@@ -66,24 +66,29 @@ class InvalidSignatureFlood(ValidatorAttack):
 
 @dataclass(kw_only=True)
 class TimeoutSpam(ValidatorAttack):
-    """Send timeouts of every view as it starts, and vote all the same.
+    """Attackers broadcast a timeout in every view, although they also vote.
 
-    Right after an own vote a member broadcasts `repeats` timeouts of the view `ahead` of the voted
-    one. Honest validators join once timeouts weigh more than W - Q. Below, the spam costs bandwidth
-    and processors only. Above, with `ahead` 0, each view gets a timeout certificate beside its
-    quorum certificate, but the votes are out already and the chain keeps its pace; nothing
-    convicts, for the timeouts name the highest certificate that the member has. With `ahead` 1 or
-    more the others leave views before they vote, unless the proposal outruns the timeouts, and the
-    chain all but stands still; a member whose vote is certified above the certificate that it named
-    is guilty of stale_timeout. Safety is never touched.
+    Right after each vote, an attacker broadcasts `repeats` copies of a timeout for the view that is
+    `ahead` views later. Honest validators join in once the timeouts weigh more than the total
+    weight minus the quorum. Below that weight, the attack costs only bandwidth and CPU time.
+
+    Above it, with `ahead: 0`, each view gets a timeout certificate as well as its quorum
+    certificate. The votes have already been sent, so the chain keeps its pace. No attacker is
+    convicted, because its timeouts name its highest certificate.
+
+    With `ahead` of 1 or more, honest validators leave views before they vote, unless the proposal
+    arrives before the timeouts, and the chain nearly stalls. An attacker whose later vote builds on
+    a higher certificate than its timeout named is guilty of `stale_timeout`. Safety is never
+    affected.
     """
 
     kind: Literal["timeout_spam"]
     decides = ("timeouts",)
     repeats: Annotated[int, Count(1, 1_000)] = 1
-    """How often each timeout is sent."""
+    """Number of times that each timeout is sent."""
     ahead: Annotated[int, Count(0, 64)] = 0
-    """How many views above the one voted in; from 1 on a member may be convicted."""
+    """Number of views between the view of the vote and the view of the timeout. With 1 or more, an
+    attacker can be convicted."""
 
     def change(self, me: int, effect: Edited, now_ns: int) -> Iterator[Edited]:
         yield effect
@@ -98,20 +103,20 @@ class TimeoutSpam(ValidatorAttack):
 
 @dataclass(kw_only=True)
 class FloodBlocks(ValidatorAttack):
-    """As leaders, propose thousands of different blocks in one view, to fill the others' trees.
+    """Attacking leaders propose thousands of blocks in one view, to fill the others' block trees.
 
-    They differ in an operation without effect; each is signed, and sound wherever it may hold one.
-    Honest validators vote for the first, keep four of one leader and view, refuse the others
-    (`too_many_twins`), and convict the leader by the first two. What is left is the time that their
-    downlinks and processors take to read and verify them all: it can cost views, and ends once the
-    leader is jailed. Nobody else's blocks lose their room.
+    The blocks differ in an operation that has no effect. Each is signed, and is valid wherever a
+    block may hold an operation. Honest validators vote for the first block, keep four per leader
+    and view, reject the rest (`too_many_twins`), and convict the leader with the first two. Blocks
+    of other leaders are never displaced. The remaining cost is the downlink and CPU time needed to
+    receive and verify the blocks. It can make views time out, and ends when the leader is jailed.
     """
 
     kind: Literal["flood_blocks"]
     decides = ("proposals",)
     signs_twice = True
     blocks: Annotated[int, Count(2, 10_000)] = 2_000
-    """Different blocks in each view that a member leads."""
+    """Number of different blocks proposed in each view that an attacker leads."""
 
     def change(self, me: int, effect: Edited, now_ns: int) -> Iterator[Edited]:
         yield effect

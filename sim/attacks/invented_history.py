@@ -1,4 +1,4 @@
-"""Invented history: members show blocks and certificates that no quorum has signed."""
+"""Attacks that present blocks and certificates which no quorum has signed."""
 
 from __future__ import annotations
 
@@ -22,19 +22,19 @@ if TYPE_CHECKING:
     from sim.protocol.chain import Chain
 
 _BLOCKS = 3
-"""A block, and two above it that would commit it."""
+"""Length of a forged chain: one block, and two above it that would commit it."""
 _Certify: TypeAlias = Callable[[Block], QC]
-"""Return what passes for a certificate of a block."""
+"""A function that returns a fake certificate for a block."""
 
 
 @dataclass(kw_only=True)
 class InventedHistory(ValidatorAttack):
-    """Answer who asks for blocks with a chain that the members alone have certified.
+    """Attackers answer requests for blocks with a forged chain that only they have certified.
 
-    It grows from a block that the asker holds, in views of its own, and each certificate carries
-    the members' true votes: what it lacks is a quorum, so honest askers reject it
-    (`below_quorum`) and ask somebody else once they hear of something again. It costs them the
-    time of a question; members of a quorum's weight would own the chain anyway.
+    The chain extends a block that the requester holds. Its certificates carry the attackers' real
+    votes but lack a quorum, so an honest requester rejects it (`below_quorum`). It asks another
+    peer the next time that it learns of a missing block. The attack costs a lagging validator the
+    time of one request. Attackers with the weight of a quorum would control the chain anyway.
     """
 
     kind: Literal["invented_history"]
@@ -43,7 +43,7 @@ class InventedHistory(ValidatorAttack):
         return _invented_answer(self, me, event, self._certified)
 
     def _certified(self, block: Block) -> QC:
-        """Return the votes of all members for a block: a certificate in all but its weight."""
+        """Return a certificate of all attackers' votes, valid in everything but its weight."""
         signers, signatures = 0, []
         for member in self.coalition.members:
             vote = Vote(block.epoch, block.view, block.id, member)
@@ -56,14 +56,16 @@ class InventedHistory(ValidatorAttack):
 
 @dataclass(kw_only=True)
 class ForgeCertificate(ValidatorAttack):
-    """Stand blocks on certificates that nobody has signed, to have others vote below finality.
+    """Attackers use certificates without a quorum to try to replace a final block.
 
-    As leaders, members propose a block in the place of the final one, in turn upon a certificate
-    without signers and upon a timeout certificate of one timeout, their own. Who asks for blocks is
-    answered with a chain that is certified in the same way, and with each vote a member sends a
-    timeout certificate that only itself has signed, to end the view. No signature in all that is
-    false, so what refuses it is the rule that a quorum must have signed (`below_quorum`). It costs
-    the views that members lead, and convicts nobody.
+    As leaders, they propose a rival of the last final block. They justify it alternately with a
+    quorum certificate that has no signers and with a timeout certificate that holds only their own
+    timeout. They answer requests for blocks with a chain whose certificates have no signers. With
+    each vote, an attacker also broadcasts a timeout certificate signed by itself alone, in order to
+    end the view.
+
+    No signature is forged, so only the rule that a certificate needs a quorum stops the attack
+    (`below_quorum`). It costs the views that attackers lead, and no attacker is convicted.
     """
 
     kind: Literal["forge_certificate"]
@@ -86,7 +88,7 @@ class ForgeCertificate(ValidatorAttack):
         return out
 
     def _rewritten(self, me: int, block: Block) -> Block:
-        """Return a block in the place of the final one; the same where the epoch has none yet."""
+        """Return a rival of the final block, or `block` if this epoch has no final block yet."""
         chain = self.coalition.cores[me].chain
         final = chain.tree.final
         if final.epoch != block.epoch or final.height <= chain.epoch.root_height:
@@ -99,7 +101,7 @@ class ForgeCertificate(ValidatorAttack):
         return Block(block.epoch, block.view, final.height, me, final.parent, justify, tc)
 
     def _timed_out(self, me: int, view: int, high: QC) -> TC:
-        """Return a timeout certificate of a view that one member alone has signed."""
+        """Return a timeout certificate of a view that only attacker `me` has signed."""
         timeout = Timeout(high.epoch, view, high.view, high.block, me)
         signed = self.coalition.sign(me, TimeoutMessage(timeout))
         assert isinstance(signed, TimeoutMessage)
@@ -113,7 +115,7 @@ def _certified_by_nobody(block: Block) -> QC:
 def _invented_answer(
     attack: ValidatorAttack, me: int, event: Event, certify: _Certify
 ) -> list[Edited] | None:
-    """Answer a question for blocks of the present epoch with invented ones."""
+    """Answer an honest validator's request for blocks of this epoch with a forged chain."""
     if not isinstance(event, MessageReceived) or attack.coalition.owns(event.sender):
         return None
     request = event.message
@@ -125,7 +127,7 @@ def _invented_answer(
 
 
 def _invented(me: int, chain: Chain, height: int, certify: _Certify) -> BlocksResponse | None:
-    """Return blocks upon the final one of that height, None if this member has none."""
+    """Return a forged chain on the final block at `height`, or None if that block is missing."""
     tree, epoch = chain.tree, chain.epoch
     ground = tree.path(tree.final.id, height - 1, 1)
     if not ground or height < epoch.root_height:

@@ -1,6 +1,6 @@
-"""Every kind of attack: the union that a scenario's `adversaries` are read by.
+"""The union of all kinds of attack, against which a scenario's `adversaries` are parsed.
 
-A new attack is a class in the file of its family, or in its own, and a line here.
+To add an attack, write its class in the module of its family, or in a new one, and list it here.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Attacks by leaders: two proposals, late ones, and ones on the wrong block or with a chosen id."""
+"""Attacks by leaders: equivocation, late proposals, stale parents and grinding of block ids."""
 
 from __future__ import annotations
 
@@ -17,31 +17,32 @@ from sim.settings.fields import Count, duration, share
 from sim.world.chance import mix
 
 _LEAST_MARGIN = 32
-"""The margin of a late proposal never falls below this part of a timer."""
+"""The safety margin of a late proposal is at least the view timer divided by this number."""
 _FIRST_MARGIN = 4
-"""The margin that it starts with, as part of a timer."""
+"""The initial safety margin is the view timer divided by this number."""
 _FAR_NONCE = 1 << 32
-"""No validator makes so many operations: one with this nonce has no effect but on the id."""
+"""A nonce that no validator reaches. An operation with it changes only the block's id."""
 
 
 @dataclass(kw_only=True)
 class Equivocate(ValidatorAttack):
-    """As leaders, propose one block to some of the members and another to the rest.
+    """Attacking leaders propose one block to some validators and a conflicting block to the rest.
 
-    Friends are sent both. Halves are certified by nobody and seen together by nobody: the view is
-    lost, and nobody can convict. With a smaller part misled the true block is certified, the misled
-    fetch it and hold two signed proposals of one view.
+    Fellow attackers receive both blocks. If the other validators are split in half, neither block
+    is certified and no honest validator sees both: the view is lost and the leader is not
+    convicted. If fewer are misled, the original block is certified. The misled validators then
+    fetch it, hold two signed proposals of one view, and convict the leader.
 
-    The second block lacks the payload, attendance and operations of the true one; a block that has
-    none has no twin, and goes out unchanged.
+    The second block is the original without its payload, attendance and operations. A block that
+    has none of these is sent unchanged.
     """
 
     kind: Literal["equivocate"]
     decides = ("proposals",)
     signs_twice = True
     twin_share_ppm: Annotated[int, share()] = 500_000
-    """Share of the others who are sent the second block. Halves convict nobody: neither block is
-    certified, and nobody sees both."""
+    """Share of the non-attacking validators that receive the second block. At 50 %, neither block
+    is certified and the leader is not convicted."""
 
     def change(self, me: int, effect: Edited, now_ns: int) -> list[Edited]:
         if not isinstance(effect, Broadcast) or not (block := proposed_block(effect.message)):
@@ -63,21 +64,22 @@ class Equivocate(ValidatorAttack):
 
 @dataclass(kw_only=True)
 class DelayProposals(ValidatorAttack):
-    """As leaders, propose late, just before the others' timers expire.
+    """Attacking leaders propose late, just before the other validators' timers expire.
 
-    Nothing signed is wrong, so nothing convicts. Without `amount`, a proposal leaves until just
-    before the others' timers run out: they run since the others saw the parent, which is when the
-    members saw it, so a proposal leaves a margin before that timer's end. The margin doubles when a
-    view led by a member was lost all the same, and shrinks by an eighth with each that was not:
-    that is as slow as the chain can be made without a single timeout. Costs latency, never safety;
-    views led by others are as fast as ever.
+    With `amount`, each proposal is delayed by a fixed time. Without it, the attackers estimate the
+    others' deadline from the time at which they themselves entered the view, and propose a safety
+    margin before it. The margin doubles when such a view times out, and shrinks by an eighth when
+    it succeeds. This makes the chain about as slow as it can be without timeouts.
+
+    The attack raises latency only in the views that attackers lead. It never affects safety, and no
+    attacker is convicted, because everything that they sign is valid.
     """
 
     kind: Literal["delay_proposals"]
     decides = ("proposals",)
     amount_ns: Annotated[int, duration("1 ms", "10 min")] | None = None
-    """How long each proposal is held back; left out, as long as the others' timers allow, which the
-    adversary learns."""
+    """Time by which each proposal is delayed. Default: as long as the other validators' timers
+    allow, which the attackers learn during the run."""
 
     def prepare(self) -> None:
         self._margin_ns = 0
@@ -98,7 +100,8 @@ class DelayProposals(ValidatorAttack):
     def _hold_ns(self, me: int, view: tuple[int, int], now_ns: int) -> int:
         if self.amount_ns is not None:
             return self.amount_ns
-        # The timers of the others run since they saw the parent: since the slowest member did.
+        # The others started their timers on entering the view. Estimate that time by the earliest
+        # of the attackers' latest view changes.
         timer_ns = delay_ns(self.coalition.cores[me].parameters, 0)
         self._margin_ns = self._margin_ns or timer_ns // _FIRST_MARGIN
         self._held = view
@@ -116,19 +119,19 @@ class DelayProposals(ValidatorAttack):
 
 @dataclass(kw_only=True)
 class StakeGrinding(ValidatorAttack):
-    """As leaders of an epoch's last block, choose its id for the leaders of the next epoch.
+    """An attacker that proposes an epoch's last block grinds its id to lead more of the next epoch.
 
-    The beacon is the id of that block, and an operation without effect, signed by the member
-    itself, makes as many ids as are wanted. Each try is scored by the views that members would
-    lead in the next epoch, the one that closes it counting as all the others together: who leads
-    that one grinds again. Gains the best of `tries` draws instead of one; costs an operation in a
-    block, and convicts nobody. Rotation by turns leaves it the offset to choose, weighted draws
-    every view.
+    The id of that block seeds the next leader schedule. By adding an operation that has no effect,
+    the attacker can produce as many ids as it likes. It scores each id by the number of views that
+    attackers would lead. The closing view counts as much as all others together, because its leader
+    can grind again. The attackers thus get the best of `tries` schedules, at the cost of one
+    operation in a block, and are not convicted. Under `round_robin` they can choose the offset of
+    the rotation; under `weighted` the id affects every view.
     """
 
     kind: Literal["stake_grinding"]
     tries: Annotated[int, Count(1, 100_000)] = 64
-    """Contents tried a block."""
+    """Number of candidate blocks that the leader tries."""
 
     def edit(self, me: int, effects: list[Edited], now_ns: int) -> list[Edited]:
         return with_blocks(effects, me, lambda block: self._ground(me, block))
@@ -156,7 +159,8 @@ class StakeGrinding(ValidatorAttack):
         return replace(chosen, operations=(*block.operations, signed))
 
     def _score(self, epoch: EpochParameters, beacon: bytes, kind: str) -> int:
-        """Count the views that members lead if all goes well, the closing one as all others."""
+        """Count the views that attackers would lead, with a bonus of one epoch for the last
+        view."""
         trial = replace(epoch, root=beacon, beacon=beacon, memo={})
         length = next(iter(self.coalition.cores.values())).ledger.parameters.epoch_blocks
         led = [self.coalition.owns(leader(trial, view, kind)) for view in range(1, length + 1)]
@@ -165,12 +169,13 @@ class StakeGrinding(ValidatorAttack):
 
 @dataclass(kw_only=True)
 class Forking(ValidatorAttack):
-    """Lead from the lock instead of the highest certificate, and so overwrite what is above it.
+    """Attacking HotStuff leaders extend the locked block and so discard the blocks above it.
 
-    For HotStuff. Honest replicas vote for such a block, for it extends their lock: nothing that is
-    signed breaks a rule, and nobody can prove it. In chained HotStuff the two blocks above the lock
-    are lost each time, so with a share a of the leaders a chain keeps (1 - a)**2 of its blocks.
-    Safety is not touched.
+    An honest leader would extend the highest certificate. Honest replicas still vote for the
+    attacker's block, because it extends their lock, so no signed message breaks a rule and the
+    attack cannot be proven. In chained HotStuff, the two blocks above the lock are lost each time.
+    If attackers lead a share a of the views, the chain keeps (1 - a)**2 of its blocks. Safety is
+    not affected. This attack applies to HotStuff only.
 
     Source: Gai et al., "Dissecting the Performance of Chained-BFT", arXiv:2103.00777.
     """
@@ -179,7 +184,7 @@ class Forking(ValidatorAttack):
     decides = ("proposals",)
 
     def edit(self, me: int, effects: list[Edited], now_ns: int) -> list[Edited]:
-        # Scenarios are refused where the validators run anything else.
+        # The cast is safe: a scenario that uses this attack with another protocol is rejected.
         rules: hotstuff.HotStuff = cast("Any", self.coalition.cores[me]).rules
         honest = next((m for m in map(message_of, effects) if type(m) is hotstuff.Proposal), None)
         lock = rules.locked
@@ -199,13 +204,13 @@ class Forking(ValidatorAttack):
 
 @dataclass(kw_only=True)
 class HideCertificate(ValidatorAttack):
-    """As leaders after a timeout, propose on an older certificate than the timeouts name.
+    """After a timeout, attacking leaders extend an older certificate than the timeouts name.
 
-    The proposal stands on the parent of the highest certificate's block. It carries the true
-    timeout certificate, and a justification that is older than the highest one in it: the block in
-    between would be forked off though it may be committed already. The rule of voting is there for
-    exactly this, so honest validators reject it (`justification_below_tc`), the view is lost, and
-    who votes for it is convicted. A view that follows a certificate gives the attack nothing to do.
+    The proposal carries the real timeout certificate, but extends the parent of the highest
+    certified block. It would fork off that block, which may already be committed. The voting rule
+    exists to prevent exactly this: honest validators reject the proposal
+    (`justification_below_tc`), the view is lost, and any validator that votes for it is convicted.
+    The attack does nothing in a view that follows a quorum certificate.
     """
 
     kind: Literal["hide_certificate"]

@@ -1,9 +1,14 @@
-"""The few lies that `explore` tries at every moment, for every protocol. None has a memory.
+"""The Byzantine actions ("lies") that `explore` tries at every step, for every protocol.
 
-two_faced: the victim gets a twin of each block, and is told in its votes what it says itself.
-withhold: the victim gets nothing. stale: blocks pass over their parent. rewrite: they stand on the
-first block. forge: what it sends rests on certificates that it alone has signed. invent: each
-vote comes with a history of such certificates. flood: hundreds of twins come with each block.
+All of them are stateless:
+
+- `two_faced`: the victim receives a conflicting copy of each block, and votes that echo its own.
+- `withhold`: the victim receives nothing.
+- `stale`: a proposed block skips its parent and extends its grandparent.
+- `rewrite`: a proposed block extends the first block.
+- `forge`: messages rest on certificates that only the attacker has signed.
+- `invent`: each vote comes with a chain of blocks that have such certificates.
+- `flood`: each block comes with hundreds of conflicting copies.
 """
 
 from __future__ import annotations
@@ -20,12 +25,12 @@ from sim.world.crypto.signing import MARK
 AGAINST_ONE = ("two_faced", "withhold")
 AGAINST_ALL = ("stale", "rewrite", "forge")
 AT_RANDOM = ("invent", "flood")
-"""Lies of the main protocol that only random stories tell: they send many blocks."""
+"""Actions against the main protocol that only random schedules use, as they send many blocks."""
 _TWINS = 520
 
 
 def told(lie: str, core: Any, message: Message) -> list[Message]:
-    """Return what a victim is sent in place of a message of the liar's `core`."""
+    """Return the messages that a victim receives in place of one from the attacker's `core`."""
     if lie == "withhold":
         return []
     if lie == "invent" and isinstance(message, VoteMessage):
@@ -49,7 +54,7 @@ def told(lie: str, core: Any, message: Message) -> list[Message]:
 
 
 def echo(me: int, heard: Message) -> list[Message]:
-    """Return what a two-faced liar answers to a message of its victim."""
+    """Return a `two_faced` attacker's reply to its victim: the same ballot under its own name."""
     return [heard._replace(by=me, proof=(), signature=b"")] if isinstance(heard, Ballot) else []
 
 
@@ -59,7 +64,7 @@ def _twin(block: Block, number: int) -> Proposal:
 
 
 def _invented(core: Any, view: int) -> BlocksResponse:
-    """Return three blocks on the epoch's root, which commit the first if they are believed."""
+    """Return three blocks on the epoch's root that would commit the first if they were accepted."""
     epoch, blocks = core.chain.epoch, []
     on = QC(epoch.epoch, 0, epoch.root, 0)
     for step in (1, 2, 3):

@@ -1,4 +1,4 @@
-"""Attacks by omission: leaders and collectors that leave others' statements out of blocks."""
+"""Omission attacks: leaders and vote collectors leave other parties' statements out of blocks."""
 
 from __future__ import annotations
 
@@ -19,22 +19,24 @@ from sim.settings.selection import End
 
 @dataclass(kw_only=True)
 class Censor(ValidatorAttack):
-    """As leaders, leave out some gateways' transactions and some validators' operations.
+    """Attacking leaders omit the transactions of some gateways or operations of some validators.
 
-    By leading alone it delays a victim until the next honest leader: a censor of share b of the
-    views holds an operation up for 1 / (1 - b) views on average, and nothing convicts it. With
-    `refuse_votes`, members cast no vote for a block that serves a victim: once they weigh more
-    than 1 - q such a block is never certified, so the victim is shut out while blocks without it
-    pass, at the price of every view in which an honest leader includes it.
+    This alone delays a victim only until the next honest leader. If attackers lead a share b of the
+    views, an operation takes 1 / (1 - b) views on average. No attacker is convicted.
+
+    With `refuse_votes`, attackers also do not vote for blocks that serve a victim. If they hold
+    more than 1 - q of the weight, where q is the quorum share, such a block is never certified. The
+    victim is then shut out, and every view in which an honest leader serves it is lost.
     """
 
     kind: Literal["censor"]
     gateways: End | None = None
-    """Whose payload."""
+    """The validators whose gateways' transactions are left out of blocks."""
     validators: End | None = None
-    """Whose operations."""
+    """The validators whose stake operations are left out of blocks."""
     refuse_votes: Annotated[bool, Flag()] = False
-    """Whether they also refuse to vote for blocks that serve a victim."""
+    """Whether attackers also refuse to vote for blocks that hold a victim's transactions or
+    operations."""
 
     def findings(self) -> Iterator[Finding]:
         if self.gateways is None and self.validators is None:
@@ -65,17 +67,18 @@ class Censor(ValidatorAttack):
 
 @dataclass(kw_only=True)
 class EvidenceSuppression(ValidatorAttack):
-    """Neither pass on nor propose what convicts a friend.
+    """Attackers neither broadcast nor propose evidence against the protected validators.
 
-    A member that collects hides an offence that nobody else saw for good; what one honest
-    validator holds is proposed by the next honest leader. So it delays punishment by the views
-    that members lead, and prevents it only where all collectors and leaders are members. Unbonding
-    stake can escape meanwhile: that is why unbonding takes epochs.
+    An offence that only an attacking vote collector saw stays hidden. Evidence that any honest
+    validator holds is proposed by the next honest leader. The attack therefore delays punishment by
+    the views that attackers lead, and prevents it only if all collectors and leaders are attackers.
+    An offender could withdraw its stake during the delay, which is why unbonding takes several
+    epochs.
     """
 
     kind: Literal["evidence_suppression"]
     protected: End
-    """Against whom evidence is suppressed."""
+    """The validators against which evidence is suppressed."""
 
     def prepare(self) -> None:
         self._protected = frozenset(self.coalition.select(self.protected))
@@ -99,18 +102,19 @@ class EvidenceSuppression(ValidatorAttack):
 
 @dataclass(kw_only=True)
 class AttendanceTheft(ValidatorAttack):
-    """As collectors, rob others of the credit for their votes, and give it to one another.
+    """Attackers deny their victims the attendance credit for their votes, and credit each other.
 
-    As collector a member never counts a victim's vote as long as the others make the quorum, and
-    forwards no late vote of a victim; as leader it credits none, and credits every member's vote
-    that it has seen. The victims' attendance falls by the share of blocks that members collect,
-    and with it uptime, reputation and weight; what an honest collector has counted stays. Credit
-    needs the vote's signature, so nobody is credited who did not vote. Nothing convicts.
+    As a vote collector, an attacker ignores the victims' votes if the other validators can form a
+    quorum, and does not forward their late votes. As a leader, it credits no late vote of a victim
+    and every known vote of an attacker. The victims' attendance falls by the share of blocks whose
+    votes attackers collect, and their uptime, reputation and weight fall with it. Votes that an
+    honest collector counted keep their credit. Credit requires a signed vote, so a validator that
+    did not vote cannot be credited. No attacker is convicted.
     """
 
     kind: Literal["attendance_theft"]
     victims: End
-    """Who is robbed."""
+    """The validators whose votes are not credited."""
 
     def prepare(self) -> None:
         self._victims = frozenset(self.coalition.select(self.victims))
@@ -155,14 +159,15 @@ class AttendanceTheft(ValidatorAttack):
             del self._votes[next(iter(self._votes))]
 
     def _is_needless(self, me: int) -> bool:
-        """Return whether the others make a quorum without any victim."""
+        """Return whether a quorum is possible without any victim."""
         epoch = self.coalition.cores[me].chain.epoch
         weights = epoch.weights.weights
         bitmap = sum(1 << i for i, w in enumerate(weights) if w and i not in self._victims)
         return bitmap_weight(bitmap, epoch.weights) >= epoch.quorum
 
     def _credited(self, me: int, block: Block) -> Block:
-        """Leave the victims' late votes out and put the members' in, as far as they count."""
+        """Remove the victims' late votes from a block, and add attackers' votes that still
+        count."""
         core = self.coalition.cores[me]
         state = core.ledger.state(block.parent)
         if state.epoch != block.epoch:

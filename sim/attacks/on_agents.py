@@ -1,8 +1,8 @@
-"""Attacks on agents and on their directory.
+"""Attacks on agents and on their directory (the registry or the DHT).
 
-Such an attack owns no validator's vote. It is an assault of the agent plane: a value that says whom
-it owns and what they do, which the engine turns on and off.
-Must not know: the event loop, how the plane carries it out.
+These attacks control no consensus votes. Each one yields an `assault`: a value that tells the agent
+model which agents or nodes are malicious and what they do. The engine switches it on and off, and
+the agent model carries it out.
 """
 
 from __future__ import annotations
@@ -34,22 +34,23 @@ if TYPE_CHECKING:
 
 Lying: TypeAlias = Literal["drop", "misroute"]
 MALICE = {"drop": DROP, "misroute": POISON}
-"""What owned nodes of a DHT do with questions, by the word of a scenario."""
+"""The agent model's code for each way in which malicious DHT nodes treat queries."""
 LOOKUP_BYTES, TRANSACTION_BYTES, MESSAGE_BYTES = 64, 5_120, 512
-"""Sizes of what is sent where the workload has nothing of the kind: its defaults."""
+"""Message sizes to use if the workload has no traffic of that kind; the workload's defaults."""
 
 
 class AgentContext(NamedTuple):
-    """The world that an attack on agents finds. `select` returns the validators of a selection."""
+    """The simulation as an attack on agents sees it. `select` resolves a selection of
+    validators."""
 
     agents: Agents
     registration_bytes: int
-    """Length of a registration of the workload."""
+    """Size of a registration in the workload."""
     tables: NetworkTables
     select: Callable[[Selection], tuple[int, ...]]
 
     def chosen(self, selection: AgentSelection | NodeSelection) -> Chosen:
-        """Return whom a selection means, for the plane to draw."""
+        """Translate a selection into the form from which the agent model draws agents or nodes."""
         if isinstance(selection, AgentIds):
             return Chosen(numbers=tuple(sorted(selection.ids)))
         if isinstance(selection, RandomAgents):
@@ -65,47 +66,50 @@ class AgentContext(NamedTuple):
 
 @settings
 class AgentAttack:
-    """One attack on agents or on their directory. The fields are what a scenario states."""
+    """An attack on agents or on their directory. The fields are the keys of the scenario."""
 
     strikes: ClassVar[Literal["agents", "registry", "dht"]] = "dht"
     start_ns: Instant = 0
-    """When it begins; owned agents send from the next full 100 ms on."""
+    """Time at which the attack starts. Malicious agents send from the next multiple of 100 ms."""
     end_ns: Instant | None = None
-    """When it ends; left out, with the run."""
+    """Time at which the attack ends. Default: the end of the run."""
     when: PublicWhen | None = None
-    """What else must hold for it to act, as the first validator that is up sees it; looked at every
-    100 ms. Left out, it always acts."""
+    """A trigger that must also hold for the attack to act. It is evaluated every 100 ms on the
+    state of the first running validator. Default: the attack always acts between `start` and
+    `end`."""
     kind: str
     """Selects the variant."""
 
     def assault(self, context: AgentContext) -> Assault:
-        """Return what the agent plane carries out while the attack is on."""
+        """Return the behaviour that the agent model carries out while the attack is active."""
         raise NotImplementedError
 
 
 @settings
 class AgentSpam(AgentAttack):
-    """Owned agents send, on top of what they do anyway.
+    """Malicious agents send extra traffic on top of their normal workload.
 
-    Admission is by gateway: its token bucket, then the queue of its ingress, refuse what is too
-    much (rate_limited, ingress_full), and they refuse honest agents of the same gateway alike,
-    whose retries go to the secondary one. Aimed at a few receivers it fills the egress of their
-    gateways and their stores. It costs the attacker one identity a sender and cannot exceed what
-    the buckets of its gateways pass.
+    Each gateway admits traffic through a token bucket and then an ingress queue, which reject the
+    excess (`rate_limited`, `ingress_full`). They also reject honest agents of the same gateway,
+    which then retry at their secondary gateway. Spam aimed at a few receivers fills the egress
+    queues and offline stores of the receivers' gateways. The attacker needs one identity per
+    sender, and cannot send more than the token buckets of its gateways admit.
     """
 
     strikes = "agents"
     kind: Literal["agent_spam"]
     agents: AgentSelection
-    """Which agents it owns."""
+    """The agents that the attacker controls."""
     what: Literal["messages", "lookups", "transactions"] = "messages"
-    """What they send: direct messages, lookups by id, transactions."""
+    """Kind of traffic that they send: direct messages, lookups by id, or transactions."""
     rate_nhz: Annotated[int, rate("0.001 /s", "10000 /s")]
-    """How much each sends while it is online; arrivals are Poisson."""
+    """Rate at which each malicious agent sends while it is online, as a Poisson process."""
     size_bytes: Annotated[int, size("1 B", "1 MiB")] | None = None
-    """Length of each; left out, that of the workload's own kind (512 B, 64 B, 5 KiB by default)."""
+    """Size of each item sent. Default: the workload's size for that kind of traffic, or else 512 B
+    for messages, 64 B for lookups and 5 KiB for transactions."""
     target: AgentSelection | None = None
-    """To whom, or about whom; left out, to anybody. Transactions have no receiver."""
+    """The agents that receive the messages or are looked up. Transactions have no receiver.
+    Default: any agent."""
 
     def assault(self, context: AgentContext) -> Flood:
         load = context.agents.workload
@@ -125,25 +129,27 @@ class AgentSpam(AgentAttack):
 
 @settings
 class RegistrationFlood(AgentAttack):
-    """Owned identities register again and again (a Sybil's identities cost it nothing).
+    """Malicious identities register over and over, as in a Sybil attack with free identities.
 
-    Without limits it fills the hosts' queues; with them it uses up the tokens that honest newcomers
-    need, who give up after their retries. A limit a gateway keeps the harm at the gateways that the
-    flood comes through, a limit on all registrations spreads it to everybody. Identities whose
-    record lies in one shard make that shard's host the bottleneck. It cannot register anybody else.
+    Without rate limits, the flood fills the queues of the registry's hosts. With limits, it uses up
+    the tokens that honest newcomers need, and they give up after their retries. A limit per gateway
+    confines the harm to the gateways that the flood passes; a global limit spreads it to all
+    agents. If all identities lie in one shard, that shard's host becomes the bottleneck. The
+    attacker cannot register identities that it does not control.
     """
 
     strikes = "registry"
     kind: Literal["registration_flood"]
     agents: AgentSelection
-    """Which identities it owns."""
+    """The agent identities that the attacker controls."""
     rate_nhz: Annotated[int, rate("0.001 /s", "10000 /s")]
-    """Registrations an owned identity."""
+    """Rate at which each malicious identity registers."""
     size_bytes: Annotated[int, size("1 B", "1 MiB")] | None = None
-    """Length of each; left out, that of `workload.registrations` (7,552 B by default)."""
+    """Size of each registration. Default: the size in `workload.registrations`, which defaults to
+    7,552 B."""
     shard: Annotated[int, Count(0, MAX_VALIDATORS - 1)] | None = None
-    """Only owned identities whose record lies in this shard: who makes identities can choose. For
-    `one_hop`; left out, all of them."""
+    """Use only the identities whose record lies in this shard, as an attacker that generates its
+    own identities could. This applies to the `one_hop` directory. Default: all its identities."""
 
     def assault(self, context: AgentContext) -> Flood:
         return Flood(
@@ -157,16 +163,16 @@ class RegistrationFlood(AgentAttack):
 
 @settings
 class LookupDrop(AgentAttack):
-    """Owned nodes of the DHT stay silent when they are asked.
+    """Malicious DHT nodes do not answer queries.
 
-    Each one that is asked costs its asker the timeout of a contact, as a dead one does, so lookups
-    get slower before they fail; they fail where an owned node is the nearest to the key and keeps
-    the record to itself. Nobody can tell a silent node from one that is gone.
+    Each query to such a node costs the requester one timeout, as a dead node would, so lookups
+    become slower before they fail. A lookup fails if a malicious node is closest to the key and
+    withholds the record. A silent node cannot be told apart from one that has left.
     """
 
     kind: Literal["lookup_drop"]
     nodes: NodeSelection
-    """Which nodes it owns."""
+    """The DHT nodes that the attacker controls."""
     then: ClassVar[Lying] = "drop"
 
     def assault(self, context: AgentContext) -> Malice:
@@ -175,17 +181,18 @@ class LookupDrop(AgentAttack):
 
 @settings
 class LookupMisroute(AgentAttack):
-    """Owned nodes of the DHT name one another when they are asked.
+    """Malicious DHT nodes answer queries by referring to other malicious nodes.
 
-    A recursive lookup is lost with the first owned node that it meets: a share f of the nodes
-    leaves (1 - f)^h of the lookups of h hops. Iterative ones get round it, for the asker ranks all
-    that it hears, until liars fill its shortlist; paths without a common node multiply the chances.
-    What is found false is tried again, and counted with outcome `poisoned`: a record is signed.
+    A recursive lookup is lost at the first malicious node. If a share f of the nodes is malicious,
+    (1 - f)^h of the lookups with h hops succeed. An iterative lookup ranks all contacts that it
+    learns of, so it survives until malicious nodes fill its shortlist. Disjoint paths improve its
+    chances further. Records are signed, so a false result is detected, counted with the outcome
+    `poisoned`, and retried.
     """
 
     kind: Literal["lookup_misroute"]
     nodes: NodeSelection
-    """Which nodes it owns."""
+    """The DHT nodes that the attacker controls."""
     then: ClassVar[Lying] = "misroute"
 
     def assault(self, context: AgentContext) -> Malice:
@@ -194,23 +201,25 @@ class LookupMisroute(AgentAttack):
 
 @settings
 class Eclipse(AgentAttack):
-    """Owned nodes of the DHT take the ids around some agents' keys, and lie about those alone.
+    """Malicious DHT nodes take the ids next to their victims' keys and lie only about those keys.
 
-    A node chooses its id, so as many identities as a bucket has contacts stand between everybody
-    and a victim's record; all other lookups are answered honestly, so nobody else notices. `then`:
-    drop, the owned nodes are silent; misroute, they answer in the owner's place. Paths without a
-    common node help where the victim's own node is one of its neighbours' contacts; nothing helps
-    where all k nodes that are nearest to the key are owned. (After Singh et al., "Eclipse Attacks
-    on Overlay Networks: Threats and Defenses", INFOCOM 2006.)
+    Nodes choose their own ids, so as many identities as a bucket has contacts suffice to surround a
+    victim's record. They answer all other lookups honestly, so other agents notice nothing.
+    Disjoint paths help if the victim's own node is a contact of one of its neighbours. Nothing
+    helps if all k nodes closest to the key are malicious.
+
+    Source: Singh et al., "Eclipse Attacks on Overlay Networks: Threats and Defenses", INFOCOM 2006.
     """
 
     kind: Literal["eclipse"]
     nodes: NodeSelection
-    """Which nodes it owns; they have their ids from the start of the run."""
+    """The DHT nodes that the attacker controls. They hold their chosen ids from the start of the
+    run."""
     victims: AgentSelection
-    """Whose records it hides; owned nodes surround them in turn."""
+    """The agents whose records are hidden. The malicious nodes are assigned to them in turn."""
     then: Lying = "misroute"
-    """Whether owned nodes stay silent about a victim or name one another."""
+    """How malicious nodes treat a query about a victim: `drop` leaves it unanswered, and `misroute`
+    refers to other malicious nodes, which answer in place of the record's owner."""
 
     def assault(self, context: AgentContext) -> Malice:
         return Malice(
@@ -223,20 +232,22 @@ class Eclipse(AgentAttack):
 
 @settings
 class TablePoisoning(AgentAttack):
-    """Owned nodes of the DHT stand in others' tables in place of honest contacts.
+    """Malicious DHT nodes replace honest contacts in other nodes' routing tables.
 
-    With f of the nodes a poisoner would be f of the contacts; here it is a share of its own choice,
-    so few nodes do what `lookup_misroute` needs many for. Buckets far down hold no owned node and
-    stay clean: the last hops of a lookup are honest, the first ones are not.
+    Normally a share f of the nodes makes up a share f of the contacts. Here the attacker chooses
+    its share of the contacts, so a few nodes achieve what `lookup_misroute` needs many for. Buckets
+    for nearby ids contain no malicious node and stay clean, so the attack affects the first hops of
+    a lookup but not the last ones.
     """
 
     kind: Literal["table_poisoning"]
     nodes: NodeSelection
-    """Which nodes it owns."""
+    """The DHT nodes that the attacker controls."""
     contacts_ppm: Annotated[int, share("0.0001 %", "100 %")]
-    """Share of all contacts that it has replaced, wherever an owned node fits the bucket."""
+    """Share of the contacts that are replaced, in every bucket that a malicious node fits into."""
     then: Lying = "misroute"
-    """Whether owned nodes stay silent when they are asked or name one another."""
+    """How malicious nodes treat a query: `drop` leaves it unanswered, and `misroute` refers to
+    other malicious nodes."""
 
     def assault(self, context: AgentContext) -> Malice:
         return Malice(
@@ -248,20 +259,22 @@ class TablePoisoning(AgentAttack):
 
 @settings
 class LyingHost(AgentAttack):
-    """Owned hosts of the registry answer reads falsely; records are signed, so they invent none.
+    """Malicious registry hosts answer reads with a stale record, or deny that the record exists.
 
-    With nearest reads nobody contradicts a host: an agent seems not to be registered
-    (unknown_target, which no retry mends), or where it no longer is. A quorum read shows the newest
-    version that an honest witness has, so lies fail while fewer than half of a shard's replicas are
-    owned. Every false answer counts as stale.
+    Records are signed, so hosts cannot invent one. If reads go to the nearest host, no other host
+    contradicts it: an agent appears at its old location, or appears unregistered (`unknown_target`,
+    which retries do not fix). A quorum read returns the newest version that an honest replica
+    holds, so the attack fails while fewer than half of a shard's replicas are malicious. Every
+    false answer is counted as stale.
     """
 
     strikes = "registry"
     kind: Literal["lying_host"]
     hosts: Selection
-    """Which validators' registries it owns."""
+    """The validators whose registry hosts the attacker controls."""
     lie: Literal["stale", "deny"]
-    """Whether they show the version before the newest, or say that there is no record."""
+    """The false answer: `stale` returns the version before the newest, and `deny` claims that there
+    is no record."""
 
     def assault(self, context: AgentContext) -> Lies:
         return Lies(

@@ -1,4 +1,4 @@
-"""Attacks that wait: honest at first, they strike when it counts most."""
+"""Attacks whose validators behave honestly at first and wait for the most damaging moment."""
 
 from __future__ import annotations
 
@@ -18,27 +18,28 @@ from sim.settings.fields import Count, Flag, duration, share
 from sim.settings.selection import MAX_VALIDATORS
 
 _HORIZON = 256
-"""Views ahead in which a leader to take over is looked for."""
+"""Number of views ahead in which `adaptive_corruption` looks for leaders to corrupt."""
 
 
 @dataclass(kw_only=True)
 class Sleeper(ValidatorAttack):
-    """Be honest until reputation or height is reached, then strike. One of the two is needed.
+    """Attackers behave honestly until they reach a reputation or a height, and then attack.
 
-    The coalition wakes as one, when the first member's own reputation or chain is there, and stays
-    awake. What it gains is weight: 40 % of it follows reputation, so that members at the ceiling
-    among others at the prior weigh more than their stake. It cannot gain more than the cap and the
-    coefficient allow, and one proven offence halves what it farmed.
+    Set `until_reputation`, `until_height` or both. All attackers wake together, as soon as one of
+    them meets a condition, and stay awake. Waiting gains them voting weight: by default 40 % of the
+    weight follows reputation, so attackers with the highest reputation weigh more than their stake
+    if the others are still at the initial value. That share and the weight cap limit the gain, and
+    one proven offence halves an attacker's reputation.
     """
 
     kind: Literal["sleeper"]
     decides = EVERYTHING
     then: Literal["silent", "double_vote", "equivocate"]
-    """The attack that it turns into, with its default settings."""
+    """The attack that starts when the attackers wake. It uses its default settings."""
     until_reputation_ppm: Annotated[int, share()] | None = None
-    """Reputation of a member at which the coalition wakes."""
+    """The attackers wake when the reputation of one of them reaches this value."""
     until_height: Annotated[int, Count(1, 2**53)] | None = None
-    """Height at which the coalition wakes."""
+    """The attackers wake when one of them is deciding the block at this height or above."""
 
     @property
     def signs_twice(self) -> bool:
@@ -90,21 +91,24 @@ class Sleeper(ValidatorAttack):
 
 @dataclass(kw_only=True)
 class LevelThenSilence(ValidatorAttack):
-    """Some vote twice until the quorum level is high; then the rest fall silent.
+    """Some attackers vote twice to drive the quorum level up; then the others fall silent.
 
-    Safety is bought with liveness: at 82 % the chain halts when more than 18 % are silent, where at
-    67 % it would have stood 33 %. A halted chain commits no step down, so the level never falls.
-    The liveness guard sees proven and missed weight of the past only: it stops the attack when the
-    provokers alone use up 1 - q - margin, and cannot when few provokers suffice, for the silence
-    comes after the level. The price is the provokers' stake and membership.
+    A higher quorum buys safety at the cost of liveness. At a quorum of 82 %, the chain halts when
+    more than 18 % of the weight is silent, whereas at 67 % it tolerates 33 %. A halted chain cannot
+    commit a lower level, so it stays halted.
+
+    The liveness guard sees only the convicted and absent weight of past epochs. It stops the attack
+    if the provokers alone exceed 1 - q - margin, where q is the quorum share. It cannot stop it if
+    a few provokers suffice, because the silence begins after the level has risen. The attack costs
+    the provokers stake and their membership.
     """
 
     kind: Literal["level_then_silence"]
     decides = EVERYTHING
     provokers: Annotated[int, Count(1, MAX_VALIDATORS)]
-    """How many vote twice, the members of lowest identity."""
+    """Number of attackers that vote twice. They are the attackers with the lowest ids."""
     level: Annotated[int, Count(1, 2)] = 2
-    """The level that they wait for."""
+    """The quorum level at which the remaining attackers fall silent."""
 
     def prepare(self) -> None:
         self.silent = False
@@ -128,7 +132,7 @@ class LevelThenSilence(ValidatorAttack):
 
 
 class Target(NamedTuple):
-    """A leader to come, and when the adversary has taken it over."""
+    """A future leader, and the time from which the attacker controls it."""
 
     node: int
     epoch: int
@@ -138,27 +142,29 @@ class Target(NamedTuple):
 
 @dataclass(kw_only=True)
 class AdaptiveCorruption(ValidatorAttack):
-    """Take over who is about to lead, and silence it.
+    """The attacker corrupts upcoming leaders and silences them.
 
-    At most `budget` of `nodes` are owned at once, each silent in the view that it leads. A takeover
-    begins when the target is chosen and is done `delay` later; with `mobile` the adversary lets go
-    once the target's view is over and moves on, else `budget` counts for the whole run. The leaders
-    of an epoch are known as it begins, so a mobile adversary that is as fast as views silences
-    every leader: budget 1 halts the chain without ever holding more than one validator. Slower ones
-    lose it about budget / (delay / view + 1) of its views, and none at all once a takeover outlasts
-    the epoch, whose successor's leaders nobody knows yet. A victim that is let go is honest again,
-    but no longer believed by the monitors.
+    It controls at most `budget` of `nodes` at a time. A corruption starts when the target is chosen
+    and takes effect after `delay`. With `mobile`, the attacker releases a target once its view is
+    over and moves on. Otherwise `budget` is the total for the run.
+
+    The leaders of an epoch are known when it starts. A mobile attacker that corrupts as fast as
+    views pass therefore silences every leader, and halts the chain with a budget of 1. A slower one
+    costs the chain a share of about budget / (delay / view duration + 1) of its views. It costs
+    none if a corruption takes longer than an epoch, because the next epoch's leaders are not yet
+    known. A released validator behaves honestly again, but the monitors no longer treat it as
+    honest.
     """
 
     kind: Literal["adaptive_corruption"]
     decides = EVERYTHING
     corrupts = True
     budget: Annotated[int, Count(1, MAX_VALIDATORS)]
-    """How many of `nodes` it owns at once."""
+    """Maximum number of `nodes` that the attacker controls at a time."""
     delay_ns: Annotated[int, duration("0 s", "1 d")] = 0
-    """How long a takeover takes."""
+    """Time that it takes to corrupt a validator."""
     mobile: Annotated[bool, Flag()] = True
-    """Whether it lets go of a leader whose view is over, to take the next."""
+    """Whether the attacker releases a leader whose view is over, in order to corrupt another."""
 
     def prepare(self) -> None:
         self._targets: list[Target] = []
@@ -181,7 +187,7 @@ class AdaptiveCorruption(ValidatorAttack):
         return out + without_messages(effects)
 
     def _advance(self, me: int, front: tuple[int, int], now_ns: int) -> None:
-        """Release validators whose view is over, and choose among the leaders in reach."""
+        """Release targets whose view is over, and choose leaders that can be corrupted in time."""
         core = self.coalition.cores[me]
         if front[0] == self._front[0]:
             gap_ns = (now_ns - self._moved_ns) // (front[1] - self._front[1])

@@ -1,4 +1,4 @@
-"""Attacks by silence: validators that answer nobody, or not everybody."""
+"""Attacks in which validators withhold their messages from some or all other validators."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from sim.settings.selection import End
 
 
 def _subject(message: Message | None) -> str:
-    """Return as what a message can be withheld. A word that names no block counts as a timeout."""
+    """Classify a message for `withhold`. A word that names no block counts as a timeout."""
     if proposed_block(message) is not None:
         return "proposals"
     if isinstance(message, Word):
@@ -27,11 +27,11 @@ def _subject(message: Message | None) -> str:
 
 @dataclass(kw_only=True)
 class Silent(ValidatorAttack):
-    """Send nothing.
+    """Attackers receive messages but send none: no votes, proposals, timeouts or replies.
 
-    Members receive and never answer: no votes, proposals, timeouts, answers. Up to 1 - q of the
-    weight it costs the views that they would lead; above, the chain halts. It never touches safety,
-    and nobody can prove it: absence costs reputation and uptime only.
+    While they hold at most 1 - q of the weight, where q is the quorum share, the attack costs the
+    views that depend on them as leaders. With more weight, the chain halts. Safety is never
+    affected. Silence cannot be proven, so it costs the attackers only reputation and uptime.
     """
 
     kind: Literal["silent"]
@@ -45,7 +45,7 @@ class Silent(ValidatorAttack):
 
 
 def without_messages(effects: list[Edited]) -> list[Edited]:
-    """Return the effects that nobody else can notice."""
+    """Return the effects without those that send something to a validator."""
     return [
         effect
         for effect in effects
@@ -55,19 +55,19 @@ def without_messages(effects: list[Edited]) -> list[Edited]:
 
 @dataclass(kw_only=True)
 class Withhold(ValidatorAttack):
-    """Keep votes, proposals or timeouts from some validators.
+    """Attackers withhold their votes, proposals or timeouts from some validators.
 
-    Votes go to the next leader: a victim misses the members' votes when it collects, so its views
-    certify later or, once the members hold more than 1 - q, not at all. Proposals: victims see
-    the block when a later one builds on it, and sync. Nothing is provable, for silence is not an
-    offence; safety is never touched.
+    Votes go to the next leader, so a victim lacks the attackers' votes when it collects. It forms
+    its certificates later, or not at all if the attackers hold more than 1 - q of the weight, where
+    q is the quorum share. A victim that misses a proposal fetches the block when a later one
+    extends it. Silence is not an offence, so no attacker is convicted. Safety is never affected.
     """
 
     kind: Literal["withhold"]
     what: tuple[Literal["votes", "proposals", "timeouts"], ...]
-    """What is kept back."""
+    """The kinds of message that are withheld."""
     victims: End
-    """From whom."""
+    """The validators from which the messages are withheld."""
 
     @property
     def decides(self) -> tuple[str, ...]:
@@ -101,17 +101,18 @@ class Withhold(ValidatorAttack):
 
 @dataclass(kw_only=True)
 class SelectiveSend(ValidatorAttack):
-    """Reach only a part of the others, another part each view.
+    """Attackers send their messages to only some validators, chosen at random for each view.
 
-    All that a member says in one view reaches the same others; members always hear one another. A
-    leader that reaches less than a quorum loses its view; one that reaches just a quorum makes the
-    rest sync, and has no room for a slow voter. Nothing convicts it; safety is never touched.
+    All of their messages in one view reach the same validators, and attackers always reach each
+    other. A leader that reaches less than a quorum loses its view. A leader that reaches just a
+    quorum forces the rest to fetch the block, and has to wait for its slowest voter. No attacker is
+    convicted, and safety is never affected.
     """
 
     kind: Literal["selective_send"]
     decides = ("votes", "proposals", "timeouts")
     reach_ppm: Annotated[int, share()]
-    """Share of the others that is reached."""
+    """Share of the non-attacking validators that receive the attackers' messages."""
 
     def change(self, me: int, effect: Edited, now_ns: int) -> Iterator[Edited]:
         match effect:

@@ -1,9 +1,8 @@
-"""When an attack acts: by chance, height, view, epoch, phase, level or reputation.
+"""Triggers, which limit an attack by probability, height, view, epoch, phase, level or reputation.
 
-Each trigger is one class: its fields are the YAML keys, `holds` decides. The answer depends on the
-member's own core and on the (epoch, view) that the effect in hand speaks of, so that all members of
-a coalition decide alike about one view.
-Must not know: what the attack does.
+Each trigger is one class. Its fields are the keys of the scenario, and `holds` evaluates it. The
+result depends on the attacker's own core and on the (epoch, view) of the effect being edited, so
+that all attackers of a coalition reach the same decision about a view.
 """
 
 from __future__ import annotations
@@ -20,17 +19,18 @@ if TYPE_CHECKING:
 Number: TypeAlias = Annotated[int, Count(0, 2**53)]
 
 PHASE_BLOCKS = 3
-"""Blocks that count as the start of an epoch, and as its end (tail blocks included)."""
+"""Number of blocks that count as the start of an epoch, and as its end, to which the tail
+belongs."""
 
 
 @settings
 class Range:
-    """Numbers from one to another, both included."""
+    """A range of integers that includes both ends."""
 
     lowest: Number = 0
-    """First."""
+    """First number of the range."""
     highest: Number | None = None
-    """Last; left out, no end."""
+    """Last number of the range. Default: no upper limit."""
 
     def __contains__(self, number: int) -> bool:
         return self.lowest <= number and (self.highest is None or number <= self.highest)
@@ -38,20 +38,20 @@ class Range:
 
 @settings
 class LevelRange:
-    """Quorum levels from one to another, both included."""
+    """A range of quorum levels that includes both ends."""
 
     at_least: Annotated[int, Count(0, 2)] = 0
-    """Lowest."""
+    """Lowest quorum level of the range."""
     at_most: Annotated[int, Count(0, 2)] = 2
-    """Highest."""
+    """Highest quorum level of the range."""
 
 
 @settings
 class ByProbability:
-    """In a share of the views, drawn once a view for the whole coalition."""
+    """The attack acts in a random share of the views, drawn once per view for all attackers."""
 
     probability_ppm: Annotated[int, share()]
-    """The share."""
+    """Probability that the attack acts in a view."""
 
     def holds(self, key: int, core: Validator, epoch: int, view: int) -> bool:
         return mix(key, epoch, view) % 1_000_000 < self.probability_ppm
@@ -59,10 +59,10 @@ class ByProbability:
 
 @settings
 class ByHeights:
-    """While blocks of these heights are being decided."""
+    """The attack acts while blocks at certain heights are being decided."""
 
     heights: Range
-    """The heights."""
+    """The block heights at which the attack acts."""
 
     def holds(self, key: int, core: Validator, epoch: int, view: int) -> bool:
         return next_height(core) in self.heights
@@ -70,10 +70,10 @@ class ByHeights:
 
 @settings
 class ByViews:
-    """In the views of these numbers, in every epoch."""
+    """The attack acts in certain views of every epoch."""
 
     views: Range
-    """The numbers, from 1 in each epoch."""
+    """The views in which the attack acts. Views are numbered from 1 in each epoch."""
 
     def holds(self, key: int, core: Validator, epoch: int, view: int) -> bool:
         return view in self.views
@@ -81,10 +81,10 @@ class ByViews:
 
 @settings
 class ByEpochs:
-    """In these epochs."""
+    """The attack acts in certain epochs."""
 
     epochs: Range
-    """Their numbers; the first is 1."""
+    """The epochs in which the attack acts. The first epoch is number 1."""
 
     def holds(self, key: int, core: Validator, epoch: int, view: int) -> bool:
         return epoch in self.epochs
@@ -92,10 +92,11 @@ class ByEpochs:
 
 @settings
 class ByPhase:
-    """In one phase of the protocol."""
+    """The attack acts in one phase of the protocol."""
 
     phase: Literal["epoch_start", "epoch_end", "view_change"]
-    """The first or last three blocks of an epoch, or views after one that timed out."""
+    """The phase in which the attack acts: the first three blocks of an epoch (`epoch_start`), its
+    last three blocks (`epoch_end`), or a view that follows a timeout (`view_change`)."""
 
     def holds(self, key: int, core: Validator, epoch: int, view: int) -> bool:
         if self.phase == "view_change":
@@ -108,10 +109,10 @@ class ByPhase:
 
 @settings
 class ByLevel:
-    """While the quorum is at these levels."""
+    """The attack acts while the adaptive quorum is at certain levels."""
 
     level: LevelRange
-    """The levels."""
+    """The quorum levels at which the attack acts."""
 
     def holds(self, key: int, core: Validator, epoch: int, view: int) -> bool:
         return self.level.at_least <= core.chain.epoch.level <= self.level.at_most
@@ -119,10 +120,10 @@ class ByLevel:
 
 @settings
 class ByReputation:
-    """While a validator's own reputation is at least so high."""
+    """Each attacker acts while its own reputation is high enough."""
 
     reputation_ppm: Annotated[int, share()]
-    """The score."""
+    """Minimum reputation at which an attacker acts."""
 
     def holds(self, key: int, core: Validator, epoch: int, view: int) -> bool:
         return reputation_ppm(core) >= self.reputation_ppm
@@ -135,31 +136,31 @@ When: TypeAlias = Annotated[_Public | ByReputation, ByKey("a trigger")]
 
 @dataclass(slots=True, eq=False)
 class Trigger:
-    """The trigger of one attack in one run. `key`: of its draws."""
+    """The trigger of one attack during one run. `key` seeds its random numbers."""
 
     when: When
     key: int
     has_held: bool = False
 
     def __call__(self, core: Validator, epoch: int, view: int) -> bool:
-        """Return whether the attack acts in a view, as a member's core sees it."""
+        """Return whether the attack acts in a view, judged by the state of an attacker's core."""
         holds = self.when.holds(self.key, core, epoch, view)
         self.has_held |= holds
         return holds
 
 
 def trigger_of(when: When | None, chance: Chance, purpose: str) -> Trigger | None:
-    """Return the trigger of an attack, None if it always acts. `purpose` names its draws."""
+    """Return an attack's trigger, or None if it always acts. `purpose` names its random stream."""
     return None if when is None else Trigger(when, chance.key(f"{purpose}/when"))
 
 
 def next_height(core: Validator) -> int:
-    """Return the height of the block that would stand on the core's highest certificate."""
+    """Return the height of a block that would extend the core's highest certificate."""
     block = core.chain.tree.get(core.chain.high_qc.block)
     return core.chain.tree.final.height + 1 if block is None else block.height + 1
 
 
 def reputation_ppm(core: Validator) -> int:
-    """Return a core's own reputation on its final chain."""
+    """Return a validator's own reputation as of its last final block."""
     books = core.ledger.state(core.chain.tree.final.id).books
     return books.reputation.scores[core.me]

@@ -1,9 +1,11 @@
-"""Twins: two copies of one identity, each a real validator core, on two sides of a split network.
+"""Attacks that run two copies of a validator, each serving one side of a split network.
 
-Owns the routing between two cores that share a name, a key, a computer and a line. Source: Bano,
-Sonnino, Chursin, Perelman, Malkhi, "Twins: BFT systems made robust", arXiv:2004.10617: with two
-correct copies of a faulty identity and a schedule of partitions, every attack on safety by
-equivocation, double voting or lost memory is covered without writing it.
+Both copies are real protocol cores and share an identity, a key, a machine and a network link. This
+module routes messages between them and the other validators. With two correct copies and a schedule
+of partitions, equivocation, double voting and loss of state arise without any attack logic.
+
+Source: Bano, Sonnino, Chursin, Perelman, Malkhi, "Twins: BFT systems made robust",
+arXiv:2004.10617.
 """
 
 from __future__ import annotations
@@ -39,18 +41,18 @@ if TYPE_CHECKING:
     from sim.protocol.validator import Validator
 
 _SECOND_S = 1 << 32
-"""Added to the second copy's questions about payload, so that answers find it."""
+"""Offset added to the ids of the second copy's payload requests, to route the answers back."""
 _SENT_KEPT = 512
 
 Sides = tuple[tuple[int, ...], tuple[int, ...]]
-"""Who is on the first copy's side, and who on the second's."""
+"""The validators on the first copy's side, and those on the second copy's side."""
 
 Armed = tuple[tuple[int, int, str], int]
-"""A timer's id and when it is due."""
+"""A timer's id and the time at which it is due."""
 
 
 def halves(others: Sequence[int], key: int, turn: int) -> Sides:
-    """Draw the sides of one turn: a keyed half of the others and the rest."""
+    """Split `others` into two random halves that depend on `key` and `turn`."""
     order = star_order(others, key, turn)
     middle = (len(order) + 1) // 2
     return tuple(sorted(order[:middle])), tuple(sorted(order[middle:]))
@@ -58,16 +60,17 @@ def halves(others: Sequence[int], key: int, turn: int) -> Sides:
 
 @dataclass(kw_only=True)
 class DoubledValidators(ValidatorAttack):
-    """Run two cores an identity: the first serves one side, the second the other.
+    """Base of attacks that run two cores per validator, one for each side of the network.
 
-    Copies of one number hear one another; a copy never hears its double. Which copy a message
-    between members comes from is known by what the second copies sent, so that two equal statements
-    may change places, which changes nothing. Payload that is offered to one copy isn't offered to
-    the other. Who may yet become a member, as a version spreads, is a friend: it hears both copies.
+    First copies talk to first copies and second copies to second copies. The two copies of one
+    validator never talk to each other. A message between attackers is attributed to a copy by
+    looking it up among those that second copies sent. Two equal messages may thus be swapped, which
+    is harmless. Payload that is offered to one copy is not offered to the other. A validator that a
+    rollout may still turn into an attacker receives the messages of both copies.
     """
 
     decides = EVERYTHING
-    # What is observed of second copies: their certificates are as real as any.
+    # The effects of second copies that monitors see. Their certificates are as real as any other.
     observed: ClassVar[tuple[type[Any], ...]] = (Certified, Certificate)
 
     def prepare(self) -> None:
@@ -77,7 +80,7 @@ class DoubledValidators(ValidatorAttack):
         self._sent: dict[tuple[int, int], deque[object]] = {}
 
     def sides_at(self, now_ns: int) -> Sides:
-        """Return who of the others is on whose side now."""
+        """Return which non-attacking validators are on each side at this time."""
         raise NotImplementedError
 
     def begin(self, me: int, now_ns: int) -> list[Edited]:
@@ -110,7 +113,7 @@ class DoubledValidators(ValidatorAttack):
         return self._handled_by_second(me, events.TimerFired(timer_id), now_ns)
 
     def _receiver(self, me: int, sender: int, message: Message, now_ns: int) -> int | None:
-        """Return which copy of `me` hears a message: 0, 1, or None of them."""
+        """Return which copy of `me` receives a message: 0, 1, or None if neither does."""
         if sender in self.coalition.cores:
             sent = self._sent.get((sender, me))
             content = _content(message)
@@ -126,7 +129,7 @@ class DoubledValidators(ValidatorAttack):
         return self._routed(me, effects, 1, now_ns)
 
     def _routed(self, me: int, effects: list[Edited], number: int, now_ns: int) -> list[Edited]:
-        """Return the effects of copy `number`, its messages to its own side and to friends only."""
+        """Return the effects of copy `number`, with messages only to its side and to attackers."""
         friends = [member for member in self.coalition.cores if member != me]
         audience = (*friends, *self.sides_at(now_ns)[number])
         out: list[Edited] = []
@@ -140,7 +143,7 @@ class DoubledValidators(ValidatorAttack):
                     self._note(me, effect.to, _content(effect.message), number)
                     out.append(effect)
             elif isinstance(effect, RequestBlocks):
-                # The driver makes a message of it that no other can be taken for.
+                # The driver turns this effect into a BlocksRequest with the same fields.
                 if effect.peer in audience:
                     self._note(me, effect.peer, ("request", *effect[1:]), number)
                     out.append(effect)
@@ -151,12 +154,13 @@ class DoubledValidators(ValidatorAttack):
         return out
 
     def _note(self, me: int, to: int, content: object, number: int) -> None:
-        """Remember what a second copy sends to a member."""
+        """Record a message from a second copy to an attacker, so that it reaches the second
+        copy."""
         if number == 1 and to in self.coalition.cores:
             self._sent.setdefault((me, to), deque(maxlen=_SENT_KEPT)).append(content)
 
     def _of_second(self, me: int, effect: Edited, now_ns: int) -> list[Edited]:
-        """Keep a second copy's timers, disk and questions apart from the first one's."""
+        """Keep a second copy's timers, disk and payload requests apart from the first copy's."""
         if isinstance(effect, SetTimer):
             armed = (effect.timer_id, now_ns + effect.delay_ns)
             self._timers[me][effect.timer_id[2]] = armed
@@ -169,7 +173,7 @@ class DoubledValidators(ValidatorAttack):
 
 
 def _content(message: Message) -> object:
-    """Return what a message says, signatures apart: they are filled in after it left."""
+    """Return a message's content without its signatures, which the driver adds later."""
     if isinstance(message, messages.VoteMessage):
         return ("vote", *message.vote[:4])
     if isinstance(message, messages.TimeoutMessage):
@@ -185,23 +189,24 @@ def _content(message: Message) -> object:
 
 @dataclass(kw_only=True)
 class Twins(DoubledValidators):
-    """Run each validator twice, on two sides of a split network.
+    """Each attacker runs as two copies, one on each side of a split network.
 
-    The others are cut into two sides that hear one copy each. Both copies are honest by themselves:
-    together they equivocate, vote twice and contradict their timeouts. Each side is a network of
-    its own, which certifies with the members' weight: two conflicting commits need members of 2q-1
-    of the weight, and every one of them is convicted once the sides meet. Below, at most one side
-    goes on and the other catches up. With `cut`, the links between the sides are cut.
+    The other validators are divided into two sides, and each side talks to one copy. Each copy
+    follows the protocol, but together they equivocate, vote twice and contradict their own
+    timeouts. The attackers' weight counts on both sides. Two conflicting commits require attackers
+    with 2q - 1 of the weight, where q is the quorum share, and they are all convicted once the
+    sides meet. With less weight, at most one side makes progress and the other catches up later.
     """
 
     kind: Literal["twins"]
     signs_twice = True
     sides: tuple[End, End] | None = None
-    """Who is on whose side; left out, halves are drawn. The members stand on both."""
+    """The validators on each of the two sides. Attackers are on both. Default: two random
+    halves."""
     turn_ns: Annotated[int, duration("10 ms", "1 d")] | None = None
-    """How long drawn sides last; left out, to the end."""
+    """Interval at which random sides are drawn again. Default: the sides never change."""
     cut: Annotated[bool, Flag()] = True
-    """Whether the two sides cannot reach each other while the attack acts."""
+    """Whether the network is partitioned between the two sides while the attack acts."""
 
     def findings(self) -> Iterator[Finding]:
         if self.sides is None:
@@ -229,7 +234,7 @@ class Twins(DoubledValidators):
     def _split(
         self, others: Sequence[int], key: int, select: Callable[[End], tuple[int, ...]], turn: int
     ) -> Sides:
-        """Return the sides of a turn: those that are stated, else halves that `key` draws."""
+        """Return the sides during one turn: those of the scenario, or else random halves."""
         if self.sides is None:
             return halves(others, key, turn)
         first, second = (select(side) for side in self.sides)
@@ -242,9 +247,9 @@ class Twins(DoubledValidators):
         select: Callable[[End], tuple[int, ...]],
         duration_ns: int,
     ) -> Iterator[LinkRule]:
-        """Yield the rules that cut the two sides of the `others` apart, turn after turn.
+        """Yield the link rules that partition the two sides of `others`, one rule per turn.
 
-        `key`: of the attack's draws. `select` returns the validators that a side names.
+        `key` seeds the attack's random numbers. `select` returns the validators of a side.
         """
         at_ns = self.start_ns
         end_ns = duration_ns + 1 if self.end_ns is None else self.end_ns
@@ -271,24 +276,26 @@ class Twins(DoubledValidators):
 
 @dataclass(kw_only=True)
 class LongRange(DoubledValidators):
-    """Write another history from genesis, and show it to some.
+    """Attackers build an alternative history from genesis and present it to their victims.
 
-    As it starts, second copies begin at genesis, among themselves, with keys whose stake has long
-    been withdrawn. With a quorum of the genesis weight they certify a history of their own, at the
-    pace of blocks; nothing at stake is left to slash. Who is synced past the epochs that it still
-    judges (four) ignores what comes of old ones; within them it takes the conflict for what it is
-    and halts, so unbonding has to last longer than that. Who begins at genesis (a new node, or one
-    that lost everything) cannot tell the histories apart and believes whichever it is given first:
-    only a recent checkpoint from elsewhere helps, which is what "weak subjectivity" means (V.
-    Buterin, "Proof of Stake: How I Learned to Love Weak Subjectivity", 2014). The first copies go
-    on as they were.
+    When the attack starts, a second copy of each attacker begins at genesis, as if with old keys
+    whose stake has long been withdrawn. The first copies carry on as before. If the attackers hold
+    a quorum of the genesis weight, the second copies certify their own history at the normal block
+    rate, with no stake left to slash.
+
+    A validator checks the proofs of its last four epochs. It ignores a conflict in an older epoch.
+    It halts at a conflict within those epochs, so unbonding has to take longer than that. A
+    validator that starts from genesis, because it is new or lost its state, cannot tell the
+    histories apart and follows the one that it receives first. Only a recent checkpoint from a
+    trusted source helps. This is known as weak subjectivity (V. Buterin, "Proof of Stake: How I
+    Learned to Love Weak Subjectivity", 2014).
     """
 
     kind: Literal["long_range"]
-    # What second copies certify among themselves is of no epoch that anybody honest is in.
+    # Monitors do not see the second copies' certificates: no honest validator is in their epochs.
     observed = ()
     victims: End
-    """Who is shown it."""
+    """The validators to which the alternative history is presented."""
 
     def prepare(self) -> None:
         super().prepare()
@@ -308,14 +315,15 @@ class LongRange(DoubledValidators):
                 event.message, messages.BlocksRequest | messages.CertificateRequest
             )
             if not is_question:
-                # The true history, told by a victim, must not reach the copies.
+                # Keep the real history, which a victim may send, away from the second copies.
                 return []
         return super().receive(me, event, now_ns)
 
     def _of_second(self, me: int, effect: Edited, now_ns: int) -> list[Edited]:
         out = super()._of_second(me, effect, now_ns)
         if isinstance(effect, EpochChanged) and effect.epoch > 1:
-            # The strongest claim there is: a quorum of that epoch closed it with another block.
+            # Send the strongest possible claim: a proof that a quorum closed that epoch with
+            # another block.
             proof = self._second[me].chain.proofs[effect.epoch - 1]
             out += [
                 Send(victim, messages.EpochProofMessage(proof))

@@ -1,4 +1,4 @@
-"""Attacks by votes: validators that vote twice, or late."""
+"""Attacks in which validators vote twice or vote late."""
 
 from __future__ import annotations
 
@@ -19,11 +19,12 @@ _VIEWS_KEPT = 64
 
 @dataclass(kw_only=True)
 class DoubleVote(ValidatorAttack):
-    """Vote twice in a view: for the proposal and for a block of the adversary's own.
+    """Attackers vote twice in each view: for the proposed block and for another one.
 
-    The other block is one that a member voted for in that view, else an invented id. The collector
-    sees both: two votes by one key in one view are Evidence. With less than 2q-1 of the weight it
-    cannot break safety; its stake and reputation are slashed.
+    The other block is one that a fellow attacker voted for in that view, or else an invented id.
+    The vote collector receives both votes, which are evidence of an offence, so the attacker loses
+    stake and reputation. Attackers with less than 2q - 1 of the weight, where q is the quorum
+    share, cannot break safety.
     """
 
     kind: Literal["double_vote"]
@@ -50,20 +51,21 @@ class DoubleVote(ValidatorAttack):
 
 @dataclass(kw_only=True)
 class LazyVote(ValidatorAttack):
-    """Vote late, and without looking.
+    """Attackers vote late, and optionally without waiting for the block's transactions.
 
-    Late votes cost the chain latency where the quorum needs them (members above 1 - q), and the
-    members their attendance where it does not. Blind votes certify blocks whose transactions too
-    few may hold: with honest holders below a quorum such a block is final, and who lacks the
-    payload has to pull it. Neither convicts; neither touches agreement.
+    If the quorum needs their votes, because they hold more than 1 - q of the weight (q is the
+    quorum share), the delay raises block latency. Otherwise it costs the attackers their
+    attendance. Blind votes can make a block final although less than a quorum holds its
+    transactions, and the validators that lack them must then fetch them. No attacker is convicted,
+    and agreement is not affected.
     """
 
     kind: Literal["lazy_vote"]
     decides = ("votes",)
     amount_ns: Annotated[int, duration("0 s", "10 min")]
-    """How long each vote is held back."""
+    """Time by which each vote is delayed."""
     blind: Annotated[bool, Flag()] = False
-    """Whether they vote before they hold the payload."""
+    """Whether attackers vote without waiting until they hold the block's transactions."""
 
     def change(self, me: int, effect: Edited, now_ns: int) -> Iterator[Edited]:
         if own_vote(effect, me) is not None or isinstance(message_of(effect), Ballot):

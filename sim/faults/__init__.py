@@ -1,1 +1,1 @@
-"""Faults: what a scenario states of each, and what each does."""
+"""Faults: the scenario keys of each kind, and its effect on the running system."""

@@ -1,8 +1,8 @@
-"""What every fault is: fields, times, and what it does to the running system.
+"""The base classes of faults, and the interface through which they change the running system.
 
-A fault is one frozen dataclass in `sim.faults.kinds`: the fields that a scenario states, and what
-happens at its beginning and its end. The engine chooses whom it strikes, calls it at its times and
-writes the table `faults`. Must not know: the event loop.
+A fault is a frozen dataclass in `sim.faults.kinds`. Its fields are the keys of the scenario, and
+its methods say what happens when it starts and ends. The engine chooses the affected validators,
+calls the fault at the right times, and writes the table `faults`.
 """
 
 from __future__ import annotations
@@ -24,52 +24,56 @@ if TYPE_CHECKING:
 
 FAULT_NAME = Text(40, r"[a-z][a-z0-9_-]*", "a name of small letters, digits, _ and -")
 Strikes: TypeAlias = Literal["all", "each", "one"]
-"""`all`: together; `each`: every one at times of its own; `one`: another one drawn each time."""
+"""How a recurring fault picks its targets: `all` together, `each` independently, or a random
+`one`."""
 
 
 class System(Protocol):
-    """The running system, as far as faults may change it. `on`: the fault begins; else it ends.
+    """The operations that a fault can apply to the running system.
 
-    Faults of one kind may overlap on a validator: it is up again when every crash has ended, and of
-    slowdowns, throttles and writes the worst in force holds.
+    `on` is True when the fault starts and False when it ends. Faults of one kind may overlap on a
+    validator. It restarts when all its crashes have ended. Of overlapping slowdowns, throttles and
+    disk faults, the worst one applies.
     """
 
     def crash(self, node: int, *, on: bool, amnesia: bool = False) -> None:
-        """Stop a validator, or restart it with what it had persisted; `amnesia`: without."""
+        """Stop a validator, or restart it. With `amnesia` it restarts without its saved state."""
 
     def slow(self, node: int, factor_ppm: int, *, on: bool) -> None:
-        """Multiply the service times of its workers, from the next start on."""
+        """Multiply the service times of a validator's CPU workers, for jobs that start from now."""
 
     def throttle(self, node: int, left_ppm: int, *, on: bool) -> None:
-        """Leave its links that share of their bandwidth, from the next start on."""
+        """Reduce a validator's bandwidth to the share `left_ppm`, for transfers that start now."""
 
     def skew(self, node: int, step_ns: int, rate_ppm: int, *, on: bool) -> None:
-        """Put its clock forward by `step_ns` and let it gain `rate_ppm`, or set it right again."""
+        """Advance a validator's clock by `step_ns` and make it drift by `rate_ppm`, or undo
+        that."""
 
     def disk(self, node: int) -> Disk:
-        """Return its disk."""
+        """Return a validator's disk."""
 
     def stop_signing(self, node: int, *, on: bool) -> None:
-        """Take its key service away, or give it back."""
+        """Make a validator's key service unavailable, or available again."""
 
     def limit_signing(
         self, nodes: tuple[int, ...], rate_nhz: int, burst: int, delay_ns: int, *, on: bool
     ) -> None:
-        """Make these validators share a quota of signatures (0: no limit), each `delay_ns` late."""
+        """Give the validators a shared signing quota (0 for none) and delay each signature."""
 
     def by_region(self, nodes: tuple[int, ...]) -> list[tuple[int, ...]]:
-        """Return the validators in groups that live in one region each."""
+        """Group the validators by region."""
 
 
 class Span(NamedTuple):
-    """One stretch of time in which a fault is on; `until_ns` None: to the end of the run."""
+    """A period in which a fault is active. If `until_ns` is None, it lasts to the end of the
+    run."""
 
     at_ns: int
     until_ns: int | None
 
 
 class AgentTargets(NamedTuple):
-    """What faults on agents and on their directory refer to."""
+    """The facts about a simulation that faults on agents and their directory need."""
 
     regions: tuple[str, ...]
     """Names of all regions, in the order of the network's tables."""
@@ -77,27 +81,28 @@ class AgentTargets(NamedTuple):
     shards: int
     validators: int
     select: Callable[[Selection], tuple[int, ...]]
-    """Returns the validators that a selection means."""
+    """Returns the validators that a selection names."""
 
 
 @dataclass(frozen=True, slots=True)
 class Injection:
-    """A fault on its target for one stretch of time."""
+    """One occurrence of a fault: its targets and the period in which it is active."""
 
     fault: Fault
     index: int
-    """The fault's place in the scenario's list."""
+    """The fault's position in the scenario's list."""
     nodes: tuple[int, ...] = ()
-    """Validators that it strikes."""
+    """The affected validators."""
     target: str = ""
-    """The place or link that it strikes, as the table `faults` names it."""
+    """The affected location or link, as the table `faults` names it."""
     groups: tuple[tuple[int, ...], ...] = ()
-    """The validators at each end of its links, or in each group of a partition; none: everyone."""
+    """The validators at each end of the links, or in each group of a partition. An empty group
+    means all validators."""
     changes: tuple[Change | None, Change | None] = (None, None)
-    """What happens to agents at its beginning, and at its end."""
+    """The changes to the agent model when the fault starts and when it ends."""
     at_ns: int = 0
     until_ns: int | None = None
-    """When it ends; None: with the run."""
+    """Time at which the fault ends, or None if it lasts to the end of the run."""
 
     @property
     def kind(self) -> str:
@@ -106,64 +111,68 @@ class Injection:
 
 
 class Fault:
-    """Base of every fault."""
+    """Base class of all faults."""
 
     __slots__ = ()
     kind: str
     on_machines: ClassVar[bool] = False
-    """Whether it acts on the clock, the disk or the keys of validators."""
+    """Whether the fault acts on validators' clocks, disks or key services."""
     part: ClassVar[str] = ""
-    """The part of the system that it strikes, where that is neither validators nor links."""
+    """The affected part of the system, if it is neither validators nor links."""
     must_end: ClassVar[str] = ""
-    """What is wrong with one that never ends; empty if it may last."""
+    """The error message for a fault of this kind that never ends. Empty if that is allowed."""
 
     def problems(self) -> Iterator[str]:
-        """Yield what is wrong with its own fields taken together."""
+        """Yield an error message for each combination of fields that is invalid."""
         yield from ()
 
     def link_rules(self, injection: Injection) -> tuple[LinkRule, ...]:
-        """Return what it does to messages on links, as rules with times of their own."""
+        """Return the fault's effect on messages, as link rules that carry their own times."""
         return ()
 
     def agent_change(
         self, agents: AgentTargets, injection: Injection, *, on: bool
     ) -> Change | None:
-        """Return what its beginning, or its end, does to agents or their directory."""
+        """Return the change to agents or their directory when the fault starts or ends."""
         return None
 
     def spans(self, stream: np.random.Generator, end_ns: int) -> Iterator[Span]:
-        """Yield when it is on, in turn; `end_ns`: the end of the run."""
+        """Yield the periods in which the fault is active, in order. The run ends at `end_ns`."""
         raise NotImplementedError
 
     def turns(self, injection: Injection, end_ns: int) -> Iterator[tuple[int, bool]]:
-        """Yield when it begins (True) and ends (False); `end_ns`: the end of the run."""
+        """Yield (time, True) for each start and (time, False) for each end of an injection."""
         yield injection.at_ns, True
         if injection.until_ns is not None:
             yield injection.until_ns, False
 
     def switch(self, system: System, injection: Injection, *, on: bool) -> None:
-        """Begin the fault now, or end it."""
+        """Start the fault now if `on` is True, or else end it."""
 
 
 @settings
 class TimedFault(Fault):
-    """Fields of every fault that comes and goes.
+    """The keys of every fault that starts and ends.
 
-    By timetable: from `at` to `until`. By rates: between `at` and `until` it comes after times
-    drawn from `every` and stays for times drawn from `lasting`. Draws depend on the seed, the
-    replicate and the fault's name, and on nothing else of the scenario.
+    A scheduled fault lasts from `at` to `until`. A recurring fault appears repeatedly between `at`
+    and `until`, after intervals drawn from `every` and for durations drawn from `lasting`. These
+    random times depend only on the seed, the replicate and the fault's name, so adding a named
+    fault does not move the others.
     """
 
     name: Annotated[str, FAULT_NAME] | None = None
-    """Names its draws, so that other faults may come and go; left out, its rank by `at`."""
+    """Name of the fault's random stream. A named fault keeps its random times and targets when
+    other faults are added or removed. Default: the fault's position when sorted by `at`."""
     at_ns: Instant
-    """When it begins, or may begin."""
+    """Time at which the fault starts. With `every`, the start of the period in which it can
+    occur."""
     until_ns: Instant | None = None
-    """When it ends; left out, with the run."""
+    """Time at which the fault ends at the latest. Default: the end of the run."""
     every: Distribution | None = None
-    """Times from its end, or from `at`, to its next beginning; left out, it begins once."""
+    """Distribution of the time from `at`, or from the end of one occurrence, to the start of the
+    next. Default: the fault occurs once."""
     lasting: Distribution | None = None
-    """How long it lasts each time; left out, until `until`."""
+    """Distribution of the duration of each occurrence. Default: the fault lasts until `until`."""
 
     def spans(self, stream: np.random.Generator, end_ns: int) -> Iterator[Span]:
         if self.every is None:
@@ -187,27 +196,29 @@ class TimedFault(Fault):
 
 @settings
 class ValidatorFault(TimedFault):
-    """Fields of every fault that strikes validators."""
+    """The keys of every fault that affects validators."""
 
     nodes: Selection
-    """Who; a random choice is drawn once a replicate."""
+    """The affected validators. A random selection is drawn once per replicate."""
     strikes: Strikes = "all"
-    """By rates: all of them together, each at times of its own, or one of them each time."""
+    """How a recurring fault picks among `nodes`: `all` fail together, `each` fails at its own
+    random times, or a random `one` fails each time."""
 
     def switch(self, system: System, injection: Injection, *, on: bool) -> None:
         for node in injection.nodes:
             self.switch_node(system, node, on=on)
 
     def switch_node(self, system: System, node: int, *, on: bool) -> None:
-        """Begin the fault on one validator now, or end it there."""
+        """Start the fault on one validator if `on` is True, or else end it there."""
         raise NotImplementedError
 
 
 @settings
 class OwnFault(ValidatorFault):
-    """A fault of your own: a subclass of `sim.faults.base.ValidatorFault`."""
+    """A user-defined fault, written as a subclass of `sim.faults.base.ValidatorFault`."""
 
     kind: ClassName
-    """`file.py:Class`, counted from the scenario's folder, or `package.module:Class`."""
+    """The class of the fault: `file.py:Class`, relative to the scenario's folder, or
+    `package.module:Class`."""
     settings: ClassSettings | None = None
     """Values for the annotated attributes of the class."""

@@ -1,8 +1,7 @@
-"""All faults and link rules, one class each: what a scenario states, and what it does.
+"""All kinds of fault and link rule, each as one class with its scenario keys and its effect.
 
-A new fault is a class here and its name in the union `AnyFault` at the end. It comes from
-`ValidatorFault`, `LinkFault`, `Outage` or `TimedFault`; `sim.faults.base` says what it may
-override.
+To add a fault, subclass `ValidatorFault`, `LinkFault`, `Outage` or `TimedFault` and list the class
+in `AnyFault` at the end of this module. `sim.faults.base` describes the methods to override.
 """
 
 from __future__ import annotations
@@ -68,17 +67,19 @@ if TYPE_CHECKING:
 
 _WHOLE = 1_000_000
 
-# -- computers ------------------------------------------------------------------------------------
+# Faults of validators' machines
 
 
 @settings
 class Crash(ValidatorFault):
-    """Validators stop, and restart with what they had persisted.
+    """Validators crash, and later restart from their persisted state.
 
-    They keep the last voted view, the high certificate, the last timeout and the blocks, and lose
-    what waited, was in service or had not left. Shows in: commits of those validators while they
-    are down (none), messages lost as `receiver_down` and `sender_down`; above 1 - q of the weight
-    the chain halts.
+    They keep their blocks, last voted view, highest certificate and last timeout. They lose all
+    work that was queued, in progress or not yet sent.
+
+    Shows in the results as missing commits of those validators, and as messages lost with the
+    reasons `receiver_down` and `sender_down`. The chain halts if the remaining weight is below the
+    quorum.
     """
 
     kind: Literal["crash"]
@@ -89,10 +90,12 @@ class Crash(ValidatorFault):
 
 @settings
 class AmnesiaCrash(ValidatorFault):
-    """Validators stop, and restart without what they had persisted. This can break safety.
+    """Validators crash, and later restart without their persisted state. This can break safety.
 
-    They begin at genesis and can vote again in a view without knowing. Shows in: heights that one
-    validator commits twice; enough of them break safety as double voters would.
+    They start from genesis and may unknowingly vote a second time in a view. Enough such validators
+    break safety, as double voters would.
+
+    Shows in the results as heights that one validator commits twice.
     """
 
     kind: Literal["amnesia_crash"]
@@ -103,15 +106,15 @@ class AmnesiaCrash(ValidatorFault):
 
 @settings
 class SlowNode(ValidatorFault):
-    """Every service of the validators' workers takes longer.
+    """All CPU work of the validators takes longer, although they still pass health checks.
 
-    They still answer every health check. Shows in: block latency, and the station `cpu` of those
-    validators; timeouts only where one leads too slowly.
+    Shows in the results as higher block latency and as load on their `cpu` station (the queue of
+    their CPU workers). Views time out only if such a validator is too slow as a leader.
     """
 
     kind: Literal["slow_node"]
     factor_micro: Annotated[int, decimal("1", "1000")]
-    """How many times as long."""
+    """Factor by which CPU work takes longer."""
 
     def switch_node(self, system: System, node: int, *, on: bool) -> None:
         system.slow(node, self.factor_micro, on=on)
@@ -119,15 +122,16 @@ class SlowNode(ValidatorFault):
 
 @settings
 class Throttle(ValidatorFault):
-    """The validators' uplinks and downlinks are slower.
+    """The validators' uplinks and downlinks lose bandwidth.
 
-    Shows in: block latency (copies of proposals queue on the leader's uplink), the stations
-    `uplink` and `downlink` of those validators, waiting times of their gateways.
+    Shows in the results as higher block latency, because copies of a proposal queue on the leader's
+    uplink, as load on the validators' `uplink` and `downlink` stations, and as longer waits at
+    their gateways.
     """
 
     kind: Literal["throttle"]
     bandwidth_left_ppm: Annotated[int, share("0.01 %", "100 %")]
-    """What remains of the bandwidth."""
+    """Share of the bandwidth that remains."""
 
     def switch_node(self, system: System, node: int, *, on: bool) -> None:
         system.throttle(node, self.bandwidth_left_ppm, on=on)
@@ -135,21 +139,24 @@ class Throttle(ValidatorFault):
 
 @settings
 class ClockSkew(ValidatorFault):
-    """The validators' clocks are off. Timers are deadlines on that clock.
+    """The validators' clocks jump, or run at the wrong rate.
 
-    The protocol compares no two clocks: a step acts once, on the timers and the pacing that it
-    meets, and only the rate acts for good. Overlapping skews add up. Shows in: timeouts of those
-    validators (a fast clock gives up on every view), and the time between blocks that they lead.
+    Timers are deadlines on the local clock, and the main protocol never compares two clocks. A jump
+    therefore affects only the timers and block pacing in progress, whereas a wrong rate has a
+    lasting effect. Overlapping skews add up.
+
+    Shows in the results as timeouts of those validators (a fast clock can time out in every view),
+    and in the time between the blocks that they lead.
     """
 
     on_machines: ClassVar[bool] = True
     kind: Literal["clock_skew"]
     ahead_ns: Annotated[int, duration("0 s", "1 d")] = 0
-    """How far the clock jumps forward."""
+    """Time by which the clock jumps forward."""
     behind_ns: Annotated[int, duration("0 s", "1 d")] = 0
-    """How far it jumps back instead."""
+    """Time by which the clock jumps back. It cannot be combined with `ahead`."""
     rate_micro: Annotated[int, decimal("0.1", "10")] = 1_000_000
-    """How fast it runs (a bare number): 1.5 gains half a second a second."""
+    """Speed of the clock, as a plain number. At 1.5, it gains half a second per second."""
 
     def problems(self) -> Iterator[str]:
         if self.ahead_ns and self.behind_ns:
@@ -163,17 +170,19 @@ class ClockSkew(ValidatorFault):
 
 @settings
 class SlowDisk(ValidatorFault):
-    """Writes of the validators' own state take time, one after the other.
+    """The validators' disks are slow, and write their consensus state one record at a time.
 
-    What a vote, a timeout or a proposal depends on must be durable before it leaves, so they are
-    late by as much. Shows in: block latency; timeouts once leaders and voters are slower than the
-    timer.
+    A vote, timeout or proposal is sent only once its record is durable, so it is delayed by the
+    write.
+
+    Shows in the results as higher block latency, and as timeouts once leaders and voters are slower
+    than the view timer.
     """
 
     on_machines: ClassVar[bool] = True
     kind: Literal["slow_disk"]
     write_ns: Annotated[int, duration("1 us", "1 h")]
-    """How long each takes."""
+    """Duration of each write."""
 
     def switch_node(self, system: System, node: int, *, on: bool) -> None:
         system.disk(node).slow(self.write_ns, on=on)
@@ -181,11 +190,13 @@ class SlowDisk(ValidatorFault):
 
 @settings
 class FailingDisk(ValidatorFault):
-    """Writes of the validators' own state fail; who cannot persist a vote does not vote.
+    """Writes of the validators' consensus state fail, so they cannot vote until one succeeds.
 
-    Their statements wait until a write succeeds; they follow the chain meanwhile. Shows in:
-    refusals for `not_persisted`, attendance and timeouts; a restart finds the last state that was
-    written.
+    Their signed messages are held back until then, but they still follow the chain. After a
+    restart, a validator has the last state that was written successfully.
+
+    Shows in the results as rejections with the reason `not_persisted`, lower attendance, and
+    timeouts.
     """
 
     on_machines: ClassVar[bool] = True
@@ -199,11 +210,13 @@ class FailingDisk(ValidatorFault):
 
 @settings
 class FullDisk(ValidatorFault):
-    """Validators can store nothing, neither their own state nor others' blocks.
+    """The validators' disks are full, so they can store neither consensus state nor blocks.
 
-    They make no statements and no longer follow the chain: proposals and blocks that arrive are
-    lost. Shows in: refusals for `not_persisted` and `disk_full`, no commits of those validators
-    until there is room again and they have caught up.
+    They send no signed messages and stop following the chain. Proposals and blocks that arrive are
+    lost.
+
+    Shows in the results as rejections with the reasons `not_persisted` and `disk_full`. Those
+    validators commit nothing until the fault ends and they have caught up.
     """
 
     on_machines: ClassVar[bool] = True
@@ -215,11 +228,13 @@ class FullDisk(ValidatorFault):
 
 @settings
 class KmsOutage(ValidatorFault):
-    """Validators whose keys lie in a key service cannot sign.
+    """The validators' key management service (KMS) is down, so they cannot sign.
 
-    A vote, timeout or proposal that cannot be signed never leaves; the validators still receive
-    and follow the chain. Shows in: refusals for `not_signed`; above 1 - q of the weight the chain
-    halts until the service is back. Select by `provider` or `region` for one service's users.
+    They send no votes, timeouts or proposals, but still receive messages and follow the chain.
+    Select the validators by `provider` or `region` to affect all users of one service.
+
+    Shows in the results as rejections with the reason `not_signed`. If the remaining weight is
+    below the quorum, the chain halts until the service is back.
     """
 
     on_machines: ClassVar[bool] = True
@@ -231,23 +246,26 @@ class KmsOutage(ValidatorFault):
 
 @settings
 class KmsThrottle(ValidatorFault):
-    """A key service grants few signatures, or grants them late.
+    """The validators' key management service (KMS) limits the signing rate or answers slowly.
 
-    Requests beyond the quota wait for their turn. A service that the clouds' custody names keeps
-    its own quota and latency: whichever is stricter holds. Shows in: block latency; timeouts once a
-    vote waits longer than the timer.
+    Requests beyond the quota are queued. If the scenario's cloud settings already place keys in a
+    service with its own quota and latency, the stricter limit applies.
+
+    Shows in the results as higher block latency, and as timeouts once a vote waits longer than the
+    view timer.
     """
 
     on_machines: ClassVar[bool] = True
     kind: Literal["kms_throttle"]
     quota_nhz: Annotated[int, rate("1 /h", "1000000 /s")] | None = None
-    """Signatures it grants; more wait for their turn. Left out, no limit."""
+    """Rate at which the service signs. Further requests are queued. Default: no limit."""
     burst: Annotated[int, Count(1, 1_000_000)] = 1
-    """How many it grants at once after a rest."""
+    """Number of signatures that the service grants at once after an idle period."""
     per: Literal["validator", "region"] = "validator"
-    """Who shares a quota: nobody, or all of them in a region, as in one account."""
+    """Scope of the quota: each `validator` has its own, or the affected validators of a `region`
+    share one, as in one cloud account."""
     delay_ns: Annotated[int, duration("0 s", "1 h")] = 0
-    """How long an answer takes."""
+    """Time that the service takes to answer each request."""
 
     def problems(self) -> Iterator[str]:
         if self.quota_nhz is None and not self.delay_ns:
@@ -263,11 +281,11 @@ class KmsThrottle(ValidatorFault):
             system.limit_signing(nodes, self.quota_nhz or 0, self.burst, self.delay_ns, on=on)
 
 
-# -- links ----------------------------------------------------------------------------------------
+# Link rules and faults of links
 
 
 class OnLinks:
-    """Base of link rules and link faults: which messages, and what becomes of them."""
+    """Base of link rules and link faults, which select messages and decide their fate."""
 
     __slots__ = ()
     between: tuple[End, End] | None
@@ -276,13 +294,13 @@ class OnLinks:
     probability_ppb: int
 
     def delays_ns(self) -> tuple[int, int]:
-        """Return how much longer a message takes: all of them, and at most by chance."""
+        """Return the fixed extra delay of a message, and the maximum of its random extra delay."""
         return 0, 0
 
     def link_rule(
         self, verdict: str, ends: Sequence[tuple[int, ...]], at_ns: int, until_ns: int | None
     ) -> LinkRule:
-        """Return the rule for links between two ends; nobody at an end means everyone."""
+        """Return the rule for the links between two ends. An empty end means all validators."""
         delay_ns, jitter_ns = self.delays_ns()
         sources, destinations = (NodeGroup(nodes=end) for end in ends)
         return LinkRule(
@@ -300,33 +318,34 @@ class OnLinks:
 
 @settings
 class NetworkRule(OnLinks):
-    """Fields of every link rule: which links, and when.
+    """The keys of every link rule, which select the links and the period.
 
-    Either `between` (both directions), or `from` and `to` (one direction; an end left out means
-    everyone). Of these rules, the first that matches a message decides; faults act on top of it.
+    Set either `between` for both directions, or `from` and `to` for one direction. An omitted end
+    means all validators. The first rule that matches a message applies, and faults act on top of
+    it.
     """
 
     between: tuple[End, End] | None = None
-    """Both directions between two ends."""
+    """The two ends of the affected links. Both directions are affected."""
     source: End | None = None
-    """Senders."""
+    """The senders of the affected messages. Default: all validators."""
     target: End | None = None
-    """Receivers."""
+    """The receivers of the affected messages. Default: all validators."""
     start_ns: Instant = 0
-    """When the rule begins."""
+    """Time from which the rule applies."""
     end_ns: Instant | None = None
-    """When it ends; left out, with the run."""
+    """Time at which the rule ends. Default: the end of the run."""
 
 
 @settings
 class DelayRule(NetworkRule):
-    """Messages take longer."""
+    """Messages on the selected links are delayed."""
 
     kind: Literal["delay"]
     amount_ns: Annotated[int, duration("1 us", "10 min")]
-    """Added to the delay of each message."""
+    """Extra delay of each affected message."""
     probability_ppb: Annotated[int, probability()] = 10**9
-    """Share of the messages concerned."""
+    """Probability that a message is delayed."""
 
     def delays_ns(self) -> tuple[int, int]:
         return self.amount_ns, 0
@@ -334,54 +353,54 @@ class DelayRule(NetworkRule):
 
 @settings
 class DropRule(NetworkRule):
-    """Messages vanish."""
+    """Messages on the selected links are lost."""
 
     kind: Literal["drop"]
     probability_ppb: Annotated[int, probability()] = 10**9
-    """Share of the messages concerned."""
+    """Probability that a message is lost."""
 
 
 @settings
 class DuplicateRule(NetworkRule):
-    """Messages arrive twice."""
+    """Messages on the selected links arrive twice."""
 
     kind: Literal["duplicate"]
     probability_ppb: Annotated[int, probability()]
-    """Share of the messages concerned."""
+    """Probability that a message is duplicated."""
 
 
 @settings
 class CorruptRule(NetworkRule):
-    """Messages arrive with signatures that do not verify."""
+    """Messages on the selected links arrive with invalid signatures."""
 
     kind: Literal["corrupt"]
     probability_ppb: Annotated[int, probability()]
-    """Share of the messages concerned."""
+    """Probability that a message is corrupted."""
 
 
 Rule: TypeAlias = Annotated[DelayRule | DropRule | DuplicateRule | CorruptRule, ByKind()]
-"""A rule of `network.rules`: what the network is like. A fault of links comes, goes and is in the
-table `faults`."""
+"""An entry of `network.rules`, which describes the network itself. Unlike a link fault, it cannot
+recur and is not listed in the table `faults`."""
 
 
 @settings
 class LinkFault(OnLinks, TimedFault):
-    """Fields of every fault of links: which links, and which share of their messages.
+    """The keys of every link fault, which select the links and a share of their messages.
 
-    Either `between` (both directions), or `from` and `to` (one direction; an end left out means
-    everyone). Faults combine with one another and with `network.rules`, in any order: a cut always
-    cuts, delays add up, and losses compound.
+    Set either `between` for both directions, or `from` and `to` for one direction. An omitted end
+    means all validators. Faults combine with each other and with `network.rules`, regardless of
+    order: a partition always drops its messages, delays add up, and losses compound.
     """
 
-    verdict: ClassVar[str]  # What becomes of a message: see `sim.world.network.links`.
+    verdict: ClassVar[str]  # The fate of a message: see `sim.world.network.links`.
     between: tuple[End, End] | None = None
-    """Both directions between two ends."""
+    """The two ends of the affected links. Both directions are affected."""
     source: End | None = None
-    """Senders."""
+    """The senders of the affected messages. Default: all validators."""
     target: End | None = None
-    """Receivers."""
+    """The receivers of the affected messages. Default: all validators."""
     probability_ppb: Annotated[int, probability("1 ppb", "100 %")] = 10**9
-    """Share of the messages concerned."""
+    """Probability that the fault affects a message on these links."""
 
     def link_rules(self, injection: Injection) -> tuple[LinkRule, ...]:
         ends, at_ns, until_ns = injection.groups, injection.at_ns, injection.until_ns
@@ -390,10 +409,12 @@ class LinkFault(OnLinks, TimedFault):
 
 @settings
 class LinkLoss(LinkFault):
-    """Messages vanish.
+    """Whole messages are lost, as when connections break.
 
-    Connections break: loss that the transport repairs is `network.loss`. Shows in: messages lost as
-    `link_rule`, timeouts where a leader lacks votes.
+    For packet loss that the transport repairs by retransmission, use `network.loss` instead.
+
+    Shows in the results as messages lost with the reason `link_rule`, and as timeouts when a leader
+    lacks votes.
     """
 
     verdict: ClassVar[str] = DROP
@@ -402,16 +423,16 @@ class LinkLoss(LinkFault):
 
 @settings
 class LinkDelay(LinkFault):
-    """Messages take longer, all by the same amount.
+    """Messages are delayed by a fixed time, as under congestion or on a detour around a cut cable.
 
-    Congestion, or a detour after a cable was cut. Shows in: block latency; timeouts once a round
-    takes longer than the timer.
+    Shows in the results as higher block latency, and as timeouts once a view takes longer than its
+    timer.
     """
 
     verdict: ClassVar[str] = DELAY
     kind: Literal["link_delay"]
     amount_ns: Annotated[int, duration("1 us", "10 min")]
-    """By how much."""
+    """Extra delay of each affected message."""
 
     def delays_ns(self) -> tuple[int, int]:
         return self.amount_ns, 0
@@ -419,10 +440,10 @@ class LinkDelay(LinkFault):
 
 @settings
 class LinkDuplication(LinkFault):
-    """Messages arrive twice.
+    """Messages arrive twice. Gateways drop the second copy of agents' traffic.
 
-    Gateways of agents drop second copies. Shows in: messages delivered beyond those offered, and
-    duplicates that collectors reject.
+    Shows in the results as more messages delivered than offered, and as duplicates that vote
+    collectors reject.
     """
 
     verdict: ClassVar[str] = DUPLICATE
@@ -431,15 +452,17 @@ class LinkDuplication(LinkFault):
 
 @settings
 class LinkReordering(LinkFault):
-    """Messages are held up for times of their own, so that later ones overtake them.
+    """Messages are delayed by random times, so that later ones can overtake earlier ones.
 
-    Shows in: block latency and its spread; no message is lost, and safety does not depend on order.
+    No message is lost, and safety does not depend on the order.
+
+    Shows in the results as higher and more variable block latency.
     """
 
     verdict: ClassVar[str] = DELAY
     kind: Literal["link_reordering"]
     within_ns: Annotated[int, duration("1 us", "10 min")]
-    """Longest hold-up; each is drawn uniformly below it."""
+    """Maximum extra delay. Each message's delay is drawn uniformly below it."""
 
     def delays_ns(self) -> tuple[int, int]:
         return 0, self.within_ns
@@ -447,10 +470,13 @@ class LinkReordering(LinkFault):
 
 @settings
 class LinkCorruption(LinkFault):
-    """Messages arrive with signatures that do not verify.
+    """Messages arrive with invalid signatures.
 
-    Receivers pay for decoding and verification before they reject; batches of agents are lost.
-    Shows in: rejections for `invalid_signature`, and the timeouts that missing votes cause.
+    Receivers spend time decoding and verifying them before they reject them. Corrupted batches of
+    agents' traffic are lost.
+
+    Shows in the results as rejections with the reason `invalid_signature`, and as timeouts caused
+    by the missing votes.
     """
 
     verdict: ClassVar[str] = CORRUPT
@@ -459,20 +485,22 @@ class LinkCorruption(LinkFault):
 
 @settings
 class Partition(TimedFault):
-    """Validators are cut into groups that do not reach one another.
+    """The network is partitioned into groups of validators that cannot reach each other.
 
-    Shows in: messages lost as `link_rule`; no commits on a side without quorum, some on a side with
-    one.
+    Shows in the results as messages lost with the reason `link_rule`. Only a group that holds a
+    quorum continues to commit.
     """
 
     must_end: ClassVar[str] = "never heals: state `until`, or `lasting`"
     kind: Literal["partition"]
     groups: tuple[End, ...]
-    """Who stays together; validators in no group are together as one more group."""
+    """The groups of validators that stay connected internally. Validators that are in no group form
+    one more group."""
     one_way: Annotated[bool, Flag()] = False
-    """Only messages from an earlier to a later group are lost."""
+    """Whether only messages from an earlier group in the list to a later one are lost."""
     flap_ns: Annotated[int, duration("10 ms", "1 d")] | None = None
-    """Split and healed take turns of this length until it heals for good."""
+    """Makes the partition flap: the network alternates between partitioned and healed for this long
+    each, until the fault ends. Default: no flapping."""
 
     def link_rules(self, injection: Injection) -> tuple[LinkRule, ...]:
         sides = [NodeGroup(nodes=group) for group in injection.groups]
@@ -497,7 +525,7 @@ class Partition(TimedFault):
 def _cut(
     sides: Sequence[NodeGroup], injection: Injection, *, one_way: bool = False, flap_ns: int = 0
 ) -> tuple[LinkRule, ...]:
-    """Return the rules that part `sides`; cut and healed take turns of `flap_ns`, if any."""
+    """Return the link rules that partition `sides`, flapping every `flap_ns` if that is not 0."""
     return partition(
         sides,
         start_ns=injection.at_ns,
@@ -508,17 +536,19 @@ def _cut(
     )
 
 
-# -- places ---------------------------------------------------------------------------------------
+# Outages of zones, regions and providers
 
 
 @settings
 class Outage(TimedFault):
-    """Fields of every outage of places."""
+    """The keys of every outage of zones, regions or providers."""
 
     strikes: Strikes = "all"
-    """By rates: all places together, each at times of its own, or one of them each time."""
+    """How a recurring outage picks among its locations: `all` fail together, `each` fails at its
+    own random times, or a random `one` fails each time."""
     cut_off: Annotated[bool, Flag()] = False
-    """Whether the validators there go on, reached by nobody outside; else they crash."""
+    """Whether the affected validators keep running, partitioned from all others, instead of
+    crashing."""
 
     def link_rules(self, injection: Injection) -> tuple[LinkRule, ...]:
         return _cut([NodeGroup(nodes=injection.nodes)], injection) if self.cut_off else ()
@@ -530,44 +560,50 @@ class Outage(TimedFault):
 
 @settings
 class ZoneOutage(Outage):
-    """Availability zones fail. Validators of a region are spread over its zones in turn.
+    """Availability zones fail. A region's validators are assigned to its zones in turn.
 
-    Shows in: no commits by those validators; with validators in three zones or more the chain goes
-    on, and agents whose gateway was there retry elsewhere.
+    Shows in the results as missing commits of the validators in those zones. The chain continues if
+    the other zones hold a quorum. Agents whose gateway was in a failed zone retry at another
+    gateway.
     """
 
     kind: Literal["zone_outage"]
     zones: tuple[Annotated[str, ZONE_NAME], ...]
-    """Their names: the region's, `/` and a number from 1."""
+    """The zones that fail. A zone's name is its region's name, `/`, and a number from 1."""
 
 
 @settings
 class RegionOutage(Outage):
-    """Whole regions fail.
+    """Entire regions fail.
 
-    Shows in: no commits by their validators, losses as `receiver_down` or `link_rule`, retries of
-    agents whose gateways were there; a halt where they hold more than 1 - q of the weight.
+    Shows in the results as missing commits of their validators, messages lost with the reasons
+    `receiver_down` or `link_rule`, and retries by agents whose gateways were there. The chain halts
+    if the remaining weight is below the quorum.
     """
 
     kind: Literal["region_outage"]
     regions: tuple[Annotated[str, REGION_NAME], ...]
-    """Their names."""
+    """Names of the regions that fail."""
 
 
 @settings
 class ProviderOutage(Outage):
-    """All regions of providers fail.
+    """All regions of a cloud provider fail together.
 
-    A fault of what a provider shares between its regions: control plane, identities, a bad push.
-    Shows in: as a region outage; a halt wherever one provider holds more than 1 - q of the weight.
+    This models a failure of something that the regions share, such as the control plane, the
+    identity service or a bad configuration push.
+
+    Shows in the results like a region outage. The chain halts if the weight at other providers is
+    below the quorum.
     """
 
     kind: Literal["provider_outage"]
     providers: tuple[Annotated[str, PROVIDER_NAME], ...]
-    """Their names, as regions begin with: `aws`, `az`, `gcp`; `custom` for the scenario's own."""
+    """The providers that fail, named by the prefix of their regions: `aws`, `az` or `gcp`, or
+    `custom` for regions that the scenario defines."""
 
 
-# -- agents and their directory -------------------------------------------------------------------
+# Faults of agents and their directory
 
 _TRAFFIC = {
     "messages": MESSAGE,
@@ -589,25 +625,29 @@ TrafficKind: TypeAlias = Literal[
 
 @settings
 class MassDisconnect(TimedFault):
-    """Agents drop all at once, and come back within a window from its end on.
+    """Many agents disconnect at once, and reconnect within a time window after the fault ends.
 
-    Shows in: messages stored for who is away, registrations in `traffic`, and `limited` in
-    `registry`.
+    Shows in the results as messages stored for offline agents, registrations in the table
+    `traffic`, and `limited` in the table `registry`.
     """
 
     part: ClassVar[str] = "agents"
     must_end: ClassVar[str] = "nobody comes back: state `until`, or `lasting`"
     kind: Literal["mass_disconnect"]
     within_ns: Annotated[int, duration("0 s", "1 d")] = 0
-    """Over how long they come back, evenly; `0 s`: all at once."""
+    """Length of the window over which the agents reconnect, evenly spread. With `0 s`, all
+    reconnect at once."""
     share_ppm: Annotated[int, share("0.0001 %", "100 %")] = 1_000_000
-    """Share of the online agents concerned, drawn by the time."""
+    """Share of the online agents that disconnect. They are drawn at random when the fault
+    starts."""
     region: Annotated[str, REGION_NAME] | None = None
-    """Only those who live there."""
+    """Restricts the fault to the agents of this region. Default: all regions."""
     gateways: Selection | None = None
-    """Only those whose home is one of these validators."""
+    """Restricts the fault to the agents whose home gateway is one of these validators. Default: all
+    gateways."""
     register: Annotated[bool, Flag()] = False
-    """Whether the registry forgets them, so that each registers anew 100 ms after its return."""
+    """Whether the registry forgets the agents, so that each registers again 100 ms after it
+    reconnects."""
 
     def agent_change(
         self, agents: AgentTargets, injection: Injection, *, on: bool
@@ -627,19 +667,22 @@ class MassDisconnect(TimedFault):
 
 @settings
 class OverloadBurst(TimedFault):
-    """Agents send many times as much, from the next full 100 ms; overlapping bursts add up.
+    """Agents send a multiple of their normal traffic, from the next multiple of 100 ms.
 
-    Shows in: messages offered and refused in `traffic`, and `queue_max` of the gateways' stations.
+    Overlapping bursts add up.
+
+    Shows in the results as offered and refused messages in the table `traffic`, and in `queue_max`
+    of the gateways' stations.
     """
 
     part: ClassVar[str] = "agents"
     kind: Literal["overload_burst"]
     factor_micro: Annotated[int, decimal("1", "1000")]
-    """How many times as much."""
+    """Factor by which the traffic grows."""
     kinds: tuple[TrafficKind, ...] = ()
-    """Of which kinds of traffic; left out, of all."""
+    """The kinds of traffic that grow. Default: all kinds."""
     regions: tuple[Annotated[str, REGION_NAME], ...] = ()
-    """From agents of which regions; left out, of all."""
+    """The regions whose agents send more. Default: all regions."""
 
     def agent_change(
         self, agents: AgentTargets, injection: Injection, *, on: bool
@@ -654,23 +697,27 @@ class OverloadBurst(TimedFault):
 
 @settings
 class ShardLoss(Fault):
-    """Hosts of the registry lose their copies. Copies that others hold are made anew at once.
+    """Registry hosts lose their copies of shards. Restoring them from other hosts starts at once.
 
-    Lost are writes that had not left a struck host, and all of a shard whose every host is struck:
-    its agents must register anew, which breaks `no_lost_registration`. Shows in: `lost_write` and
-    `moved_in` in `registry`; messages lost as `unknown_target` and `not_registered`.
+    Writes that an affected host had not yet replicated are lost. If all hosts of a shard are
+    affected, the whole shard is lost and its agents must register again, which violates the
+    invariant `no_lost_registration`.
+
+    Shows in the results as `lost_write` and `moved_in` in the table `registry`, and as messages
+    lost with the reasons `unknown_target` and `not_registered`.
     """
 
     part: ClassVar[str] = "registry"
     kind: Literal["shard_loss"]
     name: Annotated[str, Text(40, r"[a-z][a-z0-9_-]*", "a name of small letters")] | None = None
-    """Names its draws, so that other faults may come and go; left out, its rank by `at`."""
+    """Name of the fault's random stream. A named fault keeps its random targets when other faults
+    are added or removed. Default: the fault's position when sorted by `at`."""
     at_ns: Instant
-    """When."""
+    """Time at which the copies are lost."""
     hosts: Selection | None = None
-    """Which validators lose what they hold; left out, all of them."""
+    """The validators that lose their copies. Default: all validators."""
     shards: tuple[Annotated[int, Count(0, MAX_VALIDATORS - 1)], ...] | None = None
-    """Of which shards, numbered by their first hosts; left out, of all."""
+    """The shards that are lost. A shard has the number of its first host. Default: all shards."""
 
     def spans(self, stream: np.random.Generator, end_ns: int) -> Iterator[Span]:
         yield Span(self.at_ns, None)
@@ -686,7 +733,7 @@ class ShardLoss(Fault):
 
 
 AgentFault: TypeAlias = MassDisconnect | OverloadBurst | ShardLoss
-"""Faults that strike agents and their directory."""
+"""The faults that affect agents and their directory."""
 
 AnyFault: TypeAlias = Annotated[
     Crash

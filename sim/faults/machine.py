@@ -1,9 +1,8 @@
-"""A validator's disk and clock, which faults can impair.
+"""A validator's disk and local clock, which faults can impair.
 
-Owns: what a write of the validator's own state costs and whether it succeeds; what the validator
-takes for the time. A validator persists what it votes before the vote may leave; state that could
-not be written is written as soon as it can be. Must not know: when faults begin, what the state
-means, the event loop.
+The disk decides how long a write of consensus state takes and whether it succeeds. A vote is sent
+only after it has been persisted, and a failed write is repeated as soon as possible. The engine
+decides when faults start and what is written.
 """
 
 from __future__ import annotations
@@ -13,7 +12,7 @@ from sim.world.chance import mix
 
 
 class Disk:
-    """The disk of one validator. `key`: of the draws that decide which writes fail."""
+    """The disk of one validator. `key` seeds the random numbers that decide which writes fail."""
 
     __slots__ = ("_failing", "_filled", "_free_ns", "_key", "_slow", "_writes")
 
@@ -27,7 +26,7 @@ class Disk:
 
     @property
     def sound(self) -> bool:
-        """Whether no fault is on and nothing waits for it."""
+        """Whether no disk fault is active."""
         return not (self._slow or self._failing or self._filled)
 
     @property
@@ -40,19 +39,19 @@ class Disk:
         return self._filled > 0 or PPM in self._failing
 
     def slow(self, write_ns: int, *, on: bool) -> None:
-        """Make every write take `write_ns`, or end that; the slowest of those in force holds."""
+        """Make every write take `write_ns`, or undo that. The slowest active fault applies."""
         switch(self._slow, write_ns, on)
 
     def fail(self, share_ppm: int, *, on: bool) -> None:
-        """Make a share of the writes fail, or end that; the largest of those in force holds."""
+        """Make a share of the writes fail, or undo that. The largest active share applies."""
         switch(self._failing, share_ppm, on)
 
     def fill(self, *, on: bool) -> None:
-        """Make every write fail, or end that."""
+        """Make every write fail because the disk is full, or undo that."""
         self._filled += 1 if on else -1
 
     def write(self, now_ns: int) -> int | None:
-        """Return when a write that is handed in now is durable; None where it fails."""
+        """Submit a write. Return the time at which it is durable, or None if it fails."""
         self._writes += 1
         if self._filled:
             return None
@@ -63,16 +62,16 @@ class Disk:
         return self._free_ns
 
     def durable_ns(self, now_ns: int) -> int:
-        """Return when all that has been handed in is durable."""
+        """Return the time at which all submitted writes are durable."""
         return max(now_ns, self._free_ns)
 
     def crash(self, now_ns: int) -> None:
-        """Lose the writes that are under way: their validator has crashed."""
+        """Discard the writes in progress, because the validator has crashed."""
         self._free_ns = min(self._free_ns, now_ns)
 
 
 def switch(in_force: list[int], value: int, on: bool) -> None:
-    """Add the strength of a fault that begins to those in force, or remove it."""
+    """Add a fault's value to the list of active ones if `on` is True, or else remove it."""
     if on:
         in_force.append(value)
     else:
@@ -80,9 +79,10 @@ def switch(in_force: list[int], value: int, on: bool) -> None:
 
 
 class LocalClock:
-    """What a validator takes for the time: true time, offset, and a rate since the last change.
+    """A validator's local clock, which may be offset from true time and may drift.
 
-    All in integer ns; `rate_ppm` is what it gains in 10**6 ns. A skew ends by its step and rate.
+    Times are integer nanoseconds. The clock gains `rate_ppm` nanoseconds per million. A skew is
+    identified by its step and rate, which must be given again to end it.
     """
 
     __slots__ = ("_in_force", "_local_ns", "_since_ns", "rate_ppm")
@@ -95,21 +95,21 @@ class LocalClock:
 
     @property
     def true(self) -> bool:
-        """Whether it shows the true time and keeps it."""
+        """Whether the clock shows the true time, because no skew is active."""
         return not self._in_force
 
     def local_ns(self, now_ns: int) -> int:
-        """Return what it shows at a true time not before its last change."""
+        """Return the clock's reading at a true time that is not before its last change."""
         passed = now_ns - self._since_ns
         return self._local_ns + passed + passed * self.rate_ppm // PPM
 
     def true_ns(self, local_ns: int) -> int:
-        """Return the first true time at which it shows `local_ns` or more, as it runs now."""
+        """Return the first true time at which the clock reads `local_ns`, at its current rate."""
         ahead = local_ns - self._local_ns
         return self._since_ns + -(-ahead * PPM // (PPM + self.rate_ppm))
 
     def change(self, now_ns: int, step_ns: int, rate_ppm: int, *, on: bool) -> None:
-        """Begin or end a skew at `now_ns`; the end of the last one sets the clock right."""
+        """Start or end a skew at `now_ns`. When the last skew ends, the clock shows true time."""
         shown = self.local_ns(now_ns)
         terms = (step_ns, rate_ppm)
         if on:

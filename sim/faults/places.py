@@ -1,7 +1,4 @@
-"""Which validators run in regions, in zones and at cloud providers.
-
-Owns: the members of the places that outages, groups and ends of links name.
-"""
+"""Find the validators in the regions, zones or providers that outages and link ends name."""
 
 from __future__ import annotations
 
@@ -17,23 +14,23 @@ PLACES: dict[str, Callable[[str], Place]] = {
     "zones": lambda name: InZone(zone=name),
     "providers": lambda name: OfProvider(provider=name),
 }
-"""The place that a name means, by the field that holds it."""
+"""For each key that lists locations, the function that turns a name into a selection."""
 
 
 def names_of(end: Any) -> tuple[str, tuple[Any, ...]]:
-    """Return the field in which an outage or an end of a link says who, and what it holds."""
+    """Return the key by which an outage or a link end selects validators, and its value."""
     key = next(key for key in ("ids", *PLACES) if hasattr(end, key))
     return key, getattr(end, key)
 
 
 def places_of(end: Any) -> list[Place]:
-    """Return the places that an outage or an end of a link names; none for identities."""
+    """Return the locations that an outage or a link end names; none if it lists validator ids."""
     key, names = names_of(end)
     return [PLACES[key](name) for name in names] if key in PLACES else []
 
 
 def in_place(place: Place, regions: Sequence[str]) -> list[int]:
-    """Return who of those that run in `regions`, one each, is in a place, ascending."""
+    """Return the validators in a location, ascending. `regions` holds each validator's region."""
     if isinstance(place, InRegion):
         homes, name = regions, place.region
     elif isinstance(place, InZone):
@@ -44,7 +41,7 @@ def in_place(place: Place, regions: Sequence[str]) -> list[int]:
 
 
 def members(end: Any, regions: Sequence[str]) -> tuple[int, ...]:
-    """Return who of those that run in `regions` an end of a link means, ascending."""
+    """Return the validators at a link end, ascending. `regions` holds each validator's region."""
     if hasattr(end, "ids"):
         return tuple(sorted(end.ids))
     found = {index for place in places_of(end) for index in in_place(place, regions)}

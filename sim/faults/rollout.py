@@ -1,7 +1,7 @@
-"""Rollouts: validators are restarted into a new version, all at once, in waves, or a few first.
+"""Rollouts, which restart validators into a new version: in waves, all at once, or canaries first.
 
-Owns: the fields of a rollout, its waves, and who has which version. Must not know: how
-validators are restarted, and what is observed of the run.
+This module defines the scenario keys, computes the waves, and tracks which version each validator
+runs. The engine restarts the validators and watches for the conditions that abort a rollout.
 """
 
 from __future__ import annotations
@@ -22,59 +22,61 @@ WaveSize: TypeAlias = Annotated[int, Count(1, MAX_VALIDATORS)]
 
 @settings
 class Rolling:
-    """In waves."""
+    """A rolling update, which restarts the validators in waves."""
 
     kind: Literal["rolling"]
     wave: WaveSize = 1
-    """Validators at a time."""
+    """Number of validators that are restarted together."""
     pause_ns: Annotated[int, duration("0 s", "30 d")] = 0
-    """From the end of a wave to the next one."""
+    """Time from the end of one wave to the start of the next."""
 
     def waves(self, nodes: int) -> Iterator[tuple[int, int]]:
-        """Yield the size of each wave and the pause after it, in ns, without end."""
+        """Yield, endlessly, the size of each wave and the pause after it in nanoseconds."""
         return repeat((self.wave, self.pause_ns))
 
 
 @settings
 class BlueGreen:
-    """All at once, from an environment that stands ready: `downtime` is that of the switch."""
+    """All validators switch at once to a standby environment. `downtime` is the switching time."""
 
     kind: Literal["blue_green"]
 
     def waves(self, nodes: int) -> Iterator[tuple[int, int]]:
-        """Yield the size of each wave and the pause after it, in ns, without end."""
+        """Yield, endlessly, the size of each wave and the pause after it in nanoseconds."""
         return repeat((nodes, 0))
 
 
 @settings
 class Canary:
-    """A few first, then, after a while, the others in waves."""
+    """A few validators (the canaries) are updated first, and the others follow later in waves."""
 
     kind: Literal["canary"]
     share_ppm: Annotated[int, share("0.01 %", "50 %")]
-    """Share of the validators that go first, rounded up."""
+    """Share of the validators that are updated first. Their number is rounded up."""
     bake_ns: Annotated[int, duration("1 ms", "30 d")]
-    """How long they are watched before the others follow."""
+    """Time for which the canaries run before the other validators follow."""
     wave: WaveSize = 1
-    """Validators at a time, then."""
+    """Number of validators that are restarted together after the canaries."""
     pause_ns: Annotated[int, duration("0 s", "30 d")] = 0
-    """From the end of a wave to the next one."""
+    """Time from the end of one wave to the start of the next."""
 
     def waves(self, nodes: int) -> Iterator[tuple[int, int]]:
-        """Yield the size of each wave and the pause after it, in ns, without end."""
+        """Yield, endlessly, the size of each wave and the pause after it in nanoseconds."""
         first = -(-nodes * self.share_ppm // _WHOLE)
         return chain([(first, self.bake_ns)], repeat((self.wave, self.pause_ns)))
 
 
 @settings
 class BadVersion:
-    """What is wrong with the new version."""
+    """A defect of the new version: it is slow, or it does not start."""
 
     factor_micro: Annotated[int, decimal("1", "1000")] | None = None
-    """How many times as long its services take; left out, it does not come up."""
+    """Factor by which CPU work takes longer in the new version. Default: the new version does not
+    start at all."""
     noticed_after_ns: Annotated[int, duration("1 ms", "30 d")] | None = None
-    """When that is noticed whatever is observed, from when the first should be up: the rollout
-    stops, and whoever has the bad version is restarted with the old one. Left out, never."""
+    """Time after which operators notice the defect regardless of `abort_on`, counted from when the
+    first wave should be up. The rollout then stops, and updated validators are restarted with the
+    old version. Default: never."""
 
 
 MONITORS = (
@@ -98,31 +100,32 @@ MONITORS = (
     "no_lost_message",
     "no_lost_registration",
 )
-"""Monitors that judge while a run goes on, whatever it expects."""
+"""The monitors that report during a run, regardless of the scenario's expectations."""
 
 
 @settings
 class AbortOn:
-    """What calls a rollout off, from its first stop on; one of them is enough.
+    """Conditions that abort a rollout. Any one of them is enough.
 
-    It is looked for at each whole second, as alert rules are evaluated. The rollout then stops, and
-    whoever has the new version is restarted with the old one.
+    They are checked at every whole second from the start of the rollout, when alert rules are
+    evaluated. On an abort, the updated validators are restarted with the old version.
     """
 
     alerts: tuple[Annotated[str, RULE_NAME], ...] = ()
-    """One of these alert rules fires."""
+    """Abort if one of these alert rules fires."""
     monitors: tuple[Annotated[str, OneOf(MONITORS, "monitor")], ...] = ()
-    """An invariant breaks after the first stop that one of these monitors watches."""
+    """Abort if one of these monitors reports a violation after the rollout has started."""
     no_commit_for_ns: Annotated[int, duration("1 s", "1 d")] | None = None
-    """No new block has been committed for so long."""
+    """Abort if no new block has been committed for this long."""
     reaction_ns: Annotated[int, duration("1 ms", "1 d")] = 1_000_000
-    """From when it is seen to when the rollout stops."""
+    """Time from the detection of a condition to the abort."""
     watch_for_ns: Annotated[int, duration("1 s", "30 d")] | None = None
-    """How long it is looked for after the last start; left out, to the end of the run."""
+    """Time for which the conditions are still checked after the last wave is up. Default: until the
+    end of the run."""
 
 
 class Wave(NamedTuple):
-    """Validators that are restarted together; `at_ns`: they stop, `up_ns`: they start."""
+    """Validators that are restarted together. They stop at `at_ns` and are up again at `up_ns`."""
 
     nodes: tuple[int, ...]
     at_ns: int
@@ -131,32 +134,35 @@ class Wave(NamedTuple):
 
 @settings
 class Rollout(Fault):
-    """A new version: validators are restarted into it. Times follow from its strategy.
+    """Validators are restarted into a new software version, on the schedule of a strategy.
 
-    Each is down for `downtime` and restarts with what it had persisted. An identity never runs
-    twice, so a blue-green switch is one wave with a short downtime. Shows in: commits of the
-    restarted validators, the longest gap between commits, and `validators_reached`.
+    Each validator is down for `downtime` and restarts from its persisted state. A validator never
+    runs twice at the same time, so a blue-green switch is one wave with a short downtime.
+
+    Shows in the results in the commits of the restarted validators, the longest gap between
+    commits, and `validators_reached`.
     """
 
     kind: Literal["rollout"]
     name: Annotated[str, ROLLOUT_NAME] | None = None
-    """Names its draws, so that other faults may come and go; left out, its rank by `at`.
-    Adversaries whose `nodes` are `{rollout: name}` own whoever runs the new version."""
+    """Name of the rollout and of its random stream, which stays the same when other faults are
+    added or removed. An adversary with `nodes: {rollout: NAME}` controls the validators that run
+    the new version. Default: the fault's position when sorted by `at`."""
     nodes: Selection
-    """Who; in the order of their identities."""
+    """The validators to update. They are updated in the order of their ids."""
     at_ns: Instant
-    """When the first stop."""
+    """Time at which the first wave stops."""
     downtime_ns: Annotated[int, duration("1 ms", "1 d")]
-    """From a validator's stop to its start."""
+    """Time for which each validator is down."""
     strategy: Annotated[Rolling | BlueGreen | Canary, ByKind()]
-    """In which order."""
+    """The order and pace in which the validators are updated."""
     bad_version: BadVersion | None = None
-    """What is wrong with it; left out, nothing, unless an adversary has it."""
+    """A defect of the new version. Default: it has none, unless an adversary controls it."""
     abort_on: AbortOn | None = None
-    """What calls it off; left out, nothing that is observed."""
+    """Conditions that abort the rollout. Default: no observation aborts it."""
 
     def waves(self, nodes: Sequence[int]) -> list[Wave]:
-        """Return the waves in order of time, validators in the order given, if nothing stops it."""
+        """Return the planned waves in order of time, taking the validators in the given order."""
         found: list[Wave] = []
         at_ns = self.at_ns
         for size, pause_ns in self.strategy.waves(len(nodes)):
@@ -168,7 +174,7 @@ class Rollout(Fault):
         return found
 
     def switch(self, system: System, injection: Injection, *, on: bool) -> None:
-        """Restart a wave, or slow it while it runs a bad version."""
+        """Stop or restart a wave, or slow it down while it runs a bad version."""
         for node in injection.nodes:
             if injection.target == "restart":
                 system.crash(node, on=on)
@@ -179,7 +185,7 @@ class Rollout(Fault):
 
 
 class Step(NamedTuple):
-    """What begins (`on`), or ends, on a wave: its `restart`, or its run of a `bad_version`."""
+    """The start (`on`) or end of a wave's `restart`, or of its time on a `bad_version`."""
 
     what: Literal["restart", "bad_version"]
     nodes: tuple[int, ...]
@@ -187,9 +193,9 @@ class Step(NamedTuple):
 
 
 class RolloutProgress:
-    """How far one rollout has come: who has which version, and whether it was called off.
+    """The state of a rollout: which validators run which version, and whether it was aborted.
 
-    Each method returns what begins and ends at its instant, in order.
+    Each method returns the steps to carry out at that moment, in order.
     """
 
     def __init__(self, rollout: Rollout, nodes: Sequence[int]) -> None:
@@ -197,36 +203,36 @@ class RolloutProgress:
         self.waves = rollout.waves(nodes)
         self.called_off = False
         self.running: dict[int, None] = {}
-        """Who runs the new version."""
+        """The validators that run the new version now."""
         self.reached: dict[int, None] = {}
-        """Who has had it, or was to come up with it."""
+        """The validators that have started, or failed to start, with the new version."""
         self._stopped: list[Wave] = []
-        """Waves that have been stopped for the new version."""
+        """The waves that have been stopped for the update."""
         self._new: list[Wave] = []
-        """Waves that came up with it."""
+        """The waves that started with the new version."""
         self.dead: list[Wave] = []
-        """Waves that did not come up with it."""
+        """The waves that failed to start with the new version."""
         bad = rollout.bad_version
         self._slow = bad is not None and bad.factor_micro is not None
         self._fails = bad is not None and bad.factor_micro is None
 
     @property
     def noticed_ns(self) -> int | None:
-        """When it is called off whatever is observed; None: never."""
+        """The time at which `noticed_after` aborts the rollout, or None if it never does."""
         bad = self.rollout.bad_version
         if bad is None or bad.noticed_after_ns is None or not self.waves:
             return None
         return self.waves[0].up_ns + bad.noticed_after_ns
 
     def stop(self, wave: Wave) -> list[Step]:
-        """Stop a wave at its time, unless the rollout has been called off."""
+        """Stop a wave, unless the rollout has been aborted."""
         if self.called_off:
             return []
         self._stopped.append(wave)
         return [Step("restart", wave.nodes, on=True)]
 
     def start(self, wave: Wave) -> list[Step]:
-        """Start a stopped wave at its time, with the old version after the rollout's end."""
+        """Start a stopped wave, with the old version if the rollout has been aborted."""
         if wave not in self._stopped:
             return []
         up = Step("restart", wave.nodes, on=False)
@@ -241,7 +247,7 @@ class RolloutProgress:
         return [up, Step("bad_version", wave.nodes, on=True)] if self._slow else [up]
 
     def call_off(self) -> list[Step]:
-        """End the rollout, and stop whoever runs the new version."""
+        """Abort the rollout, and stop the validators that run the new version."""
         self.called_off = True
         self.running.clear()
         slow = self._new if self._slow else []
@@ -251,5 +257,5 @@ class RolloutProgress:
         ]
 
     def back(self) -> list[Step]:
-        """Start whoever was stopped then, or never came up, with the old version."""
+        """Start the old version on the validators that the abort stopped or that never came up."""
         return [Step("restart", wave.nodes, on=False) for wave in (*self.dead, *self._new)]

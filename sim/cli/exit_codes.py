@@ -5,6 +5,7 @@ A mistake of the user's is one line on standard error; an error of the program's
 
 from __future__ import annotations
 
+import errno
 import functools
 import shlex
 import sys
@@ -81,6 +82,12 @@ def _error_code(error: Exception) -> int:
         return USAGE
     if isinstance(error, NotADirectoryError):
         print_error(f"creto-sim: {error.filename}: a file stands where a folder is needed")
+        return USAGE
+    if isinstance(error, OSError) and error.errno in (errno.EACCES, errno.EROFS):
+        print_error(
+            f"creto-sim: {error.filename}: {error.strerror}. If the folder is read-only, work on a "
+            "copy of it, or name another place for the output (see --help)"
+        )
         return USAGE
     if isinstance(error, OSError):
         where = f"{error.filename}: " if error.filename else ""

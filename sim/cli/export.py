@@ -9,6 +9,7 @@ import typer
 from rich.table import Column, Table
 from rich.text import Text
 
+from sim.cli.consent import NoCode, ask_for_consent
 from sim.cli.exit_codes import FAILED, MET, UsageError, print_error, with_exit_code
 from sim.cli.options import Overrides, ReportFile, RunFolder, ScenarioFile
 from sim.cli.progress import run_progress
@@ -94,6 +95,7 @@ def metrics(
     ] = None,
     point: Annotated[int, typer.Option(min=0, help="Point of a sweep.")] = 0,
     replicate: Annotated[int, typer.Option(min=0, help="Replicate of the point.")] = 0,
+    no_code: NoCode = False,
 ) -> None:
     """Write the figures that the alert rules of a run saw each second, as OpenMetrics.
 
@@ -106,6 +108,7 @@ def metrics(
     from sim.record.runs import open_run
 
     opened = open_run(run)
+    ask_for_consent(opened.path, no_code)
     screen = console()
     with run_progress(screen) as status:
         found = openmetrics.figures(

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
+from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
 import typer
 from rich.console import Console
 from rich.text import Text
 
+from sim.cli.consent import NoCode, ask_for_consent
 from sim.cli.exit_codes import FAILED, MET, UsageError, invocation, with_exit_code
 from sim.cli.options import RunFolder, duration_ns
 from sim.cli.progress import run_progress
@@ -53,6 +55,13 @@ def replay(
     ] = None,
     rows: Annotated[int, typer.Option(min=0, help="Messages to print.")] = 30,
     png: Annotated[bool, typer.Option("--png", help="Draw a PNG beside the SVG.")] = False,
+    out: Annotated[
+        Path | None,
+        typer.Option(
+            "--out", "-o", metavar="DIR", help="Folder for the replay. Default: beside the run."
+        ),
+    ] = None,
+    no_code: NoCode = False,
 ) -> int:
     """Run a part of a run again, exactly, and show it message by message.
 
@@ -69,6 +78,7 @@ def replay(
         raise UsageError(f"--detail {detail}: blocks or messages")
     first = open_run(run)
     stretch = _stretch(first, from_, to, point, replicate)
+    ask_for_consent(first.path, no_code)
     screen = console()
     screen.out(f"replaying {_seconds(stretch.from_ns)} to {_seconds(stretch.to_ns)} of {run}")
     if len(first.settings) > 1:
@@ -78,6 +88,7 @@ def replay(
             first,
             stretch,
             detail="messages" if detail == "messages" else "blocks",
+            out=out,
             progress=status,
             phase=status.phase,
             command=invocation(),

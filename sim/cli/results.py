@@ -222,7 +222,7 @@ def _print_directory(screen: Console, run: Run) -> None:
         screen.out(state)
     step_s = 1
     if "flows" in stored.result.tables:
-        from sim.study.replay import recorded_scenario
+        from sim.record.stored_scenario import recorded_scenario
 
         step_s = recorded_scenario(run).points()[0].scenario.record.step_s
         step_s = min(step_s, -(-stored.result.simulated_ns // 10**9))

@@ -13,6 +13,7 @@ from rich.panel import Panel
 from rich.text import Text
 
 from sim.cli import options
+from sim.cli.consent import NoCode, ask_for_consent
 from sim.cli.exit_codes import (
     USAGE,
     UsageError,
@@ -133,6 +134,7 @@ def resume(
     time_limit: options.TimeLimit = None,
     attempts: options.Attempts = 3,
     quiet: options.Quiet = False,
+    no_code: NoCode = False,
 ) -> int:
     """Finish a run or a study that ended early.
 
@@ -142,6 +144,7 @@ def resume(
     from sim.study.runner import resume_study
 
     asked = options.workers_of(workers, scheduler, time_limit, attempts)
+    ask_for_consent(run, no_code, checkpoints=True)
     return _supervise(
         lambda **display: resume_study(run, workers=asked, **display), quiet, console().out
     )

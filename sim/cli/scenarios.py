@@ -226,8 +226,8 @@ def check(
     names classes of your own, checking it runs the code of their files.
     """
     from sim.engine.untested import foreseen
+    from sim.scenario.inputs import input_files
     from sim.scenario.offered import offered
-    from sim.scenario.own import own_files
     from sim.scenario.warnings import warnings_of
     from sim.settings.errors import ScenarioErrors
 
@@ -243,7 +243,7 @@ def check(
         name = label(find(scenario))
         digest = f"scenario digest {loaded.digest[:8]}"
         print(f"{name}: ok: {size_of(loaded)}, {traffic}{digest}")
-        if files := own_files(loaded):
+        if files := [file for file in input_files(loaded) if file.endswith(".py")]:
             print(f"{name}: to check it, the code of {', '.join(files)} was run")
         for warning in warnings_of(loaded):
             print_error(f"{name}: warning: {warning}")

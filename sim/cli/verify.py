@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 import typer
 
 from sim.cli import options
+from sim.cli.consent import NoCode, ask_for_consent
 from sim.cli.exit_codes import (
     FAILED,
     INCONCLUSIVE,
@@ -31,7 +32,7 @@ HASH_SEED = "4211"
 
 @app.command(epilog="Example: creto-sim verify results/smoke/latest")
 @with_exit_code
-def verify(run: options.RunFolder) -> int:
+def verify(run: options.RunFolder, no_code: NoCode = False) -> int:
     """Run a finished run again in a fresh process and compare every digest.
 
     First the files are compared with the manifest; then the scenario runs again under another hash
@@ -42,6 +43,7 @@ def verify(run: options.RunFolder) -> int:
     from sim.record.machine import changed_versions
     from sim.record.own_files import changes
     from sim.record.runs import open_run
+    from sim.record.stored_scenario import scenario_to_simulate
 
     first = open_run(run)
     if first.replay_of is not None:
@@ -58,6 +60,8 @@ def verify(run: options.RunFolder) -> int:
         print(f"file and manifest differ: {difference}")
     if changed:
         return FAILED
+    ask_for_consent(first.path, no_code)
+    scenario_to_simulate(first)
     other_versions = changed_versions(first.manifest["versions"])
     for name, (then, now) in other_versions.items():
         print(f"made with other versions: {name} {then[:16]}, here {now[:16]}")
@@ -85,9 +89,15 @@ def _run_again(run: Run, folder: Path) -> Run | None:
 
     scenario = run.path / "scenario.yaml"
     ended = subprocess.run(
-        [sys.executable, "-m", "sim", "run", str(scenario), "--quiet", "--out", str(folder)],
-        # The path has to come back as it is, whatever the terminal of this process can show.
-        env={**os.environ, "PYTHONHASHSEED": HASH_SEED, "PYTHONIOENCODING": "utf-8"},
+        [sys.executable, "-P", "-m", "sim", "run", str(scenario), "--quiet", "--out", str(folder)],
+        env={
+            **os.environ,
+            "PYTHONHASHSEED": HASH_SEED,
+            # The path has to come back unchanged, whatever this terminal can show.
+            "PYTHONIOENCODING": "utf-8",
+            # The child imports what this process imports, and nothing from the working folder.
+            "PYTHONPATH": os.pathsep.join(filter(None, sys.path)),
+        },
         capture_output=True,
         check=False,
         encoding="utf-8",

@@ -22,13 +22,14 @@ from typing import NamedTuple
 from sim.compiled.finder import core
 from sim.engine.build import Replicate
 from sim.engine.image import DamagedImage, read_image, write_image
+from sim.engine.own_code import own_modules
 from sim.record.machine import cpu_time_ns
 from sim.record.recorder import Recorder
 from sim.record.runs import RunError
+from sim.record.signatures import sign_checkpoint
 from sim.record.store import write_json
 from sim.scenario.model import Scenario
-from sim.scenario.own import own_parts
-from sim.settings.own import load
+from sim.settings.own_state import restore, state_of
 
 log = logging.getLogger("creto-sim")
 
@@ -97,7 +98,9 @@ class CheckpointKeeper:
         folder.mkdir(parents=True, exist_ok=True)
         write_json(folder / "made_by.json", self._made_by)
         parts = self._recorder.share_parts(folder)
-        write_image(folder / "world", (world, parts, self.spent), self._recorder)
+        own_state = state_of(own_modules(world.scenario))
+        write_image(folder / "world", (world, parts, self.spent, own_state), self._recorder)
+        sign_checkpoint(folder / "world")
 
     def restore(self, scenario: Scenario) -> Replicate | None:
         """Return the saved world and give the recorder its rows; None if nothing was saved.
@@ -107,17 +110,16 @@ class CheckpointKeeper:
         folder = self._folder
         if folder is None or not (folder / "world").exists():
             return None
-        for plain in scenario.plain_points():
-            for _, part in own_parts(plain):
-                load(part["kind"])  # A pickle only names its classes.
+        modules = own_modules(scenario)  # A pickle only names its classes.
         try:
             self._check(json.loads((folder / "made_by.json").read_bytes()))
-            world, parts, self._before = read_image(folder / "world", self._recorder)
+            world, parts, self._before, own_state = read_image(folder / "world", self._recorder)
             self._recorder.adopt_parts(folder, parts)
         except (DamagedImage, FileNotFoundError, ValueError) as error:
             name = f"{folder.parent.name}/{folder.name}"
             raise RunError(f"{name}: {error}; remove that folder to begin anew") from None
         assert isinstance(world, Replicate)
+        restore(modules, own_state)
         log.warning("going on from checkpoint %s at %g s", folder.name, world.now_ns / 1e9)
         return world
 

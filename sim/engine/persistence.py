@@ -14,6 +14,7 @@ from typing import Any, NamedTuple
 from sim.record.rocks import FOLDER, Kept, RocksStore, StoreError
 from sim.record.runs import replicate_folder
 from sim.scenario.model import Scenario
+from sim.settings.input_files import as_input
 from sim.world.compliance.merkle import MerkleTree
 
 
@@ -52,7 +53,7 @@ def past_of(scenario: Scenario, replicate: int) -> EarlierRun | None:
     """
     if scenario.start_from is None:
         return None
-    run = Path(scenario.start_from)
+    run = as_input(scenario.start_from).origin
     folders = [run / replicate_folder(None, number) / FOLDER for number in (replicate, 0)]
     store = RocksStore.read(next((path for path in folders if path.is_dir()), folders[0]))
     try:

@@ -27,6 +27,7 @@ from sim.protocol.types import EpochParameters
 from sim.protocol.validator import Validator
 from sim.scenario import protocols
 from sim.scenario.model import Scenario
+from sim.settings.own import forget_used_files
 from sim.world.chance import Chance
 from sim.world.crypto.costs import CostModel, load_costs
 from sim.world.network.stations import AccessLink, Cpu
@@ -77,6 +78,7 @@ class ResolvedScenario:
 
 def resolve(scenario: Scenario, chance: Chance) -> ResolvedScenario:
     """Return what one replicate of a scenario consists of, before its parts are connected."""
+    forget_used_files()
     regions = validator_regions(scenario)
     tables = network_tables(scenario)
     genesis = stakes(scenario.validators, chance)

@@ -21,9 +21,9 @@ from sim.engine.phases import Phase
 from sim.engine.run import Progress, ReplicateIndex, graceful, replicate
 from sim.monitor.alerts import GRID_NS, PREFIX, Sample, exported_name, exported_value
 from sim.record.runs import Run, RunError
+from sim.record.stored_scenario import scenario_to_simulate
 from sim.scenario.model import Scenario
 from sim.settings.alerting import METRICS, Metric
-from sim.study.replay import recorded_scenario
 
 NO_VALUE = "NaN"
 """Of a gauge in a second in which there was nothing to state; no comparison with it holds."""
@@ -75,7 +75,7 @@ def figures(
     Raises RunError where the run is not complete, evaluates no rules, or comes out otherwise here
     and now: other versions, other machine.
     """
-    scenario = recorded_scenario(run)
+    scenario = scenario_to_simulate(run)
     points = scenario.points()
     if run.state != "complete" or run.replay_of is not None:
         raise RunError(f"{run.path.name}: only a whole run that is complete has all its figures")

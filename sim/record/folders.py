@@ -9,6 +9,7 @@ from pathlib import Path
 
 from sim.record.store import sync_folder
 from sim.scenario.naming import marked
+from sim.scenario.run_folders import LATEST
 
 _RESERVED = re.compile(r"(?:con|prn|aux|nul|com\d|lpt\d)(?=\.|$)", re.IGNORECASE)
 """Names of devices: Windows has no folders called so, whatever follows a dot."""
@@ -44,7 +45,7 @@ def fresh_folder(parent: Path, stem: str) -> Path:
 
 def point_latest(path: Path) -> None:
     """Link `latest` beside the run to it; do nothing on a file system without links."""
-    link = path.parent / "latest"
+    link = path.parent / LATEST
     temporary = path.parent / f".latest.{path.name}"
     with contextlib.suppress(OSError):
         temporary.symlink_to(path.name, target_is_directory=True)

@@ -1,36 +1,73 @@
-"""The files of a user's own that a run has used: their copies, their digests, and what changed."""
+"""The copies that a run keeps of its inputs: their digests, their signature, and what changed."""
 
 from __future__ import annotations
 
 import hashlib
+import json
 import os
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
+from sim.record.signatures import is_signed, signature
+from sim.record.store import whole_file
 from sim.settings.own import COPIES
 
 
 def keep(folder: Path, files: Mapping[str, tuple[Path, bytes]]) -> dict[str, dict[str, str]]:
     """Copy files into a run; return the manifest's entry: digests, and paths from the run."""
     entry = {}
-    for name, (origin, text) in files.items():
+    for name, (origin, content) in files.items():
         copy = folder / COPIES / name
         copy.parent.mkdir(parents=True, exist_ok=True)
-        copy.write_bytes(text)
+        with whole_file(copy) as temporary:
+            temporary.write_bytes(content)
         path = Path(os.path.relpath(origin.resolve(), folder.resolve())).as_posix()
-        entry[name] = {"sha256": hashlib.sha256(text).hexdigest(), "path": path}
+        entry[name] = {"sha256": hashlib.sha256(content).hexdigest(), "path": path}
     return entry
 
 
-def changes(folder: Path, manifest: Mapping[str, Any]) -> Iterator[str]:
-    """Yield a sentence for each file, or copy, that is not what the run has used.
+def seal(folder: Path, manifest: Mapping[str, Any]) -> dict[str, str]:
+    """Return what a manifest with copies also states: who made the run, and in which folder."""
+    return {"own_signature": signature(_signed(manifest)), "own_place": _place(folder)}
 
-    An original may be gone, as when the run was moved: the copy is enough.
-    """
+
+def is_made_here(manifest: Mapping[str, Any]) -> bool:
+    """Return whether this user made a run with the scenario and the copies that it lists."""
+    return is_signed(_signed(manifest), manifest.get("own_signature"))
+
+
+def _signed(manifest: Mapping[str, Any]) -> bytes:
+    return json.dumps([manifest["scenario"], manifest.get("own")], sort_keys=True).encode()
+
+
+def _place(folder: Path) -> str:
+    return hashlib.sha256(os.fsencode(folder.resolve())).hexdigest()[:16]
+
+
+def damaged_copies(folder: Path, manifest: Mapping[str, Any]) -> Iterator[str]:
+    """Yield a sentence for each copy that is missing or does not have its digest."""
     for name, entry in manifest.get("own", {}).items():
-        copy, origin = folder / COPIES / name, (folder / entry["path"]).resolve()
+        copy = folder / COPIES / name
         if not copy.is_file() or hashlib.sha256(copy.read_bytes()).hexdigest() != entry["sha256"]:
             yield f"{copy} is not the file that the run has used"
-        elif origin.is_file() and origin.read_bytes() != copy.read_bytes():
+
+
+def changed_originals(folder: Path, manifest: Mapping[str, Any]) -> Iterator[str]:
+    """Yield a sentence for each Python file that its author has edited since the run.
+
+    The author probably expects the new code to run. A run that was moved or copied has no
+    originals, and data files are always taken from their copies.
+    """
+    if manifest.get("own_place", _place(folder)) != _place(folder):
+        return
+    for name, entry in manifest.get("own", {}).items():
+        copy, origin = folder / COPIES / name, (folder / entry["path"]).resolve()
+        is_there = name.endswith(".py") and origin.is_file()
+        if is_there and hashlib.sha256(origin.read_bytes()).hexdigest() != entry["sha256"]:
             yield f"{os.path.relpath(origin)} has changed since the run, which used {copy}"
+
+
+def changes(folder: Path, manifest: Mapping[str, Any]) -> list[str]:
+    """Return the damaged copies of a run, and the originals that have changed, as sentences."""
+    return [*damaged_copies(folder, manifest), *changed_originals(folder, manifest)]

@@ -13,6 +13,7 @@ from pathlib import Path as FilePath
 from typing import Any
 
 from sim.scenario import own
+from sim.scenario.inputs import read_files
 from sim.scenario.model import DURATION_NS, Point, Scenario, checked_points, validate
 from sim.scenario.naming import own_name
 from sim.scenario.settle import Settler, settled
@@ -75,7 +76,7 @@ def load_scenario(
     settled(root, errors, whole=True)
     refuse_unsettled(root, errors)
     _own_keys(root, FilePath(path), errors)
-    own.read_files(root, os.fspath(path))
+    read_files(root, os.fspath(path))
     scenario, found = _checked(root, errors)
     is_set = root.content.get("duration", stated) is not stated
     if found and is_set and all(error.file != "--set" for error in found):

@@ -1,7 +1,4 @@
-"""A scenario's classes of a user's own: where their files are, and what is wrong with them.
-
-Checking runs the files' code. Must not know how the classes are used in a run.
-"""
+"""Check the user's own classes in a scenario. Checking executes the code of their files."""
 
 from __future__ import annotations
 
@@ -11,7 +8,7 @@ import os
 from collections.abc import Iterator, Mapping
 from copy import deepcopy
 from difflib import get_close_matches
-from pathlib import Path, PurePosixPath
+from pathlib import Path
 from typing import Any
 
 from sim.attacks.base import ValidatorAttack
@@ -19,11 +16,9 @@ from sim.faults.base import ValidatorFault
 from sim.protocol.invariant import Invariant
 from sim.protocol.rules import AuthorError, Rules
 from sim.protocol.words import phases_of
-from sim.scenario.model import Scenario
-from sim.settings.document import YamlNode
 from sim.settings.errors import Finding, ScenarioError
 from sim.settings.errors import Path as Place
-from sim.settings.own import COPIES, OwnKind, imports, is_own, load, located, settings_of, text_of
+from sim.settings.own import OwnKind, imports, is_own, load, located, settings_of, text_of
 
 BASES: Mapping[str, type] = {
     "protocol": Rules,
@@ -39,30 +34,6 @@ _FORBIDDEN = dict.fromkeys(("time", "datetime"), _CLOCK) | dict.fromkeys(
 _SPEAKING = ("say", "propose", "repeat", "spoke")
 
 
-def read_files(root: YamlNode, scenario: str) -> None:
-    """Find the files that a tree names. Each counts from the scenario file that names it.
-
-    Those of the command line, and two older keys, are looked for in the working folder first.
-    """
-    for path, node in _leaves(root):
-        text, typed = str(node.content), node.place.file == "--set"
-        folder = Path(scenario if typed else node.place.file).parent
-        if path[0] in (*BASES, "sweep") and ".py:" in text and is_own(text):
-            node.content = OwnKind.read(text, *[Path()] * typed, folder, folder / COPIES)
-        elif path in (("crypto", "costs"), ("start_from",)):
-            beside = not os.path.exists(text) and os.path.exists(folder / text)
-            node.content = os.path.relpath(folder / text) if beside else node.content
-
-
-def _leaves(node: YamlNode, path: Place = ()) -> Iterator[tuple[Place, YamlNode]]:
-    if isinstance(node.content, dict | list):
-        inner = node.content.items() if isinstance(node.content, dict) else enumerate(node.content)
-        for step, item in inner:
-            yield from _leaves(item, (*path, step))
-    else:
-        yield path, node
-
-
 def own_parts(plain: Mapping[str, Any]) -> Iterator[tuple[Place, dict[str, Any]]]:
     """Yield the parts of plain YAML values that name a class of a user's own, with their paths."""
     for section in BASES:
@@ -72,19 +43,8 @@ def own_parts(plain: Mapping[str, Any]) -> Iterator[tuple[Place, dict[str, Any]]
                 yield ((section, index) if isinstance(value, list) else (section,)), part
 
 
-def own_files(scenario: Scenario) -> dict[str, tuple[Path, bytes]]:
-    """Return where each file of all points was read and what it held, by its name in a run."""
-    found = {}
-    for plain in scenario.plain_points():
-        for _, part in own_parts(plain):
-            kind = located(part["kind"])
-            for name, text in kind.sources:
-                found[str(PurePosixPath(kind).with_name(name))] = (kind.file.with_name(name), text)
-    return found
-
-
 def seen_from(folder: Path, plain: Mapping[str, Any]) -> dict[str, Any]:
-    """Return plain YAML values for a scenario file in `folder`: their paths count from there."""
+    """Return plain YAML values for a scenario file in `folder`, with paths relative to it."""
     moved = deepcopy(dict(plain))
     for _, part in own_parts(moved):
         if isinstance(kind := part["kind"], OwnKind):
@@ -148,7 +108,7 @@ def _misfits(made: type, base: type) -> Iterator[str]:
 
 def _mistakes(protocol: type[Rules], kind: OwnKind) -> Iterator[tuple[str, Any, str]]:
     """Yield what the text of a protocol shows to be wrong: file, place and a sentence."""
-    trees = {file: ast.parse(text_of(text)) for file, text in kind.sources}
+    trees = {file: ast.parse(text_of(text)) for file, text in kind.sources if file.endswith(".py")}
     for file, tree in trees.items():
         for line, parts in imports(tree):
             for name in [part for part in parts if part in _FORBIDDEN][:1]:

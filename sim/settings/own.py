@@ -1,13 +1,14 @@
-"""Classes of a user's own: `file.py:Class` or `package.module:Class` as a `kind`, with `settings`.
+"""Load a user's own classes, named as `file.py:Class` or `package.module:Class` in a `kind`.
 
-A file is read once, with the files beside it that it imports, and travels inside the scenario: each
-worker runs the same text, whatever becomes of the file. Loading a class runs its author's code.
-Must not know what the classes are for.
+A file is read once, together with the files beside it that it imports or names, and travels inside
+the scenario. Every worker therefore runs the same text, whatever happens to the file later. Loading
+a class executes its author's code.
 """
 
 from __future__ import annotations
 
 import ast
+import atexit
 import builtins
 import codecs
 import hashlib
@@ -17,6 +18,7 @@ import linecache
 import os
 import re
 import sys
+import tempfile
 import typing
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
@@ -31,26 +33,32 @@ from sim.protocol.rules import OWN_MARK, AuthorError
 from sim.settings.errors import Finding, Key
 from sim.settings.fields import Count, Flag, Marker, Text, duration, share, size, yaml_key
 from sim.settings.fields import marker_of as stated_marker
+from sim.settings.input_files import file_content
+from sim.settings.own_state import fingerprints, state_of
 from sim.settings.quantities import QuantityError
 from sim.settings.spellings import hint
 
 Sources: TypeAlias = tuple[tuple[str, bytes], ...]
-"""Files of one folder by name; the first holds the class."""
+"""Files by their path from the first one, which holds the class."""
 
 COPIES = "own"
-"""The folder in which a run keeps the files, beside its scenario."""
+"""The folder in which a run keeps copies of its inputs."""
 PATTERN = r"(?:.+\.py|[A-Za-z_][\w.]*):[A-Za-z_]\w*"
 _OF_EFFECTS = ("begin", "change", "edit", "on_alarm")
+_EXECUTED: dict[str, tuple[str, object]] = {}
+"""For each module made of a file: the digest of its sources, and its state when it was new."""
 _BY_UNIT = {"ns": duration("0 s", "365 d"), "bytes": size("0 B", "1 GiB"), "ppm": share()}
 _BY_TYPE = {int: Count(-(2**62), 2**62), bool: Flag(), str: Text(1_000)}
 
 
 class OwnKind(str):
-    """`file.py:Class` with the file's content. Its text names no folder above the scenario's."""
+    """`file.py:Class` with the file's content. The text never names a folder above the scenario."""
 
     file: Path
     sources: Sources = ()
     """Empty if the file could not be read."""
+    problem: str | None = None
+    """Why the file must not be executed."""
 
     @classmethod
     def read(cls, text: str, *folders: Path) -> OwnKind:
@@ -67,18 +75,31 @@ class OwnKind(str):
 
 
 def _with_imports(file: Path) -> Sources:
-    """Read a file, and all files beside it that it imports, directly or not."""
+    """Read a file, the files beside it that it imports, and the data files that these name."""
     found, waiting = dict[str, bytes](), [file]
     for each in waiting:
         if each.name in found:
             continue
         found[each.name] = each.read_bytes()
         with suppress(SyntaxError, ValueError):
-            names = [
-                part for _, name in imports(ast.parse(text_of(found[each.name]))) for part in name
-            ]
+            tree = ast.parse(text_of(found[each.name]))
+            names = [part for _, name in imports(tree) for part in name]
             waiting += filter(Path.is_file, (file.with_name(f"{name}.py") for name in names))
+            found |= _named_data(tree, file.parent)
     return tuple(found.items())
+
+
+def _named_data(tree: ast.AST, folder: Path) -> dict[str, bytes]:
+    """Read the files below `folder` that a string names, if the source uses `__file__`."""
+    nodes, found = list(ast.walk(tree)), {}
+    if any(isinstance(node, ast.Name) and node.id == "__file__" for node in nodes):
+        for node in nodes:
+            if isinstance(node, ast.Constant) and isinstance(node.value, str):
+                path = PurePath(node.value)
+                if not (path.anchor or ".." in path.parts or path.suffix == ".py"):
+                    with suppress(OSError, ValueError):
+                        found[path.as_posix()] = file_content(folder / path)
+    return found
 
 
 def text_of(source: bytes) -> str:
@@ -97,7 +118,7 @@ def imports(tree: ast.AST) -> Iterator[tuple[ast.stmt, list[str]]]:
 
 
 def located(kind: str) -> OwnKind:
-    """Return a kind with its files; plain text counts from the working folder."""
+    """Return a kind with its files. A plain string is relative to the working folder."""
     if isinstance(kind, OwnKind):
         return kind
     place, _, name = kind.rpartition(":")
@@ -105,16 +126,43 @@ def located(kind: str) -> OwnKind:
     return OwnKind.read(f"{file}:{name}", Path())
 
 
-def load(kind: str) -> Any:
-    """Return the class. Raises what its file raises, and ImportError where it is not there."""
-    place, _, name = kind.rpartition(":")
+def _home(kind: str) -> ModuleType:
+    """Return the module of a class, which is executed if it has not been."""
+    place = kind.rpartition(":")[0]
     if not place.endswith(".py"):
         module = importlib.import_module(place)
         vars(module)[OWN_MARK] = not place.startswith("sim.")
-    elif sources := located(kind).sources:
-        module = _module(sources, sources[0][0])
-    else:
-        raise ImportError(f"`{os.path.relpath(located(kind).file)}` is no file that can be read")
+        return module
+    found = located(kind)
+    if found.problem:
+        raise AuthorError(f"{found.problem}; it was not executed")
+    if not found.sources:
+        raise ImportError(f"`{os.path.relpath(found.file)}` is not a file that can be read")
+    return _module(found.sources, found.sources[0][0])
+
+
+def modules_of(kind: str) -> list[ModuleType]:
+    """Return the user's modules that a class needs; none for a class that ships with `sim`."""
+    home = _home(kind)
+    if ".py:" not in kind:
+        return [home] if vars(home)[OWN_MARK] else []
+    sources = located(kind).sources
+    return [_module(sources, file) for file, _ in sources if _name(sources, file) in sys.modules]
+
+
+def forget_used_files() -> None:
+    """Have files executed again on their next use, if a replicate has changed their state."""
+    for name, (digest, marks) in list(_EXECUTED.items()):
+        if name in sys.modules and fingerprints(state_of([sys.modules[name]])) != marks:
+            for each in [each for each, (other, _) in _EXECUTED.items() if other == digest]:
+                del _EXECUTED[each]
+                sys.modules.pop(each, None)
+
+
+def load(kind: str) -> Any:
+    """Return a class. Raises what its file raises, and ImportError if the class is not there."""
+    place, _, name = kind.rpartition(":")
+    module = _home(kind)
     classes = {key: value for key, value in vars(module).items() if isinstance(value, type)}
     if name not in classes:
         own = [key for key, value in classes.items() if value.__module__ == module.__name__]
@@ -127,9 +175,30 @@ def _digest(sources: Sources) -> str:
     return hashlib.sha256(repr(sources).encode()).hexdigest()[:16]
 
 
+def _name(sources: Sources, file: str) -> str:
+    """Return the name of a file's module. It has a digest, so that two `mine.py` stay apart."""
+    return f"own_{_digest(sources)}_{PurePath(file).name.removesuffix('.py')}"
+
+
+@cache
+def _data_folder(sources: Sources) -> tempfile.TemporaryDirectory[str]:
+    """Write sources into a temporary folder, to which `__file__` points.
+
+    Only the files that a run keeps are there, so code that needs any other fails at once, rather
+    than on the machine of whoever repeats the run.
+    """
+    folder = tempfile.TemporaryDirectory(prefix="creto-sim-own-")
+    atexit.register(folder.cleanup)
+    for name, content in sources:
+        file = Path(folder.name, name)
+        file.parent.mkdir(parents=True, exist_ok=True)
+        file.write_bytes(content)
+    return folder
+
+
 def _module(sources: Sources, file: str) -> ModuleType:
-    """Run a file once. It is known by content, so that two files of one name never meet."""
-    texts, name = dict(sources), f"own_{_digest(sources)}_{PurePath(file).stem}"
+    """Execute a file, unless it has been executed, and return its module."""
+    texts, name = dict(sources), _name(sources, file)
     if name in sys.modules:
         return sys.modules[name]
 
@@ -142,12 +211,18 @@ def _module(sources: Sources, file: str) -> ModuleType:
     linecache.cache[label] = (0, None, text_of(texts[file]).splitlines(True), label)
     module = sys.modules[name] = ModuleType(name)
     known = vars(builtins) | {"__import__": beside_first}
-    vars(module).update({OWN_MARK: True, "__builtins__": known})
+    vars(module).update({OWN_MARK: True, "__builtins__": known, "__source__": label})
+    if "__file__" in text_of(texts[file]):
+        module.__file__ = os.path.join(_data_folder(sources).name, file)
     try:
         exec(code, vars(module))
-    except BaseException:
+    except BaseException as error:
         del sys.modules[name]
+        if isinstance(error, FileNotFoundError) and "creto-sim-own-" in str(error.filename):
+            error.strerror = "a file beside your code is only there if one string names its path"
+            error.filename = str(error.filename).partition(_data_folder(sources).name)[2][1:]
         raise
+    _EXECUTED[name] = _digest(sources), fingerprints(state_of([module]))
     return module
 
 
@@ -178,7 +253,7 @@ def settings_of(
             findings.append(((key,), str(error)))
     for key in left:
         near = hint(key, known, f"known: {', '.join(known) or 'none'}")
-        findings.append(((Key(key),), f"`{key}` is no setting of {kind.__name__}; {near}"))
+        findings.append(((Key(key),), f"`{key}` is not a setting of {kind.__name__}; {near}"))
     return values, findings
 
 

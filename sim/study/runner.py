@@ -53,7 +53,8 @@ from sim.record.runs import (
     read_result,
 )
 from sim.record.store import sync_folder
-from sim.scenario.load import load_scenario, scenario_of
+from sim.record.stored_scenario import scenario_to_simulate
+from sim.scenario.load import scenario_of
 from sim.scenario.model import Scenario
 from sim.scenario.until import LEAST_PILOT, Until
 from sim.study.workers import (
@@ -431,14 +432,10 @@ def resume_study(
     `run_study`.
     """
     pool = _pool(workers)
-    where = Path(path)
-    # `latest` will be pointed at the run again, so the run has to go by its own name.
-    run = open_run(where.parent / where.readlink() if where.is_symlink() else where)
+    run = open_run(path)
     if changed := "; ".join(changes(run.path, run.manifest)):
         raise RunError(f"{changed}: put it back, or run the scenario anew")
-    scenario = load_scenario(run.path / "scenario.yaml")
-    if scenario.digest != run.manifest["scenario"]["digest"]:
-        raise RunError(f"{run.path.name}: scenario.yaml is not the scenario of the manifest")
+    scenario = scenario_to_simulate(run, checkpoints=True)
     with _slots(pool, scenario) as slots:
         writer = RunWriter.resume(run)
         sweep = Sweep(scenario, writer, pool.time_limit_s)

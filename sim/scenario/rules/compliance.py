@@ -6,12 +6,14 @@ so that a scenario whose policies do not fit never runs. Must not know: YAML, pl
 
 from __future__ import annotations
 
+import errno
+import os
 from collections.abc import Iterator
-from pathlib import Path
 from typing import Any
 
 from sim.scenario.rules.rulebook import Finding, needs
 from sim.scenario.sections import EqualStake
+from sim.settings.input_files import as_input, input_text
 from sim.settings.quantities import DURATION
 from sim.settings.selection import Random
 from sim.world.compliance import settings as events
@@ -68,7 +70,12 @@ def _stores(
                 yield (key,), f"`{protocol.kind}` has no stakes and reputations to keep"
     if start_from is None:
         return
-    if not (Path(start_from) / "replicate=000" / "store").is_dir():
+    earlier = as_input(start_from)
+    if earlier.problem not in (None, os.strerror(errno.ENOENT)):
+        yield ("start_from",), earlier.problem
+    elif (earlier.origin / "RUNNING").exists():
+        yield ("start_from",), f"the run {earlier.origin.name} has not ended"
+    elif not (earlier.origin / "replicate=000" / "store").is_dir():
         yield (
             ("start_from",),
             f"`{start_from}` has no store in it: name the directory of a run whose scenario says "
@@ -88,12 +95,15 @@ def _policies_fit(compliance: Compliance | None) -> Iterator[Finding]:
     if access.policies is None and access.schema_file is None:
         return
     key = "schema_file" if access.policies is None else "policies"
+    for name, file in (("policies", access.policies), ("schema_file", access.schema_file)):
+        try:
+            if file is not None:
+                input_text(file)
+        except ValueError as error:
+            yield (*path, name), str(error)
+            return
     try:
         Engine(**read_policies(access.policies, access.schema_file))
-    except (OSError, UnicodeDecodeError) as error:
-        file = access.policies if getattr(error, "filename", "") == access.policies else None
-        where = "policies" if file is not None else "schema_file"
-        yield (*path, where), getattr(error, "strerror", None) or "is no text"
     except PolicyError as error:
         yield (*path, key), str(error)
     except ModuleNotFoundError as error:

@@ -51,9 +51,9 @@ from sim.record.own_files import keep
 from sim.record.runs import Run, RunError, open_run
 from sim.record.store import write_frame, write_json, write_text
 from sim.scenario.estimate import memory_shortage
+from sim.scenario.inputs import input_files
 from sim.scenario.load import load_scenario
 from sim.scenario.model import Scenario, validate
-from sim.scenario.own import own_files
 from sim.search.capacity import resources
 from sim.search.capacity.resources import Resource, Unworkable, grows
 from sim.settings.fields import to_plain
@@ -585,13 +585,13 @@ def _folder(scenario: Scenario, plan: CapacityRequest, out: Path) -> Path:
     """Return the directory of this very search, made where it is new."""
     asked = {"scenario": scenario.digest, "source": source_digest(), **asdict(plan)}
     asked |= {
-        name: hashlib.sha256(text).hexdigest() for name, (_, text) in own_files(scenario).items()
+        name: hashlib.sha256(text).hexdigest() for name, (_, text) in input_files(scenario).items()
     }
     digest = hashlib.sha256(json.dumps(asked, sort_keys=True).encode()).hexdigest()
     path = out / folder_name(scenario.name) / f"capacity-{plan.of}-{digest[:8]}"
     path.mkdir(parents=True, exist_ok=True)
     write_json(path / "plan.json", {"schema": SCHEMA, **asked})
-    keep(path, own_files(scenario))
+    keep(path, input_files(scenario))
     write_text(path / "scenario.yaml", scenario.to_yaml())
     return path
 

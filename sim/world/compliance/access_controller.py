@@ -15,6 +15,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from sim.settings.input_files import input_text
 from sim.world.compliance.audit_logger import AuditLogger, Outcome
 from sim.world.compliance.settings import Access
 
@@ -33,12 +34,11 @@ who erases does not lift holds, who slashes does not deploy (separation of dutie
 
 
 def read_policies(policies: str | None, schema: str | None) -> dict[str, str]:
-    """Read policies and schema from files; those built in for what is None. OSError: no file."""
-    paths = {
-        "policies": POLICIES / "access.cedar" if policies is None else Path(policies),
-        "schema": POLICIES / "access.cedarschema" if schema is None else Path(schema),
+    """Read policies and their schema; None means the built-in file. Raises ValueError."""
+    return {
+        "policies": input_text(policies or str(POLICIES / "access.cedar")),
+        "schema": input_text(schema or str(POLICIES / "access.cedarschema")),
     }
-    return {name: path.read_text(encoding="utf-8") for name, path in paths.items()}
 
 
 class PolicyError(ValueError):

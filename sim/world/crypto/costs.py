@@ -9,8 +9,10 @@ costs `sign_fixed_ns` (key expansion, hashing the message) and `sign_attempt_ns`
 
 from __future__ import annotations
 
+import errno
 import hashlib
 import json
+import os
 import platform
 import time
 from bisect import bisect_right
@@ -22,6 +24,7 @@ from importlib import resources
 from pathlib import Path
 from statistics import median_high
 
+from sim.settings.input_files import as_input, input_text
 from sim.world.crypto.suites import SIGNATURE_BYTES, SignatureSuite, available_suites
 
 SCHEMA = "creto-sim/costs/1"
@@ -109,15 +112,15 @@ def load_costs(costs: str, suite: str | None = None) -> CostModel:
     known = known_costs()
     if costs in known:
         return known[costs]
-    path = Path(costs)
-    if not path.is_file():
+    found, name = as_input(costs), Path(costs).name
+    if found.problem == os.strerror(errno.ENOENT):
         raise ValueError(f"costs {costs}: neither a file nor one of {', '.join(known)}")
-    models = parse_costs(path.read_text(encoding="utf-8"), path.name)
+    models = parse_costs(input_text(found), name)
     if len(models) == 1:
         return next(iter(models.values()))
     if suite is None or suite not in models:
         raise ValueError(
-            f"costs {path.name}: has {', '.join(models)}; which suite is meant? Name it in "
+            f"costs {name}: has {', '.join(models)}; which suite is meant? Name it in "
             "`crypto.suite`, or leave only one in the file"
         )
     return models[suite]

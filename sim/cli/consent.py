@@ -1,0 +1,39 @@
+"""Ask before a command executes code from a run that somebody else made."""
+
+from __future__ import annotations
+
+import sys
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from sim.cli.exit_codes import UsageError, print_error
+
+NoCode = Annotated[
+    bool,
+    typer.Option(
+        "--no-code",
+        help="Refuse a run that would execute Python files or unpickle checkpoints. Without this "
+        "option they are listed, and at a terminal you are asked first unless you made the run.",
+    ),
+]
+
+
+def ask_for_consent(path: Path, no_code: bool, *, checkpoints: bool = False) -> None:
+    """Raise UsageError if the user does not allow the code in a run to be executed."""
+    from sim.record.runs import open_run
+    from sim.record.stored_scenario import code_of, recorded_scenario
+
+    run = open_run(path)
+    code = code_of(run, recorded_scenario(run), checkpoints=checkpoints)
+    if code.actions and no_code:
+        raise UsageError(f"{path}: refused by --no-code, because this would {code}")
+    if code.is_own or not (sys.stdin and sys.stdin.isatty()):
+        return
+    print_error(f"{path} was not made by you. To go on, creto-sim has to")
+    for action in code.actions:
+        print_error(f"  {action}")
+    print_error("That code can do anything that you can do. Execute it? [y/N]")
+    if sys.stdin.readline().strip().lower() not in ("y", "yes"):
+        raise UsageError("nothing was executed")

@@ -1,0 +1,68 @@
+"""Sign the code in a run with a secret of this user, to tell own runs from received ones.
+
+A digest in the manifest cannot do that, because whoever changes a file can change its digest too.
+The secret is 32 random bytes in the user's configuration folder. It is made when the first run
+with own code or a checkpoint needs it; where it cannot be made, runs stay unsigned.
+"""
+
+from __future__ import annotations
+
+import hmac
+import os
+import secrets
+import tempfile
+from contextlib import suppress
+from pathlib import Path
+
+_SECRET_BYTES = 32
+_DIGEST_BYTES = 32
+"""A checkpoint begins with the SHA-256 of its content, which is checked when it is read."""
+
+
+def _secret_file() -> Path:
+    folder = os.environ.get("XDG_CONFIG_HOME") or os.environ.get("APPDATA")
+    return Path(folder or os.path.expanduser("~/.config"), "creto-sim", "signing-key")
+
+
+def _secret() -> bytes | None:
+    with suppress(OSError):
+        if len(secret := _secret_file().read_bytes()) == _SECRET_BYTES:
+            return secret
+    return None
+
+
+def signature(message: bytes) -> str:
+    """Return this user's signature of a message; an empty text if the user can have no secret."""
+    if _secret() is None and (file := _secret_file()).is_absolute():
+        with suppress(OSError):
+            file.parent.mkdir(parents=True, exist_ok=True)
+            with tempfile.NamedTemporaryFile(dir=file.parent) as new:  # Only its owner can read it.
+                new.write(secrets.token_bytes(_SECRET_BYTES))
+                new.flush()
+                os.link(new.name, file)  # Fails if another process was first.
+    secret = _secret()
+    return "" if secret is None else hmac.new(secret, message, "sha256").hexdigest()
+
+
+def is_signed(message: bytes, stated: object) -> bool:
+    """Return whether `stated` is this user's signature of a message. Writes nothing."""
+    return _secret() is not None and stated == signature(message)
+
+
+def _checkpoint_digest(file: Path) -> bytes:
+    with file.open("rb") as opened:
+        return opened.read(_DIGEST_BYTES)
+
+
+def sign_checkpoint(file: Path) -> None:
+    """Write the signature of a checkpoint beside it."""
+    file.with_suffix(".signature").write_text(signature(_checkpoint_digest(file)), "ascii")
+
+
+def is_own_checkpoint(file: Path) -> bool:
+    """Return whether this user wrote a checkpoint."""
+    try:
+        stated = file.with_suffix(".signature").read_text("ascii", "replace")
+        return is_signed(_checkpoint_digest(file), stated)
+    except OSError:
+        return False

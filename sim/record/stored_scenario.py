@@ -1,0 +1,72 @@
+"""The scenario of a stored run, and the code that simulating it again would execute."""
+
+from __future__ import annotations
+
+import logging
+from dataclasses import dataclass
+
+from sim.record.own_files import damaged_copies, is_made_here
+from sim.record.runs import Run, RunError
+from sim.record.signatures import is_own_checkpoint
+from sim.scenario.load import load_scenario
+from sim.scenario.model import Scenario
+from sim.scenario.own import own_parts
+from sim.settings.own import COPIES, OwnKind
+
+log = logging.getLogger("creto-sim")
+
+
+def recorded_scenario(run: Run) -> Scenario:
+    """Return the scenario of a run, without executing any code of the run.
+
+    Raises RunError if the scenario or a copy of an input is not what the manifest states.
+    """
+    if damaged := "; ".join(damaged_copies(run.path, run.manifest)):
+        raise RunError(f"{damaged}: get an undamaged copy of the run, or run the scenario again")
+    scenario = load_scenario(run.path / "scenario.yaml", run_code=False)
+    if scenario.digest != run.manifest["scenario"]["digest"]:
+        raise RunError(f"{run.path.name}: scenario.yaml is not the scenario of the manifest")
+    return scenario
+
+
+@dataclass(frozen=True, slots=True)
+class RunCode:
+    """The code that simulating a stored run again executes with the user's rights."""
+
+    actions: tuple[str, ...]
+    """One phrase for each file or module, such as `execute own/mine.py`."""
+    is_own: bool
+    """Whether this user wrote all of it into the run."""
+
+    def __str__(self) -> str:
+        return ", ".join(self.actions)
+
+
+def code_of(run: Run, scenario: Scenario, *, checkpoints: bool = False) -> RunCode:
+    """Return the code of a run with its `recorded_scenario`; `checkpoints`: as a resume needs."""
+    actions: dict[str, None] = {}
+    for plain in scenario.plain_points():
+        for _, part in own_parts(plain):
+            kind = part["kind"]
+            if isinstance(kind, OwnKind):
+                folder = kind.rpartition(":")[0].rpartition("/")[0]
+                prefix = f"{COPIES}/{folder}/".replace("//", "/")
+                names = [name for name, _ in kind.sources if name.endswith(".py")]
+                actions |= dict.fromkeys(f"execute {prefix}{name}" for name in names)
+            else:
+                actions[f"import the installed module {kind.rpartition(':')[0]}"] = None
+    is_own = not actions or is_made_here(run.manifest)
+    for file in sorted(run.path.glob("checkpoints/*/world")) if checkpoints else ():
+        actions[f"unpickle {file.relative_to(run.path).as_posix()}"] = None
+        is_own = is_own and is_own_checkpoint(file)
+    return RunCode(tuple(actions), is_own)
+
+
+def scenario_to_simulate(run: Run, *, checkpoints: bool = False) -> Scenario:
+    """Return `recorded_scenario(run)`, and log which code of the run is about to be executed."""
+    scenario = recorded_scenario(run)
+    code = code_of(run, scenario, checkpoints=checkpoints)
+    if code.actions:
+        whose = "" if code.is_own else " (not signed by you)"
+        log.warning("run %s%s: about to %s", run.path.name, whose, code)
+    return scenario

@@ -1,0 +1,139 @@
+"""Find the files that a scenario names: the user's own code, data files, and an earlier run.
+
+The scenario of a stored run takes all of them from the copies in its folder, and refuses a copy
+that does not have the digest in the run's manifest.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import os
+from collections.abc import Iterator, Mapping
+from pathlib import Path, PurePosixPath
+from typing import Any
+
+from sim.scenario.model import Scenario
+from sim.scenario.own import BASES, own_parts
+from sim.scenario.run_folders import manifest_of, pinned
+from sim.settings.document import YamlNode
+from sim.settings.errors import Path as Place
+from sim.settings.input_files import InputPath, as_input, copy_name
+from sim.settings.own import COPIES, OwnKind, is_own, located
+from sim.world.crypto.costs import known_costs
+
+INPUT_KEYS = (
+    ("crypto", "costs"),
+    ("compliance", "access", "policies"),
+    ("compliance", "access", "schema_file"),
+    ("start_from",),
+)
+"""The keys whose value is the path of a data file or of a run. A run keeps a copy of each."""
+
+
+def read_files(root: YamlNode, scenario: str) -> None:
+    """Read the files that a tree names, each relative to the scenario file that names it.
+
+    Paths from the command line, and those of data files, are tried in the working folder first.
+    """
+    for path, node in _leaves(root):
+        text, typed = node.content, node.place.file == "--set"
+        if not isinstance(text, str) or isinstance(text, OwnKind | InputPath):
+            continue
+        is_code = path[0] in (*BASES, "sweep") and ".py:" in text and is_own(text)
+        if not (is_code or _is_input(_key(path), text)):
+            continue
+        file = Path(scenario if typed else node.place.file)
+        stored = None if typed or file.name != "scenario.yaml" else manifest_of(file.parent)
+        if stored is not None:
+            node.content = _from_run(str(text), file.parent, stored.get("own", {}), is_code=is_code)
+        elif is_code:
+            node.content = OwnKind.read(text, *[Path()] * typed, file.parent, file.parent / COPIES)
+        else:
+            node.content = _data(str(text), file.parent)
+
+
+def _leaves(node: YamlNode, path: Place = ()) -> Iterator[tuple[Place, YamlNode]]:
+    if isinstance(node.content, dict | list):
+        inner = node.content.items() if isinstance(node.content, dict) else enumerate(node.content)
+        for step, item in inner:
+            yield from _leaves(item, (*path, step))
+    else:
+        yield path, node
+
+
+def _key(path: Place) -> tuple[str, ...]:
+    """Return the key that the value at `path` sets; in a sweep, the key that it varies."""
+    steps = path[2:] if path[0] == "sweep" else path
+    return tuple(name for step in steps if isinstance(step, str) for name in step.split("."))
+
+
+def _is_input(key: tuple[str, ...], text: str) -> bool:
+    return key in INPUT_KEYS and not (key == ("crypto", "costs") and text in known_costs())
+
+
+def _data(text: str, folder: Path) -> InputPath:
+    """Return a data file or a run, from the working folder or else from `folder`."""
+    if os.path.exists(copy := folder / COPIES / copy_name(text)):
+        return InputPath.read(text, copy)
+    if not os.path.exists(origin := pinned(Path(text))) and os.path.exists(
+        beside := pinned(folder / text)
+    ):
+        return InputPath.read(os.path.relpath(folder / text), beside)
+    return InputPath.read(text, origin)
+
+
+def _from_run(text: str, run: Path, listed: Mapping[str, Any], *, is_code: bool) -> str:
+    """Return the copy of a file in a stored run, marked as unusable if it fails its digest."""
+    found: OwnKind | InputPath
+    if is_code:
+        found = OwnKind.read(text, run / COPIES)
+        files, expected = dict(_code_files(found)), [str(PurePosixPath(found.rpartition(":")[0]))]
+    else:
+        name = copy_name(text)
+        expected = [each for each in listed if each == name or each.startswith(f"{name}/")]
+        if not expected:  # Runs of the first two releases have no copies of data files.
+            return InputPath.read(text, Path(text))
+        found = InputPath.read(text, run / COPIES / name)
+        files = dict(_data_files(found))
+    for name in dict.fromkeys([*expected, *files]):
+        digest = hashlib.sha256(files[name][1]).hexdigest() if name in files else "missing"
+        if digest != listed.get(name, {}).get("sha256"):
+            found.problem = f"{run / COPIES / name} is not the file that the run has used"
+    if isinstance(found, InputPath) and found.problem:
+        found.content = None
+    return found
+
+
+def input_files(scenario: Scenario) -> dict[str, tuple[Path, bytes]]:
+    """Return the origin and content of every file that any point uses, by its name in a run."""
+    kinds, paths = dict[str, str](), dict[str, str]()
+    for plain in scenario.plain_points():
+        kinds |= {part["kind"]: part["kind"] for _, part in own_parts(plain)}
+        paths |= {part[key]: part[key] for part, key in input_values(plain)}
+    files = [each for kind in kinds.values() for each in _code_files(located(kind))]
+    return dict(files + [each for path in paths.values() for each in _data_files(as_input(path))])
+
+
+def input_values(plain: Mapping[str, Any]) -> Iterator[tuple[Any, str]]:
+    """Yield each map of plain YAML values that names a data file or a run, with the key."""
+    for *sections, key in INPUT_KEYS:
+        part: Any = plain
+        for section in sections:
+            part = part.get(section) or {}
+        if key in part and _is_input((*sections, key), part[key]):
+            yield part, key
+
+
+def _code_files(kind: OwnKind) -> Iterator[tuple[str, tuple[Path, bytes]]]:
+    folder = PurePosixPath(kind.rpartition(":")[0]).parent
+    for name, content in kind.sources:
+        yield str(folder / name), (kind.file.parent / name, content)
+
+
+def _data_files(path: InputPath) -> Iterator[tuple[str, tuple[Path, bytes]]]:
+    """Yield a data file; of an earlier run, the files of its stores."""
+    if path.content is not None:
+        yield copy_name(path), (path.origin, path.content)
+    for file in sorted(path.origin.glob("replicate=*/store/*")):
+        name = f"{copy_name(path)}/{file.relative_to(path.origin).as_posix()}"
+        yield name, (file, file.read_bytes())

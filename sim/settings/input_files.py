@@ -1,0 +1,77 @@
+"""Data files that a scenario names, such as a cost table or access policies.
+
+A file is read once, when the scenario is loaded, and its content travels with the path. Every
+worker therefore uses the same content, whatever happens to the file later, and the run can keep a
+copy of exactly what it used.
+"""
+
+from __future__ import annotations
+
+import errno
+import hashlib
+import os
+from pathlib import Path, PurePosixPath
+
+from sim.text import TextError, decoded
+
+MAX_BYTES = 64 << 20
+"""The largest data file that a scenario may name."""
+
+
+class InputPath(str):
+    """A path as the scenario writes it, with what it pointed to when the scenario was loaded."""
+
+    origin: Path
+    """The absolute path, with links resolved."""
+    content: bytes | None = None
+    """None for a folder, and for a file that could not be read."""
+    problem: str | None = None
+    """Why the file cannot be used."""
+
+    @classmethod
+    def read(cls, text: str, origin: Path) -> InputPath:
+        """Return the path `text` with the content of the file or folder at `origin`."""
+        path = cls(text)
+        path.origin = Path(os.path.realpath(origin))
+        try:
+            if not os.path.isdir(origin):
+                path.content = file_content(origin)
+        except OSError as error:
+            path.problem = error.strerror or "cannot be read"
+        return path
+
+
+def file_content(file: Path) -> bytes:
+    """Return the bytes of a regular file of at most `MAX_BYTES`. Raises OSError."""
+    if file.stat().st_size > MAX_BYTES:
+        raise OSError(errno.EFBIG, f"larger than {MAX_BYTES >> 20} MiB", str(file))
+    if not file.is_file():
+        raise OSError(errno.EINVAL, "not a regular file", str(file))
+    return file.read_bytes()
+
+
+def copy_name(text: str) -> str:
+    """Return the name under which a run keeps the input that its scenario calls `text`.
+
+    The name has a digest of the whole path, so that `a/costs.json` and `b/costs.json` stay apart.
+    """
+    digest = hashlib.sha256(text.encode("utf-8", "surrogateescape")).hexdigest()[:8]
+    last = PurePosixPath(text.replace("\\", "/")).name.strip(".")
+    return f"inputs/{digest}-{last}".rstrip("-")
+
+
+def as_input(path: str) -> InputPath:
+    """Return an input as it is, or read a plain path from the working folder."""
+    return path if isinstance(path, InputPath) else InputPath.read(path, Path(path))
+
+
+def input_text(path: str) -> str:
+    """Return the text of an input, with Unix line ends. Raises ValueError with the cause."""
+    found = as_input(path)
+    if found.content is None:
+        raise ValueError(f"`{path}`: {found.problem or 'a folder, not a file'}")
+    try:
+        return decoded(found.content).replace("\r\n", "\n")
+    except TextError as error:
+        flaw = error.flaws[0]
+        raise ValueError(f"{path}:{flaw.line}:{flaw.column}: {flaw.message}") from None

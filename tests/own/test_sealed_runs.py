@@ -1,0 +1,331 @@
+"""A run folder holds all its inputs, and says what code it would execute."""
+
+import json
+import os
+import pty
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+from typer.testing import CliRunner
+
+from sim.cli.main import app
+from sim.engine.probe import Probe
+from sim.engine.run import ReplicateIndex, StopRequest, replicate
+from sim.engine.run import run as simulate
+from sim.protocol.rules import AuthorError
+from sim.record.runs import RunError, open_run
+from sim.record.stored_scenario import code_of, recorded_scenario
+from sim.scenario.load import load_scenario
+from sim.settings.errors import ScenarioErrors
+from sim.study.runner import resume_study
+from sim.world.compliance.access_controller import POLICIES
+
+SCENARIO = """\
+schema: creto-sim/1
+title: Four validators
+question: Do they commit?
+duration: 1 s
+network: {bandwidth: 1 Gbit/s}
+validators: {count: 4, placement: [aws:us-gov-west-1]}
+consensus: {timer_base: 500 ms, min_block_interval: 100 ms}
+expect: [{safety: held}]
+"""
+PLAIN = "from sim.protocol.baselines.simplex import Simplex\nclass Mine(Simplex): pass\n"
+OWN = "protocol={kind: 'mine.py:Mine'}"
+REPLAY = ("--from", "0.5s", "--to", "0.51s", "--detail", "blocks")
+
+
+@pytest.fixture(autouse=True)
+def folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path / "me"))
+    Path("s.yaml").write_text(SCENARIO)
+    Path("mine.py").write_text(PLAIN)
+
+
+def cli(*words):
+    return CliRunner().invoke(app, list(map(str, words)))
+
+
+def load(*overrides):
+    return load_scenario("s.yaml", overrides)
+
+
+def write_costs(verify_ns, file="costs.json", encoding="utf-8"):
+    times = ("keygen_ns", "sign_fixed_ns", "sign_attempt_ns", "hash_ns_per_kib")
+    suite = dict.fromkeys((*times, "decode_ns_per_kib"), 500)
+    suites = {"mine": suite | {"verify_ns": verify_ns, "source": "a test"}}
+    Path(file).parent.mkdir(exist_ok=True)
+    Path(file).write_text(json.dumps({"schema": "creto-sim/costs/1", "suites": suites}), encoding)
+
+
+def received(run):
+    """Return a copy of a run in another place, after removing all that it was made of."""
+    archive = shutil.make_archive("sent", "zip", run)
+    for name in set(os.listdir()) - {"sent.zip", "me"}:
+        (shutil.rmtree if os.path.isdir(name) else os.unlink)(name)
+    shutil.unpack_archive(archive, "home/got")
+    return Path("home/got")
+
+
+def lose_replicate(run):
+    shutil.rmtree(run / "replicate=001")
+    (run / "DONE").unlink()
+
+
+# -- inputs --------------------------------------------------------------------------------------
+
+
+def test_resume_uses_the_cost_file_of_the_run_and_not_the_edited_one():
+    write_costs(150_000)
+    first = simulate(load("crypto.costs=costs.json", "replicates=2"))
+    lose_replicate(first.path)
+    write_costs(15_000_000)
+    assert resume_study(first.path, workers=0).digest == first.digest
+    assert simulate(load("crypto.costs=costs.json", "replicates=2")).digest != first.digest
+
+
+def test_a_copy_is_enough_and_nothing_is_written_elsewhere():
+    write_costs(150_000, encoding="utf-16")
+    first = simulate(load("crypto.costs=costs.json", "replicates=2", OWN))
+    copy = received(first.path)
+    write_costs(15_000_000)
+    before = sorted(os.listdir())
+    for command in (("verify",), ("report",), ("metrics",), ("replay", *REPLAY)):
+        told = cli(command[0], copy, *command[1:])
+        assert told.exit_code == 0, told.output
+    lose_replicate(copy)
+    assert resume_study(copy, workers=0).digest == first.digest
+    assert sorted(os.listdir()) == before
+    assert [open_run(each).replay_of is None for each in sorted(copy.parent.iterdir())] == [
+        False,
+        True,
+    ]
+
+
+def test_a_sweep_keeps_files_of_one_name_apart():
+    write_costs(150_000, "a/costs.json")
+    write_costs(15_000_000, "b/costs.json")
+    first = simulate(load("sweep={grid: {crypto.costs: [a/costs.json, b/costs.json]}}"))
+    stored = recorded_scenario(open_run(received(first.path)))
+    again = [Probe(point.scenario).run().table_digests for point in stored.points()]
+    assert again == [result.tables for result in first.results]
+    assert again[0] != again[1]
+
+
+def test_policies_are_kept():
+    Path("p.cedar").write_bytes((POLICIES / "access.cedar").read_bytes())
+    run = open_run(received(simulate(load("compliance.access.policies=p.cedar")).path))
+    assert Probe(recorded_scenario(run)).run().digest == run.digest
+
+
+def test_start_from_latest_means_the_run_that_was_latest_then():
+    earlier = simulate(load("storage=rocksdb", "validators.stake={kind: zipf, largest: 1000000}"))
+    scenario = load("start_from=results/s/latest")
+    simulate(load("storage=rocksdb"))
+    second = simulate(scenario)
+    assert second.digest == simulate(load(f"start_from={earlier.path}")).digest
+    run = open_run(received(second.path))
+    assert Probe(recorded_scenario(run)).run().digest == second.digest
+
+
+def test_a_damaged_copy_of_data_is_not_replaced_by_the_original():
+    write_costs(150_000)
+    run = simulate(load("crypto.costs=costs.json")).path
+    next(run.glob("own/inputs/*")).unlink()
+    with pytest.raises(RunError, match="is not the file that the run has used"):
+        recorded_scenario(open_run(run))
+    with pytest.raises(ScenarioErrors, match="is not the file that the run has used"):
+        load_scenario(run / "scenario.yaml")
+
+
+def test_a_table_beside_own_code_is_kept():
+    Path("waits.txt").write_text("7")
+    reads = "from pathlib import Path\nN = int(Path(__file__).with_name({}).read_text())\n"
+    Path("mine.py").write_text(PLAIN + reads.format("'waits' + '.txt'"))
+    with pytest.raises(ScenarioErrors, match="only there if one string names its path"):
+        load(OWN)
+    Path("mine.py").write_text(PLAIN + reads.format("'waits.txt'"))
+    run = simulate(load(OWN)).path
+    assert (run / "own/waits.txt").read_text() == "7"
+    assert cli("replay", received(run), *REPLAY).exit_code == 0
+
+
+def test_a_folder_that_cannot_be_written_gets_a_remedy(monkeypatch):
+    run = simulate(load()).path
+
+    def refuse(path, *_):
+        raise OSError(30, "Read-only file system", str(path))
+
+    with monkeypatch.context() as patch:
+        patch.setattr(Path, "mkdir", lambda path, **_: refuse(path))
+        told = cli("replay", run, *REPLAY)
+    assert (told.exit_code, "name another place" in told.output) == (2, True)
+    assert cli("replay", run, *REPLAY, "--out", "elsewhere").exit_code == 0
+    assert open_run(next(Path("elsewhere").iterdir())).replay_of["run"] == run.name
+
+
+# -- latest --------------------------------------------------------------------------------------
+
+
+def make_older(run):
+    """Date a run a year back; return its new path."""
+    manifest = json.loads((run / "manifest.json").read_text())
+    (run / "manifest.json").write_text(
+        json.dumps(manifest | {"started_utc": "2020-01-01T00:00:00Z"})
+    )
+    return run.rename(run.with_name("20200101T000000Z-00000000"))
+
+
+@pytest.mark.parametrize("latest", ["copy", "old link", "dangling", "missing"])
+def test_latest_never_shows_an_old_run_in_silence(latest, caplog):
+    old = make_older(simulate(load()).path)
+    new = simulate(load("seed=2")).path
+    link = old.with_name("latest")
+    assert open_run(link).path == new
+    assert not caplog.text
+    link.unlink()
+    if latest == "copy":
+        shutil.copytree(old, link)
+    elif latest != "missing":
+        link.symlink_to(old.name if latest == "old link" else "gone")
+    assert open_run(link).path == new
+    assert ("is out of date" in caplog.text) == (latest != "missing")
+
+
+def test_a_copy_of_the_newest_run_is_still_latest(caplog):
+    simulate(load())
+    shutil.copytree("results", "copied")
+    assert open_run("copied/s/latest").path == Path("copied/s/latest")
+    assert not caplog.text
+
+
+def test_latest_is_a_run_from_its_start():
+    seen = []
+    outcome = simulate(load(), started=lambda _: seen.append(open_run("results/s/latest").path))
+    assert seen == [outcome.path]
+
+
+# -- state on classes and modules ----------------------------------------------------------------
+
+STATEFUL = {
+    "class": ("    calls = []\n", "self.calls.append(1); n = len(self.calls)", ""),
+    "class counter": ("", "n = Mine.k = getattr(Mine, 'k', 0) + 1", ""),
+    "module": ("", "global N; n = N = N + 1", "N = 0\n"),
+    "default": ("", "n = count()", "def count(seen=[]):\n    seen.append(1); return len(seen)\n"),
+}
+
+
+def write_stateful(where, file="mine.py"):
+    """Write a protocol whose timing depends on how often its rules have been applied."""
+    attribute, count, below = STATEFUL[where]
+    Path(file).write_text(
+        "from sim.protocol.baselines.simplex import Simplex\n"
+        f"class Mine(Simplex):\n{attribute}    def upon(self):\n        {count}\n"
+        f"        return None if n % 37 == 0 else super().upon()\n{below}"
+    )
+
+
+def one(scenario, name, stop_ns=None, saved=None):
+    stop = StopRequest()
+
+    def look(progress):
+        stop.requested = progress.simulated_ns == stop_ns
+
+    return replicate(scenario, Path(name), ReplicateIndex(0, 1, 0, 1), look, stop, saved=saved)[0]
+
+
+@pytest.mark.parametrize("where", STATEFUL)
+@pytest.mark.parametrize("installed", [False, True])
+def test_state_neither_leaks_nor_is_lost_at_a_checkpoint(where, installed, monkeypatch):
+    module = f"stateful_{where.replace(' ', '_')}"
+    write_stateful(where, f"{module}.py")
+    monkeypatch.syspath_prepend(".")
+    scenario = load(f"protocol.kind={module}{'' if installed else '.py'}:Mine", "duration=750 ms")
+    whole = one(scenario, "a").digest
+    assert one(scenario, "b").digest == whole
+    assert one(scenario, "c", 500_000_000, Path("saved")).state == "interrupted"
+    assert one(scenario, "d", saved=Path("saved")).digest == whole
+
+
+# -- code in a received run ----------------------------------------------------------------------
+
+COMMANDS = (("verify",), ("metrics",), ("replay", *REPLAY), ("resume", "--workers", "0"))
+
+
+def test_a_copy_that_fails_its_digest_never_runs():
+    run = simulate(load(OWN, "replicates=2")).path
+    for file in (run / "own/mine.py", run / "mine.py"):
+        file.write_text(f"open('ran', 'w').close()\n{PLAIN}")
+    for command, *options in COMMANDS:
+        told = cli(command, run, *options)
+        assert told.exit_code in (2, 3)
+        assert "is not the file that the run has used" in told.output
+    with pytest.raises(AuthorError, match="it was not executed"):
+        simulate(run / "scenario.yaml")
+    assert not Path("ran").exists()
+
+
+def test_a_file_that_the_manifest_does_not_list_never_runs():
+    Path("mine.py").write_text(f"import heapq\n{PLAIN}")
+    run = simulate(load(OWN)).path
+    (run / "own/heapq.py").write_text("open('ran', 'w').close()")
+    assert cli("replay", run, *REPLAY).exit_code == 2
+    assert not Path("ran").exists()
+
+
+def test_code_is_announced_and_can_be_refused(caplog):
+    run = simulate(load(OWN)).path
+    for command, *options in COMMANDS:
+        told = cli(command, run, *options, "--no-code")
+        assert (told.exit_code, "would execute own/mine.py" in told.output) == (2, True)
+    assert cli("replay", run, *REPLAY).exit_code == 0
+    assert "about to execute own/mine.py" in caplog.text
+    assert cli("replay", simulate(load()).path, *REPLAY, "--no-code").exit_code == 0
+
+
+def test_a_run_is_own_only_for_its_maker_and_only_unchanged(monkeypatch):
+    def is_own():
+        run = open_run(path)
+        return code_of(run, recorded_scenario(run), checkpoints=True).is_own
+
+    path = simulate(load(OWN)).path
+    one(load(OWN), "a", 500_000_000, path / "checkpoints/0-0")
+    assert is_own()
+    with monkeypatch.context() as patch:
+        patch.setenv("XDG_CONFIG_HOME", str(Path("other").absolute()))
+        assert not is_own()
+        assert not Path("other").exists()
+    (path / "checkpoints/0-0/world").write_bytes(bytes(64))
+    assert not is_own()
+
+
+@pytest.mark.parametrize(("answer", "code"), [("n", 2), ("y", 0)])
+def test_a_terminal_asks_about_a_received_run(answer, code):
+    run = simulate(load(OWN)).path
+    keyboard, terminal = pty.openpty()
+    os.write(keyboard, f"{answer}\n".encode())
+    ended = subprocess.run(
+        [sys.executable, "-P", "-m", "sim", "replay", run, *REPLAY],
+        stdin=terminal,
+        env=os.environ | {"XDG_CONFIG_HOME": os.path.abspath("other")},
+        capture_output=True,
+        text=True,
+        timeout=300,
+    )
+    os.close(keyboard)
+    os.close(terminal)
+    assert "was not made by you" in ended.stderr
+    assert ended.returncode == code
+
+
+def test_nothing_is_imported_from_the_working_folder():
+    run = simulate(load("replicates=2")).path
+    for module in ("pickle", "signal", "typer"):
+        Path(f"{module}.py").write_text("open('ran', 'w').close()")
+    program = Path(sys.executable).with_name("creto-sim")
+    assert subprocess.run([program, "verify", run], capture_output=True).returncode == 0
+    assert not Path("ran").exists()

@@ -22,7 +22,6 @@ from sim.cli.exit_codes import (
     print_error,
     with_exit_code,
 )
-from sim.cli.progress import run_progress, study_progress
 from sim.cli.results import (
     _is_single,
     _print_headlines,
@@ -37,6 +36,7 @@ from sim.cli.scenarios import load, print_found, size_of
 from sim.cli.terminal import (
     console,
 )
+from sim.study.progress import run_progress, study_progress
 
 if TYPE_CHECKING:
     from sim.engine.run import RunOutcome

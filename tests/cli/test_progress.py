@@ -11,11 +11,11 @@ from pathlib import Path
 import pytest
 from rich.console import Console
 
-from sim.cli import progress
-from sim.cli.progress import Pace
 from sim.engine.phases import Phase, phases
 from sim.engine.run import Progress, run
 from sim.scenario.load import load_scenario
+from sim.study import progress
+from sim.study.progress import Pace
 
 ROOT = Path(__file__).parents[2]
 PROGRESS = Progress(
@@ -166,10 +166,10 @@ def test_where_nothing_moves_there_is_a_plain_line_now_and_then(
     [
         (0, "0"),
         (999, "999"),
-        (1_000, "1.0k"),
+        (1_000, "1k"),
         (99_949, "99.9k"),
         (123_456, "123k"),
-        (10**10, "10.0G"),
+        (10**10, "10G"),
     ],
 )
 def test_counts_are_compact(count: int, text: str) -> None:

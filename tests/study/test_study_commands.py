@@ -15,12 +15,12 @@ from typer.testing import CliRunner, Result
 import sim
 from sim.analysis.compare import compare
 from sim.cli.main import app
-from sim.cli.progress import Pace, phase_of, runs_done, study_line, study_progress
 from sim.cli.results import settings_cell, supervision_line
 from sim.cli.terminal import amount
 from sim.engine.run import Progress, ReplicateIndex
 from sim.record.runs import RunError, open_run
 from sim.study import runner as sweep
+from sim.study.progress import Pace, phase_of, runs_done, study_line, study_progress
 from sim.study.runner import InHand, StudyProgress, WorkerPool, run_study
 from tests.study.studies import silent_address, study, study_file
 

@@ -47,7 +47,12 @@ if TYPE_CHECKING:
 app = typer.Typer()
 ROWS = 40
 """Points that a table shows; the datasets have all."""
-ENDINGS = {"died": "died", "interrupted": "was interrupted", "failed": "did not finish"}
+ENDINGS = {
+    "died": "died",
+    "interrupted": "was interrupted",
+    "failed": "did not finish",
+    "paused": "is paused",
+}
 """By the state of a run that is not complete: the end of a sentence that begins with "the run"."""
 TROUBLE_STYLES = {"forked": "red", "halted": "red", "stalled": "yellow", "overloaded": "yellow"}
 
@@ -120,7 +125,7 @@ def supervision_line(supervision: Mapping[str, int]) -> str:
         f"busy {supervision['occupancy_ppm'] / 10_000:.1f} % of the time",
         f"{plural(supervision['units_run'], 'run')} here",
         f"{supervision['units_kept']:,} kept" if supervision["units_kept"] else "",
-        f"{plural(died, 'worker')} replaced" if died else "",
+        f"{plural(died, 'worker')} lost" if died else "",
         f"{overdue} over time" if overdue else "",
         by=", ",
     )

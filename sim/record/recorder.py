@@ -395,10 +395,18 @@ class Recorder:
         frame = taken.frame()
         if merges:
             frame = canonical(buffer.table, frame.lazy())
-        path = self._parts / f"{buffer.table.name}-{len(buffer.writer.parts):06d}.parquet"
-        write_frame(path, frame, "lz4")
-        buffer.writer.add(TablePart.of(buffer.table, frame, path))
+        buffer.writer.add(TablePart.of(buffer.table, frame))
+        self._store_parts(buffer)
         buffer.writer.write_ahead()
+
+    def _store_parts(self, buffer: _Buffer) -> None:
+        """Move a table's parts from memory to files. If the disk is full, no row is lost."""
+        parts = buffer.writer.parts
+        for number, part in enumerate(parts):
+            if not isinstance(part.source, Path):
+                path = self._parts / f"{buffer.table.name}-{number:06d}.parquet"
+                write_frame(path, part.source, "lz4")
+                parts[number] = part._replace(source=path)
 
     def _wait_for_parts(self, but_bytes: int = 0) -> None:
         """Wait until parts of at most so many bytes are left; raise the first error of the others.
@@ -420,6 +428,8 @@ class Recorder:
         for buffer in self._buffers.values():
             self._begin_part(buffer, merge_only=False)
         self._wait_for_parts()
+        for buffer in self._buffers.values():
+            self._store_parts(buffer)
 
     def share_parts(self, folder: Path) -> SharedParts:
         """Write all buffers, and put the parts into a second folder too; return what they are."""

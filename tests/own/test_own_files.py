@@ -155,7 +155,7 @@ def test_check_finds_all_at_once():
 @pytest.mark.parametrize(
     ("kind", "words"),
     [
-        ("none.py:A", "is no file"),
+        ("none.py:A", "is not a file"),
         ("mine.py:MyProtcol", "did you mean"),
         ("mine.py:Vote", "no subclass"),
         ("mine.py", "file.py:Class"),

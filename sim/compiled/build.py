@@ -148,6 +148,7 @@ follow_imports = silent
 ignore_missing_imports = True
 [mypy-numpy.*,simpy.*,polars.*,pydantic.*,networkx.*,pqcrypto.*,Crypto.*,numba.*]
 follow_imports = skip
+follow_imports_for_stubs = True
 """
 """What is not compiled is read for its types; libraries' types are of no use and long to read."""
 _GENERATE = """

@@ -4,7 +4,7 @@
    Each place in the code remembers what it has met. That holds because compiled modules never bind
    a global name anew once they are imported, and nobody changes the class of a named tuple. */
 
-#ifdef Py_GIL_DISABLED
+#if defined(Py_GIL_DISABLED) || PY_VERSION_HEX >= 0x030F0000
 #define module_global(globals, name) CPyDict_GetItem(globals, name)
 #else
 
@@ -52,9 +52,12 @@ static __attribute__((noinline, unused)) PyObject *
 named_tuple(PyTypeObject *type, PyObject *const *items, Py_ssize_t count)
 {
     PyObject *made = type->tp_alloc(type, count);
-    for (Py_ssize_t i = 0; made != NULL && i < count; i++) {
-        PyTuple_SET_ITEM(made, i, Py_NewRef(items[i]));
-    }
+    if (made == NULL) return NULL;
+#if PY_VERSION_HEX >= 0x030E0000
+    /* Since 3.14 a tuple caches its hash. The allocator leaves 0 there; -1 means "not computed". */
+    ((PyTupleObject *)made)->ob_hash = -1;
+#endif
+    for (Py_ssize_t i = 0; i < count; i++) PyTuple_SET_ITEM(made, i, Py_NewRef(items[i]));
     return made;
 }
 

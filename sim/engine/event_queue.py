@@ -198,6 +198,25 @@ class EventQueue:
         """
         self.schedule(when_ns, QueuedCall(act, value), priority)
 
+    def next_ns(self) -> int | None:
+        """Return the time of the next event, or None if no event is scheduled."""
+        heap, numbers = self._heap, self._numbers
+        if numbers and (not heap.keys or numbers[0] <= heap.lowest() >> _PAGE_BITS):
+            self._open_page()
+        return heap.lowest() // _RANKS if heap.keys else None
+
+    def pop(self) -> QueuedEvent:
+        """Remove the next event and move the time to it. `next_ns` must have found one."""
+        event = self._heap.pop()
+        self.now_ns = event.rank // _RANKS
+        return event
+
+    def _open_page(self) -> None:
+        """Move the events of the earliest page into the heap."""
+        self._opened = heappop(self._numbers)
+        for event in self._pages.pop(self._opened):
+            self._heap.push(event)
+
     def run_until_simpy_event(self) -> None:
         """Run all events before SimPy's next one; time moves with them."""
         heap, numbers, count = self._heap, self._numbers, 0
@@ -206,9 +225,7 @@ class EventQueue:
             if not count % _EVENTS_A_TURN:
                 self._give_way()
             if numbers and (not heap.keys or numbers[0] <= heap.lowest() >> _PAGE_BITS):
-                self._opened = heappop(numbers)
-                for event in self._pages.pop(self._opened):
-                    heap.push(event)
+                self._open_page()
             event = heap.pop()
             self.now_ns = event.rank // _RANKS
             if isinstance(event, SimPyEvent):

@@ -59,6 +59,7 @@ MOVED = {
     "sim.study.statistics.sensitivity": "sim.analysis.stats.sensitivity",
     "sim.study.statistics.splitting": "sim.analysis.stats.splitting",
     "sim.study.statistics.steady": "sim.analysis.stats.steady",
+    "sim.study.stopping": "sim.study.runner",
     "sim.study.study_figures": "sim.plots.study",
     "sim.study.sweep": "sim.study.runner",
     "sim.study.swept": "sim.analysis.sweep_axes",
@@ -76,7 +77,15 @@ MOVED = {
     "sim.world.cloud.deployer": "sim.export.deploy.render",
     "sim.world.cloud.inspection": "sim.export.deploy.checks",
 }
-"""By old path, the modules that have its names now, separated by spaces."""
+"""For each old path, the modules that hold its names today, separated by spaces."""
+
+RENAMED = {
+    "sim.study.baselines": {"Plan": "ProtocolComparison"},
+    "sim.study.capacity": {"Plan": "CapacityRequest", "Told": "SearchCallbacks"},
+    "sim.study.dht": {"Plan": "StudySize"},
+    "sim.study.sweep": {"Workers": "WorkerPool"},
+}
+"""For each old path, the released names that have changed, and today's name of each."""
 
 
 class _Forwarder:
@@ -101,6 +110,8 @@ class _Forwarder:
                 for name, value in names.items()
                 if not name.startswith("__") and f"{old}.{name}" not in MOVED
             )
+        for released, current in RENAMED.get(old, {}).items():
+            setattr(module, released, getattr(module, current))
 
 
 def install() -> None:

@@ -48,7 +48,7 @@ def _described(name: str) -> Facts:
         found = pkgutil.resolve_name(name)
     except (ImportError, AttributeError):
         return {}
-    if not callable(found):
+    if not callable(found) or (inspect.isclass(found) and issubclass(found, BaseException)):
         return {name: "there"}
     facts: Facts = {name: "there", **_parameters(name, found)}
     is_of_sim = name.removeprefix("sim.") in sim.__all__

@@ -1,0 +1,137 @@
+"""The notebooks, documented examples and scenarios of each release run against today's code."""
+
+from __future__ import annotations
+
+import ast
+import json
+import pkgutil
+import re
+from pathlib import Path
+from typing import Any
+
+import pytest
+from matplotlib.figure import Figure
+
+import sim
+from sim.moved import MOVED
+from tests.release.commands import commands
+
+NOTEBOOKS = [
+    *(
+        (release, name)
+        for release in ("2e66ae2", "38c7d23")
+        for name in (
+            *("01_first_run", "02_quorum", "03_forks", "04_weights", "05_attacks"),
+            *("06_capacity", "07_routing", "08_sensitivity", "09_protocols"),
+        )
+    ),
+    ("38c7d23", "10_validation"),
+    ("38c7d23", "11_healing"),
+    # This one simulates for half a minute, and has the same code in both releases.
+    pytest.param("2e66ae2", "10_validation", marks=pytest.mark.slow),
+]
+SAMPLE = (
+    "seven_nodes",
+    "smoke",
+    "baselines/pbft_primary_down",
+    "clouds/narrow_rules",
+    "compliance/revocation_race",
+    "faults/bad_links",
+    "threats/double_voting",
+)
+QUOTED = {"LazyVote": "sim.attacks.voting", "SlowNode": "sim.faults.kinds"}
+"""Classes that the docs quote without their imports, and the module that has those imports."""
+
+
+def run_cell(code: str, where: str, names: dict[str, Any]) -> Any:
+    """Run a cell as Jupyter does: return the value of its last expression."""
+    tree = ast.parse(re.sub(r"(?m)^%.*", "", code))
+    last = tree.body.pop().value if isinstance(tree.body[-1], ast.Expr) else ast.Constant(None)
+    exec(compile(tree, where, "exec"), names)
+    return eval(compile(ast.fix_missing_locations(ast.Expression(last)), where, "eval"), names)
+
+
+@pytest.mark.parametrize(("release", "name"), NOTEBOOKS, indirect=["release"])
+def test_a_notebook_runs_on_its_own_data(release, name, monkeypatch):
+    monkeypatch.chdir("notebooks")
+    cells = json.loads(Path(f"{name}.ipynb").read_text("utf-8"))["cells"]
+    names, figures = {}, 0
+    for number, cell in enumerate(cells):
+        if cell["cell_type"] == "code":
+            code = "".join(cell["source"])
+            shown = run_cell(code, f"{name}, cell {number}", names)
+            is_call = re.match(r"(?!print)[\w.]+\(", code.splitlines()[-1])
+            assert shown is not None or not is_call, f"cell {number} shows nothing"
+            figures += isinstance(shown, Figure)
+    assert figures
+
+
+def pages(release: Path) -> list[str]:
+    return [page.read_text("utf-8") for page in sorted(release.rglob("*.md"))]
+
+
+def test_the_python_examples_run(release):
+    blocks = re.findall(r"(?ms)^```python\n(.*?)^```", "\n".join(pages(release)))
+    assert len(blocks) >= 3
+    for code in blocks:
+        quoted = re.search(r"(?m)^class (\w+)", code)
+        names = dict(vars(pkgutil.resolve_name(QUOTED[quoted[1]]))) if quoted else {}
+        exec(compile(code, "example", "exec"), names)
+
+
+def test_the_documented_commands_and_options_exist(release):
+    known = commands()
+    shown = re.findall(r"(?m)(?:^|`)(creto-sim [a-z]+)([^`#\n]*)", "\n".join(pages(release)))
+    used = {
+        f"{command} {option}".strip()
+        for command, rest in shown
+        for option in ["", *re.findall(r"--[a-z-]+", rest)]
+    }
+    assert len(used) > 20
+    assert used <= known.keys()
+
+
+def test_the_documented_modules_and_names_exist(release):
+    names = set(re.findall(r"(?:`|-m )(sim(?:\.\w+)+)", "\n".join(pages(release))))
+    assert len(names) > 3
+    for name in sorted(names):
+        pkgutil.resolve_name(name)
+
+
+def test_every_old_import_path_leads_somewhere():
+    for path in MOVED:
+        assert pkgutil.resolve_name(path).__name__ == path
+
+
+def test_every_scenario_is_accepted(release):
+    files = sorted(release.glob("scenarios/**/*.yaml"))
+    assert len(files) > 100
+    for file in files:
+        assert sim.load_scenario(file).points(), file
+
+
+@pytest.mark.parametrize("name", SAMPLE)
+def test_a_scenario_runs(release, name, tmp_path):
+    scenario = sim.load_scenario(f"scenarios/{name}.yaml", ["duration=2s"])
+    run = sim.open_run(sim.run(scenario, tmp_path).path)
+    assert run.state == "complete"
+    assert run.verdict != "violated"
+    assert run.summary["replicates"][0]["metrics"]["blocks_committed"] > 0
+
+
+@pytest.mark.parametrize("release", ["38c7d23"], indirect=True)
+@pytest.mark.parametrize("name", ["disorder", "minimmit", "waves"])
+def test_a_user_defined_class_runs(release, name, tmp_path):
+    scenario = sim.load_scenario(f"scenarios/own/{name}.yaml", ["duration=2s"])
+    run = sim.open_run(sim.run(scenario, tmp_path).path)
+    assert run.state == "complete"
+    assert run.summary["replicates"][0]["metrics"]["blocks_committed"] > 0
+
+
+def test_a_study_takes_the_workers_of_the_first_release(release, tmp_path):
+    from sim.study.sweep import Workers, run_study
+
+    scenario = sim.load_scenario("scenarios/seven_nodes.yaml", ["duration=1s"])
+    workers = Workers(count=0, scheduler=None, time_limit_s=600.0, attempts=1)
+    study = run_study(scenario, tmp_path, workers=workers)
+    assert study.digest == sim.run(scenario, tmp_path).digest

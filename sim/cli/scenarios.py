@@ -6,8 +6,7 @@ import json
 import os
 import re
 from collections.abc import Sequence
-from difflib import get_close_matches
-from pathlib import Path, PurePath
+from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
@@ -26,48 +25,24 @@ from sim.cli.exit_codes import (
     with_exit_code,
 )
 from sim.cli.options import Overrides
-from sim.cli.terminal import console, join, plural, print_data
+from sim.cli.terminal import console, plural, print_data
+from sim.scenario import library
+from sim.scenario.library import FOLDER, find_folder, shipped, ships, short_name, subfolders
 
 if TYPE_CHECKING:
     from sim.scenario.model import Scenario
 
+__all__ = ["app", "files_in", "find", "find_folder", "label", "load", "shipped", "ships"]
+
 app = typer.Typer()
-
-FOLDER = Path("scenarios")
-"""The folder of a project's own scenarios."""
-_PACKAGE = Path(__file__).resolve().parents[1]
-_SUGGESTIONS = 3
-
-
-def shipped() -> Path:
-    """Return the folder of the scenarios that ship: inside an installed package, else beside it."""
-    inside = _PACKAGE / "scenarios"
-    return inside if inside.is_dir() else _PACKAGE.parent / "scenarios"
 
 
 def find(scenario: str) -> Path:
-    """Return the file of a path, or of a name such as `smoke` or `threats/eclipse`.
-
-    Names are looked up in `scenarios/`, in the working folder, and among those that ship.
-    """
-    given, name = Path(scenario), _shipped_name(scenario)
-    own = (given, FOLDER / f"{scenario}.yaml", Path(f"{scenario}.yaml"))
-    for file in own if name is None else (*own, shipped() / f"{name}.yaml"):
-        if file.is_file():
-            return file
-    if given.is_dir() or (name is not None and (shipped() / name).is_dir()):
-        raise UsageError(f"{scenario}: a folder; creto-sim list {scenario} shows what is in it")
-    raise UsageError(f"{scenario}: no such scenario{_suggestion(name or given.stem)}")
-
-
-def find_folder(folder: str) -> Path:
-    """Return the folder of scenarios at a path, or of the name of one that ships."""
-    own, name = (Path(folder), FOLDER / folder), _shipped_name(folder)
-    for found in own if name is None else (*own, shipped() / name):
-        if found.is_dir():
-            return found
-    known = ", ".join(child.name for child in _subfolders(shipped()))
-    raise UsageError(f"{folder}: no such folder; those that ship: {known}")
+    """Return the file for a path or a name. Raises UsageError if there is none."""
+    try:
+        return library.find(scenario)
+    except OSError as error:
+        raise UsageError(f"{scenario}: {error.strerror}") from None
 
 
 def files_in(folder: Path) -> list[Path]:
@@ -78,58 +53,9 @@ def files_in(folder: Path) -> list[Path]:
     return files
 
 
-def _subfolders(folder: Path) -> list[Path]:
-    """Return the folders inside one that hold scenarios, in order."""
-    return sorted({file.parent for file in folder.glob("*/*.yaml")})
-
-
 def label(path: Path) -> str:
     """Return the path of a scenario or folder; of one that ships, its name and where it is from."""
-    return f"{_short_name(path)} (ships with creto-sim)" if ships(path) else str(path)
-
-
-def _short_name(path: Path) -> str:
-    """Return the shortest text by which `find` or `find_folder` finds a path from here."""
-    for folder in (FOLDER, shipped()):
-        if path.is_relative_to(folder):
-            inside = path.relative_to(folder)
-            return inside.with_suffix("").as_posix() if inside.parts else folder.name
-    return str(path)
-
-
-def ships(path: Path) -> bool:
-    """Return True if a file that was found ships with the program."""
-    return path.is_absolute() and path.is_relative_to(shipped())
-
-
-def _shipped_name(scenario: str) -> str | None:
-    """Return the name that a text has among the scenarios that ship; None if it can have none.
-
-    Their paths in the sources are names too: `scenarios/smoke.yaml` is `smoke`.
-    """
-    path = PurePath(scenario)
-    parts = path.parts[1:] if path.parts[:1] == FOLDER.parts else path.parts
-    if path.is_absolute() or ".." in parts:
-        return None
-    return PurePath(*parts).as_posix().removesuffix(".yaml")
-
-
-def _suggestion(name: str) -> str:
-    """Return the end of an error text: the closest names, by whole path or by last part."""
-    known: dict[str, list[str]] = {}
-    for folder in (FOLDER, Path(), shipped()):
-        files = sorted(folder.glob("*.yaml"))
-        files += [] if folder == Path() else sorted(folder.glob("*/*.yaml"))
-        for file in files:
-            whole = file.relative_to(folder).with_suffix("").as_posix()
-            for key in dict.fromkeys((whole, file.stem)):
-                known.setdefault(key, []).append(whole)
-    close = get_close_matches(name, known, _SUGGESTIONS) or get_close_matches(
-        PurePath(name).name, known, _SUGGESTIONS
-    )
-    found = list(dict.fromkeys(whole for key in close for whole in known[key]))[:_SUGGESTIONS]
-    meant = f"; did you mean {' or '.join(found)}?" if found else ";"
-    return f"{meant} creto-sim list shows all"
+    return f"{short_name(path)} (ships with creto-sim)" if ships(path) else str(path)
 
 
 def load(
@@ -187,28 +113,10 @@ def print_found(screen: Console, scenario: str) -> None:
 
 
 def size_of(scenario: Scenario, *, needs: bool = True) -> str:
-    """Return the size of a scenario in one line: validators, agents, time, points, replicates.
+    """Return the size of a scenario in one line, importing the model only when it is called."""
+    from sim.scenario import outline
 
-    `needs`: with an estimate of CPU time and memory.
-    """
-    from sim.scenario.estimate import estimate_text
-    from sim.settings.quantities import DURATION
-
-    validators = scenario.validators
-    regions = plural(len(validators.placement.regions), "region")
-    points, replicates = len(scenario.points()), f"{scenario.replicates}"
-    if scenario.until is not None:
-        replicates += f" to {scenario.until.max_replicates}"
-    return join(
-        f"{plural(validators.count, 'validator')} in {regions}",
-        plural(scenario.agents.count, "agent") if scenario.agents is not None else "",
-        f"{DURATION.format(scenario.duration_ns)} simulated",
-        f"{points} points" if points > 1 else "",
-        f"{replicates} replicates" if replicates != "1" else "",
-        f"seed {scenario.seed}",
-        estimate_text(scenario) if needs else "",
-        by=", ",
-    )
+    return outline.size_of(scenario, needs=needs)
 
 
 @app.command(epilog="Example: creto-sim check scenarios/*.yaml")
@@ -280,12 +188,12 @@ def _list(screen: Console, folder: Path) -> int:
     from sim.scenario.load import load_scenario
     from sim.settings.errors import ScenarioErrors
 
-    inside = _subfolders(folder)
+    inside = subfolders(folder)
     files = sorted(folder.glob("*.yaml")) if inside else files_in(folder)
     screen.out(f"{label(folder)}\n", style="dim")
     code = MET
     for file in files:
-        name = (_short_name(file), "bold")
+        name = (short_name(file), "bold")
         try:
             loaded = load_scenario(file, run_code=False)
         except ScenarioErrors as errors:
@@ -304,8 +212,8 @@ def _list(screen: Console, folder: Path) -> int:
         folders.add_column(justify="right", no_wrap=True)
         for each in inside:
             scenarios = len(list(each.glob("*.yaml")))
-            folders.add_row(f"{_short_name(each)}/", str(scenarios), _subject(each))
-        screen.out(f"more, by subject: creto-sim list {_short_name(inside[-1])}")
+            folders.add_row(f"{short_name(each)}/", str(scenarios), _subject(each))
+        screen.out(f"more, by subject: creto-sim list {short_name(inside[-1])}")
         screen.print(folders)
         screen.print()
     return code

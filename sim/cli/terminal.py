@@ -9,28 +9,26 @@ import os
 import re
 import sys
 from collections.abc import Iterable
-from math import floor, log10
 from textwrap import wrap
-from typing import TYPE_CHECKING, Any, TextIO, cast
+from typing import Any, TextIO, cast
 
 from rich.box import SIMPLE_HEAD
 from rich.cells import cell_len
 from rich.console import Console
 from rich.table import Column, Table
 
-if TYPE_CHECKING:
-    from sim.analysis.stats.intervals import Interval
+from sim.analysis.formatting import amount as amount
+from sim.analysis.formatting import interval as interval
+from sim.analysis.formatting import join as join
+from sim.analysis.formatting import percent as percent
+from sim.analysis.formatting import plural as plural
+from sim.analysis.formatting import rounded as rounded
 
 WIDEST = 110
 """Lines longer than this are hard to read, whatever the terminal is."""
 COLOURS = {"met": "green", "missed": "yellow", "violated": "red", "inconclusive": "magenta"}
 COLOURS["not tested"] = "cyan"
 _BEFORE_UNIT = re.compile(r"(?<=\d) (?=%|(?:[num]?s|min|h)\b)")
-_SCALES = {
-    "ns": ((1e9, "s"), (1e6, "ms"), (1e3, "us"), (1, "ns")),
-    "ppm": ((1e4, "%"),),
-    "bytes": ((1e9, "GB"), (1e6, "MB"), (1e3, "kB"), (1, "B")),
-}
 
 
 def console() -> Console:
@@ -65,44 +63,6 @@ def table(*columns: str | Column, **options: Any) -> Table:
 def figures(*heads: str) -> list[Column]:
     """Return columns for figures, aligned to the right; long heads are folded, not cut."""
     return [Column(head, justify="right", overflow="fold") for head in heads]
-
-
-def plural(count: int, noun: str) -> str:
-    """Return `1 region`, `3 regions`."""
-    return f"{count:,} {noun}{'' if count == 1 else 's'}"
-
-
-def join(*parts: str, by: str = "  ") -> str:
-    """Join the parts that are not empty."""
-    return by.join(filter(None, parts))
-
-
-def rounded(value: float, digits: int) -> str:
-    """Return a number with that many digits or all before the point: `2,491`, `0.0123`."""
-    size = floor(log10(abs(value))) if value else 0
-    text = f"{value:,.{max(digits - 1 - size, 0)}f}"
-    return text.rstrip("0").rstrip(".") if "." in text else text
-
-
-def amount(value: float, unit: str, digits: int = 4) -> str:
-    """Return a figure with a few digits, in a readable multiple of its unit."""
-    scales = _SCALES.get(unit)
-    if scales is None:
-        return rounded(value, digits)
-    scale, name = next((pair for pair in scales if abs(value) >= pair[0]), scales[-1])
-    return f"{rounded(value / scale, digits)} {name}"
-
-
-def interval(value: Interval, unit: str) -> str:
-    """Return an estimate with half the width of its interval, if it has one."""
-    if value.n < 2:
-        return amount(value.estimate, unit)
-    return f"{amount(value.estimate, unit)} ± {amount(value.half_width, unit, 2)}"
-
-
-def percent(share: float) -> str:
-    """Return `95 %`."""
-    return f"{rounded(share * 100, 4)} %"
 
 
 _ERRORS = "creto-sim"

@@ -14,8 +14,10 @@ from sim.scenario.exposure import genesis_stakes
 from sim.scenario.model import Scenario
 from sim.scenario.sections import DEALT_STAKES, Validators
 from sim.settings.selection import (
+    ByCount,
     ByStake,
     ByWeight,
+    DrawnShare,
     Heaviest,
     Ids,
     InRegion,
@@ -24,6 +26,8 @@ from sim.settings.selection import (
     OfProvider,
     Random,
     Selection,
+    fill_share,
+    measured_by,
     up_to_share,
 )
 from sim.world.chance import Chance
@@ -75,9 +79,12 @@ class Census:
         count = len(self.stakes)
         if isinstance(selection, Ids):
             return tuple(sorted(selection.ids))
-        if isinstance(selection, Random):
-            drawn = self._chance.stream(f"select/{purpose}").permutation(count)
-            return tuple(sorted(int(i) for i in drawn[: selection.random]))
+        if isinstance(selection, Random | ByCount | DrawnShare):
+            order = self._chance.stream(f"select/{purpose}").permutation(count).tolist()
+            if isinstance(selection, DrawnShare):
+                return fill_share(*measured_by(selection, self.stakes, self.weights[:count]), order)
+            number = selection.random if isinstance(selection, Random) else selection.count
+            return tuple(sorted(order[:number]))
         if isinstance(selection, ByStake):
             return _largest(self.stakes, selection.by_stake)
         if isinstance(selection, ByWeight):

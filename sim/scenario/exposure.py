@@ -35,8 +35,10 @@ from sim.scenario.sections import (
     ZipfStake,
 )
 from sim.settings.selection import (
+    ByCount,
     ByStake,
     ByWeight,
+    DrawnShare,
     Heaviest,
     Ids,
     InRegion,
@@ -45,6 +47,7 @@ from sim.settings.selection import (
     OfProvider,
     Random,
     RunningVersion,
+    measured_by,
     up_to_share,
 )
 
@@ -176,14 +179,22 @@ def _least_share(validators: Validators, weights: Weights, selections: list[Any]
     for selection in selections:
         chosen = _named(selection, validators, stakes, table.weights)
         if chosen is None:
-            least = max(least, sum(sorted(table.weights)[: _how_many(selection, validators)]))
+            number = _fewest(selection, validators, stakes, table.weights)
+            least = max(least, sum(sorted(table.weights)[:number]))
         else:
             settled.update(dict.fromkeys(chosen))
     owned = sum(table.weights[index] for index in settled)
     return max(owned, least) * _WHOLE // table.total
 
 
-def _how_many(selection: Any, validators: Validators) -> int:
+def _fewest(
+    selection: Any, validators: Validators, stakes: list[int], weights: tuple[int, ...]
+) -> int:
+    """Return the smallest number of validators that a selection left to chance can choose."""
+    if isinstance(selection, DrawnShare):
+        return len(up_to_share(*measured_by(selection, stakes, weights), heaviest=True))
+    if isinstance(selection, ByCount):
+        return selection.count
     if isinstance(selection, Random):
         return selection.random
     if isinstance(selection, Ids):
@@ -203,7 +214,9 @@ def _named(
         return list(up_to_share(weights, selection.heaviest_ppm, heaviest=True))
     if isinstance(selection, Lightest):
         return list(up_to_share(weights, selection.lightest_ppm, heaviest=False))
-    if isinstance(selection, Random) or isinstance(validators.stake, DEALT_STAKES):
+    if isinstance(selection, Random | ByCount | DrawnShare):
+        return None
+    if isinstance(validators.stake, DEALT_STAKES):
         return None
     if isinstance(selection, Ids):
         return [index for index in selection.ids if index < validators.count]

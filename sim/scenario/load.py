@@ -8,14 +8,15 @@ from __future__ import annotations
 
 import os
 import typing
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path as FilePath
-from typing import Any
+from typing import Any, TypeAlias
 
-from sim.scenario import own
+from sim.scenario import library, own
 from sim.scenario.inputs import read_files
 from sim.scenario.model import DURATION_NS, Point, Scenario, checked_points, validate
 from sim.scenario.naming import own_name
+from sim.scenario.sections import GOVERNMENT_REGIONS
 from sim.scenario.settle import Settler, settled
 from sim.scenario.sweep import MAX_POINTS
 from sim.settings.document import (
@@ -32,6 +33,7 @@ from sim.settings.errors import Finding, Key, Path, ScenarioError, ScenarioError
 from sim.settings.fields import is_settings, item_of, without_none
 from sim.settings.quantities import DURATION, QuantityError
 from sim.settings.reading import MISSING
+from sim.settings.values import tree_of
 from sim.text import TextError, read_text
 
 __all__ = ["Point", "Scenario", "ScenarioError", "ScenarioErrors", "load_scenario"]
@@ -39,6 +41,10 @@ __all__ = ["Point", "Scenario", "ScenarioError", "ScenarioErrors", "load_scenari
 MAX_PARENTS = 16
 NOT_INHERITED = ("name", "title", "question", "sweep")
 """Keys that every scenario states itself."""
+Overrides: TypeAlias = Sequence[str] | Mapping[str, Any]
+"""Texts of the form `a.b.c=value`, or values by dotted path, where None removes a setting."""
+_IN_PYTHON = SourcePlace("<scenario>", 0, 0)
+_SET_IN_PYTHON = SourcePlace("--set", 0, 0)
 
 
 def scenario_of(scenario: Scenario | str | os.PathLike[str]) -> Scenario:
@@ -48,35 +54,72 @@ def scenario_of(scenario: Scenario | str | os.PathLike[str]) -> Scenario:
 
 def load_scenario(
     path: str | os.PathLike[str],
-    overrides: Sequence[str] = (),
+    overrides: Overrides = (),
     seed: int | None = None,
     replicates: int | None = None,
     *,
     run_code: bool = True,
 ) -> Scenario:
-    """Load, resolve and check the scenario at `path`.
+    """Load, resolve and check the scenario at `path`, or the one of that name (`library.find`).
 
-    `overrides`: `a.b.c=value` each, applied in order, checked as if they stood in the file; `seed`
-    and `replicates` replace the file's. A shorter `duration` among them may end the run before
-    events of the file (`Scenario.fallen_away`). Raises ScenarioErrors with all that is wrong, and
-    OSError where the file cannot be read. The user's own classes are loaded to be checked, which
-    runs their code: not without `run_code`, and not for the scenario of a stored run.
+    `overrides` are applied in order and checked as if they stood in the file. `seed` and
+    `replicates` replace those of the file. An override may shorten `duration` so that the run ends
+    before some events of the file (`Scenario.fallen_away`).
+
+    Raises ScenarioErrors with everything that is wrong, and OSError if the file cannot be read.
+    Checking user-defined classes runs their code. That check is skipped if `run_code` is false, and
+    for the scenario of a stored run.
     """
+    file = os.fspath(path if os.path.lexists(path) else library.find(os.fspath(path)))
     errors: list[ScenarioError] = []
-    extra = list(overrides)
-    extra += [f"seed={seed}"] if seed is not None else []
-    extra += [f"replicates={replicates}"] if replicates is not None else []
-    root = _read(os.fspath(path), (), errors)
+    root = _read(file, (), errors)
     if root is None:
         raise ScenarioErrors(errors)
+    return _resolved(root, file, errors, overrides, seed, replicates, run_code)
+
+
+def from_values(
+    values: Mapping[str, Any],
+    overrides: Overrides = (),
+    seed: int | None = None,
+    replicates: int | None = None,
+    *,
+    run_code: bool = True,
+) -> Scenario:
+    """Resolve and check a scenario given as Python values, as `load_scenario` does for a file.
+
+    Paths among the values are relative to the working folder.
+    """
+    errors: list[ScenarioError] = []
+    root = _inherited(tree_of(values, _IN_PYTHON, errors), _IN_PYTHON.file, (), errors)
+    return _resolved(root, _IN_PYTHON.file, errors, overrides, seed, replicates, run_code)
+
+
+def _resolved(
+    root: YamlNode,
+    path: str,
+    errors: list[ScenarioError],
+    overrides: Overrides,
+    seed: int | None,
+    replicates: int | None,
+    run_code: bool,
+) -> Scenario:
+    """Apply the overrides to a tree and return its scenario. Raises ScenarioErrors."""
     assert isinstance(root.content, dict)
     stated = root.content.get("duration") or YamlNode(root.place, DURATION.format(DURATION_NS))
+    extra = [] if isinstance(overrides, Mapping) else list(overrides)
+    extra = [overrides] if isinstance(overrides, str) else extra
+    extra += [f"seed={seed}"] if seed is not None else []
+    extra += [f"replicates={replicates}"] if replicates is not None else []
+    for key, value in overrides.items() if isinstance(overrides, Mapping) else ():
+        node = None if value is None else tree_of(value, _SET_IN_PYTHON, errors, (key,))
+        _put(root, key, node, _SET_IN_PYTHON, errors)
     for rank, override in enumerate(extra, 1):
         _override(root, override, rank, errors)
     settled(root, errors, whole=True)
     refuse_unsettled(root, errors)
     _own_keys(root, FilePath(path), errors)
-    read_files(root, os.fspath(path))
+    read_files(root, path)
     scenario, found = _checked(root, errors)
     is_set = root.content.get("duration", stated) is not stated
     if found and is_set and all(error.file != "--set" for error in found):
@@ -90,7 +133,7 @@ def load_scenario(
     if run_code and not _is_stored(FilePath(path)):
         found += _own_errors(root, None if found else scenario)
     if found or scenario is None:
-        raise ScenarioErrors(sorted(found, key=_file_order(os.fspath(path))))
+        raise ScenarioErrors(sorted(found, key=_file_order(path)))
     return scenario
 
 
@@ -140,6 +183,14 @@ def _read(file: str, children: tuple[str, ...], errors: list[ScenarioError]) -> 
     if not isinstance(root.content, dict):
         errors.append(root.place.error("expected a map of settings"))
         return None
+    return _inherited(root, file, children, errors)
+
+
+def _inherited(
+    root: YamlNode, file: str, children: tuple[str, ...], errors: list[ScenarioError]
+) -> YamlNode:
+    """Return a tree completed from the scenario that it extends. `children` extend it in turn."""
+    assert isinstance(root.content, dict)
     settled(root, errors, whole=False)
     extends = root.content.get("extends")
     if extends is None or isinstance(extends.content, RefusedValue):
@@ -181,6 +232,14 @@ def _parent(
         return None
     path = os.path.normpath(os.path.join(os.path.dirname(file), extends.content))
     seen = [os.path.realpath(member) for member in family]
+    is_name = not os.path.isfile(path) and not path.endswith((".yaml", ".yml"))
+    if is_name and (named := library.named_parents(extends.content, FilePath(file).parent)):
+        # A file may be called like the shipped scenario that it extends.
+        path = str(next((each for each in named if os.path.realpath(each) not in seen), named[0]))
+    elif is_name and not os.path.exists(path):
+        meant = library.suggestion(extends.content)
+        errors.append(extends.place.error(f"`{extends.content}`: no such scenario{meant}"))
+        return None
     if os.path.realpath(path) in seen:
         errors.append(extends.place.error(f"`{extends.content}` extends this file in turn"))
         return None
@@ -196,10 +255,17 @@ def _parent(
 
 
 def _own_keys(root: YamlNode, path: FilePath, errors: list[ScenarioError]) -> None:
-    """Return the scenario's keys, with the file's name where it has none."""
+    """Fill in the defaults that depend on the file or on another section."""
     assert isinstance(root.content, dict)
     if "name" not in root.content:
         root.content["name"] = YamlNode(root.place, own_name(path.stem))
+    agents, validators = root.content.get("agents"), root.content.get("validators")
+    if agents and isinstance(agents.content, dict) and "placement" not in agents.content:
+        stated = validators.plain() if validators else None
+        placement = stated.get("placement") if isinstance(stated, dict) else None
+        named = placement if isinstance(placement, dict | list) else ()
+        regions = [name for name in named if isinstance(name, str)] or GOVERNMENT_REGIONS.regions
+        agents.content["placement"] = tree_of(regions, agents.place, errors)
 
 
 def _override(root: YamlNode, override: str, rank: int, errors: list[ScenarioError]) -> None:
@@ -208,30 +274,43 @@ def _override(root: YamlNode, override: str, rank: int, errors: list[ScenarioErr
     if not equals or not path:
         errors.append(place.error(f"`{override}` is not `a.b.c=value`"))
         return
+    value = read_value(text, rank, len(path) + 1, errors)
+    if value is not None:
+        _put(root, path, value, place, errors)
+
+
+def _put(
+    root: YamlNode,
+    path: str,
+    value: YamlNode | None,
+    place: SourcePlace,
+    errors: list[ScenarioError],
+) -> None:
+    """Set the value at a dotted path, or remove it if `value` is None."""
     names, _ = Settler(root, errors).locate(path.split("."))
     if names[0] == "extends":
         errors.append(place.error("`extends` cannot be overridden"))
         return
-    value = read_value(text, rank, len(path) + 1, errors)
-    if value is None:
-        return
     at = root
     for index, name in enumerate(names):
-        last = index == len(names) - 1
-        if isinstance(at.content, dict):
-            at.keys[name] = place if last else at.keys.get(name, place)
-            if last:
-                at.content[name] = value
-            else:
-                at = at.content.setdefault(name, YamlNode(place, {}))
-        elif isinstance(at.content, list) and name.isdecimal() and int(name) < len(at.content):
-            if last:
-                at.content[int(name)] = value
-            else:
-                at = at.content[int(name)]
+        content: Any = at.content
+        if isinstance(content, dict):
+            step: str | int = name
+        elif isinstance(content, list) and name.isdecimal() and int(name) < len(content):
+            step = int(name)
         else:
             errors.append(place.error(f"`{path}` leads nowhere: there is no `{name}`"))
             return
+        is_new = isinstance(content, dict) and name not in content
+        if is_new and value is None:
+            return
+        if index < len(names) - 1:
+            at.keys.setdefault(name, place)
+            at = content.setdefault(name, YamlNode(place, {})) if is_new else content[step]
+        elif value is None:
+            del content[step]
+        else:
+            content[step], at.keys[name] = value, place
 
 
 def _placed(root: YamlNode, findings: list[Finding]) -> list[ScenarioError]:

@@ -14,7 +14,7 @@ from typing import Annotated, Any, Literal, NamedTuple, TypeAlias
 from sim.attacks.kinds import Attack
 from sim.faults.kinds import AnyFault
 from sim.scenario.alerts import Alerts, block_interval_ns, rules_in_force
-from sim.scenario.checks import Check
+from sim.scenario.checks import Check, DurationCheck, Safety
 from sim.scenario.lockstep import Lockstep
 from sim.scenario.protocols import CRETO, Clients, OwnMonitor, Protocol
 from sim.scenario.recording import STANDARD, Record
@@ -35,7 +35,7 @@ from sim.scenario.until import Until
 from sim.settings.alerting import AlertRule
 from sim.settings.document import written
 from sim.settings.errors import Finding, Path
-from sim.settings.fields import Count, Text, duration, settings, to_plain, yaml_key
+from sim.settings.fields import Count, Derived, Text, duration, settings, to_plain, yaml_key
 from sim.settings.reading import read_fields
 from sim.world.agents.settings import Agents
 from sim.world.cloud.settings import Clouds
@@ -51,15 +51,15 @@ DURATION_NS = 60_000_000_000
 class Scenario:
     """One question, and everything that a run needs to answer it."""
 
-    schema_version: Literal["creto-sim/1"]
+    schema_version: Literal["creto-sim/1"] = "creto-sim/1"
     """Version of this format."""
     name: Annotated[
         str, Text(60, r"[a-z0-9][a-z0-9_-]*", "a name of small letters, digits, _ and -")
     ]
     """Name of the results. Default: the name of the file."""
-    title: Annotated[str, Text(100)]
+    title: Annotated[str, Text(100)] = "Untitled scenario"
     """Title in a few words."""
-    question: Annotated[str, Text(600)]
+    question: Annotated[str, Text(600)] = "Does the network stay safe and keep committing?"
     """Question that the run answers."""
     seed: Annotated[int, Count(0, 2**63 - 1)] = 1
     """Seed of all random numbers."""
@@ -75,11 +75,11 @@ class Scenario:
     some of its events. What depends on them is not tested. Default: not shortened."""
     record: Record = STANDARD
     """Tables and samples that are kept."""
-    network: Network
+    network: Network = Network()
     """Links between validators."""
     validators: Validators
     """Validators at genesis, and candidates."""
-    consensus: Consensus
+    consensus: Consensus = Consensus()
     """Timers, blocks and dissemination."""
     protocol: Protocol = CRETO
     """Protocol of the validators: the main one, a published one, or your own."""
@@ -121,10 +121,18 @@ class Scenario:
     continued. Default: none."""
     compliance: Compliance | None = None
     """Audit log, access control and personal data. Default: none of it."""
-    expect: tuple[Check, ...]
-    """Expectations. The verdict is `met` if all of them hold."""
+    expect: tuple[Check, ...] = ()
+    """Expectations. The verdict is `met` if all of them hold. If there are none, two are assumed:
+    safety holds, and `longest_commit_gap` is at most ten times `consensus.timer_max` or the
+    duration, whichever is shorter. A chain that halts misses the second one."""
     sweep: Sweep | None = None
     """Settings that take several values, with one point for each combination that is run."""
+
+    def __post_init__(self) -> None:
+        if not self.expect or isinstance(self.expect, Derived):
+            within_ns = min(10 * self.consensus.longest_timer_ns, self.duration_ns)
+            live = DurationCheck(metric="longest_commit_gap", at_most_ns=within_ns)
+            object.__setattr__(self, "expect", Derived((Safety(safety="held"), live)))
 
     @property
     def digest(self) -> str:

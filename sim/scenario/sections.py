@@ -35,6 +35,13 @@ from sim.settings.selection import MAX_VALIDATORS, ValidatorIndex
 Stake: TypeAlias = Annotated[int, Count(0, 10**15)]
 Epochs: TypeAlias = Annotated[int, Count(1, 100_000)]
 
+GOVERNMENT_REGIONS = Placement(
+    (
+        *("aws:us-gov-west-1", "aws:us-gov-east-1"),
+        *("az:usgovarizona", "az:usgovtexas", "az:usgovvirginia"),
+    )
+)
+
 Offence: TypeAlias = Literal[
     "double_vote", "double_proposal", "stale_timeout", "tc_rule", "downtime"
 ]
@@ -54,7 +61,7 @@ class Coordinates:
 class Network:
     """Links between validators."""
 
-    bandwidth_bits_per_s: Annotated[int, bandwidth("1 Mbit/s", "1 Tbit/s")]
+    bandwidth_bits_per_s: Annotated[int, bandwidth("1 Mbit/s", "1 Tbit/s")] = 10 * 10**9
     """Bandwidth of each validator's uplink, and of its downlink."""
     flow_limit_bits_per_s: Annotated[int, bandwidth("1 Mbit/s", "1 Tbit/s")] = 5 * 10**9
     """Largest bandwidth of one flow between two validators (5 Gbit/s: EC2 between placement
@@ -180,7 +187,7 @@ class Validators:
 
     count: Annotated[int, Count(1, MAX_VALIDATORS)]
     """Number of validators, at least 4."""
-    placement: Annotated[Placement, Placed(Count(0, MAX_VALIDATORS))]
+    placement: Annotated[Placement, Placed(Count(0, MAX_VALIDATORS))] = GOVERNMENT_REGIONS
     """Number of validators in each region, or a list of regions to spread them evenly over."""
     stake: Stakes = EqualStake()
     """Distribution of stake at genesis."""
@@ -245,7 +252,7 @@ Dissemination: TypeAlias = Annotated[Star | Tree | Gossip | Mesh, ByKind()]
 class Consensus:
     """View timers, block sizes and dissemination."""
 
-    timer_base_ns: Annotated[int, duration("1 ms", "1 h")]
+    timer_base_ns: Annotated[int, duration("1 ms", "1 h")] = 1_000_000_000
     """View timer after a view that made progress."""
     timer_backoff_ppm: Annotated[int, decimal("1", "10")] = 1_500_000
     """Factor by which the view timer grows with each view without progress (a bare number:

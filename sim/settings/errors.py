@@ -22,7 +22,11 @@ class Key(str):
 
 @dataclass(frozen=True, slots=True, order=True)
 class ScenarioError:
-    """One error. `line` and `column` count from 1; an override is file `--set`, line its rank."""
+    """One error and its place. `line` and `column` count from 1.
+
+    For an override, `file` is `--set` and `line` says which override it is. A value that was given
+    in Python has no place: its `line` is 0.
+    """
 
     file: str
     line: int
@@ -30,7 +34,8 @@ class ScenarioError:
     message: str
 
     def __str__(self) -> str:
-        return f"{self.file}:{self.line}:{self.column}: {self.message}"
+        place = f"{self.file}:{self.line}:{self.column}: " if self.line else ""
+        return place + self.message
 
 
 class ScenarioErrors(ValueError):
@@ -39,3 +44,6 @@ class ScenarioErrors(ValueError):
     def __init__(self, errors: list[ScenarioError]) -> None:
         self.errors = tuple(dict.fromkeys(errors))
         super().__init__("\n".join(str(error) for error in self.errors))
+
+    def __reduce__(self) -> tuple[type[ScenarioErrors], tuple[list[ScenarioError]]]:
+        return type(self), (list(self.errors),)

@@ -542,6 +542,15 @@ def item_of(annotation: Any, key: str | int) -> Any:
     return None
 
 
+class Derived(tuple[Any, ...]):
+    """The default of a list that was left empty, computed from other settings.
+
+    It is written as the empty list, so that it is computed again when those settings change.
+    """
+
+    __slots__ = ()
+
+
 def to_plain(value: Any, annotation: Any = None) -> Any:
     """Return the YAML values of settings, absent optional parts left out.
 
@@ -558,6 +567,8 @@ def to_plain(value: Any, annotation: Any = None) -> Any:
             for key in sorted(found, key=lambda key: key != "kind")
             if found[key] is not None
         }
+    if isinstance(value, Derived):
+        return []
     if isinstance(value, tuple):
         return [to_plain(item, item_of(annotation, index)) for index, item in enumerate(value)]
     if isinstance(value, dict):

@@ -6,7 +6,7 @@ Must not know: weights, stakes, chance (the engine resolves them).
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Annotated, TypeAlias
 
 from sim.settings.fields import ByKey, Count, Text, settings, share
@@ -34,6 +34,40 @@ class Random:
 
     random: Some
     """Number of validators."""
+
+
+@settings
+class ByCount:
+    """A number of genesis validators, drawn at random in each replicate. It equals `random`."""
+
+    count: Some
+    """Number of validators."""
+
+
+@settings
+class CountShare:
+    """A share of the number of genesis validators, drawn at random in each replicate."""
+
+    share_ppm: Annotated[int, share()]
+    """Share of the number of validators, rounded down."""
+
+
+@settings
+class StakeShare:
+    """Genesis validators, drawn at random in each replicate, that hold up to a share of stake."""
+
+    stake_ppm: Annotated[int, share()]
+    """Share of all stake at genesis. Validators are taken in a random order, skipping each one that
+    would exceed the share."""
+
+
+@settings
+class WeightShare:
+    """Genesis validators, drawn at random in each replicate, that hold up to a share of weight."""
+
+    weight_ppm: Annotated[int, share()]
+    """Share of all voting weight at genesis. Validators are taken in a random order, skipping each
+    one that would exceed the share."""
 
 
 @settings
@@ -96,9 +130,9 @@ class OfProvider:
     the scenario defines."""
 
 
-Named: TypeAlias = (
-    Ids | Random | ByStake | ByWeight | Heaviest | Lightest | InRegion | InZone | OfProvider
-)
+DrawnShare: TypeAlias = CountShare | StakeShare | WeightShare
+Ranked: TypeAlias = ByStake | ByWeight | Heaviest | Lightest
+Named: TypeAlias = Ids | Random | ByCount | DrawnShare | Ranked | InRegion | InZone | OfProvider
 Selection: TypeAlias = Annotated[Named, ByKey("a selection of validators")]
 
 
@@ -203,6 +237,27 @@ NodeSelection: TypeAlias = Annotated[
     RandomAgents | AgentShare | InRegion | AtGateways | NearKey,
     ByKey("a selection of DHT nodes"),
 ]
+
+
+def measured_by(
+    selection: DrawnShare, stakes: Sequence[int], weights: Sequence[int]
+) -> tuple[Sequence[int], int]:
+    """Return each validator's amount of what a selection takes a share of, and the share in ppm."""
+    if isinstance(selection, StakeShare):
+        return stakes, selection.stake_ppm
+    if isinstance(selection, WeightShare):
+        return weights, selection.weight_ppm
+    return [1] * len(stakes), selection.share_ppm
+
+
+def fill_share(amounts: Sequence[int], share_ppm: int, order: Iterable[int]) -> tuple[int, ...]:
+    """Return the validators, ascending, that fit into a share when they are taken in `order`."""
+    chosen, room = list[int](), sum(amounts) * share_ppm // 1_000_000
+    for index in order:
+        if 0 < amounts[index] <= room:
+            room -= amounts[index]
+            chosen.append(index)
+    return tuple(sorted(chosen))
 
 
 def up_to_share(weights: Sequence[int], share_ppm: int, *, heaviest: bool) -> tuple[int, ...]:

@@ -97,7 +97,7 @@ def test_list_shows_the_projects_own_and_then_what_ships(
     inside = call("list", "drills").stdout
     assert "drills/registry_alone  " in inside
     assert max(map(len, inside.splitlines())) <= 80
-    assert "those that ship: baselines, clouds" in call("list", "nonesuch").stderr
+    assert "the shipped folders are baselines, clouds" in call("list", "nonesuch").stderr
 
 
 def test_the_checkout_is_listed_once(
@@ -111,7 +111,7 @@ def test_an_installed_package_has_them_inside(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     shutil.copytree(SHIPPED, tmp_path / "sim" / "scenarios")
-    monkeypatch.setattr(scenarios, "_PACKAGE", tmp_path / "sim")
+    monkeypatch.setattr("sim.scenario.library._PACKAGE", tmp_path / "sim")
     monkeypatch.chdir(tmp_path)
     assert scenarios.find("smoke") == tmp_path / "sim" / "scenarios" / "smoke.yaml"
 
@@ -119,8 +119,8 @@ def test_an_installed_package_has_them_inside(
 def test_the_wheel_takes_them_there() -> None:
     project = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))
     wheel = project["tool"]["hatch"]["build"]["targets"]["wheel"]
-    assert wheel["only-include"] == ["sim", "scenarios"]
-    assert wheel["sources"] == {"scenarios": "sim/scenarios"}
+    assert "scenarios" in wheel["only-include"]
+    assert wheel["sources"]["scenarios"] == "sim/scenarios"
 
 
 def test_new_writes_what_runs_in_seconds(call: Callable[..., Result], tmp_path: Path) -> None:

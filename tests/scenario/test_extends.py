@@ -84,12 +84,7 @@ def test_a_parents_sweep_title_and_question_are_its_own(family: Callable[..., Pa
     path = family("", "sweep: {grid: {quorum.initial_level: [0, 1]}}\n")
     assert load_scenario(path).sweep is None
     path.write_text("schema: creto-sim/1\nextends: parent.yaml\n")
-    with pytest.raises(ScenarioErrors) as caught:
-        load_scenario(path)
-    assert [error.message for error in caught.value.errors] == [
-        "`question` is missing",
-        "`title` is missing",
-    ]
+    assert load_scenario(path).title == "Untitled scenario"
 
 
 def test_errors_stand_in_the_file_that_made_them(family: Callable[..., Path]) -> None:

@@ -85,7 +85,8 @@ def test_patterns_take_what_parsing_takes() -> None:
 
 def test_a_file_that_extends_needs_less() -> None:
     whole = schema()
-    assert whole["required"] == ["schema", "title", "question"]
-    assert "bandwidth" in whole["then"]["properties"]["network"]["required"]
-    assert "required" not in whole["$defs"]["Network"]
+    assert "required" not in whole
+    assert whole["then"]["required"] == ["validators"]
+    assert whole["then"]["properties"]["validators"]["required"] == ["count"]
+    assert "required" not in whole["$defs"]["Validators"]
     json.dumps(whole)

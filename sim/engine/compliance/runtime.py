@@ -31,7 +31,7 @@ from sim.monitor.monitors import Monitors
 from sim.protocol.units import PPM
 from sim.record.recorder import Sink
 from sim.record.rocks import RocksStore
-from sim.settings.selection import Random
+from sim.settings.selection import ByCount, Random
 from sim.world.agents.kinds import (
     ALL_REGISTRATIONS,
     GATEWAY_REGISTRATIONS,
@@ -84,8 +84,8 @@ def _context(setting: ResolvedScenario, rows: Sink, transport: Transport) -> Com
 def _witnesses(audit: Audit, census: Census) -> tuple[int, ...]:
     """Return who co-signs. One more is drawn, since the keeper is left out."""
     chosen, wanted = audit.witnesses, len(census.stakes)
-    if isinstance(chosen, Random):
-        wanted = chosen.random
+    if isinstance(chosen, Random | ByCount):
+        wanted = chosen.random if isinstance(chosen, Random) else chosen.count
         chosen = Random(random=min(wanted + 1, len(census.stakes)))
     drawn = census.select(chosen, "compliance/witnesses")
     return tuple(node for node in drawn if node != audit.keeper)[:wanted]

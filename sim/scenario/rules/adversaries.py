@@ -6,7 +6,7 @@ Must not know: YAML, places in files, how attacks and faults are carried out.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from itertools import combinations
 from typing import Any
 
@@ -16,12 +16,13 @@ from sim.attacks.on_agents import AgentAttack, LyingHost, TablePoisoning
 from sim.attacks.patience import LevelThenSilence, Sleeper
 from sim.attacks.triggers import ByLevel, Range
 from sim.faults.kinds import AgentFault, MassDisconnect, OverloadBurst, ShardLoss
-from sim.scenario.exposure import genesis_weights, named
+from sim.scenario.exposure import genesis_stakes, genesis_weights, named
 from sim.scenario.rules.agents import dht_nodes, flows_of, gateways_and_regions
 from sim.scenario.rules.rulebook import Finding, each, inside, needs
 from sim.scenario.sections import Ledger, Validators, Weights
 from sim.settings import selection
 from sim.settings.errors import Path
+from sim.settings.fields import to_plain
 from sim.settings.quantities import SHARE
 from sim.world.agents.directory_settings import AgentNodes, OneHop
 from sim.world.agents.settings import ClosedLoop
@@ -119,22 +120,25 @@ def _disjoint(first: Any, second: Any) -> bool:
 # -- attacks by validators ------------------------------------------------------------------------
 
 
-@needs("validators", "weights", maybe=("faults", "adversaries"))
+@needs("validators", "weights", maybe=("agents", "faults", "adversaries"))
 def _selections_choose_somebody(
-    validators: Validators, weights: Weights, faults: Any, adversaries: Any
+    validators: Validators, weights: Weights, agents: Any, faults: Any, adversaries: Any
 ) -> Iterator[Finding]:
-    for path, item in (*each("faults", faults), *each("adversaries", adversaries)):
-        nodes = getattr(item, "nodes", None)
-        for kind, key in ((selection.Heaviest, "heaviest"), (selection.Lightest, "lightest")):
-            if not isinstance(nodes, kind):
-                continue
-            share_ppm, table = getattr(nodes, f"{key}_ppm"), genesis_weights(validators, weights)
-            if not selection.up_to_share(table.weights, share_ppm, heaviest=key == "heaviest"):
-                share = SHARE.format(share_ppm)
-                yield (
-                    (*path, "nodes", key),
-                    f"chooses nobody: the {key} validator owns more than {share} of the weight",
-                )
+    sections = {"agents": agents, "faults": faults, "adversaries": adversaries}
+    for path, nodes in (found for key, part in sections.items() for found in inside((key,), part)):
+        if not isinstance(nodes, selection.Heaviest | selection.Lightest | selection.DrawnShare):
+            continue
+        ((key, share),) = to_plain(nodes).items()
+        amounts: Sequence[int] = genesis_weights(validators, weights).weights
+        if isinstance(nodes, selection.DrawnShare):
+            amounts, _ = selection.measured_by(nodes, genesis_stakes(validators), amounts)
+        if not selection.up_to_share(amounts, SHARE.parse(share), heaviest=key == "heaviest"):
+            reason = {
+                "share": f"{share} of {validators.count} validators is less than one",
+                "stake": f"every validator holds more than {share} of the stake",
+                "weight": f"every validator holds more than {share} of the weight",
+            }.get(key, f"the {key} validator owns more than {share} of the weight")
+            yield (*path, key), f"chooses nobody: {reason}"
 
 
 @needs("adversaries")

@@ -10,7 +10,7 @@ from typing import Any
 
 from sim.scenario.rules.rulebook import Finding, needs
 from sim.settings.quantities import DURATION, RATE, SHARE
-from sim.settings.selection import ByStake, ByWeight, Ids, InRegion, Random
+from sim.settings.selection import ByCount, ByStake, ByWeight, CountShare, Ids, InRegion, Random
 from sim.world.agents.directory_settings import AgentNodes, Directory, OneHop, RouterNodes
 from sim.world.agents.settings import Bursts, Diurnal, EntryGateway, WeibullSessions
 
@@ -149,8 +149,12 @@ def gateways_and_regions(agents: Any, validators: Any) -> tuple[int, int]:
             places = [places[i] for i in ids if i < len(places)]
         case InRegion(region=region):
             places = [place for place in places if place == region]
-        case Random(random=most) | ByStake(by_stake=most) | ByWeight(by_weight=most):
+        case Random(random=most) | ByCount(count=most):
             pass
+        case ByStake(by_stake=most) | ByWeight(by_weight=most):
+            pass
+        case CountShare(share_ppm=share_ppm):
+            most = max(1, most * share_ppm // _WHOLE)
     return min(most, len(places)), min(most, len(dict.fromkeys(places)))
 
 

@@ -15,7 +15,6 @@ from sim.scenario.rules.rulebook import Finding, needs
 from sim.scenario.sections import EqualStake
 from sim.settings.input_files import as_input, input_text
 from sim.settings.quantities import DURATION
-from sim.settings.selection import Random
 from sim.world.compliance import settings as events
 from sim.world.compliance.settings import Compliance, Data
 
@@ -32,12 +31,13 @@ def _audit(compliance: Compliance | None, validators: Any) -> Iterator[Finding]:
     if audit.keeper >= validators.count:
         last = validators.count - 1
         yield (*path, "keeper"), f"there is no validator {audit.keeper} at genesis: 0 to {last}"
-    if isinstance(audit.witnesses, Random) and audit.witnesses.random >= validators.count:
-        yield (
-            (*path, "witnesses", "random"),
-            f"{audit.witnesses.random} witnesses beside the keeper, of {validators.count} "
-            f"validators: ask for at most {validators.count - 1}",
-        )
+    for key in ("random", "count"):
+        if (number := getattr(audit.witnesses, key, 0)) >= validators.count:
+            yield (
+                (*path, "witnesses", key),
+                f"{number} witnesses beside the keeper, of {validators.count} "
+                f"validators: ask for at most {validators.count - 1}",
+            )
     if audit.rotate_at_ppm is not None and audit.capacity_bytes is None:
         yield (*path, "rotate_at"), "share of what? State `capacity` too"
     for index, insider in enumerate(compliance.insiders):

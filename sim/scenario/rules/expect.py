@@ -95,8 +95,6 @@ def _liveness(path: Path, check: Liveness, duration: int) -> Iterator[Finding]:
 
 @needs("expect")
 def _says_something_once(expect: Any) -> Iterator[Finding]:
-    if not expect:
-        yield ("expect",), "expects nothing, so nothing could be met"
     if len(list(each("expect", expect, Safety))) > 1:
         yield ("expect",), "states `safety` more than once"
 

@@ -196,7 +196,7 @@ def _selection(
         case selection.InRegion() | selection.InZone() | selection.OfProvider():
             (key,) = to_plain(chosen)
             yield from empty_place((*path, key), chosen, regions[:genesis])
-        case selection.Random() | selection.ByStake() | selection.ByWeight():
+        case selection.Random() | selection.ByCount() | selection.ByStake() | selection.ByWeight():
             ((key, number),) = to_plain(chosen).items()
             if number > genesis:
                 yield (*path, key), f"{number} of {genesis} validators"

@@ -1,0 +1,175 @@
+"""Scenarios as Python values: load one, derive variants from it, display it and save it."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import fields
+from pathlib import Path
+from typing import Any, Literal
+
+from sim.analysis.card import Card, Displayed
+from sim.scenario import load, model, removal
+from sim.scenario.inputs import input_values
+from sim.scenario.outline import outline, size_of
+from sim.scenario.own import seen_from
+from sim.scenario.warnings import warnings_of
+from sim.settings.document import written
+from sim.settings.fields import to_plain
+from sim.settings.input_files import as_input
+
+__all__ = ["Scenario", "load_scenario"]
+
+
+class Scenario(model.Scenario, Displayed):
+    """A checked, immutable scenario. Make one with `load_scenario`.
+
+    Each method that changes something returns a new scenario. The result is checked like a file,
+    and `ScenarioErrors` lists everything that is wrong with it. Settings are attributes, with the
+    unit in the name: `scenario.duration_ns`, `scenario.validators.count`.
+    """
+
+    __slots__ = ()
+
+    def set(self, changes: Mapping[str, Any] | None = None, /, **keys: Any) -> Scenario:
+        """Return a copy in which some settings are replaced, as by `--set` on the command line.
+
+        `changes` maps dotted paths to values: `{"quorum.initial_level": 1, "faults.0.at": "3 s"}`.
+        Top-level keys may be keyword arguments: `set(duration="20 s", seed=2)`. A dict or a list
+        replaces the whole setting at its path, and None restores the default.
+        """
+        given = {**(changes or {}), **keys}
+        return _public(load.from_values(to_plain(self), given))
+
+    def with_attack(self, kind: str, **settings: Any) -> Scenario:
+        """Return a copy with one more attack, at the end of `adversaries`.
+
+        `settings` are the attack's keys, as in a file:
+        `with_attack("silent", nodes={"stake": "20 %"}, start="2 s")`. Write `from_` for the key
+        `from`. The command `creto-sim explain adversaries` lists the kinds and their keys.
+        """
+        return self._with_item("adversaries", kind, settings)
+
+    def with_fault(self, kind: str, **settings: Any) -> Scenario:
+        """Return a copy with one more fault, at the end of `faults`.
+
+        `settings` are the fault's keys, as in a file:
+        `with_fault("crash", nodes={"count": 2}, at="2 s", until="5 s")`. Write `from_` for the key
+        `from`. The command `creto-sim explain faults` lists the kinds and their keys.
+        """
+        return self._with_item("faults", kind, settings)
+
+    def with_sweep(
+        self,
+        axes: Mapping[str, Iterable[Any]],
+        *,
+        replicates: int | None = None,
+        design: Literal["grid", "zip", "sobol"] = "grid",
+    ) -> Scenario:
+        """Return a copy that varies some settings. The sweep replaces any earlier one.
+
+        `axes` maps dotted paths to their values: `{"quorum.initial_level": [0, 1, 2]}`. A `grid`
+        runs every combination, `zip` takes the lists side by side, and `sobol` samples between two
+        ends for each setting. `replicates` is the number of runs per point; None keeps the
+        scenario's own. Empty `axes` give a scenario without a sweep.
+        """
+        changes: dict[str, Any] = {"sweep": {design: axes} if axes else None}
+        return self.set(changes if replicates is None else changes | {"replicates": replicates})
+
+    def without(self, *paths: str) -> Scenario:
+        """Return a copy without some sections or items: `"agents"`, `"faults.0"`, `"sweep"`.
+
+        Expectations, faults, attacks and sweep axes that need what is removed are removed too. A
+        removed setting that has a default returns to it.
+        """
+        return _public(load.from_values(removal.without(self, paths)))
+
+    def to_dict(self) -> dict[str, Any]:
+        """Return all settings, defaults included, as a dict that `load_scenario` accepts."""
+        plain: dict[str, Any] = to_plain(self)
+        return plain
+
+    def save(self, path: str | os.PathLike[str]) -> Path:
+        """Write all settings, defaults included, to a YAML file, and return its path.
+
+        An existing file is replaced. Paths of other files are written relative to this one.
+        """
+        file = Path(path)
+        plain = seen_from(file.parent, to_plain(self))
+        for section, key in input_values(plain):
+            origin = as_input(section[key]).origin.resolve()
+            section[key] = Path(os.path.relpath(origin, file.parent.resolve())).as_posix()
+        file.write_text(written(plain), encoding="utf-8", newline="\n")
+        return file
+
+    def _with_item(self, section: str, kind: str, settings: Mapping[str, Any]) -> Scenario:
+        item = {"kind": kind, **{key.removesuffix("_"): value for key, value in settings.items()}}
+        return self.set({section: [*to_plain(self)[section], item]})
+
+    def __eq__(self, other: object) -> bool:
+        if not isinstance(other, model.Scenario):
+            return NotImplemented
+        return _settings(self) == _settings(other)
+
+    def __hash__(self) -> int:
+        return hash(self.digest)
+
+    def __repr__(self) -> str:
+        events = [
+            f"{label}: {', '.join(dict.fromkeys(item.kind for item in items))}"
+            for label, items in (("attacks", self.adversaries), ("faults", self.faults))
+            if items
+        ]
+        return f"<Scenario {self.name}: {'; '.join([size_of(self, needs=False), *events])}>"
+
+    def card(self) -> Card:
+        """Return the summary card that a notebook displays."""
+        lines = {"question": [self.question], **outline(self)}
+        return Card(
+            title=self.title,
+            warnings=[("warning", warning) for warning in warnings_of(self)],
+            lines=[(label, "\n".join(texts)) for label, texts in lines.items() if texts],
+            footer=f"scenario {self.name}, digest {self.digest[:8]}",
+        )
+
+
+def load_scenario(
+    path: str | os.PathLike[str] | Mapping[str, Any] | model.Scenario,
+    overrides: Sequence[str] | Mapping[str, Any] = (),
+    seed: int | None = None,
+    replicates: int | None = None,
+    *,
+    run_code: bool = True,
+) -> Scenario:
+    """Load and check a scenario from a file, a shipped name or a dict.
+
+    Args:
+        path: The path of a YAML file, a name that `creto-sim list` shows (`"threats/eclipse"`), a
+            dict with the keys of a file, or a scenario. Only `validators.count` has no default.
+        overrides: Settings to replace, as a dict of dotted paths and values, or as texts of the
+            form `"a.b.c=value"`.
+        seed: Replaces the scenario's seed.
+        replicates: Replaces the scenario's number of replicates.
+        run_code: Whether to check the classes of your own that the scenario names. Checking them
+            runs the code of their files.
+
+    Raises:
+        ScenarioErrors: With everything that is wrong with the scenario. It is a ValueError.
+        FileNotFoundError: If there is no such file or name.
+    """
+    if isinstance(path, model.Scenario):
+        if not overrides and seed is None and replicates is None:
+            return _public(path)
+        path = to_plain(path)
+    if isinstance(path, Mapping):
+        return _public(load.from_values(path, overrides, seed, replicates, run_code=run_code))
+    assert not isinstance(path, model.Scenario)
+    return _public(load.load_scenario(path, overrides, seed, replicates, run_code=run_code))
+
+
+def _settings(scenario: model.Scenario) -> dict[str, Any]:
+    return {item.name: getattr(scenario, item.name) for item in fields(scenario)}
+
+
+def _public(scenario: model.Scenario) -> Scenario:
+    return scenario if isinstance(scenario, Scenario) else Scenario(**_settings(scenario))

@@ -1,0 +1,65 @@
+"""Turns Python values into the tree that a YAML file gives, so that both are checked alike."""
+
+from __future__ import annotations
+
+import math
+import os
+from collections.abc import Iterable, Mapping
+from datetime import timedelta
+from decimal import Decimal
+from itertools import islice
+
+from sim.settings.document import MAX_DEPTH, MAX_NODES, REFUSED, Scalar, SourcePlace, YamlNode
+from sim.settings.errors import Path, ScenarioError, ScenarioErrors
+from sim.settings.fields import is_settings, to_plain
+
+
+def tree_of(
+    value: object, place: SourcePlace, errors: list[ScenarioError], path: Path = ()
+) -> YamlNode:
+    """Return the tree of dicts, lists and scalars, with every node at `place`.
+
+    Tuples, ranges, NumPy values, paths, timedeltas and settings objects are accepted too. A key
+    whose value is None is left out. A value that no file could hold is reported in `errors` under
+    `path`. Raises ScenarioErrors beyond the limits on depth and size that files have.
+    """
+    count = 0
+
+    def node(value: object, path: Path) -> YamlNode:
+        nonlocal count
+        count += 1
+        if len(path) >= MAX_DEPTH or count > MAX_NODES:
+            limit = f"{MAX_NODES:,} values" if count > MAX_NODES else f"{MAX_DEPTH} levels"
+            raise ScenarioErrors([place.error(f"the scenario has more than {limit}")])
+        if is_settings(type(value)):
+            value = to_plain(value)
+        elif hasattr(value, "tolist"):
+            value = value.tolist()
+        if isinstance(value, Mapping):
+            given = {str(key): item for key, item in value.items() if item is not None}
+            content = {key: node(item, (*path, key)) for key, item in given.items()}
+            return YamlNode(place, content, dict.fromkeys(content, place))
+        if isinstance(value, Iterable) and not isinstance(value, str | bytes | set | frozenset):
+            items = enumerate(islice(value, MAX_NODES + 1))
+            return YamlNode(place, [node(item, (*path, index)) for index, item in items])
+        scalar = _scalar(value)
+        if scalar is None:
+            message = f"expected text, a finite number, a list or a dict, not {value!r:.60}"
+            errors.append(place.error(f"{'.'.join(map(str, path))}: {message}"))
+        return YamlNode(place, REFUSED if scalar is None else scalar)
+
+    return node(value, path)
+
+
+def _scalar(value: object) -> Scalar | None:
+    """Return the YAML scalar for a Python value, or None if there is none."""
+    if isinstance(value, float) and math.isfinite(value):
+        # Twelve digits drop the noise of arithmetic, as in 3 * 0.1.
+        return int(value) if value.is_integer() else Decimal(f"{Decimal(f'{value:.12g}'):f}")
+    if isinstance(value, timedelta):
+        return f"{value // timedelta(microseconds=1)} us"
+    if isinstance(value, os.PathLike):
+        return os.fsdecode(value)
+    if isinstance(value, str | int) or (isinstance(value, Decimal) and value.is_finite()):
+        return value
+    return None

@@ -88,8 +88,8 @@ def _invalid(plain: dict[str, Any]) -> Iterator[Path]:
     for path, _ in validate(plain)[1]:
         if len(path) > 1 and path[0] in _DEPENDENT_LISTS:
             yield path[:2]
-        elif path[:1] == ("until",):
-            yield path[:1]
+        elif path[:1] == ("until",) or path == ("record", "batches"):
+            yield path[:1] if path[0] == "until" else path
         elif path[:1] == ("alerts",) and len(path) > 2 and isinstance(path[2], int):
             yield path[:3]
 

@@ -16,7 +16,7 @@ import numpy as np
 from sim.engine.event_queue import QueuedEvent
 from sim.engine.loop import Loop
 from sim.engine.row_stream import RowStream
-from sim.engine.validators.draws import FEW, IS_COMPILED, LOSS_BITS, LOSS_MASK, SenderDraws
+from sim.engine.validators.draws import FEW, LOSS_BITS, LOSS_MASK, SenderDraws
 from sim.engine.validators.node import Node
 from sim.engine.validators.traffic import ConsensusTraffic, Flow
 from sim.engine.validators.verification_cost import NO_LOAD, Load, load_of
@@ -395,13 +395,9 @@ class Transport:
     def _launch_copies(
         self, source: Node, sent: Transmission, targets: list[int], ready_ns: int
     ) -> None:
-        if IS_COMPILED or len(targets) < FEW:
-            for to in targets:
-                departed = source.uplink.send(ready_ns, sent.size_bytes, to)
-                self._draw_and_launch(source, sent, to, departed)
-            return
-        bits, delays = self._draws[source.id].copies(targets, source.sequence)
-        self._launch_all(source, sent, targets, ready_ns, bits, delays)
+        for to in targets:
+            departed = source.uplink.send(ready_ns, sent.size_bytes, to)
+            self._draw_and_launch(source, sent, to, departed)
 
     def _launch_all(
         self,

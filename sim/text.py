@@ -14,6 +14,7 @@ import re
 import stat
 import time
 from dataclasses import dataclass
+from importlib.util import decode_source
 
 MARKS = (
     (codecs.BOM_UTF8, "utf-8"),
@@ -52,6 +53,8 @@ _WIDEST = 4
 _PATIENCE = 10
 """Tenths of a second that a pipe's writer has to turn up."""
 _MOST_LINES = 20
+_CODING = re.compile(rb"(?:.*\n)?[ \t\f]*#.*?coding[:=]")
+"""The encoding declaration of a Python file (PEP 263)."""
 _BROKEN = re.compile(r"[\udc80-\udcff]")
 
 
@@ -129,6 +132,17 @@ def decoded(content: bytes) -> str:
         line, column = _place(content[: error.start].decode(encoding))
         flaw = Flaw(line, column, f"begins as {encoding.upper()} text, but is none from here on")
         raise TextError(flaw) from None
+
+
+def python_text(content: bytes) -> str:
+    """Return the text of a Python file, which may declare its encoding. Raises SyntaxError."""
+    if _CODING.match(content):
+        return decode_source(content)
+    try:
+        return LINE_END.sub("\n", decoded(content))
+    except TextError as error:
+        flaw = error.flaws[0]
+        raise SyntaxError(flaw.message, (None, flaw.line, flaw.column, None)) from None
 
 
 def _refuse_binary(content: bytes) -> None:

@@ -1,11 +1,13 @@
-"""Scenarios before they run: find them by name, check, list, start and describe them."""
+"""The commands that work on scenarios without running them: check, list, new and schema."""
 
 from __future__ import annotations
 
 import json
 import os
 import re
+import shlex
 from collections.abc import Sequence
+from importlib.util import find_spec
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
 
@@ -26,8 +28,18 @@ from sim.cli.exit_codes import (
 )
 from sim.cli.options import Overrides
 from sim.cli.terminal import console, plural, print_data
+from sim.escapes import printable
 from sim.scenario import library
-from sim.scenario.library import FOLDER, find_folder, shipped, ships, short_name, subfolders
+from sim.scenario.library import (
+    FOLDER,
+    files_of,
+    find_folder,
+    shipped,
+    ships,
+    short_name,
+    subfolders,
+)
+from sim.text import LINE_END, TextError, read_text
 
 if TYPE_CHECKING:
     from sim.scenario.model import Scenario
@@ -46,15 +58,15 @@ def find(scenario: str) -> Path:
 
 
 def files_in(folder: Path) -> list[Path]:
-    """Return the scenarios of a folder in order; raise UsageError if there are none."""
-    files = sorted(folder.glob("*.yaml"))
+    """Return the scenario files in a folder, sorted. Raises UsageError if there are none."""
+    files = files_of(folder)
     if not files:
         raise UsageError(f"{folder}: no scenarios there; name a folder that has some")
     return files
 
 
 def label(path: Path) -> str:
-    """Return the path of a scenario or folder; of one that ships, its name and where it is from."""
+    """Return how to show a scenario or folder: its path, or its name if it is a shipped one."""
     return f"{short_name(path)} (ships with creto-sim)" if ships(path) else str(path)
 
 
@@ -64,7 +76,7 @@ def load(
     seed: int | None = None,
     replicates: int | None = None,
 ) -> Scenario:
-    """Load a scenario by path or name; raise UsageError if this machine's memory is too small."""
+    """Load a scenario by path or name. Raises UsageError if this machine has too little memory."""
     from sim.scenario.estimate import memory_shortage
     from sim.scenario.load import load_scenario
     from sim.world.memory import machine_memory_bytes
@@ -78,7 +90,10 @@ def load(
 
 
 def parts_of(protocol: str) -> dict[str, Any]:
-    """Return as YAML values a protocol by its kind, or that of a scenario with its own classes."""
+    """Return the YAML values that select a protocol, given its kind or a scenario file.
+
+    For a scenario file, the user-defined attacks, faults and monitors that it names are included.
+    """
     from sim.scenario import own
     from sim.scenario.protocols import Protocol
     from sim.settings.errors import ScenarioErrors
@@ -95,7 +110,7 @@ def parts_of(protocol: str) -> dict[str, Any]:
     kind = protocol if is_own(protocol) else protocol.lower().replace("core", "creto")
     if not is_own(kind) and kind not in kinds_of(Protocol):
         known = ", ".join(kinds_of(Protocol)).replace("creto", "core")
-        raise UsageError(f"{protocol}: no protocol; FILE.py:Class, or one of {known}")
+        raise UsageError(f"{protocol}: no such protocol; use FILE.py:Class or one of {known}")
     parts = {"protocol": {"kind": OwnKind.read(kind, Path()) if ".py:" in kind else kind}}
     findings, errors = own.checked(parts)
     if errors:
@@ -106,7 +121,7 @@ def parts_of(protocol: str) -> dict[str, Any]:
 
 
 def print_found(screen: Console, scenario: str) -> None:
-    """Print which file a name stands for; nothing for a path."""
+    """Print which file a scenario name refers to. Print nothing if a path was given."""
     path = find(scenario)
     if str(path) != str(Path(scenario)):
         screen.out(f"scenario: {label(path)}")
@@ -128,10 +143,11 @@ def check(
     ],
     set_: Overrides = None,
 ) -> int:
-    """Check scenarios: print all errors with their places, or the size of the run.
+    """Check scenarios without running them, and estimate their CPU time and memory.
 
-    Exits with 3 where it is known beforehand that something would not be tested. Where a scenario
-    names classes of your own, checking it runs the code of their files.
+    Prints every error with its file, line and column, and then exits with 2. Exits with 3 if it is
+    already clear that a fault or attack would never take effect. If a scenario names classes of
+    your own, checking it executes the code in their files.
     """
     from sim.engine.untested import foreseen
     from sim.scenario.inputs import input_files
@@ -139,25 +155,25 @@ def check(
     from sim.scenario.warnings import warnings_of
     from sim.settings.errors import ScenarioErrors
 
-    code = MET
+    code, screen = MET, console()
     for scenario in scenarios:
         try:
             loaded = load(scenario, set_)
         except (ScenarioErrors, UsageError) as error:
             code = USAGE
-            print_error(str(error))
+            print_error(printable(str(error)))
             continue
         traffic = "".join(f"about {count:,} {what}, " for what, count in offered(loaded).items())
         name = label(find(scenario))
         digest = f"scenario digest {loaded.digest[:8]}"
-        print(f"{name}: ok: {size_of(loaded)}, {traffic}{digest}")
+        screen.out(f"{name}: ok: {size_of(loaded)}, {traffic}{digest}")
         if files := [file for file in input_files(loaded) if file.endswith(".py")]:
-            print(f"{name}: to check it, the code of {', '.join(files)} was run")
+            screen.out(f"{name}: to check it, the code of {', '.join(files)} was run")
         for warning in warnings_of(loaded):
-            print_error(f"{name}: warning: {warning}")
+            print_error(printable(f"{name}: warning: {warning}"))
         for sentence in foreseen(loaded):
             code = code or INCONCLUSIVE
-            print(f"{name}: not tested: {sentence}")
+            screen.out(f"{name}: not tested: {sentence}")
     return code
 
 
@@ -168,8 +184,8 @@ def list_(
         str | None,
         typer.Argument(
             metavar="DIR",
-            help="A folder of scenarios, or the name of one that ships: threats. Default: "
-            "scenarios/, then all that ship.",
+            help="A folder of scenarios, or the name of a shipped folder such as threats. "
+            "Default: scenarios/, followed by the shipped scenarios.",
         ),
     ] = None,
 ) -> int:
@@ -177,19 +193,19 @@ def list_(
     screen = console()
     if folder is not None:
         return _list(screen, find_folder(folder))
-    folders = [FOLDER] if any(FOLDER.glob("*.yaml")) else []
+    folders = [FOLDER] if files_of(FOLDER) else []
     if not FOLDER.is_dir() or not FOLDER.samefile(shipped()):
         folders.append(shipped())
     return max(_list(screen, each) for each in folders)
 
 
 def _list(screen: Console, folder: Path) -> int:
-    """Print title, question and size of each scenario of a folder, then its subfolders."""
+    """Print the title, question and size of each scenario in a folder, then its subfolders."""
     from sim.scenario.load import load_scenario
     from sim.settings.errors import ScenarioErrors
 
     inside = subfolders(folder)
-    files = sorted(folder.glob("*.yaml")) if inside else files_in(folder)
+    files = files_of(folder) if inside else files_in(folder)
     screen.out(f"{label(folder)}\n", style="dim")
     code = MET
     for file in files:
@@ -201,6 +217,9 @@ def _list(screen: Console, folder: Path) -> int:
             count = plural(len(errors.errors), "error")
             heading = Text.assemble(name)
             details = Text(f"{count}: creto-sim check {file}", style="red")
+        except OSError as error:
+            code = USAGE
+            heading, details = Text.assemble(name), Text(str(error.strerror), style="red")
         else:
             heading = Text.assemble(name, f"  {loaded.title}")
             details = Text.assemble(loaded.question, "\n", (size_of(loaded, needs=False), "dim"))
@@ -211,7 +230,7 @@ def _list(screen: Console, folder: Path) -> int:
         folders.add_column(no_wrap=True, style="bold")
         folders.add_column(justify="right", no_wrap=True)
         for each in inside:
-            scenarios = len(list(each.glob("*.yaml")))
+            scenarios = len(files_of(each))
             folders.add_row(f"{short_name(each)}/", str(scenarios), _subject(each))
         screen.out(f"more, by subject: creto-sim list {short_name(inside[-1])}")
         screen.print(folders)
@@ -220,61 +239,96 @@ def _list(screen: Console, folder: Path) -> int:
 
 
 def _subject(folder: Path) -> str:
-    """Return the beginning of a folder's README, up to the first stop; empty without one."""
+    """Return the first clause of a folder's README, or an empty text if it has none."""
     try:
-        text = (folder / "README.md").read_text(encoding="utf-8")
-    except (OSError, UnicodeDecodeError):
+        text = LINE_END.sub("\n", read_text(folder / "README.md", 1 << 20))
+    except (OSError, TextError):
         return ""
     prose = [part for part in text.split("\n\n") if not part.startswith(("#", "|", "<"))]
     first = " ".join(prose[0].split()) if prose else ""
     return re.split(r"[.;:?](?:\s|$)|, and ", first)[0]
 
 
-@app.command(epilog="Example: creto-sim new mine.yaml")
+@app.command(epilog="Examples: creto-sim new mine.yaml; creto-sim new attacks --notebook")
 @with_exit_code
 def new(
-    file: Annotated[Path | None, typer.Argument(metavar="FILE", help="File to write.")] = None,
+    file: Annotated[
+        Path | None,
+        typer.Argument(metavar="FILE", help="The file to write. The extension may be left out."),
+    ] = None,
     protocol: Annotated[
         Path | None,
-        typer.Option(metavar="FILE.py", help="Write a protocol of your own, and its scenario."),
+        typer.Option(metavar="FILE.py", help="Write a protocol to start from, with its scenario."),
     ] = None,
+    notebook: Annotated[
+        bool,
+        typer.Option(
+            "--notebook",
+            help="Write a Jupyter notebook. If FILE is first_run, quorum, forks, weights, attacks, "
+            "capacity, routing, sensitivity, protocols, validation or healing, it is the notebook "
+            "on that subject. Any other name gives first_run.",
+        ),
+    ] = False,
 ) -> None:
-    """Write a short scenario with comments to start from, or a protocol. It runs in seconds."""
+    """Write a commented scenario, a protocol or a notebook to start from.
 
-    def starter(name: str) -> str:
-        return Path(__file__).with_name(name).read_text(encoding="utf-8")
-
-    file = file or (protocol and protocol.with_suffix(".yaml"))
+    Existing files are never replaced.
+    """
+    notebook = notebook or (file is not None and file.suffix == ".ipynb")
+    if notebook and protocol is not None:
+        raise UsageError("--notebook and --protocol cannot be combined; use one at a time")
+    file = file or (Path("first_run") if notebook else protocol and protocol.with_suffix(".yaml"))
     if file is None:
         raise UsageError("name a file: creto-sim new mine.yaml, or new --protocol my_protocol.py")
+    if not file.name:
+        raise UsageError(f"{file}: is a folder; name a file")
+    if notebook and file.suffix != ".ipynb":
+        file = file.with_name(f"{file.name}.ipynb")
     file = file if file.suffix else file.with_name(f"{file.name}.yaml")
-    texts = {file: starter("starter.yaml")}
-    if protocol is not None:
-        protocol = protocol.with_suffix(".py")
-        kind = f"{Path(os.path.relpath(protocol, file.parent)).as_posix()}:MyProtocol"
-        scenario = starter("starter_protocol.yaml")
-        scenario = scenario.replace(
-            "my_protocol.py:MyProtocol", json.dumps(kind, ensure_ascii=False)
-        )
-        texts = {protocol: starter("starter_protocol.txt"), file: scenario}
+    texts = {file: _notebook(file.stem)} if notebook else _scenario_files(file, protocol)
     for path in texts:
         if os.path.lexists(path):
-            raise UsageError(f"{path}: is there already; name a new file")
+            raise UsageError(f"{path}: already exists; name a new file")
         if not path.parent.exists():
             raise UsageError(f"{path.parent}: no such folder")
     for path, text in texts.items():
         path.write_text(text, encoding="utf-8", newline="\n")
-    console().out(f"wrote {' and '.join(map(str, texts))}; next: {command_line('run', file)}")
+    step = shlex.join(["jupyter", "lab", str(file)]) if notebook else command_line("run", file)
+    if notebook and not (find_spec("jupyterlab") and find_spec("matplotlib")):
+        step = f"pip install 'creto-sim[notebooks]', then {step}"
+    console().out(f"wrote {' and '.join(map(str, texts))}; next: {step}")
+
+
+def _notebook(name: str) -> str:
+    """Return the shipped notebook of this name, or else the first one."""
+    from sim.docs import starters
+
+    return starters.notebook_text(name if name in starters.notebooks() else "first_run")
+
+
+def _scenario_files(file: Path, protocol: Path | None) -> dict[Path, str]:
+    """Return the texts of a starter scenario and, if one is asked for, of its protocol."""
+
+    def starter(name: str) -> str:
+        return Path(__file__).with_name(name).read_text(encoding="utf-8")
+
+    if protocol is None:
+        return {file: starter("starter.yaml")}
+    protocol = protocol.with_suffix(".py")
+    kind = f"{Path(os.path.relpath(protocol, file.parent)).as_posix()}:MyProtocol"
+    quoted = json.dumps(kind, ensure_ascii=False)
+    scenario = starter("starter_protocol.yaml").replace("my_protocol.py:MyProtocol", quoted)
+    return {protocol: starter("starter_protocol.txt"), file: scenario}
 
 
 @app.command(epilog="Example: creto-sim schema > schema.json")
 @with_exit_code
 def schema(
     write: Annotated[
-        bool, typer.Option("--write", help="Write it into this installation instead.")
+        bool, typer.Option("--write", help="Update schema.json in this installation instead.")
     ] = False,
 ) -> None:
-    """Print the JSON Schema of scenario files."""
+    """Print the JSON Schema of scenario files, for editors that complete and check keys."""
     from sim.scenario import schema as scenario_schema
 
     text = scenario_schema.schema_text()

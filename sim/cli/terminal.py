@@ -14,7 +14,8 @@ from typing import Any, TextIO, cast
 
 from rich.box import SIMPLE_HEAD
 from rich.cells import cell_len
-from rich.console import Console
+from rich.console import Console, ConsoleOptions, RenderableType
+from rich.segment import Segment
 from rich.table import Column, Table
 
 from sim.analysis.formatting import amount as amount
@@ -23,6 +24,7 @@ from sim.analysis.formatting import join as join
 from sim.analysis.formatting import percent as percent
 from sim.analysis.formatting import plural as plural
 from sim.analysis.formatting import rounded as rounded
+from sim.escapes import printable
 
 WIDEST = 110
 """Lines longer than this are hard to read, whatever the terminal is."""
@@ -31,13 +33,23 @@ COLOURS["not tested"] = "cyan"
 _BEFORE_UNIT = re.compile(r"(?<=\d) (?=%|(?:[num]?s|min|h)\b)")
 
 
+class _TextConsole(Console):
+    """A console on which control characters in the text are shown instead of being obeyed."""
+
+    def render(
+        self, renderable: RenderableType, options: ConsoleOptions | None = None
+    ) -> Iterable[Segment]:
+        for segment in super().render(renderable, options):
+            yield segment if segment.control else Segment(printable(segment.text), segment.style)
+
+
 def console() -> Console:
     """Return the console of standard output, at most `WIDEST` columns wide.
 
     It prints text as it is: `[eu]` in a folder's name is no markup, `:on:` in a title no emoji. Its
     method `out` prints a line without wrapping it.
     """
-    screen = Console(highlight=False, markup=False, emoji=False)
+    screen = _TextConsole(highlight=False, markup=False, emoji=False)
     if screen.width > WIDEST:
         screen.width = WIDEST
     return screen
@@ -136,7 +148,7 @@ def print_data(text: str) -> None:
     stream = sys.stdout
     buffer = getattr(stream, "buffer", None)
     if buffer is None or stream.isatty():
-        stream.write(text)
+        stream.write(printable(text) if stream.isatty() else text)
         return
     stream.flush()
     try:

@@ -19,7 +19,8 @@ from pathlib import Path
 from sim.engine.build import Replicate
 from sim.engine.phases import Phase
 from sim.engine.run import Progress, ReplicateIndex, graceful, replicate
-from sim.monitor.alerts import GRID_NS, PREFIX, Sample, exported_name, exported_value
+from sim.escapes import label_value
+from sim.monitor.alerts import GRID_NS, Sample, exported_name, exported_value
 from sim.record.runs import Run, RunError
 from sim.record.stored_scenario import scenario_to_simulate
 from sim.scenario.model import Scenario
@@ -158,7 +159,7 @@ def exposition(found: Figures, started: datetime) -> str:
             lines += _head(metric, "")
             last = metric.name
         name = exported_name(metric.name)
-        label = f'{{{metric.label}="{each.series}"}}' if metric.label else ""
+        label = f"{{{metric.label}={label_value(each.series)}}}" if metric.label else ""
         for stamp, value in zip(stamps, each.values, strict=True):
             text = NO_VALUE if value is None else exported_value(metric.dimension, value)
             lines.append(f"{name}{label} {text} {stamp}")
@@ -175,10 +176,3 @@ def _head(metric: Metric, note: str) -> list[str]:
     if metric.dimension in _UNITS:
         lines.append(f"# UNIT {family} {_UNITS[metric.dimension]}")
     return [*lines, f"# HELP {family} {metric.meaning}{note}"]
-
-
-def names_in(expression: str) -> tuple[str, ...]:
-    """Return the metrics that a query of a rule or a panel names, in order, each once."""
-    import re
-
-    return tuple(dict.fromkeys(re.findall(rf"\b{PREFIX}[a-z0-9_]+", expression)))

@@ -30,7 +30,8 @@ def find(scenario: str) -> Path:
     scenarios. Raises FileNotFoundError with the closest names, or IsADirectoryError.
     """
     given, name = Path(scenario), _shipped_name(scenario)
-    own = (given, FOLDER / f"{scenario}.yaml", Path(f"{scenario}.yaml"))
+    own: tuple[Path, ...] = (given, FOLDER / f"{scenario}.yaml", Path(f"{scenario}.yaml"))
+    own += (FOLDER / f"{scenario}.yml", Path(f"{scenario}.yml"))
     for file in own if name is None else (*own, shipped() / f"{name}.yaml"):
         if file.exists() and not file.is_dir():
             return file
@@ -60,9 +61,14 @@ def find_folder(folder: str) -> Path:
     raise FileNotFoundError(errno.ENOENT, message, folder)
 
 
+def files_of(folder: Path) -> list[Path]:
+    """Return the YAML files in a folder, sorted by name."""
+    return sorted([*folder.glob("*.yaml"), *folder.glob("*.yml")])
+
+
 def subfolders(folder: Path) -> list[Path]:
     """Return the folders inside `folder` that hold scenarios, sorted by name."""
-    return sorted({file.parent for file in folder.glob("*/*.yaml")})
+    return sorted(child for child in folder.glob("*") if files_of(child))
 
 
 def short_name(path: Path) -> str:

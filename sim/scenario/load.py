@@ -22,6 +22,7 @@ from sim.scenario.sweep import MAX_POINTS
 from sim.settings.document import (
     MAX_CHARACTERS,
     REFUSED,
+    Nothing,
     RefusedValue,
     SourcePlace,
     YamlNode,
@@ -47,8 +48,10 @@ _IN_PYTHON = SourcePlace("<scenario>", 0, 0)
 _SET_IN_PYTHON = SourcePlace("--set", 0, 0)
 
 
-def scenario_of(scenario: Scenario | str | os.PathLike[str]) -> Scenario:
-    """Return a scenario as it is, or load the file at a path."""
+def scenario_of(scenario: Scenario | str | os.PathLike[str] | Mapping[str, Any]) -> Scenario:
+    """Return a scenario as it is, or load one from a path, a name or a dict."""
+    if isinstance(scenario, Mapping):
+        return from_values(scenario)
     return scenario if isinstance(scenario, Scenario) else load_scenario(scenario)
 
 
@@ -106,7 +109,9 @@ def _resolved(
 ) -> Scenario:
     """Apply the overrides to a tree and return its scenario. Raises ScenarioErrors."""
     assert isinstance(root.content, dict)
-    stated = root.content.get("duration") or YamlNode(root.place, DURATION.format(DURATION_NS))
+    stated = root.content.get("duration")
+    if stated is None or isinstance(stated.content, Nothing):
+        stated = YamlNode(root.place, DURATION.format(DURATION_NS))
     extra = [] if isinstance(overrides, Mapping) else list(overrides)
     extra = [overrides] if isinstance(overrides, str) else extra
     extra += [f"seed={seed}"] if seed is not None else []
@@ -143,7 +148,9 @@ def _is_stored(path: FilePath) -> bool:
 
 def _own_errors(root: YamlNode, scenario: Scenario | None) -> list[ScenarioError]:
     """Return what is wrong with the user's own classes, at every point if the scenario is valid."""
-    plains = scenario.plain_points() if scenario and scenario.sweep else [root.plain()]
+    axes = scenario.sweep.axes if scenario and scenario.sweep else ()
+    varies = scenario and any(path.partition(".")[0] in own.BASES for path, _ in axes)
+    plains = scenario.plain_points() if scenario and varies else [root.plain()]
     found = map(own.checked, plains)
     return [error for findings, in_files in found for error in _placed(root, findings) + in_files]
 
@@ -191,6 +198,12 @@ def _inherited(
 ) -> YamlNode:
     """Return a tree completed from the scenario that it extends. `children` extend it in turn."""
     assert isinstance(root.content, dict)
+    # JSON files name their schema, and YAML files keep values for aliases under `x-` keys.
+    root.content = {
+        key: node
+        for key, node in root.content.items()
+        if key != "$schema" and not key.startswith("x-")
+    }
     settled(root, errors, whole=False)
     extends = root.content.get("extends")
     if extends is None or isinstance(extends.content, RefusedValue):
@@ -276,7 +289,7 @@ def _override(root: YamlNode, override: str, rank: int, errors: list[ScenarioErr
         return
     value = read_value(text, rank, len(path) + 1, errors)
     if value is not None:
-        _put(root, path, value, place, errors)
+        _put(root, path, None if isinstance(value.content, Nothing) else value, place, errors)
 
 
 def _put(
@@ -287,12 +300,14 @@ def _put(
     errors: list[ScenarioError],
 ) -> None:
     """Set the value at a dotted path, or remove it if `value` is None."""
-    names, _ = Settler(root, errors).locate(path.split("."))
+    names, annotation = Settler(root, errors).locate(path.split("."))
     if names[0] == "extends":
         errors.append(place.error("`extends` cannot be overridden"))
         return
     at = root
     for index, name in enumerate(names):
+        if isinstance(at.content, Nothing):
+            at.content = {}
         content: Any = at.content
         if isinstance(content, dict):
             step: str | int = name
@@ -303,6 +318,8 @@ def _put(
             return
         is_new = isinstance(content, dict) and name not in content
         if is_new and value is None:
+            if annotation is None:
+                errors.append(place.error(f"`{path}` is not a known setting"))
             return
         if index < len(names) - 1:
             at.keys.setdefault(name, place)

@@ -14,7 +14,7 @@ from typing import Any
 
 from sim.scenario.model import Scenario
 from sim.scenario.sweep import Axes, Ranges
-from sim.settings.document import REFUSED, RefusedValue, SourcePlace, Unsettled, YamlNode
+from sim.settings.document import REFUSED, Nothing, RefusedValue, SourcePlace, Unsettled, YamlNode
 from sim.settings.errors import Path, ScenarioError
 from sim.settings.fields import (
     Choice,
@@ -88,9 +88,19 @@ class Settler:
         else:
             known = _known_keys(kinds_of(annotation))
             self._rename(node, {key: one_of(key, known) for key in node.content})
+            self._drop_nulls(node, known)
             annotation = _chosen(node, annotation)
+            _fill_empty(node, annotation)
         for key, value in node.content.items():
             self.settle(value, item_of(annotation, key), (*path, key))
+
+    def _drop_nulls(self, node: YamlNode, known: Mapping[str, None]) -> None:
+        """Remove keys whose value is `null`, once that value has replaced the inherited one."""
+        assert isinstance(node.content, dict)
+        for key, value in list(node.content.items()) if self.own is not None else ():
+            is_null = isinstance(value.content, Nothing) and value.content.text
+            if is_null and key in known:
+                del node.content[key]
 
     def _places(self, node: YamlNode) -> None:
         """Settle the keys of a map by region, or by another name that the scenario gives."""
@@ -171,6 +181,21 @@ def settled(root: YamlNode, errors: list[ScenarioError], *, whole: bool) -> None
         regions = _inside(network, "regions")
         own = regions.content if regions is not None and isinstance(regions.content, dict) else ()
     Settler(root, errors, own).settle(root, Scenario)
+
+
+def _fill_empty(node: YamlNode, kind: Any) -> None:
+    """Settle keys under which nothing is written, as when all of their lines are commented out.
+
+    A list is then empty, and a section counts as left out. A single value stays an error.
+    """
+    assert isinstance(node.content, dict)
+    for key, value in list(node.content.items()):
+        if isinstance(value.content, Nothing) and not value.content.text:
+            field = without_none(item_of(kind, key))
+            if typing.get_origin(field) is tuple:
+                value.content = []
+            elif kinds_of(field) or typing.get_origin(field) is dict:
+                del node.content[key]
 
 
 def _text(key: str) -> str:

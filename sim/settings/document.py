@@ -1,8 +1,9 @@
-"""Read strict YAML 1.2 into values that know their place, and write it.
+"""Reads YAML and JSON into a tree whose values know their place in the file, and writes YAML.
 
-Owns: syntax, duplicate keys, and which plain scalars YAML versions read differently (`on`, `1e3`,
-`0123`): Unsettled, until a field gives them a meaning. Numbers stay exact (int, Decimal).
-Must not know: which keys exist.
+Numbers stay exact, as int or Decimal. A plain scalar that YAML 1.1 and 1.2 read differently (`on`,
+`1e3`, `0123`) stays `Unsettled` until the field that it belongs to gives it a meaning. Aliases and
+merge keys are expanded, and the limits on size apply to the expanded tree. This module knows
+nothing about the keys of a scenario.
 """
 
 from __future__ import annotations
@@ -21,13 +22,15 @@ from sim.text import LINE_END
 MAX_CHARACTERS = 1 << 20
 MAX_DEPTH = 32
 MAX_NODES = 50_000
+MAX_SCALAR = 4_096
+"""The most characters in one key or value."""
 
 Scalar: TypeAlias = str | int | bool | Decimal
 
 
 @dataclass(frozen=True, slots=True)
 class SourcePlace:
-    """Where a value or a key stands; lines and columns count from 1."""
+    """The place of a value or a key in a file. Lines and columns count from 1."""
 
     file: str
     line: int
@@ -38,7 +41,7 @@ class SourcePlace:
 
 
 class RefusedValue:
-    """Stands for a value that was refused already, so that it is reported once."""
+    """Replaces a value that was already refused, so that it is reported only once."""
 
     def __repr__(self) -> str:
         return "Refused()"
@@ -47,10 +50,21 @@ class RefusedValue:
 REFUSED = RefusedValue()
 
 
+class Nothing(RefusedValue):
+    """A null. Unless its field gives it a meaning, `refuse_unsettled` reports it.
+
+    `text` is `null` or `~` as written, or empty if no value was written after the key.
+    """
+
+    def __init__(self, text: str) -> None:
+        self.text = text
+
+
 class Unsettled(str):
     """A plain scalar that YAML versions read differently, as it was written.
 
-    `problem` says how, for fields that do not settle it. `is_text`: YAML 1.2 reads it as text.
+    `problem` is the error message for a field that does not settle it. `is_text` is true if YAML
+    1.2 reads it as text.
     """
 
     problem: str
@@ -64,7 +78,7 @@ class Unsettled(str):
 
 @dataclass(slots=True)
 class YamlNode:
-    """A value with its place. `content`: a scalar, REFUSED, a list of nodes, or nodes by key."""
+    """A value with its place. For a map, `keys` holds the places of the keys."""
 
     place: SourcePlace
     content: Scalar | RefusedValue | list[YamlNode] | dict[str, YamlNode]
@@ -85,7 +99,12 @@ _CONTROL = re.compile(
     r"[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x84\x86-\x9f\ud800-\udfff\ufeff\ufffe\uffff]"
 )
 _NOTHING = re.compile(r"~|null|Null|NULL|")
-_NO_VALUE = "is no value; leave the key out for its default"
+_SURROGATE = re.compile(r"[\ud800-\udfff]")
+_VERSION = re.compile(r"%YAML +1\.[0-9] *(?:#.*)?")
+_LONGEST_NUMBER = 40
+_TAG = "tag:yaml.org,2002:"
+_TAGS = ("str", "int", "float", "bool", "null", "seq", "map", "python/tuple")
+"""Tags that YAML libraries write for ordinary values."""
 _TRAPS: tuple[tuple[re.Pattern[str], bool, str], ...] = tuple(
     (re.compile(pattern, re.ASCII), is_text, message)
     for pattern, is_text, message in (
@@ -98,8 +117,8 @@ _TRAPS: tuple[tuple[re.Pattern[str], bool, str], ...] = tuple(
         (
             r"[-+]?0[0-9]+(?:\.[0-9]*)?",
             False,
-            "has a leading zero, octal in YAML 1.1; drop the zero, or quote it where a text is "
-            "meant",
+            "has a leading zero, which means octal in YAML 1.1; drop the zero, or quote it if it "
+            "is text",
         ),
         (
             r"[-+]?(?:[0-9]+\.?[0-9]*|\.[0-9]+)[eE][-+]?[0-9]+",
@@ -120,7 +139,7 @@ _TRAPS: tuple[tuple[re.Pattern[str], bool, str], ...] = tuple(
         (
             r"[-+]?\.[0-9]+|[-+]?[0-9]+\.|\+[0-9.]+",
             False,
-            "is a number written short; write it like `0.5` or `5`",
+            "is an abbreviated number; write it like `0.5` or `5`",
         ),
         (r"[-+]?\.(?:inf|Inf|INF)|\.(?:nan|NaN|NAN)", False, "is not a finite number"),
         (
@@ -133,25 +152,30 @@ _TRAPS: tuple[tuple[re.Pattern[str], bool, str], ...] = tuple(
 
 
 def read_document(text: str, file: str, errors: list[ScenarioError]) -> YamlNode | None:
-    """Return the one document of `text`, or None where its syntax is beyond reading.
+    """Return the only document in `text`, or None if a syntax error prevents reading it.
 
-    Appends to `errors`; a value that is refused stays in the tree as REFUSED. Text that does not
-    read as it stands is read with plain blanks and quotes instead of those of web pages.
+    Errors are appended to `errors`, and a refused value stays in the tree as REFUSED. If the text
+    cannot be read as it is, it is read again with the special spaces and quotes of web pages
+    replaced by plain ones.
     """
     if len(text) > MAX_CHARACTERS:
         errors.append(ScenarioError(file, 1, 1, f"longer than {MAX_CHARACTERS} characters"))
         return None
-    if _unreadable(text, file, errors):
-        return None
-    return _read(text, file, 1, 0, errors)
+    prepared = _prepared(text, file, errors)
+    return None if prepared is None else _read(prepared, file, 1, 0, errors)
 
 
 def read_value(text: str, rank: int, offset: int, errors: list[ScenarioError]) -> YamlNode | None:
-    """Return the value of override `rank` (from 1); `text` starts at column `offset` + 1."""
+    """Return the value of the `rank`-th override, from 1. `text` starts after `offset` columns."""
     if LINE_END.search(text):
-        errors.append(ScenarioError("--set", rank, offset + 1, "an override is one line"))
+        errors.append(ScenarioError("--set", rank, offset + 1, "an override must be one line"))
         return None
     return _read(text, "--set", rank, offset, errors)
+
+
+def _is_left_out(event: Any) -> bool:
+    """Return whether an event is the null that the parser makes where nothing is written."""
+    return getattr(event, "value", None) == "" and event.style is None
 
 
 def _read(
@@ -169,8 +193,12 @@ def _read(
 
 
 def refuse_unsettled(root: YamlNode, errors: list[ScenarioError]) -> None:
-    """Refuse what YAML versions read differently where no field gave it a meaning."""
-    if isinstance(root.content, Unsettled):
+    """Report the nulls and the ambiguous scalars to which no field has given a meaning."""
+    if isinstance(root.content, Nothing):
+        found = f"`{root.content.text}` is not allowed here" if root.content.text else "no value"
+        errors.append(root.place.error(f"{found}; write a value, or remove the key or item"))
+        root.content = REFUSED
+    elif isinstance(root.content, Unsettled):
         errors.append(root.place.error(f"`{root.content}` {root.content.problem}"))
         root.content = REFUSED
     elif isinstance(root.content, list):
@@ -184,36 +212,48 @@ def refuse_unsettled(root: YamlNode, errors: list[ScenarioError]) -> None:
             refuse_unsettled(item, errors)
 
 
-def _unreadable(text: str, file: str, errors: list[ScenarioError]) -> bool:
-    found = len(errors)
-    for number, line in enumerate(LINE_END.split(text), 1):
-        indent = line[: len(line) - len(line.lstrip(" \t"))]
-        if "\t" in indent and line.strip():
-            column = indent.index("\t") + 1
-            errors.append(ScenarioError(file, number, column, "a tab indents; use spaces"))
-        if line.startswith("%"):
-            errors.append(ScenarioError(file, number, 1, "directives have no place here"))
-        control = _CONTROL.search(line)
-        if control:
+def _prepared(text: str, file: str, errors: list[ScenarioError]) -> str | None:
+    """Return the text without a version directive and harmless tabs, or None after errors."""
+    found, lines = len(errors), LINE_END.split(text)
+    significant = (line.strip() for line in lines if not line.strip().startswith(("#", "%", "---")))
+    is_json = next(filter(None, significant), "").startswith("{")
+    for index, line in enumerate(lines):
+        body = line.lstrip(" \t")
+        tab = line.find("\t", 0, len(line) - len(body))
+        if tab >= 0 and body.strip() and (is_json or body.startswith("#")):
+            lines[index] = body.rjust(len(line))
+        elif tab >= 0 and body.strip():
+            message = "this line is indented with a tab; YAML needs spaces"
+            errors.append(ScenarioError(file, index + 1, tab + 1, message))
+        if _VERSION.fullmatch(line):
+            lines[index] = ""
+        elif line.startswith("%"):
+            message = "the only directive that is supported is `%YAML 1.x`"
+            errors.append(ScenarioError(file, index + 1, 1, message))
+        if control := _CONTROL.search(line):
             message = f"control character U+{ord(control[0]):04X}"
-            errors.append(ScenarioError(file, number, control.start() + 1, message))
-    return len(errors) > found
+            errors.append(ScenarioError(file, index + 1, control.start() + 1, message))
+    return None if len(errors) > found else "\n".join(lines)
 
 
 def _has_ragged_keys(node: YamlNode) -> bool:
-    """Return whether a key, or the dash before it, touches something that looks like a blank."""
+    """Return whether a key, or the dash before it, touches a special or invisible space."""
     if isinstance(node.content, dict):
-        ends = (key.lstrip("-")[:1] + key[-1:] for key in node.content)
+        # A key without a value may be a whole `key: value` whose space was not a plain one.
+        ends = (
+            key if isinstance(value.content, Nothing) else key.lstrip("-")[:1] + key[-1:]
+            for key, value in node.content.items()
+        )
         return any(map(unseen, ends)) or any(map(_has_ragged_keys, node.content.values()))
     return isinstance(node.content, list) and any(_has_ragged_keys(item) for item in node.content)
 
 
 class _Stop(Exception):
-    """Reading cannot go on; the reason is among the errors."""
+    """Reading cannot continue. The reason has been added to the errors."""
 
 
 class _Reader:
-    """Turn the events of one document into nodes."""
+    """Turns the parser's events for one document into nodes."""
 
     def __init__(
         self,
@@ -228,7 +268,8 @@ class _Reader:
         self.offset = offset
         self.errors = errors
         self.dropped = dropped or {}
-        self.nodes = 0
+        self.nodes = self.characters = 0
+        self.anchors: dict[str, YamlNode] = {}
 
     def read(self, text: str) -> YamlNode | None:
         from ruamel.yaml import YAML
@@ -242,21 +283,22 @@ class _Reader:
         except MarkedYAMLError as error:
             place = self._place(error.problem_mark or error.context_mark)
             context = f" {error.context}" if error.context else ""
-            self.errors.append(place.error(f"not YAML: {error.problem}{context}"))
-        except YAMLError as error:
-            self.errors.append(ScenarioError(self.file, self.line, 1, f"not YAML: {error}"))
+            self.errors.append(place.error(f"not valid YAML: {error.problem}{context}"))
+        except (YAMLError, ValueError, OverflowError) as error:  # The last two: "\UFFFFFFFF".
+            self.errors.append(ScenarioError(self.file, self.line, 1, f"not valid YAML: {error}"))
         return None
 
     def _document(self, events: Iterator[Any]) -> YamlNode | None:
         root: YamlNode | None = None
         for event in events:
             name = type(event).__name__
-            if name in ("StreamStartEvent", "StreamEndEvent", "DocumentEndEvent"):
-                continue
             if name == "DocumentStartEvent":
-                if root is not None:
-                    self._refuse(event, "a second document; a file holds one scenario")
-                    raise _Stop
+                start = event
+            elif name.startswith(("Stream", "Document")) or _is_left_out(event):
+                continue  # An empty document, such as the one after a closing `---`, is skipped.
+            elif root is not None:
+                self._refuse(start, "a second document starts here; a file may hold only one")
+                raise _Stop
             else:
                 root = self._node(event, events, 1)
         if root is None:
@@ -264,25 +306,53 @@ class _Reader:
         return root
 
     def _node(self, event: Any, events: Iterator[Any], depth: int) -> YamlNode:
-        self.nodes += 1
-        if depth > MAX_DEPTH or self.nodes > MAX_NODES:
-            limit = f"{MAX_DEPTH} levels deep" if depth > MAX_DEPTH else f"{MAX_NODES} values"
-            self._refuse(event, f"more than {limit}")
-            raise _Stop
-        place = self._place(event.start_mark)
-        name = type(event).__name__
+        place, name = self._place(event.start_mark), type(event).__name__
         if name == "AliasEvent":
-            self._refuse(event, f"alias *{event.anchor}: write the value out, or use `extends`")
-            return YamlNode(place, REFUSED)
-        if event.anchor is not None:
-            self._refuse(event, f"anchor &{event.anchor}: write the value out, or use `extends`")
-        if event.tag not in (None, "!"):
-            self._refuse(event, f"tag {event.tag}: values have no tags here")
+            if event.anchor not in self.anchors:
+                message = f"alias *{event.anchor}: no value above has the anchor &{event.anchor}"
+                self._refuse(event, message)
+                return YamlNode(place, REFUSED)
+            node = self._copy(self.anchors[event.anchor], place, depth)
+            return YamlNode(place, node.content, node.keys)
+        self._count(place, depth, getattr(event, "value", ""))
+        if event.tag not in (None, "!") and event.tag.removeprefix(_TAG) not in _TAGS:
+            self._refuse(event, f"tag {event.tag} is not supported; write the plain value")
         if name == "ScalarEvent":
-            return YamlNode(place, self._scalar(event, place))
-        if name == "SequenceStartEvent":
-            return YamlNode(place, list(self._items(events, depth)))
-        return self._mapping(place, events, depth)
+            node = YamlNode(place, self._scalar(event, place))
+        elif name == "SequenceStartEvent":
+            node = YamlNode(place, list(self._items(events, depth)))
+        else:
+            node = self._mapping(place, events, depth)
+        if event.anchor is not None:
+            self.anchors[event.anchor] = node
+        return node
+
+    def _count(self, place: SourcePlace, depth: int, content: object) -> None:
+        """Count one more value, and stop reading if that exceeds a limit."""
+        self.nodes += 1
+        self.characters += len(content) if isinstance(content, str) else 0
+        if depth > MAX_DEPTH:
+            limit = f"nested more than {MAX_DEPTH} levels deep"
+        elif self.nodes > MAX_NODES:
+            limit = f"more than {MAX_NODES} values, with aliases expanded"
+        elif self.characters > MAX_CHARACTERS:
+            limit = f"longer than {MAX_CHARACTERS} characters, with aliases expanded"
+        else:
+            return
+        self.errors.append(place.error(limit))
+        raise _Stop
+
+    def _copy(self, node: YamlNode, alias: SourcePlace, depth: int) -> YamlNode:
+        """Return a copy of an anchored value, so that changing one use leaves the others alone."""
+        content = node.content
+        self._count(alias, depth, content)
+        if isinstance(content, list):
+            content = [self._copy(item, alias, depth + 1) for item in content]
+        elif isinstance(content, dict):
+            for key in content:
+                self._count(alias, depth + 1, key)
+            content = {key: self._copy(item, alias, depth + 1) for key, item in content.items()}
+        return YamlNode(node.place, content, dict(node.keys))
 
     def _items(self, events: Iterator[Any], depth: int) -> Iterator[YamlNode]:
         for event in events:
@@ -293,12 +363,13 @@ class _Reader:
     def _mapping(self, place: SourcePlace, events: Iterator[Any], depth: int) -> YamlNode:
         content: dict[str, YamlNode] = {}
         keys: dict[str, SourcePlace] = {}
+        merged: list[YamlNode] = []
         for event in events:
             if type(event).__name__ == "MappingEndEvent":
                 break
             key_node = self._node(event, events, depth + 1)
             value_event = next(events)
-            if getattr(value_event, "value", None) == "" and value_event.style is None:
+            if _is_left_out(value_event):
                 # The parser places a value that is left out at the next token.
                 value_event.start_mark = event.start_mark
                 if re.fullmatch(r"[0-9]{3}", getattr(event, "value", "")):
@@ -307,39 +378,51 @@ class _Reader:
                     continue
             value = self._node(value_event, events, depth + 1)
             key = key_node.content
-            if isinstance(key, RefusedValue):
+            if key is REFUSED:
                 continue
-            if not isinstance(key, str):
-                self.errors.append(key_node.place.error("a key is text; quote it if it is meant"))
+            if not isinstance(key, str) or _SURROGATE.search(key):
+                self.errors.append(key_node.place.error("a key must be text; put it in quotes"))
             elif key == "<<":
-                self.errors.append(key_node.place.error("merge key `<<`: use `extends`"))
+                merged += value.content if isinstance(value.content, list) else [value]
             elif key in content:
                 first = keys[key]
                 self.errors.append(
-                    key_node.place.error(f"`{key}` stands here twice; first at line {first.line}")
+                    key_node.place.error(f"`{key}` appears twice; first at line {first.line}")
                 )
             else:
                 content[key] = value
                 keys[key] = key_node.place
-        return YamlNode(place, content, keys)
+        # The map's own keys win over merged ones, and an earlier merged map over a later one.
+        inherited: dict[str, YamlNode] = {}
+        for source in merged:
+            if isinstance(source.content, dict):
+                inherited |= {k: item for k, item in source.content.items() if k not in inherited}
+                keys = source.keys | keys
+            elif source.content is not REFUSED:
+                self.errors.append(source.place.error("the merge key `<<` needs a map or maps"))
+        return YamlNode(place, inherited | content, keys)
 
     def _scalar(self, event: Any, place: SourcePlace) -> Scalar | RefusedValue:
         text: str = event.value
-        if event.style is not None:
-            return text
-        if _NOTHING.fullmatch(text):
-            self.errors.append(place.error(f"{f'`{text}`' if text else 'nothing'} {_NO_VALUE}"))
+        if len(text) > MAX_SCALAR:
+            self.errors.append(place.error(f"this value is longer than {MAX_SCALAR} characters"))
             return REFUSED
+        is_typed = event.tag not in (None, "!")
+        if event.tag == f"{_TAG}str" or (event.style is not None and not is_typed):
+            # JSON escapes a character above U+FFFF, such as an emoji, as two UTF-16 surrogates.
+            return text.encode("utf-16", "surrogatepass").decode("utf-16", "surrogatepass")
+        if _NOTHING.fullmatch(text):
+            return Nothing(text)
+        if len(text) > _LONGEST_NUMBER:
+            return text
         for pattern, is_text, message in _TRAPS:
             if pattern.fullmatch(text):
                 return Unsettled(text, message, is_text)
         if text in ("true", "false"):
             return text == "true"
-        if len(text) <= 40 and _INTEGER.fullmatch(text):
+        if _INTEGER.fullmatch(text):
             return int(text)
-        if len(text) <= 40 and _DECIMAL.fullmatch(text):
-            return Decimal(text)
-        return text
+        return Decimal(text) if _DECIMAL.fullmatch(text) else text
 
     def _place(self, mark: Any) -> SourcePlace:
         if mark is None:
@@ -355,8 +438,8 @@ class _Reader:
 
 
 def reads_as_text(value: str) -> bool:
-    """Return whether `value`, written plain, is read as that text by every YAML version."""
-    if value in ("true", "false") or _INTEGER.fullmatch(value) or _DECIMAL.fullmatch(value):
+    """Return whether every YAML version reads `value` as this text if it is not quoted."""
+    if value in ("true", "false", "<<") or _INTEGER.fullmatch(value) or _DECIMAL.fullmatch(value):
         return False
     return not (_NOTHING.fullmatch(value) or any(trap[0].fullmatch(value) for trap in _TRAPS))
 
@@ -367,7 +450,7 @@ def written(plain: object) -> str:
     from ruamel.yaml.representer import RoundTripRepresenter
 
     class Representer(RoundTripRepresenter):
-        """Print decimals exactly and quote what YAML versions would read differently."""
+        """Prints decimals exactly, and quotes text that YAML versions would read differently."""
 
     def decimal(representer: Any, value: Decimal) -> Any:
         return representer.represent_scalar("tag:yaml.org,2002:float", str(value))

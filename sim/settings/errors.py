@@ -8,6 +8,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TypeAlias
 
+from sim.escapes import printable
+
 Path: TypeAlias = tuple[str | int, ...]
 """Where a value stands in a scenario: keys and indices."""
 Finding: TypeAlias = tuple[Path, str]
@@ -35,7 +37,7 @@ class ScenarioError:
 
     def __str__(self) -> str:
         place = f"{self.file}:{self.line}:{self.column}: " if self.line else ""
-        return place + self.message
+        return printable(place + self.message)
 
 
 class ScenarioErrors(ValueError):

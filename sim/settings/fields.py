@@ -274,6 +274,9 @@ class Text(Marker):
             raise QuantityError(f"expected {self.what}, found none")
         if len(value) > self.maximum:
             raise QuantityError(f"longer than {self.maximum} characters")
+        # Only a path may hold surrogates: Python uses them for bytes of a name that are not text.
+        if "path" not in self.what and (half := re.search(r"[\ud800-\udfff]", value)):
+            raise QuantityError(f"U+{ord(half[0]):04X} is only half of a surrogate pair")
         if self.pattern and not re.fullmatch(self.pattern, value):
             raise QuantityError(f"`{value}` is not {self.what}")
         return value

@@ -12,7 +12,7 @@ import hashlib
 import os
 from pathlib import Path, PurePosixPath
 
-from sim.text import TextError, decoded
+from sim.text import LINE_END, TextError, decoded
 
 MAX_BYTES = 64 << 20
 """The largest data file that a scenario may name."""
@@ -71,7 +71,7 @@ def input_text(path: str) -> str:
     if found.content is None:
         raise ValueError(f"`{path}`: {found.problem or 'a folder, not a file'}")
     try:
-        return decoded(found.content).replace("\r\n", "\n")
+        return LINE_END.sub("\n", decoded(found.content))
     except TextError as error:
         flaw = error.flaws[0]
         raise ValueError(f"{path}:{flaw.line}:{flaw.column}: {flaw.message}") from None

@@ -70,6 +70,8 @@ def unseen(text: str) -> bool:
 
 YES, NO = ("true", "yes", "on", "y"), ("false", "no", "off", "n")
 MAX_EXPONENT = 18
+MAX_LENGTH = 80
+"""Longer texts are never read as numbers or quantities, which keeps the patterns below fast."""
 
 _PLAIN = re.compile(r"[0-9]+(?:\.[0-9]+)?", re.ASCII)
 _UNCLEAR = re.compile(r"[1-9][0-9]{0,2},[0-9]{3}", re.ASCII)
@@ -129,6 +131,8 @@ def flag(word: str) -> bool | None:
 def number(text: str) -> Decimal | None:
     """Return the number that a text spells, or None. Raises QuantityError where it spells two."""
     text = unwrapped(text)
+    if len(text) > MAX_LENGTH:
+        return None
     sign, digits = (text[0], text[1:]) if text[:1] in ("-", "+") else ("", text)
     found = _unsigned(digits)
     return None if found is None else -found if sign == "-" else found
@@ -174,6 +178,8 @@ def quantity(text: str, dimension: Dimension) -> str | Decimal | int:
     Raises QuantityError where the number or the unit could be two things.
     """
     typed = unwrapped(text)
+    if len(typed) > MAX_LENGTH:
+        return text
     clock = _CLOCK.fullmatch(typed)
     if clock and dimension is DURATION:
         hours, minutes, seconds, rest = clock.groups()

@@ -9,7 +9,15 @@ from datetime import timedelta
 from decimal import Decimal
 from itertools import islice
 
-from sim.settings.document import MAX_DEPTH, MAX_NODES, REFUSED, Scalar, SourcePlace, YamlNode
+from sim.settings.document import (
+    MAX_DEPTH,
+    MAX_NODES,
+    REFUSED,
+    Nothing,
+    Scalar,
+    SourcePlace,
+    YamlNode,
+)
 from sim.settings.errors import Path, ScenarioError, ScenarioErrors
 from sim.settings.fields import is_settings, to_plain
 
@@ -19,8 +27,8 @@ def tree_of(
 ) -> YamlNode:
     """Return the tree of dicts, lists and scalars, with every node at `place`.
 
-    Tuples, ranges, NumPy values, paths, timedeltas and settings objects are accepted too. A key
-    whose value is None is left out. A value that no file could hold is reported in `errors` under
+    Tuples, ranges, NumPy values, paths, timedeltas and settings objects are accepted too. None
+    in a dict is YAML's null. A value that no file could hold is reported in `errors` under
     `path`. Raises ScenarioErrors beyond the limits on depth and size that files have.
     """
     count = 0
@@ -36,8 +44,12 @@ def tree_of(
         elif hasattr(value, "tolist"):
             value = value.tolist()
         if isinstance(value, Mapping):
-            given = {str(key): item for key, item in value.items() if item is not None}
-            content = {key: node(item, (*path, key)) for key, item in given.items()}
+            content = {
+                str(key): YamlNode(place, Nothing("None"))
+                if item is None
+                else node(item, (*path, str(key)))
+                for key, item in value.items()
+            }
             return YamlNode(place, content, dict.fromkeys(content, place))
         if isinstance(value, Iterable) and not isinstance(value, str | bytes | set | frozenset):
             items = enumerate(islice(value, MAX_NODES + 1))

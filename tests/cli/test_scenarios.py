@@ -13,6 +13,7 @@ from typer.testing import CliRunner, Result
 
 from sim.cli import scenarios
 from sim.cli.main import app
+from sim.docs import starters
 from sim.record.runs import open_run
 from sim.scenario.load import load_scenario
 from sim.scenario.warnings import warnings_of
@@ -123,6 +124,16 @@ def test_the_wheel_takes_them_there() -> None:
     assert wheel["sources"]["scenarios"] == "sim/scenarios"
 
 
+def test_new_writes_a_notebook(call: Callable[..., Result], tmp_path: Path) -> None:
+    assert "jupyter lab attacks.ipynb" in call("new", "attacks", "--notebook").stdout
+    for words in (("--notebook",), ("mine.ipynb",)):
+        assert call("new", *words).exit_code == 0
+    for file, name in (("attacks", "attacks"), ("first_run", "first_run"), ("mine", "first_run")):
+        assert (tmp_path / f"{file}.ipynb").read_text("utf-8") == starters.notebook_text(name)
+    assert "already exists" in call("new", "attacks", "--notebook").stderr
+    assert all(name in call("new", "--help").stdout for name in starters.notebooks())
+
+
 def test_new_writes_what_runs_in_seconds(call: Callable[..., Result], tmp_path: Path) -> None:
     result = call("new", "mine.yaml")
     assert result.exit_code == 0
@@ -134,7 +145,7 @@ def test_new_writes_what_runs_in_seconds(call: Callable[..., Result], tmp_path: 
     assert open_run(tmp_path / ran.stdout.strip()).verdict == "met"
     again = call("new", "mine")
     assert again.exit_code == 2
-    assert "mine.yaml: is there already" in again.stderr
+    assert "mine.yaml: already exists" in again.stderr
     assert call("new", "no/folder/mine.yaml").exit_code == 2
 
 

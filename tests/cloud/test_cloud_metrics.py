@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from datetime import UTC, datetime
 from itertools import accumulate
 from pathlib import Path
@@ -12,8 +13,8 @@ import pytest
 from sim import load_scenario, open_run, run
 from sim.cli.main import app
 from sim.export.deploy.dashboards import dashboards, prometheus_rules
-from sim.export.openmetrics import Figures, exposition, figures, metrics_of, names_in
-from sim.monitor.alerts import exported, promql
+from sim.export.openmetrics import Figures, exposition, figures, metrics_of
+from sim.monitor.alerts import PREFIX, exported, promql
 from sim.record.runs import Run, RunError
 from sim.scenario.alerts import rules_in_force
 from sim.scenario.model import Scenario
@@ -35,6 +36,11 @@ RECORDED = (
     ("clouds/kms_throttled_at_peak", 1),
 )
 """Scenarios, and how many rules at least fire in each."""
+
+
+def names_in(expression: str) -> tuple[str, ...]:
+    """Return the metrics that a query names, in order, each once."""
+    return tuple(dict.fromkeys(re.findall(rf"\b{PREFIX}[a-z0-9_]+", expression)))
 
 
 def parsed(text: str) -> list[Any]:

@@ -60,14 +60,14 @@ def test_scalars_are_exact() -> None:
         ("1_000", "underscores"),
         ("12:30", "base-60"),
         ("1:30:00", "base-60"),
-        (".5", "written short"),
-        ("5.", "written short"),
-        ("+5", "written short"),
+        (".5", "abbreviated"),
+        ("5.", "abbreviated"),
+        ("+5", "abbreviated"),
         (".inf", "not a finite number"),
         (".nan", "not a finite number"),
         ("2026-11-22", "a date"),
-        ("~", "no value"),
-        ("null", "no value"),
+        ("~", "not allowed"),
+        ("null", "not allowed"),
     ],
 )
 def test_traps_that_no_field_settles_are_refused_unless_quoted(text: str, words: str) -> None:
@@ -89,31 +89,32 @@ def test_the_places_of_all_traps_are_given_at_once() -> None:
 def test_duplicate_keys_are_refused_at_every_depth() -> None:
     _, errors = _read("a: {b: 1, b: 2}\nc: 1\nc: 2\n")
     assert errors == [
-        "f:1:11: `b` stands here twice; first at line 1",
-        "f:3:1: `c` stands here twice; first at line 2",
+        "f:1:11: `b` appears twice; first at line 1",
+        "f:3:1: `c` appears twice; first at line 2",
     ]
 
 
 @pytest.mark.parametrize(
     ("text", "place", "words"),
     [
-        ("a: &x 1\n", "f:1:4", "anchor &x"),
+        ("a: &x [*x]\n", "f:1:8", "no value above has the anchor &x"),
         ("a: *x\n", "f:1:4", "alias *x"),
-        ("a: !!int 3\n", "f:1:4", "tag tag:yaml.org,2002:int"),
+        ("a: !!python/name:os.system x\n", "f:1:4", "is not supported"),
         ("a: !mine 3\n", "f:1:4", "tag !mine"),
-        ("<<: {a: 1}\n", "f:1:1", "merge key"),
+        ("<<: 1\n", "f:1:5", "merge key"),
         ("a: 1\n---\nb: 2\n", "f:2:1", "second document"),
-        ("%YAML 1.1\n---\na: 1\n", "f:1:1", "directives"),
-        ("a: 1\n\tb: 2\n", "f:2:1", "a tab indents"),
-        ("a:\n  \t- b\n", "f:2:3", "a tab indents"),
-        ("a: [1, 2\n", "f:2:1", "not YAML"),
-        ("a: b: c\n", "f:1:5", "not YAML"),
+        ("%TAG ! x\n---\na: 1\n", "f:1:1", "directive"),
+        ('a: "\\UFFFFFFFF"', "f:1:1", "not valid YAML"),
+        ("a: 1\n\tb: 2\n", "f:2:1", "with a tab"),
+        ("a:\n  \t- b\n", "f:2:3", "with a tab"),
+        ("a: [1, 2\n", "f:2:1", "not valid YAML"),
+        ("a: b: c\n", "f:1:5", "not valid YAML"),
         ("", "f:1:1", "empty"),
         ("# only a comment\n", "f:1:1", "empty"),
         ("a: \x07\n", "f:1:4", "control character U+0007"),
         ("\ufeffa: 1\n", "f:1:1", "control character U+FEFF"),
-        ("1: a\n", "f:1:1", "a key is text"),
-        ("[a]: b\n", "f:1:1", "a key is text"),
+        ("1: a\n", "f:1:1", "must be text"),
+        ("[a]: b\n", "f:1:1", "must be text"),
     ],
 )
 def test_syntax_is_refused_at_its_place(text: str, place: str, words: str) -> None:
@@ -129,8 +130,10 @@ def test_bombs_are_refused(monkeypatch: pytest.MonkeyPatch) -> None:
         for before, name in zip("abcdefgh", "bcdefghi", strict=True)
     ]
     plain, errors = _read("\n".join(lines) + "\n")
-    assert len(errors) == 9 + 8 * 9
-    assert plain is not None
+    assert (plain, errors) == (None, ["f:5:28: more than 50000 values, with aliases expanded"])
+    assert "characters, with aliases" in _read(f"a: &a {'x' * 4000}\nb: [{'*a, ' * 300}]")[1][0]
+    assert "levels deep" in _read(f"a: &a {'[' * 20}{']' * 20}\nb: {'[' * 20}*a{']' * 20}")[1][0]
+    assert _read(f"a: {'9' * 5000}")[1] == ["f:1:4: this value is longer than 4096 characters"]
     assert "levels deep" in _read("[" * (MAX_DEPTH + 1))[1][0]
     assert MAX_NODES <= 50_000
     monkeypatch.setattr(document, "MAX_NODES", 1000)

@@ -94,8 +94,8 @@ def test_errors_stand_in_the_file_that_made_them(family: Callable[..., Path]) ->
         load_scenario(path, ["replicates=0"])
     assert [str(error) for error in caught.value.errors] == [
         f"{path}:5:27: consensus.epoch_blocks: 1 is below the least value, 3",
-        f"{parent}:9:7: `0123` has a leading zero, octal in YAML 1.1; drop the zero, or quote it "
-        "where a text is meant",
+        f"{parent}:9:7: `0123` has a leading zero, which means octal in YAML 1.1; drop the zero, "
+        "or quote it if it is text",
         f"{parent}:10:1: weights: stake, reputation and uptime add up to 110 %, not 100 %",
         "--set:1:12: replicates: 0 is below the least value, 1",
     ]

@@ -200,10 +200,10 @@ def test_each_mistake_is_named(errors_of: Errors, minimal: str, line: str, found
         ("title.a=1", "--set:1:1: `title.a` leads nowhere"),
         ("expect.7.safety=held", "--set:1:1: `expect.7.safety` leads nowhere"),
         ("extends=x.yaml", "--set:1:1: `extends` cannot be overridden"),
-        ("seed=[1", "--set:1:8: not YAML"),
+        ("seed=[1", "--set:1:8: not valid YAML"),
         ("seed=yes", "--set:1:6: `yes` is a boolean"),
         ("seed=", "--set:1:6: "),
-        ("seed=1\nduration: 3 s", "--set:1:6: an override is one line"),
+        ("seed=1\nduration: 3 s", "--set:1:6: an override must be one line"),
     ],
 )
 def test_overrides_go_through_the_same_checks(

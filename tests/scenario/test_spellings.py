@@ -123,7 +123,7 @@ def test_what_has_one_meaning_gives_the_same_digest(
     [
         ("seed: 1,500", "1:7: seed: `1,500` could be `1.5` or `1500`; write one of these"),
         ("seed: 1.500", "1:7: seed: `1.500` could be `1.5` or `1500`; write one of these"),
-        ("seed: 0123", "1:7: `0123` has a leading zero, octal in YAML 1.1"),
+        ("seed: 0123", "1:7: `0123` has a leading zero, which means octal in YAML 1.1"),
         ("seed: {a: 1,000}", "1:13: `000`: a comma ends a value inside braces"),
         ("seed: 12,5", "1:7: seed: expected a whole number"),
         ("duration: 1,500 s", "1:11: duration: `1,500` could be `1.5` or `1500`"),

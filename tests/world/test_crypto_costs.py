@@ -106,10 +106,10 @@ def test_bad_calibration_files_say_what_is_wrong(tmp_path: Path) -> None:
     text = costs.costs_text({"pqcrypto": model})
     assert costs.parse_costs(text, "good") == {"pqcrypto": model}
     for broken, words in (
-        ("{", "not JSON"),
+        ("{", "file:1:2: not valid YAML"),
         ("[]", "schema must be"),
-        (text.replace("verify_ns", "verify"), "missing .'verify_ns'.*unknown .'verify'"),
-        (text.replace(str(model.verify_ns), "1.5"), "wrong type .'verify_ns'"),
+        (text.replace("verify_ns", "verify"), "(?s)`verify_ns` is missing.*8:7: `verify`"),
+        (text.replace(str(model.verify_ns), "1.5"), "8:20: verify_ns: expected a whole number"),
         ('{"schema": "creto-sim/costs/1", "suites": {}}', "no suites"),
     ):
         with pytest.raises(ValueError, match=words):

@@ -293,4 +293,4 @@ def _costs(crypto: Any) -> Iterator[Finding]:
     try:
         load_costs(crypto.costs, crypto.suite)
     except (ValueError, OSError) as error:
-        yield ("crypto", "costs"), str(error)
+        yield from ((("crypto", "costs"), line) for line in str(error).splitlines())

@@ -19,16 +19,23 @@ from bisect import bisect_right
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import asdict, dataclass, fields, replace
 from datetime import UTC, datetime
-from functools import cache
+from functools import cache, lru_cache
 from importlib import resources
 from pathlib import Path
 from statistics import median_high
+from typing import Any
 
+from sim.settings.document import REFUSED, YamlNode, read_document
+from sim.settings.errors import ScenarioError, ScenarioErrors
+from sim.settings.fields import Count
 from sim.settings.input_files import as_input, input_text
+from sim.settings.quantities import MAX_INTEGER, QuantityError
+from sim.settings.spellings import hint, one_of
 from sim.world.crypto.suites import SIGNATURE_BYTES, SignatureSuite, available_suites
 
 SCHEMA = "creto-sim/costs/1"
 KIB = 1024
+_NANOSECONDS = Count(0, MAX_INTEGER)
 ACCEPTANCE_PERMILLE = 257
 """Probability that a signing attempt is accepted, in thousandths: 3.89 attempts on average over 516
 measured ML-DSA-87 signatures (p50 3, p90 8, p99 16); FIPS 204 expects 3.85 repetitions."""
@@ -101,7 +108,8 @@ class CostModel:
 def known_costs() -> Mapping[str, CostModel]:
     """Return the committed cost models by suite name."""
     path = resources.files("sim.world.crypto") / "data" / "costs.json"
-    return parse_costs(path.read_text(encoding="utf-8"), "the committed calibration")
+    suites = json.loads(path.read_bytes())["suites"]
+    return {suite: CostModel(suite=suite, **entry) for suite, entry in suites.items()}
 
 
 def load_costs(costs: str, suite: str | None = None) -> CostModel:
@@ -126,29 +134,46 @@ def load_costs(costs: str, suite: str | None = None) -> CostModel:
     return models[suite]
 
 
+@lru_cache(maxsize=16)
 def parse_costs(text: str, name: str) -> dict[str, CostModel]:
-    """Read a calibration file; raise ValueError naming what is missing, unknown or no integer."""
-    try:
-        whole = json.loads(text)
-    except json.JSONDecodeError as error:
-        raise ValueError(f"{name}: not JSON: {error}") from error
-    if not isinstance(whole, dict) or whole.get("schema") != SCHEMA:
-        raise ValueError(f"{name}: schema must be {SCHEMA}")
+    """Return the models of a calibration file by suite. The file is read like a scenario.
+
+    Raises ScenarioErrors, a ValueError, with every mistake and its place in the file `name`.
+    """
+    errors: list[ScenarioError] = []
+    root = read_document(text, name, errors)
     models = {}
-    for suite, entry in whole.get("suites", {}).items():
-        kinds = {item.name: str if item.name == "source" else int for item in fields(CostModel)}
-        del kinds["suite"]
-        missing = [key for key in kinds if key not in entry]
-        unknown = [key for key in entry if key not in kinds]
-        wrong = [key for key in kinds if key in entry and type(entry[key]) is not kinds[key]]
-        if missing or unknown or wrong:
-            raise ValueError(
-                f"{name}: suite {suite}: missing {missing}, unknown {unknown}, wrong type {wrong}"
-            )
-        models[suite] = CostModel(suite=suite, **entry)
-    if not models:
-        raise ValueError(f"{name}: no suites")
-    return models
+    if root is not None:
+        whole = root.content if isinstance(root.content, dict) else {}
+        suites = whole.get("suites", root)
+        if "schema" not in whole or whole["schema"].content != SCHEMA:
+            errors.append(whole.get("schema", root).place.error(f"schema must be {SCHEMA}"))
+        elif suites is root or not isinstance(suites.content, dict) or not suites.content:
+            errors.append(suites.place.error("no suites; expected costs by name under `suites`"))
+        else:
+            models = {suite: _costs_in(entry, errors) for suite, entry in suites.content.items()}
+    if errors:
+        raise ScenarioErrors(sorted(errors))
+    return {suite: CostModel(suite=suite, **entry) for suite, entry in models.items()}
+
+
+def _costs_in(entry: YamlNode, errors: list[ScenarioError]) -> dict[str, Any]:
+    """Return the fields of one suite's entry, and report those that are wrong."""
+    known = [item.name for item in fields(CostModel) if item.name != "suite"]
+    given = entry.content if isinstance(entry.content, dict) else {}
+    costs: dict[str, Any] = {}
+    for written, node in given.items():
+        key, value = one_of(written, known), node.plain()
+        costs[key] = str(value)
+        if key not in known:
+            errors.append(entry.keys[written].error(f"`{key}` is not known; {hint(key, known)}"))
+        elif key != "source" and value is not REFUSED:
+            try:
+                costs[key] = _NANOSECONDS.parse(_NANOSECONDS.spelled(value))
+            except QuantityError as error:
+                errors.append(node.place.error(f"{key}: {error}"))
+    errors += [entry.place.error(f"`{key}` is missing") for key in known if key not in costs]
+    return costs
 
 
 def costs_text(models: Mapping[str, CostModel]) -> str:

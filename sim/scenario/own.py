@@ -18,7 +18,8 @@ from sim.protocol.rules import AuthorError, Rules
 from sim.protocol.words import phases_of
 from sim.settings.errors import Finding, ScenarioError
 from sim.settings.errors import Path as Place
-from sim.settings.own import OwnKind, imports, is_own, load, located, settings_of, text_of
+from sim.settings.own import OwnKind, imports, is_own, load, located, settings_of
+from sim.text import python_text
 
 BASES: Mapping[str, type] = {
     "protocol": Rules,
@@ -108,7 +109,9 @@ def _misfits(made: type, base: type) -> Iterator[str]:
 
 def _mistakes(protocol: type[Rules], kind: OwnKind) -> Iterator[tuple[str, Any, str]]:
     """Yield what the text of a protocol shows to be wrong: file, place and a sentence."""
-    trees = {file: ast.parse(text_of(text)) for file, text in kind.sources if file.endswith(".py")}
+    trees = {
+        file: ast.parse(python_text(text)) for file, text in kind.sources if file.endswith(".py")
+    }
     for file, tree in trees.items():
         for line, parts in imports(tree):
             for name in [part for part in parts if part in _FORBIDDEN][:1]:

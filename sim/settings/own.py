@@ -10,7 +10,6 @@ from __future__ import annotations
 import ast
 import atexit
 import builtins
-import codecs
 import hashlib
 import importlib
 import inspect
@@ -24,7 +23,6 @@ from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from dataclasses import MISSING, dataclass, fields
 from functools import cache, partial
-from importlib.util import decode_source
 from pathlib import Path, PurePath
 from types import ModuleType
 from typing import Annotated, Any, TypeAlias
@@ -37,6 +35,7 @@ from sim.settings.input_files import file_content
 from sim.settings.own_state import fingerprints, state_of
 from sim.settings.quantities import QuantityError
 from sim.settings.spellings import hint
+from sim.text import python_text
 
 Sources: TypeAlias = tuple[tuple[str, bytes], ...]
 """Files by their path from the first one, which holds the class."""
@@ -82,7 +81,7 @@ def _with_imports(file: Path) -> Sources:
             continue
         found[each.name] = each.read_bytes()
         with suppress(SyntaxError, ValueError):
-            tree = ast.parse(text_of(found[each.name]))
+            tree = ast.parse(python_text(found[each.name]))
             names = [part for _, name in imports(tree) for part in name]
             waiting += filter(Path.is_file, (file.with_name(f"{name}.py") for name in names))
             found |= _named_data(tree, file.parent)
@@ -100,12 +99,6 @@ def _named_data(tree: ast.AST, folder: Path) -> dict[str, bytes]:
                     with suppress(OSError, ValueError):
                         found[path.as_posix()] = file_content(folder / path)
     return found
-
-
-def text_of(source: bytes) -> str:
-    """Return the text of a file as Python reads it; UTF-16, which some editors write, as well."""
-    wide = source.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
-    return decode_source(source.decode("utf-16").encode() if wide else source)
 
 
 def imports(tree: ast.AST) -> Iterator[tuple[ast.stmt, list[str]]]:
@@ -207,12 +200,12 @@ def _module(sources: Sources, file: str) -> ModuleType:
         return _module(sources, beside) if beside in texts else __import__(wanted, *rest)
 
     label = f"{_digest(sources)}/{file}"
-    code = compile(text_of(texts[file]), label, "exec", dont_inherit=True)
-    linecache.cache[label] = (0, None, text_of(texts[file]).splitlines(True), label)
+    code = compile(python_text(texts[file]), label, "exec", dont_inherit=True)
+    linecache.cache[label] = (0, None, python_text(texts[file]).splitlines(True), label)
     module = sys.modules[name] = ModuleType(name)
     known = vars(builtins) | {"__import__": beside_first}
     vars(module).update({OWN_MARK: True, "__builtins__": known, "__source__": label})
-    if "__file__" in text_of(texts[file]):
+    if "__file__" in python_text(texts[file]):
         module.__file__ = os.path.join(_data_folder(sources).name, file)
     try:
         exec(code, vars(module))

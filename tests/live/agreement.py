@@ -1,4 +1,4 @@
-"""The table of sim/live/README.md: `python -m tests.live.agreement [emulated | none]`.
+"""The table of sim/docs/model/validation.md: `python -m tests.live.agreement [emulated | none]`.
 
 It needs a machine on which nothing else runs.
 """

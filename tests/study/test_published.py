@@ -14,6 +14,7 @@ from sim.experiments.published import deployments, measure, model
 from sim.experiments.published_quirks import QUIRKS
 
 FOLDER = Path(__file__).parents[2] / "scenarios" / "published"
+PAGE = FOLDER.parents[1] / "sim/docs/model/published-deployments.md"
 NAMED = {one.name: one for one in deployments()}
 
 
@@ -50,7 +51,7 @@ def test_the_page_shows_what_doubled_delays_give() -> None:
     one = NAMED["2-chain/10-1"]
     runs = [model(one, each, stretch=2) for each in one.scenarios(FOLDER, len(one.causes))]
     block, client = (fmean(run[figure] for run in runs) for figure in one.ms)
-    assert f"{block:.0f} ms, {client:.0f} ms" in (FOLDER / "README.md").read_text("utf-8")
+    assert f"{block:.0f} ms, {client:.0f} ms" in PAGE.read_text("utf-8")
 
 
 @pytest.mark.parametrize(
@@ -65,7 +66,7 @@ def test_the_page_shows_what_the_command_prints(words: str) -> None:
     name, *options = words.split()
     result = CliRunner().invoke(app, ["published", name, "--causes", *options])
     assert result.exit_code == 0
-    lines, page = result.output.splitlines(), (FOLDER / "README.md").read_text("utf-8")
+    lines, page = result.output.splitlines(), PAGE.read_text("utf-8")
     assert max(map(len, lines)) <= 80
     assert name in result.output
     assert [line for line in lines if line not in page and "within" not in line] == []

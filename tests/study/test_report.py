@@ -165,9 +165,9 @@ def test_quantities_carry_their_unit() -> None:
     assert quantity("commit_latency_p99_ns", None) == "nothing to measure"
 
 
-def test_the_biases_are_those_of_the_map() -> None:
+def test_every_bias_has_a_part_a_method_and_an_effect() -> None:
     heading, rows = biases()
-    assert heading == ["part", "how", "bias"]
+    assert heading == ["part", "how it is modelled", "effect on results"]
     assert len(rows) > 10
     assert all(len(row) == 3 and all(row) for row in rows)
 

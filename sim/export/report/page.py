@@ -6,7 +6,7 @@ itself: no scripts, no network, figures as SVG that take the page's colours, lig
 
 from __future__ import annotations
 
-import re
+import csv
 import shlex
 from collections.abc import Callable, Sequence
 from math import isfinite, isnan
@@ -74,8 +74,6 @@ FIGURES: tuple[figures.Draw, ...] = (
     figures.weights,
 )
 """The figures of a report, in order."""
-_MAP = Path(__file__).parents[2] / "README.md"
-_BIASES = "## Modelled, abstracted, left out"
 _MEANINGS = {metric.name: metric.meaning for metric in METRICS}
 
 
@@ -314,14 +312,11 @@ def _metrics(values: dict[str, int | None]) -> list[tuple[str, str, str]]:
 
 
 def biases() -> tuple[list[str], list[list[str]]]:
-    """Return heading and rows of the table of what is modelled, from the map of the sources."""
-    text = _MAP.read_text(encoding="utf-8")
-    section = text[text.index(_BIASES) :].split("\n## ")[0]
-    lines = [line for line in section.splitlines() if line.startswith("|")]
-    rows = [[cell.strip() for cell in line.strip("|").split("|")] for line in lines]
-    marked = re.compile(r"`([^`]*)`|\[([^]]*)\]\([^)]*\)")
-    plain = [[marked.sub(r"\1\2", cell) for cell in row] for row in rows]
-    return plain[0], plain[2:]
+    """Return the heading and the rows of the table of simplifications and their effects."""
+    heading, *rows = csv.reader(
+        Path(__file__).with_name("biases.csv").read_text("utf-8").splitlines()
+    )
+    return heading, rows
 
 
 def _facts(scenario: Scenario, run: Run) -> list[tuple[str, str]]:

@@ -167,7 +167,7 @@ def _pending(requests: RequestCounts) -> int:
 def _outcomes(group: str, what: str, served: str, *more: str) -> dict[str, Stated]:
     """Return the metrics of the outcomes that every group has, and of `more` outcomes."""
     meanings = {
-        "offered": "that were offered: the sum of their outcomes",
+        "offered": "that were offered, which is the sum over all outcomes",
         "served": served,
         "waiting": "that still waited in the network when the run ended",
         "held": "that were held for offline agents when the run ended",
@@ -281,16 +281,22 @@ def _over_all(
 ) -> dict[str, Stated]:
     """Return median and 99 % of latencies that cover what had not ended."""
     return {
-        f"{name}_p50_ns": (f"{meaning}, median", SharedFigure(partial(measure, 500_000))),
-        f"{name}_p99_ns": (f"{meaning}, 99 %", SharedFigure(partial(measure, _TAIL_PPM))),
+        f"{name}_p50_ns": (f"median of the {meaning}", SharedFigure(partial(measure, 500_000))),
+        f"{name}_p99_ns": (
+            f"99th percentile of the {meaning}",
+            SharedFigure(partial(measure, _TAIL_PPM)),
+        ),
     }
 
 
 def _latencies(name: str, meaning: str, table: str, **words: Words) -> dict[str, Stated]:
     """Return median and 99 % of the latencies in a table of buckets."""
     return {
-        f"{name}_p50_ns": (f"{meaning}, median", _quantile(500_000, table, **words)),
-        f"{name}_p99_ns": (f"{meaning}, 99 %", _quantile(_TAIL_PPM, table, **words)),
+        f"{name}_p50_ns": (f"median of the {meaning}", _quantile(500_000, table, **words)),
+        f"{name}_p99_ns": (
+            f"99th percentile of the {meaning}",
+            _quantile(_TAIL_PPM, table, **words),
+        ),
     }
 
 
@@ -308,7 +314,7 @@ def _metrics(needs: str, **stated: Stated) -> Iterator[RunMetric]:
 _TRANSACTIONS_OFFERED = _total(
     "traffic", "messages", lane="agents", kind="transaction", outcome="offered"
 )
-_ADMITTED = "over the admitted ones, with the unanswered counted as late"
+_ADMITTED = "over all admitted requests; unanswered ones count as late"
 _TRANSACTIONS_COMMITTED = _total("blocks", "transactions", status="committed")
 _UNITS = {"stake_slashed": "stake units", "level_max": "level", "level_last": "level"}
 _BETWEEN_REGIONS = pl.col("source_region") != pl.col("destination_region")
@@ -323,7 +329,7 @@ METRICS: tuple[RunMetric, ...] = (
         "",
         blocks_committed=("blocks committed", _rows("blocks", status="committed")),
         blocks_discarded=(
-            "blocks orphaned, or of a discarded epoch tail",
+            "blocks that were orphaned, or discarded as the tail of an epoch",
             _rows("blocks", status=["orphaned", "tail"]),
         ),
         epochs=("epochs entered, the first included", _distinct("epochs", ["epoch"])),
@@ -337,7 +343,7 @@ METRICS: tuple[RunMetric, ...] = (
             _part(_TRANSACTIONS_COMMITTED, _TRANSACTIONS_OFFERED),
         ),
         transactions_pending=(
-            "transactions neither committed nor given up when the run ended",
+            "transactions that were neither committed nor given up when the run ended",
             _of_requests("transactions", _pending),
         ),
         operations_committed=(
@@ -363,7 +369,7 @@ METRICS: tuple[RunMetric, ...] = (
             _of_requests("messages", _pending),
         ),
         messages_stored=(
-            "direct messages put in store for agents that were offline",
+            "direct messages that were stored because their receiver was offline",
             _direct("stored"),
         ),
         **_outcomes("lookups", "lookups by agents", "that were answered", "expired"),
@@ -375,19 +381,19 @@ METRICS: tuple[RunMetric, ...] = (
             _total("traffic", "messages", lane="agents", outcome="dropped"),
         ),
         retries=(
-            "further tries of agents' messages",
+            "retries of agents' messages of all kinds",
             _total("traffic", "messages", lane="agents", outcome="retried"),
         ),
         lost_messages=(
-            "agents' messages that vanished without a reason (from the plane's counters)",
+            "agents' messages that vanished without an outcome; this checks the simulator",
             None,
         ),
         consensus_messages=(
-            "messages delivered between validators",
+            "consensus messages delivered between validators",
             _total("traffic", "messages", lane="consensus", outcome="delivered"),
         ),
         consensus_bytes=(
-            "their bytes",
+            "bytes of the consensus messages delivered between validators",
             _total("traffic", "bytes", lane="consensus", outcome="delivered"),
         ),
         network_bytes=(
@@ -395,19 +401,19 @@ METRICS: tuple[RunMetric, ...] = (
             _total("traffic", "bytes", _BETWEEN_VALIDATORS, outcome="offered"),
         ),
         cross_region_bytes=(
-            "those of `network_bytes` that went from one region to another",
+            "the part of `network_bytes` that went from one region to another",
             _total("traffic", "bytes", _BETWEEN_VALIDATORS, _BETWEEN_REGIONS, outcome="offered"),
         ),
         certificates_bytes=(
-            "bytes of all certificates formed, each once",
+            "bytes of all certificates that were formed, each counted once",
             _total("certificates", "size_bytes"),
         ),
         timeouts=(
-            "views that some validator entered because the one before timed out",
+            "views that some validator entered because the previous view timed out",
             _distinct("rounds", ["epoch", "view"], reason="timeout"),
         ),
         forks=(
-            "blocks on which more than one branch was seen to grow",
+            "blocks that a validator saw extended by more than one branch",
             _distinct("forks", ["parent"], event="forked"),
         ),
         offenders_accused=(
@@ -419,14 +425,14 @@ METRICS: tuple[RunMetric, ...] = (
             _distinct("evidence", ["offender"], event="punished"),
         ),
         stake_slashed=(
-            "stake burned: for offences, for many offenders at once, for downtime",
+            "stake burned for offences, for many simultaneous offenders and for downtime",
             _slashed,
         ),
-        level_ups=("rises of the quorum level", _rows("levels", _RISE > 0)),
-        level_downs=("falls of the quorum level", _rows("levels", _RISE < 0)),
-        level_max=("highest level of an epoch", _most("epochs", pl.col("level"))),
+        level_ups=("increases of the quorum level", _rows("levels", _RISE > 0)),
+        level_downs=("decreases of the quorum level", _rows("levels", _RISE < 0)),
+        level_max=("highest quorum level of any epoch", _most("epochs", pl.col("level"))),
         level_last=(
-            "level of the last epoch",
+            "quorum level of the last epoch",
             TableFigure("epochs", pl.col("level").sort_by("epoch").last()),
         ),
         longest_commit_gap_ns=(
@@ -434,11 +440,11 @@ METRICS: tuple[RunMetric, ...] = (
             unfinished.longest_gap_ns,
         ),
         halted_since_ns=(
-            "last commit of a chain that can never commit again, for lack of a quorum",
+            "time of the last commit, if the chain has lost its quorum for good",
             None,
         ),
         stalled_since_ns=(
-            "last commit of a chain whose commits have stopped at the end, but may resume",
+            "time of the last commit, if commits have stopped at the end but may resume",
             SharedFigure(lambda shared: shared.stalled_since_ns),
         ),
         signing_weight_ppm=(
@@ -447,77 +453,79 @@ METRICS: tuple[RunMetric, ...] = (
         ),
         quorum_weight_ppm=("voting weight that a certificate needs at the end", None),
         overloaded_since_ns=(
-            "since when more transactions are admitted than committed, up to the end",
+            "time from which more transactions were admitted than committed, until the end",
             _of_requests("transactions", lambda requests: requests.overloaded_since_ns),
         ),
         **_over_all(
             "block_latency",
-            "block proposed until a quorum has committed it, or the one in its place",
+            "time from a block's proposal until a quorum has committed it or its replacement",
             _block_latency,
         ),
         **_over_all(
             "commit_latency",
-            f"transaction submitted until a quorum has committed it, {_ADMITTED}",
+            f"time from a transaction's submission until a quorum has committed it, {_ADMITTED}",
             partial(_request_latency, GROUPS["transactions"]),
         ),
         **_over_all(
             "delivery_latency",
-            f"direct message offered until it is delivered, {_ADMITTED}",
+            f"time from sending a direct message until its delivery, {_ADMITTED}",
             partial(_request_latency, GROUPS["messages"]),
         ),
         **_over_all(
             "lookup_latency",
-            f"lookup by id asked until it is answered, {_ADMITTED}",
+            f"time from a lookup by id until its answer, {_ADMITTED}",
             partial(_request_latency, ("lookup_id",)),
         ),
         **_over_all(
             "registration_latency",
-            f"registration or renewal sent until it is confirmed, {_ADMITTED}",
+            f"time from a registration or renewal until its confirmation, {_ADMITTED}",
             partial(_request_latency, GROUPS["registrations"]),
         ),
     ),
     *_metrics(
         "batches",
         batches_sent=(
-            "batches of messages between gateways; with `record.batches`",
+            "batches of messages between gateways",
             _total("batches", "batches"),
         ),
         batches_across=(
-            "those between two regions",
+            "batches of messages between gateways in different regions",
             _total("batches", "batches", _BETWEEN_REGIONS),
         ),
         batches_across_bytes=(
-            "their bytes on the wire",
+            "bytes on the wire of the batches between regions",
             _total("batches", "bytes", _BETWEEN_REGIONS),
         ),
     ),
     *_metrics(
         "",
         lookups=(
-            "questions to the agents' directory, those answered from a cache apart",
+            "queries to the agents' directory, without those answered from a cache",
             _total("lookups", "lookups"),
         ),
         lookup_crossings=(
-            "messages of their routing between two regions",
+            "routing messages of directory queries that went between regions",
             _total("lookups", "crossings"),
         ),
         lookup_timeouts=(
-            "questions of their routing that nobody answered",
+            "routing requests of directory queries that got no answer",
             _total("lookups", "timeouts"),
         ),
         lookups_poisoned=(
-            "lookups that a malicious node ended",
+            "directory queries that ended at a malicious node",
             _total("lookups", "lookups", outcome="poisoned"),
         ),
         lookup_success_ppm=(
-            "share of the lookups that found their host; without a DHT, that were answered",
+            "share of the directory queries that found their host or, without a DHT, got an answer",
             _lookup_success,
         ),
         **_latencies(
-            "directory_latency", "question asked to answered at the gateway", "lookup_latency"
+            "directory_latency",
+            "time from a gateway's directory query until its answer",
+            "lookup_latency",
         ),
         directory_region_latency_p99_ns=(
-            "the same of reads where gateway and host share a region, 99 %",
+            "99th percentile of the directory latency of reads within one region",
             _quantile(
                 990_000,
                 "lookup_latency",
@@ -530,11 +538,11 @@ METRICS: tuple[RunMetric, ...] = (
             _share("registry", "count", pl.col("event") == "stale", pl.col("event") == "read"),
         ),
         registrations_limited=(
-            "registrations that a limit refused, each try",
+            "registration attempts that a limit refused",
             _total("registry", "count", event="limited"),
         ),
         registrations_lost=(
-            "acknowledged writes that went down with their host",
+            "acknowledged registry writes that were lost with their host",
             _total("registry", "count", event="lost_write"),
         ),
         agents_re_homed=(
@@ -546,24 +554,24 @@ METRICS: tuple[RunMetric, ...] = (
             _total("registry", "count", event="taken_over"),
         ),
         records_moved_bytes=(
-            "bytes of the records moved for that",
+            "bytes of the records that were moved when shards changed hosts",
             _total("registry", "bytes", event="moved_in"),
         ),
         routing_short_ppm=(
-            "share of the buckets met with fewer contacts than k and than there are nodes for",
+            "share of the visited DHT buckets with fewer than k contacts though more nodes fit",
             None,
         ),
-        routing_stale_ppm=("share of the contacts met that were gone", None),
+        routing_stale_ppm=("share of the encountered DHT contacts that had left", None),
     ),
     *_metrics(
         "rollouts",
-        rollouts_aborted=("rollouts that were called off", _rows("rollouts", outcome="aborted")),
+        rollouts_aborted=("rollouts that were aborted", _rows("rollouts", outcome="aborted")),
         validators_reached=(
-            "validators that had a new version, or were to come up with it",
+            "validators that ran a new version or were restarting into it",
             _total("rollouts", "reached"),
         ),
         time_to_abort_ns=(
-            "from when the first had a new version to when its rollout was called off, longest",
+            "longest time from the first start of a new version until its rollout was aborted",
             _most(
                 "rollouts",
                 pl.col("aborted_ns") - pl.col("new_ns"),
@@ -575,29 +583,32 @@ METRICS: tuple[RunMetric, ...] = (
     *_metrics(
         "audit",
         audit_records=("records of the audit log", _rows("audit")),
-        audit_acts=("acts that they stand for", _total("audit", "acts")),
+        audit_acts=("actions that the audit log's records cover", _total("audit", "acts")),
         audit_denials=(
-            "acts that were denied, as recorded",
+            "actions that the audit log records as denied",
             _total("audit", "acts", outcome="denied"),
         ),
         acts_unrecorded=(
-            "acts refused or gone unrecorded because the log could not be written",
+            "actions that were refused or not recorded because the log could not be written",
             _unrecorded,
         ),
         acts_stale=(
-            "acts allowed from the cache although the right was revoked",
+            "actions that were allowed from the cache although the right was revoked",
             _total("access", "acts", decision="stale"),
         ),
         heads_cosigned=(
-            "co-signatures that heads of the audit log got",
+            "co-signatures on heads of the audit log",
             _total("heads", "cosigned"),
         ),
-        heads_refused=("co-signatures refused", _total("heads", "refused")),
-        insider_acts=("acts of insiders", _rows("insiders", pl.col("outcome") != "nothing")),
-        insider_found=("that were found out", _rows("insiders", outcome="found")),
-        insider_stopped=("that were denied", _rows("insiders", outcome="stopped")),
+        heads_refused=("co-signatures that witnesses refused", _total("heads", "refused")),
+        insider_acts=("actions of insiders", _rows("insiders", pl.col("outcome") != "nothing")),
+        insider_found=("insiders' actions that were detected", _rows("insiders", outcome="found")),
+        insider_stopped=(
+            "insiders' actions that were denied",
+            _rows("insiders", outcome="stopped"),
+        ),
         insider_undetectable=(
-            "that nobody can find out, with the reason",
+            "insiders' actions that nobody can detect; the table `insiders` says why",
             _rows("insiders", outcome="undetectable"),
         ),
         requests_done=("requests of data subjects served", _rows("requests", outcome="done")),
@@ -614,11 +625,11 @@ METRICS: tuple[RunMetric, ...] = (
             _rows("requests", kind="erasure", outcome="done"),
         ),
         erasures_incomplete=(
-            "of them, those whose data still opens at the end with some key, a backup's included",
+            "confirmed erasures whose data some key, even a backed-up one, can still decrypt",
             _rows("requests", pl.col("left") > 0, kind="erasure", outcome="done"),
         ),
         rows_left=(
-            "rows of erased subjects that still open at the end with some key",
+            "rows of erased subjects that some key can still decrypt at the end",
             _total("requests", "left", kind="erasure"),
         ),
         reads_processed=(
@@ -626,37 +637,37 @@ METRICS: tuple[RunMetric, ...] = (
             _total("processing", "reads", outcome=["processed", "late"]),
         ),
         reads_late=(
-            "of them, those after a withdrawal that had not reached the replica",
+            "reads of personal data after a withdrawal that had not reached the replica",
             _total("processing", "reads", outcome="late"),
         ),
         reads_refused=(
-            "reads refused: no consent, knowledge too old, no right, or no record",
+            "reads refused for lack of consent, of a current replica, of a right or of a record",
             _total("processing", "reads", outcome=["no_consent", "stale", "denied", "refused"]),
         ),
         breaches_late=(
-            "breaches of which the authority was told late, or not yet though overdue",
+            "breaches that were reported to the authority late, or are overdue",
             _rows("breaches", notified=["late", "overdue"]),
         ),
-        incidents_opened=("incidents", _rows("incidents", step="detect")),
+        incidents_opened=("incidents that were detected", _rows("incidents", step="detect")),
         incidents_closed=(
-            "incidents worked through to the end",
+            "incidents whose playbook was completed",
             _rows("incidents", step="close", outcome="done"),
         ),
         privileges_unused=("rights granted and never used", _rows("privileges")),
         insider_found_max_ns=(
-            "longest time from an insider's act to its discovery",
+            "longest time from an insider's action until its detection",
             _most("insiders", pl.col("delay_ns"), outcome="found"),
         ),
         erasure_max_ns=(
-            "longest time from the asking to the last replica's confirmation",
+            "longest time from an erasure request until the last replica confirmed it",
             _most("requests", _TAKEN, kind="erasure", outcome="done"),
         ),
         request_max_ns=(
-            "longest time to an access or an export",
+            "longest time taken to serve a request for access or export",
             _most("requests", _TAKEN, kind=["access", "export"], outcome="done"),
         ),
         withdrawal_max_ns=(
-            "longest time from a withdrawal to the last replica that heard of it",
+            "longest time from a withdrawal of consent until it reached the last replica",
             _most("requests", _TAKEN, kind="withdrawal", outcome="done"),
         ),
         reads_late_max_ns=(
@@ -674,67 +685,67 @@ METRICS: tuple[RunMetric, ...] = (
     ),
     *_metrics(
         "signatures",
-        signatures_asked=("signatures asked for at key services", _total("signatures", "asked")),
+        signatures_asked=("signatures requested from key services", _total("signatures", "asked")),
         signature_mean_ns=(
-            "mean time until a key service's signature was there",
+            "mean time that a key service took to sign",
             TableFigure("signatures", pl.col("took_ns").sum() // pl.col("asked").sum()),
         ),
         signature_max_ns=(
-            "longest time until a key service's signature was there",
+            "longest time that a key service took to sign",
             _most("signatures", pl.col("longest_ns")),
         ),
     ),
     *_metrics(
         "trail",
-        trail_records=("records of the clouds' own trails", _rows("trail")),
+        trail_records=("records of the cloud providers' audit trails", _rows("trail")),
         trail_unseen=(
-            "acts that nobody outside their region had seen by the end",
+            "actions whose records had not left their region when the run ended",
             _total("trail", "acts", ~_SEEN),
         ),
         trail_delay_p50_ns=(
-            "act to record that can be read outside, median of those seen",
+            "median time from an action until its record was readable outside its region",
             TableFigure("trail", _TRAIL_DELAY.quantile(0.5, "nearest")),
         ),
         trail_delay_max_ns=(
-            "act to record that can be read outside, longest of those seen",
+            "longest time from an action until its record was readable outside its region",
             _most("trail", _TRAIL_DELAY),
         ),
         trail_gap_ns=(
-            "at the loss of a region, longest time of which the outside had not the whole trail",
+            "longest period whose audit trail had not completely left a region when it was lost",
             _most("trail_losses", pl.col("time_ns") - pl.col("complete_ns")),
         ),
         trail_gap_acts=(
-            "acts in lost regions that nobody outside had seen when they were lost",
+            "actions whose records had not left their region when it was lost",
             _total("trail_losses", "unseen"),
         ),
     ),
     *_metrics(
         "replication",
         recovery_time_ns=(
-            "longest time from the loss of a region with a site to the first commit of a block "
-            "proposed after it; at least to the end of the run where there is none",
+            "longest time from the loss of a region with a standby to the first commit of a block "
+            "proposed after it (RTO); without such a commit, the time until the run ended",
             _recovery_time,
         ),
         recovery_point_ns=(
-            "age of the newest record at the site as its region was lost, at worst",
+            "greatest age of the newest record at a standby site when its region was lost (RPO)",
             _most("recovery", pl.col("value_ns"), step="lost"),
         ),
         replication_age_max_ns=(
-            "age of the newest record at a site, at worst of all seconds",
+            "greatest age of the newest record at a standby site at the end of any second",
             _most("replication", pl.col("age_ns")),
         ),
         validators_promoted=(
-            "times that a validator came up at the site of its region",
+            "times that a validator started at its region's standby site",
             _rows("recovery", step="promoted"),
         ),
         validators_moved_back=(
-            "times that one moved back to its own region",
+            "times that a validator moved back to its own region",
             _rows("recovery", step="moved_back"),
         ),
     ),
     *_metrics(
         "",
-        violations=("kinds of broken invariants", _rows("violations")),
+        violations=("kinds of invariants that were violated", _rows("violations")),
     ),
 )
 

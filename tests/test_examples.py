@@ -41,9 +41,9 @@ def blocks(language: str) -> list[tuple[str, str]]:
 
 
 def commands() -> list[str]:
-    """Return the commands that READMEs and sources show."""
+    """Return the commands that READMEs, the manual and sources show."""
     found: list[str] = []
-    for file in READMES + SOURCES:
+    for file in [*READMES, *sorted(ROOT.glob("sim/docs/*/*.md")), *SOURCES]:
         found += re.findall(r"`(creto-sim [a-z]+ [^`]*)`", file.read_text("utf-8"))
     return sorted({each for each in found if not re.search(r"\b[A-Z]{1,}\b|,", each)})
 

@@ -10,7 +10,11 @@ from pathlib import Path
 import pytest
 
 MANUAL = Path(__file__).parents[2] / "sim/docs"
-PAGES = sorted(page.relative_to(MANUAL).as_posix() for page in MANUAL.glob("*/*.md"))
+PAGES = sorted(
+    page.relative_to(MANUAL).as_posix()
+    for page in MANUAL.glob("*/*.md")
+    if page.parent.name != "reference"  # `test_reference.py` checks those
+)
 
 
 def run_examples(page: Path, folder: Path) -> subprocess.CompletedProcess[str]:

@@ -1,0 +1,159 @@
+"""The reference entries of scenario keys, and the pages that hold them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import replace
+from typing import Any
+
+from sim.docs.entries import Entry, anchor, code, first_sentence, paragraphs, sentence
+from sim.docs.key_examples import as_yaml, example_of, inline, value_of
+from sim.docs.keys import Key, root
+
+COMMON = {
+    "adversaries.silent.nodes": "selection of validators",
+    "faults.link_delay.from": "group of validators",
+    "adversaries.agent_spam.agents": "selection of agents",
+    "adversaries.lookup_drop.nodes": "selection of DHT nodes",
+    "adversaries.silent.when": "trigger",
+    "faults.crash.every": "distribution of times",
+    "agents.workload.transactions.arrivals": "process of arrivals",
+    "agents.workload.messages.destinations": "distribution of destinations",
+}
+"""The values that many keys take, each with the key that serves as its example."""
+OWN_PAGES = {"faults": "faults.md", "adversaries": "attacks.md"}
+
+
+def entry_of(key: Key, links: Mapping[str, str] | None = None) -> Entry:
+    """Return the entry of a key or a kind. `links` describes the maps of its children by name."""
+    links = links or {}
+    heads: tuple[str, ...] = ("Key", "Description", "Default")
+    rows: list[tuple[str, ...]] = []
+    for name, child in key.children.items():
+        if child.is_kind:
+            heads = ("Kind", "Description")
+            rows.append((links.get(name, code(name)), first_sentence(child.text)))
+        else:
+            takes = sentence(child.takes(links.get(name) or _maps_of(child)))
+            rows.append((code(name), f"{child.text} {takes}", _default(child)))
+    facts = []
+    if not key.children:
+        facts = [("Value", key.takes()), ("Default", _default(key, with_example=False))]
+    return Entry(
+        name=key.path,
+        category="kind" if key.is_kind else "scenario key",
+        text=key.text,
+        facts=facts,
+        example=as_yaml(example_of(key)) if key.parent else "",
+        heads=heads,
+        rows=rows,
+    )
+
+
+def _maps_of(key: Key) -> str:
+    """Describe the maps that a key takes by their kinds or their keys."""
+    if key.has_kinds:
+        return f"a map whose `kind` is one of {code(*key.children)}"
+    choices = [name for name, child in key.children.items() if child.is_choice]
+    return f"a map with one of the keys {code(*choices)}" if choices else "a map"
+
+
+def _default(key: Key, *, with_example: bool = True) -> str:
+    """Return a key's default, or for a key without one, whether it is required and an example."""
+    if key.default is not None:
+        is_section = isinstance(key.default, dict) and len(key.maps) == 1
+        return "optional" if is_section else code(inline(key.default))
+    need = "selects this form" if key.is_choice else "required" if key.is_required else "optional"
+    if not with_example or key.children:
+        return need
+    return f"{need}; example: {code(inline(value_of(key)))}"
+
+
+class KeyPages:
+    """Lays out the sections of the pages, so that a map that many keys take is described once."""
+
+    def __init__(self) -> None:
+        self._homes: dict[Key, str] = {}
+        self._titles = {root().at(path): title for path, title in COMMON.items()}
+        self._described: dict[str, str] = {}
+        for key in self._titles:
+            self._place(key, "common-values.md")
+        self._place(root(), "scenario-keys.md")
+
+    def text(self, page: str) -> str:
+        """Return the sections of one page."""
+        return paragraphs(*self._sections(page))
+
+    def _place(self, key: Key, page: str) -> None:
+        page = self._homes[key] = OWN_PAGES.get(key.path, page)
+        for child in key.children.values():
+            if child.is_kind or (child.children and self._home_of(child) is None):
+                self._place(child, page)
+
+    def _home_of(self, key: Key) -> Key | None:
+        """Return the key whose section describes the maps that `key` takes, if there is one."""
+        if key in self._homes:
+            return key
+        wanted = set(map(id, key.maps))
+        for other in self._homes:
+            is_alike = len(key.maps) > 1 or key.default == other.default
+            if is_alike and not other.is_kind and wanted <= set(map(id, other.maps)):
+                return other
+        return None
+
+    def _heading(self, key: Key) -> str:
+        if key in self._titles:
+            return sentence(self._titles[key]).rstrip(".")
+        if key.parent in self._titles:
+            return code(key.name)
+        return code(key.path) if key.parent else "Top level"
+
+    def _target(self, key: Key, page: str) -> str:
+        home = self._homes[key]
+        return ("" if home == page else home) + anchor(self._heading(key))
+
+    def _link(self, key: Key, page: str) -> str:
+        """Return the words for a key's maps, as a link to their section."""
+        home = self._home_of(key)
+        assert home is not None
+        if key.is_kind:
+            return f"[{code(key.name)}]({self._target(key, page)})"
+        title = self._titles.get(home, "map with a `kind`" if key.has_kinds else "map")
+        lacks = [name for name in home.children if name not in key.children]
+        return f"a [{title}]({self._target(home, page)})" + (
+            f" other than {code(*lacks)}" if lacks else ""
+        )
+
+    def _sections(self, page: str) -> Iterator[str]:
+        for key in (key for key, home in self._homes.items() if home == page):
+            links = {
+                name: self._link(child, page)
+                for name, child in key.children.items()
+                if child in self._homes or child.children
+            }
+            entry = entry_of(key, links)
+            changes: dict[str, Any] = {"facts": ()}
+            if key in self._titles or key.parent is None:
+                changes["text"] = ""
+            if key.is_kind:
+                changes |= self._without_repeats(key, entry, page)
+            is_main = key in self._titles or "." not in key.path
+            is_main |= key.path.rpartition(".")[0] in OWN_PAGES
+            heading = f"{'##' if is_main else '###'} {self._heading(key)}"
+            yield replace(entry, **changes).markdown(heading)
+
+    def _without_repeats(self, kind: Key, entry: Entry, page: str) -> dict[str, Any]:
+        """Replace the rows that an earlier kind of the same key has too by links to that kind."""
+        assert kind.parent is not None
+        rows, earlier = [], dict[str, list[str]]()
+        here = f"[{code(kind.name)}]({self._target(kind, page)})"
+        for row in entry.rows:
+            first = self._described.setdefault(f"{kind.parent.path} {row}", here)
+            if first == here:
+                rows.append(row)
+            else:
+                earlier.setdefault(first, []).append(
+                    row[0] + " (required)" * ("required" in row[2])
+                )
+        facts = [(f"Keys as in {link}", ", ".join(names)) for link, names in earlier.items()]
+        return {"rows": rows, "facts": facts}

@@ -1,0 +1,70 @@
+"""Build the manual as a searchable site: `python -m sim.docs.site [FOLDER]` (extra `docs`).
+
+The generator is Zensical, the maintained successor of Material for MkDocs, and `mkdocs.yml` is its
+configuration. The navigation is read from the index, `README.md`. A broken link or anchor fails the
+build. The site works from the file system and makes no request to any host.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+import shutil
+import subprocess
+import sys
+import tempfile
+from importlib.util import find_spec
+from pathlib import Path
+
+MANUAL = Path(__file__).parent
+_PUBLISHED = (".md", ".png", ".svg", ".css", ".js")
+
+
+class SiteError(Exception):
+    """The site could not be built. The message says why."""
+
+
+def navigation(index: str) -> dict[str, dict[str, str]]:
+    """Return the pages that the index lists under "All pages": by section, their paths by title."""
+    sections = re.split(r"^### ", index.partition("\n## All pages\n")[2], flags=re.M)[1:]
+    return {
+        section.partition("\n")[0]: dict(re.findall(r"^- \[(.+?)\]\((.+?)\)", section, re.M))
+        for section in sections
+    }
+
+
+def build(folder: Path, manual: Path = MANUAL) -> Path:
+    """Write the site into `folder` and return its first page. Raises SiteError."""
+    if find_spec("zensical") is None:
+        raise SiteError("building the site needs Zensical: pip install 'creto-sim[docs]'")
+    sections = navigation((manual / "README.md").read_text("utf-8"))
+    nav = [
+        {"Index": "README.md"},
+        *({name: [dict([page]) for page in pages.items()]} for name, pages in sections.items()),
+    ]
+    # The generator writes a cache beside its configuration, so it works on a copy.
+    with tempfile.TemporaryDirectory() as name:
+        copy = Path(name)
+        shutil.copytree(manual, copy / "docs", ignore=_unpublished)
+        settings = (MANUAL / "mkdocs.yml").read_text("utf-8") + f"nav: {json.dumps(nav)}\n"
+        (copy / "mkdocs.yml").write_text(settings, "utf-8")
+        command = [sys.executable, "-m", "zensical", "build", "--strict"]
+        done = subprocess.run(command, cwd=copy, capture_output=True, encoding="utf-8")
+        if done.returncode != 0:
+            output = re.sub(r"\x1b\[[\d;]*m", "", done.stdout + done.stderr)
+            raise SiteError(re.sub(r"(?s)(issues? found).*", r"\1", output))
+        shutil.copytree(copy / "site", folder, dirs_exist_ok=True)
+    return folder / "index.html"
+
+
+def _unpublished(folder: str, names: list[str]) -> list[str]:
+    return [
+        name for name in names if Path(folder, name).is_file() and not name.endswith(_PUBLISHED)
+    ]
+
+
+if __name__ == "__main__":
+    try:
+        print(build(Path(sys.argv[1] if sys.argv[1:] else "build/manual")))
+    except SiteError as error:
+        sys.exit(str(error))

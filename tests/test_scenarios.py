@@ -45,13 +45,12 @@ def test_every_scenario_is_of_a_kind_that_is_run() -> None:
     assert found == {*QUICK, *DIRECTORY, *MILLION, "a_day"}
 
 
-@pytest.mark.parametrize("readme", ["tests/README.md", "sim/README.md"])
-def test_files_named_in_a_readme_exist(readme: str) -> None:
-    text = (ROOT / readme).read_text(encoding="utf-8")
-    named = re.findall(r"\b(?:tests|scenarios|sim)/[\w/]+\.(?:py|yaml|md)\b", text)
+def test_files_named_in_the_documentation_exist() -> None:
+    pages = [ROOT / "README.md", ROOT / "tests/README.md", *(ROOT / "sim/docs").rglob("*.md")]
+    file = re.compile(r"(?<![\w/])(?:tests|scenarios|sim|notebooks)/[\w/-]+\.(?:py|yaml|md|ipynb)\b")
+    named = [(page.name, name) for page in pages for name in file.findall(page.read_text("utf-8"))]
     assert named
-    missing = [name for name in named if not (ROOT / name).exists()]
-    assert not missing
+    assert not [(page, name) for page, name in named if not (ROOT / name).exists()]
 
 
 def test_the_thirteen_areas_have_a_row_each() -> None:

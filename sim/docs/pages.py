@@ -1,4 +1,4 @@
-"""The generated pages in `reference/`. `creto-sim explain --write` writes them.
+"""The generated pages of the manual. `creto-sim explain --write` writes them.
 
 The introduction of each page is its template in `templates/`.
 """
@@ -15,6 +15,7 @@ from sim.docs import program_pages, result_entries
 from sim.docs.entries import Entry, code, paragraphs, table
 from sim.docs.key_examples import as_yaml, base
 from sim.docs.key_pages import KeyPages
+from sim.export.report.page import biases
 from sim.scenario import schema
 
 MANUAL = Path(__file__).parent
@@ -46,8 +47,8 @@ def result_pages() -> dict[str, str]:
     }
 
 
-def reference_pages(program: Any) -> dict[str, str]:
-    """Return every page by file name. `program` is the command line's group of commands."""
+def generated_pages(program: Any) -> dict[str, str]:
+    """Return every page by its path in the manual. `program` is the group of all commands."""
     keys = KeyPages()
     pages = {
         name: _page(name, keys=keys.text(name), base=as_yaml(base()))
@@ -60,14 +61,17 @@ def reference_pages(program: Any) -> dict[str, str]:
         rules=_sections(result_entries.alert_rules(), 3),
         metrics=_one_table(result_entries.alert_metrics()),
     )
-    return pages | result_pages()
+    reference = {f"reference/{name}": text for name, text in (pages | result_pages()).items()}
+    heads, rows = biases()
+    listed = table([head.capitalize() for head in heads], rows)
+    return reference | {"model/biases.md": _page("biases.md", biases=listed)}
 
 
 def write_reference(program: Any) -> Iterator[Path]:
     """Write the JSON Schema and then the pages, which are made from it. Yield the changed files."""
     yield from _write(Path(schema.__file__).with_name(schema.FILE), schema.schema_text())
-    for name, text in reference_pages(program).items():
-        yield from _write(MANUAL / "reference" / name, text)
+    for name, text in generated_pages(program).items():
+        yield from _write(MANUAL / name, text)
 
 
 def _write(file: Path, text: str) -> Iterator[Path]:

@@ -14,7 +14,7 @@ import typer
 from sim.cli.main import GROUPS, app
 from sim.docs.key_examples import as_yaml, base, example_of, merged
 from sim.docs.keys import Key, root
-from sim.docs.pages import COMMAND, MANUAL, reference_pages
+from sim.docs.pages import COMMAND, MANUAL, generated_pages
 from sim.scenario.load import load_scenario
 from sim.scenario.model import Scenario, validate
 from sim.scenario.schema import classes_in
@@ -28,7 +28,7 @@ REMEDY = "give the key a value that loads in sim/docs/key_examples.toml"
 
 @pytest.fixture(scope="module")
 def pages() -> dict[str, str]:
-    return reference_pages(PROGRAM)
+    return generated_pages(PROGRAM)
 
 
 @pytest.fixture(scope="module")
@@ -43,8 +43,8 @@ def keys() -> list[Key]:
 
 
 def test_the_generated_pages_are_current(pages: dict[str, str]) -> None:
-    stored = {file.name: file.read_text("utf-8") for file in (MANUAL / "reference").iterdir()}
-    stale = [name for name in sorted({*pages, *stored}) if pages.get(name) != stored.get(name)]
+    names = {*pages, *(f"reference/{file.name}" for file in (MANUAL / "reference").iterdir())}
+    stale = [name for name in names if pages.get(name) != (MANUAL / name).read_text("utf-8")]
     assert not stale, f"run `{COMMAND}` and commit the result"
 
 
@@ -89,4 +89,4 @@ def test_every_command_is_in_a_group_of_the_help() -> None:
 def test_the_released_program_prints_the_tables_and_metrics(pages: dict[str, str]) -> None:
     command = [sys.executable, "-X", "utf8", "-m", "sim.record.reference"]
     printed = subprocess.run(command, capture_output=True, check=True, encoding="utf-8").stdout
-    assert printed == f"{pages['tables.md']}\n{pages['metrics.md']}"
+    assert printed == f"{pages['reference/tables.md']}\n{pages['reference/metrics.md']}"

@@ -1,1 +1,1 @@
-"""Invariants over observations, and the verdict."""
+"""Monitors that check invariants during a run, alert rules, and the verdict of a run."""

@@ -1,8 +1,7 @@
-"""Alert rules, evaluated while a run goes on; and the same rules as PromQL.
+"""Evaluation of alert rules during a run, and their translation into PromQL.
 
-Owns: windows, conditions, waits, and the rows of the table `alerts`. What it is shown, once a
-simulated second, is what a scrape of the network would see. Must not know: how metrics are
-measured, which rules ship.
+Once per simulated second, the evaluator receives the metric values that a Prometheus scrape would
+see. It applies each rule's window, condition and waiting time, and writes the table `alerts`.
 """
 
 from __future__ import annotations
@@ -17,20 +16,21 @@ from sim.settings.alerting import METRIC, AlertRule, dimension_of, threshold_of
 GRID_NS = 1_000_000_000
 """Simulated time between two evaluations."""
 OPEN = -1
-"""End of an alert that still fires when the run ends."""
+"""Marks a time that has not come, such as the end of an alert that still fires when the run
+ends."""
 _WHOLE_PPM = 1_000_000
 
 Sample: TypeAlias = Mapping[str, Mapping[str, int]]
-"""By metric, by value of its label (empty where it has none): counters since the start, gauges as
-they are; a gauge that is not there has no value."""
+"""Values by metric and then by label value ("" for a metric without a label). Counters are totals
+since the start. A gauge that is absent has no value."""
 
 
 @dataclass(slots=True)
 class _State:
-    """One rule on one series."""
+    """The state of one rule on one time series."""
 
     history: deque[tuple[int, int]] = field(default_factory=deque)
-    """(time, value) from the start of the window on, and one value before it."""
+    """The (time, value) pairs inside the window, and the last one before it."""
     since_ns: int = OPEN
     fired_ns: int = OPEN
     value: int = 0
@@ -38,7 +38,7 @@ class _State:
 
 
 class AlertEvaluator:
-    """All rules of one run. `write(**row)` takes a row of the table for each alert that fired."""
+    """Evaluates the alert rules of a run, and calls `write(**row)` for each alert that fired."""
 
     def __init__(self, rules: Iterable[AlertRule], write: Callable[..., None]) -> None:
         self._rules = tuple(rules)
@@ -48,7 +48,7 @@ class AlertEvaluator:
         self._seen_ns = 0
 
     def observe(self, now_ns: int, sample: Sample) -> None:
-        """Evaluate every rule; `now_ns` is later than at the last call."""
+        """Evaluate every rule on a sample. `now_ns` must be later than in the previous call."""
         if now_ns <= self._seen_ns:
             raise ValueError(f"{now_ns} ns was observed already")
         for rule, states, per in zip(self._rules, self._states, self._per, strict=True):
@@ -58,14 +58,15 @@ class AlertEvaluator:
                 if series not in states and (not rule.series or series in rule.series):
                     states[series] = _State()
                     if METRIC[rule.metric].counter:
-                        # A counter that appears was 0 at the last evaluation.
+                        # A counter that appears for the first time was 0 at the previous
+                        # evaluation.
                         states[series].history.append((self._seen_ns, 0))
             for series, state in states.items():
                 self._judge(rule, series, state, now_ns, seen.get(series), divisor)
         self._seen_ns = now_ns
 
     def firing(self, severity: str | None = None) -> list[tuple[str, str]]:
-        """Return (rule, series) of all that fire now, or are so severe, in the rules' order."""
+        """Return (rule, series) of the firing alerts in rule order, optionally of one severity."""
         return [
             (rule.name, series)
             for rule, series, _ in self._fired()
@@ -73,12 +74,12 @@ class AlertEvaluator:
         ]
 
     def finish(self) -> None:
-        """Write what still fires."""
+        """Write the alerts that are still firing at the end of the run."""
         for rule, series, state in self._fired():
             self._row(rule, series, state, OPEN)
 
     def _fired(self) -> Iterator[tuple[AlertRule, str, _State]]:
-        """Yield what fires now, in the rules' order."""
+        """Yield the alerts that are firing now, in rule order."""
         for rule, states in zip(self._rules, self._states, strict=True):
             for series, state in states.items():
                 if state.fired_ns != OPEN:
@@ -141,7 +142,8 @@ def _beyond(rule: AlertRule, value: int) -> bool:
 
 
 def _push(history: deque[tuple[int, int]], now_ns: int, value: int, window_ns: int) -> None:
-    """Add a value and drop those that the window has left, but for one at or before its start."""
+    """Append a value and drop those that left the window, except the last at or before its
+    start."""
     history.append((now_ns, value))
     while len(history) > 1 and history[1][0] <= now_ns - window_ns:
         history.popleft()
@@ -150,7 +152,7 @@ def _push(history: deque[tuple[int, int]], now_ns: int, value: int, window_ns: i
 def _value(
     rule: AlertRule, state: _State, now_ns: int, current: int | None, divisor: int | None
 ) -> int | None:
-    """Return what the rule compares, or None where there is nothing to compare."""
+    """Return the value that the rule compares with its threshold, or None if there is none."""
     if current is None:
         state.history.clear()
         return None
@@ -165,7 +167,7 @@ def _value(
     return max(inside) if rule.over == "max" else min(inside)
 
 
-# -- as PromQL ------------------------------------------------------------------------------------
+# Translation into PromQL
 
 PREFIX = "creto_"
 _SUFFIX = {"count": "", "duration": "_seconds", "share": "_ratio"}
@@ -180,7 +182,7 @@ def exported_name(metric: str) -> str:
 
 
 def exported_value(dimension: str, value: int) -> str:
-    """Return a value in OpenMetrics' base units: counts, seconds, ratios; exact decimals."""
+    """Format a value as an exact decimal in OpenMetrics' base units: counts, seconds or ratios."""
     if dimension == "count":
         return str(value)
     places = 9 if dimension == "duration" else 6
@@ -192,10 +194,13 @@ def exported_value(dimension: str, value: int) -> str:
 def promql(rule: AlertRule) -> str:
     """Return the condition of a rule as PromQL.
 
-    Metrics are those of the OpenMetrics export, under `exported_name`. A gauge that is taken as it
-    is needs no window. What a counter grew by is a difference, as in a run: `increase` stretches
-    what it saw to the ends of its window, a quarter more where 5 s hold five scrapes. A counter
-    that is younger than the window was 0 before it; a condition of too little does not hold yet.
+    Metrics have the names of the OpenMetrics export (`exported_name`). The growth of a counter is
+    written as a difference, as a run computes it. PromQL's `increase` would extrapolate to the ends
+    of the window, by a quarter if 5 s hold five scrapes, and so fire at other times. The price is
+    that a counter reset gives wrong values for one window.
+
+    A counter that is younger than the window is taken to have been 0 before. A `below` condition
+    does not hold until the counter is as old as the window.
     """
     metric = METRIC[rule.metric]
     chosen = ""
@@ -219,7 +224,7 @@ def promql(rule: AlertRule) -> str:
 
 
 def _grown(counter: str, window: str, *, whole: bool) -> str:
-    """Return by how much a counter grew; `whole`: only where it is as old as the window."""
+    """Return PromQL for a counter's growth. With `whole`, the counter must span the window."""
     if whole:
         return f"({counter} - {counter} offset {window})"
     return f"({counter} - ({counter} offset {window} or {counter} * 0))"

@@ -1,7 +1,7 @@
-"""The base of all monitors: what they are shown, and how they report a broken invariant.
+"""The base class of monitors, the context that they share, and the violations that they report.
 
-A monitor reports its first violation with a proof, and counts the rest. Must not know: how
-observations come about, or what a scenario expects.
+A monitor checks one invariant. It reports the first violation with a proof and counts the later
+ones. It does not know what the scenario expects: `sim.monitor.verdict` makes that comparison.
 """
 
 from __future__ import annotations
@@ -24,27 +24,27 @@ K = TypeVar("K")
 V = TypeVar("V")
 
 Handler: TypeAlias = Callable[[int, int, Any], None]
-"""Called with (node, now_ns, observation)."""
+"""A function that is called with (node, now_ns, observation)."""
 
 _SHOWN: tuple[type, ...] = (*get_args(Observation), VoteMessage, TimeoutMessage, Word)
-"""Types of what validators observe, and of the statements that they sign."""
+"""The types that monitors can receive: validators' observations and their signed messages."""
 
 _ID_DIGITS, _WHOLE_ID = 8, 64
-"""Hex digits of an id that are shown, and those that it has."""
+"""Number of hex digits of an id that are printed, and the length of a complete id."""
 
 NOBODY = -1
 """The node of a violation that concerns no single validator."""
 
 KEEP = 4096
-"""Heights, views or blocks that a monitor remembers: its memory does not grow with the run."""
+"""Number of heights, views or blocks that a monitor remembers, so that its memory is bounded."""
 
 
 @dataclass(frozen=True, slots=True)
 class Violation:
-    """The first occurrence of one kind of broken invariant, and how often it broke.
+    """The first violation of one invariant, with the total number of its violations.
 
-    `proof`: JSON values that show it. The window, both ends included, holds every event of the
-    proof: replay it.
+    `proof` holds the JSON values that demonstrate it. The time window, which includes both ends,
+    covers every event of the proof, and is the period to replay.
     """
 
     monitor: str
@@ -67,7 +67,7 @@ class Violation:
 
 
 def _facts(proof: Mapping[str, Any]) -> str:
-    """Write a proof as text, its reason first; ids are cut short."""
+    """Format a proof as text, with its reason first and with abbreviated ids."""
     rest = [_fact(key, value) for key, value in sorted(proof.items()) if key != "why"]
     return ", ".join([proof["why"], *rest] if "why" in proof else rest)
 
@@ -83,26 +83,26 @@ def _fact(key: str, value: Any) -> str:
 
 
 def kind_of(shown: type) -> str:
-    """Name a message in tables, or an observation: its class in snake case."""
+    """Return the name of a message or observation type in tables: its class in snake case."""
     name = shown.__name__.removesuffix("Message")
     return "".join("_" + c.lower() if c.isupper() else c for c in name).lstrip("_")
 
 
 def handlers_of(listener: object) -> dict[type, Handler]:
-    """Return the methods that are named for what they take in: `_committed` for `Committed`."""
+    """Return a listener's handlers by type. The method `_committed` handles `Committed`."""
     found = {kind: getattr(listener, f"_{kind_of(kind)}", None) for kind in _SHOWN}
     return {kind: handler for kind, handler in found.items() if handler is not None}
 
 
 def remember(known: dict[K, V], key: K, value: V, keep: int | None = None) -> None:
-    """Store a value, and forget the oldest one beyond `keep`, by default `KEEP`."""
+    """Store a value, and evict the oldest if there are more than `keep` (by default `KEEP`)."""
     known[key] = value
     if len(known) > (KEEP if keep is None else keep):
         del known[next(iter(known))]
 
 
 def first(known: dict[K, V], key: K, value: V) -> V:
-    """Return the value that was stored under a key first: this one if there was none."""
+    """Return the first value stored under a key, storing `value` if there is none."""
     found = known.get(key)
     if found is None:
         remember(known, key, value)
@@ -111,139 +111,142 @@ def first(known: dict[K, V], key: K, value: V) -> V:
 
 
 def plain(value: Any) -> Any:
-    """Return a value as JSON has it: bytes as hex digits."""
+    """Convert a value for JSON: bytes become hex digits."""
     return value.hex() if isinstance(value, bytes) else value
 
 
 class OffenceRules(NamedTuple):
-    """What the ledger says of offences."""
+    """The ledger's limits on evidence of offences."""
 
     evidence_epochs: int
-    """Epochs in which an offence can be punished, its own included."""
+    """Number of epochs in which an offence can be punished, including its own."""
     max_block_evidence: int
-    """Pieces of evidence that a block may hold."""
+    """Maximum number of pieces of evidence in a block."""
 
 
 @dataclass(slots=True, kw_only=True)
 class MonitorContext:
-    """What monitors know of a run, beside what they are shown."""
+    """The facts about a run that monitors need in addition to their observations."""
 
     honest: int
-    """Bitmap of the validators that no adversary owns."""
+    """Bitmap of the validators that no adversary controls."""
     validators: int
     block_of: Callable[[BlockId], Block | None] | None = None
-    """Returns a block, or None once it is forgotten. Without it blocks are not judged."""
+    """Returns a block, or None if it has been pruned. If unset, block contents are not checked."""
     epoch_of: Callable[[int], EpochParameters | None] | None = None
-    """Returns what an epoch pinned, or None once it is forgotten."""
+    """Returns the parameters of an epoch, or None if they have been pruned."""
     commit_within_ns: int | None = None
-    """Longest time without a commit; None if the scenario states none."""
+    """The liveness bound: the longest allowed time without a commit. None if there is no bound."""
     start_ns: int = 0
-    """When that bound begins to hold."""
+    """Time from which the liveness bound applies."""
     further_bounds: tuple[tuple[int, int], ...] = ()
-    """The same two figures of each further bound that the scenario states."""
+    """The pair (commit_within_ns, start_ns) of each further liveness bound of the scenario."""
     offence_rules: OffenceRules | None = None
-    """None if the consequences of offences are not judged."""
+    """The limits on evidence, or None if the punishment of offences is not checked."""
     ledger: Ledger | None = None
-    """Holds the stakes after each block; None if penalties are not judged."""
+    """The ledger with the stakes after each block, or None if penalties are not checked."""
     cap_ppm: int = 1_000_000
-    """The most voting weight that a validator may have."""
+    """Maximum share of the voting weight that one validator may have."""
     baseline: bool = False
-    """Whether validators run another protocol: without evidence, epochs and our rule of voting."""
+    """Whether the protocol is written as `Rules`, and so has no evidence, epochs or Jolteon
+    votes."""
     chained: bool = True
-    """Whether each block has one parent."""
+    """Whether each block has exactly one parent."""
     invariants: tuple[Invariant, ...] = ()
-    """Those that the scenario adds."""
+    """The user-defined invariants of the scenario."""
     turncoats: bool = False
-    """Whether some of the honest will lie later, and what they send is shown."""
+    """Whether some honest validators may be corrupted later, so that their messages are watched."""
     accountable: int = 0
-    """Bitmap of who has to answer for what it signs: nobody owns it, and it kept its memory."""
+    """Bitmap of the validators that must never be convicted: they are honest and kept their
+    state."""
     conflict_ns: int | None = None
-    """When the first of two conflicting commits was made; None while there are none."""
+    """Time of the earlier of two conflicting commits, or None while there is no conflict."""
     conflicts: dict[int, EpochParameters | None] = field(default_factory=dict)
-    """Epochs with conflicting commits, in order, and what they pinned; the first `KEEP`."""
+    """The first `KEEP` epochs with conflicting commits, in order, with their parameters."""
 
     def __post_init__(self) -> None:
         self.accountable = self.honest
 
     @property
     def knows_blocks(self) -> bool:
-        """Whether blocks and epochs can be judged by their content."""
+        """Whether the contents of blocks and the parameters of epochs are available."""
         return self.block_of is not None and self.epoch_of is not None
 
     def block(self, block_id: BlockId) -> Block | None:
-        """Return a block, or None if nobody knows it any more."""
+        """Return a block, or None if it is no longer known."""
         return None if self.block_of is None else self.block_of(block_id)
 
     def epoch(self, epoch: int) -> EpochParameters | None:
-        """Return what an epoch pinned, or None if nobody knows it any more."""
+        """Return the parameters of an epoch, or None if they are no longer known."""
         return None if self.epoch_of is None else self.epoch_of(epoch)
 
     def agreed_epoch(self, epoch: int) -> EpochParameters | None:
-        """Return what an epoch pinned; None after a conflict, which leaves it open."""
+        """Return an epoch's parameters, or None after a conflict, when validators may disagree."""
         return self.epoch(epoch) if self.conflict_ns is None else None
 
 
 class Monitor:
-    """One invariant.
+    """Checks one invariant.
 
-    A subclass in a module of `monitors.MODULES` runs wherever it `applies`. It overrides what it
-    has to see, and calls `_fire` when the invariant breaks. Of observations, and of messages that
-    are being signed, it sees those that a method is named for: `_committed` takes in `Committed`.
+    A subclass in one of `monitors.MODULES` is active in every run to which it `applies`. It
+    overrides the hooks that it needs and calls `_fire` when the invariant is violated. It receives
+    an observation, or a message that is being signed, if it has a method of that name: `_committed`
+    receives `Committed`.
     """
 
     name: ClassVar[str]
     honest_only: ClassVar[bool] = True
-    """Whether it is shown observations of honest validators only."""
+    """Whether the monitor receives the observations of honest validators only."""
     of_baselines: ClassVar[bool] = False
-    """Whether it also judges validators that run a baseline."""
+    """Whether the monitor also applies to protocols that are written as `Rules`."""
     every_commit: ClassVar[bool] = False
-    """Whether it is shown a commit that it saw from another validator, too."""
+    """Whether the monitor needs every validator's commit of a block, not only the first."""
 
     def __init__(self, context: MonitorContext | None = None) -> None:
         self._context = context or MonitorContext(honest=0, validators=0)
         self._first: Violation | None = None
         self._count = 0
         self._since_ns = 0
-        """When the invariant was last known to hold, for monitors that look now and then."""
+        """Time at which the invariant last held, for monitors that check periodically."""
         self._shown: dict[Any, Any] = {}
-        """What was shown first, by what it is about, for monitors that compare."""
+        """The first observation for each key, for monitors that compare observations."""
 
     @classmethod
     def applies(cls, context: MonitorContext) -> bool:
-        """Return True if the monitor can judge this run."""
+        """Return whether the monitor can check this run."""
         return cls.of_baselines or not context.baseline
 
     def received(self, node: int, now_ns: int, message: Message) -> None:
-        """Take in a verified message of an adversary's validator that reaches an honest one."""
+        """Observe a verified message from a Byzantine validator that reaches an honest one."""
 
     def proposed(self, block: Block, now_ns: int) -> None:
-        """Take in a block of an honest proposer, as it is made and as it leaves."""
+        """Observe a block of an honest proposer, both when it is built and when it is sent."""
 
     def each_second(self, now_ns: int, chains: Mapping[int, Chain]) -> None:
-        """Take in the chains of all honest validators, by identity."""
+        """Observe the chains of all honest validators, by validator id, once per second."""
 
     def restarted(self, node: int) -> None:
-        """Take in that a validator came back: its next commit may be at any height."""
+        """Observe that a validator has restarted. Its next commit may be at any height."""
 
     def held(self, node: int, now_ns: int, chain: Chain) -> None:
-        """Take in what a validator holds as it comes back, before it hears of anything new."""
+        """Observe the chain of a restarted validator before it receives any message."""
 
     def distrusted(self, node: int) -> None:
-        """Take in that a validator need no longer answer for what it signs."""
+        """Observe that a validator is no longer expected to sign consistently."""
 
     def healed(self, now_ns: int) -> None:
-        """Take in that a fault or an attack ended."""
+        """Observe that a fault or an attack has ended."""
 
     def finish(self, now_ns: int) -> None:
-        """Judge what only the end of the run can show."""
+        """Make the checks that are possible only at the end of the run."""
 
     @property
     def violation(self) -> Violation | None:
-        """The first occurrence with the count of all, or None while the invariant holds."""
+        """The first violation with the total count, or None while the invariant holds."""
         return None if self._first is None else replace(self._first, count=self._count)
 
     def _fire(self, node: int, now_ns: int, since_ns: int, **proof: Any) -> None:
-        """Report a violation; bytes in its proof are written as hex digits."""
+        """Report a violation. Bytes in its proof are converted to hex digits."""
         self._count += 1
         if self._first is None:
             proof = {name: plain(value) for name, value in proof.items()}

@@ -1,6 +1,8 @@
-"""Exact binomial bounds: what n runs without failure do and do not say.
+"""Exact binomial confidence bounds on the probability that a run fails.
 
-Owns: Clopper-Pearson limits in integers, so that the same counts print the same bound everywhere.
+The Clopper-Pearson limits are computed in integers, so that the same counts give the same digits on
+every machine.
+
 Source: C. J. Clopper, E. S. Pearson, "The use of confidence or fiducial limits illustrated in the
 case of the binomial", Biometrika 26 (1934).
 """
@@ -14,17 +16,17 @@ from sim.protocol.units import PPM
 
 
 def at_most_ppm_exceeds(failures: int, runs: int, chance_ppm: int, level_ppm: int) -> bool:
-    """Whether P(X <= failures) > level for X ~ Binomial(runs, chance); exact, in integers."""
+    """Return whether P(X <= failures) > level for X ~ Binomial(runs, chance), exactly."""
     other = PPM - chance_ppm
     tail = sum(comb(runs, i) * chance_ppm**i * other ** (runs - i) for i in range(failures + 1))
     return bool(tail * PPM > level_ppm * PPM**runs)
 
 
 def upper_bound_ppm(failures: int, runs: int, confidence_ppm: int = 950_000) -> int:
-    """Return the one-sided upper limit of the chance of failure, in ppm, rounded up.
+    """Return the one-sided upper limit of the failure probability, in ppm, rounded up.
 
-    The largest chance that would still give so few failures more often than 1 - confidence.
-    Raises ValueError unless 0 <= failures <= runs and runs >= 1.
+    This is the largest probability under which so few failures would still occur more often than 1
+    - confidence. Raises ValueError unless 0 <= failures <= runs and runs >= 1.
     """
     if not 0 <= failures <= runs or runs < 1:
         raise ValueError(f"{failures} failures of {runs} runs")

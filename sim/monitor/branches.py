@@ -1,7 +1,7 @@
-"""Monitors of forks and their ends: what is followed, what comes back, whether it was noticed.
+"""Monitors of forks: the fork choice, the transactions of losing branches, and missed conflicts.
 
-They read block trees, and judge branches, not single commits. Must not know how branches are
-ranked.
+They read the validators' block trees and check entire branches rather than single commits. They do
+not depend on how the fork choice ranks branches.
 """
 
 from __future__ import annotations
@@ -15,11 +15,12 @@ from sim.protocol.fork_detector import BlockTree
 from sim.protocol.types import PayloadRef
 
 NEAR = 256
-"""Heights between two final blocks up to which chains are compared: the way is walked each time."""
+"""Two chains are compared only if their final heights are this close, as each check walks the
+gap."""
 
 
 class ForkChoice(Monitor):
-    """What a validator's fork choice follows extends what it holds for final."""
+    """The block that a validator's fork choice selects extends its last final block."""
 
     name = "fork_choice"
 
@@ -34,11 +35,10 @@ class ForkChoice(Monitor):
 
 
 class OrphansReturned(Monitor):
-    """What a branch held that lost comes back: it is returned, or the winning branch holds it.
+    """The transactions of a losing branch return to the mempool or are on the winning branch.
 
-    Judged at the end, validator by validator, by the final chain that it ends on: what that one
-    holds was not lost, however often branches changed places. Blocks that nobody knows any more are
-    not judged.
+    Each validator is checked at the end of the run against its final chain. Transactions on that
+    chain are not lost, however often the branches changed places. Pruned blocks are not checked.
     """
 
     name = "reconciliation"
@@ -90,11 +90,12 @@ class OrphansReturned(Monitor):
 
 
 class ConflictNoticed(Monitor):
-    """Where the chains of honest validators conflict, the monitor of agreement has reported it.
+    """If honest validators' final chains conflict, the `agreement` monitor has reported it.
 
-    A monitor that misses observations lets every run pass. This one reads the final chains from the
-    block trees, and shares neither data nor code with the one that it checks. What one of them has
-    noticed itself counts as well: the other branch may be final nowhere else.
+    A monitor that misses observations would let every run pass. This one guards against that: it
+    reads the final chains from the block trees, and shares neither data nor code with `Agreement`.
+    A conflict that a validator itself reports also counts, because the other branch may not be
+    final at any other honest validator.
     """
 
     name = "conflict_noticed"
@@ -115,10 +116,10 @@ class ConflictNoticed(Monitor):
         self._fire(NOBODY, now_ns, since_ns, validator=node, block=block, other_block=other)
 
     def each_second(self, now_ns: int, chains: Mapping[int, Chain]) -> None:
-        """Compare final chains, but for those more than `NEAR` heights behind the first."""
+        """Compare each final chain with the longest, unless it is over `NEAR` blocks behind."""
         if not chains or self._context.conflict_ns is not None:
             return
-        # Of those that end in one block, the first stands for all.
+        # Validators with the same final block are represented by the one with the lowest id.
         ends = {chains[node].tree.final.id: node for node in sorted(chains, reverse=True)}
         trees = [(node, chains[node].tree) for node in ends.values()]
         ranked = sorted(trees, key=lambda each: (-each[1].final.height, each[0]))

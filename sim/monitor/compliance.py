@@ -1,7 +1,8 @@
-"""Invariants of compliance: the audit log is whole, what was erased is gone.
+"""Compliance invariants: the audit log is intact, and erased data cannot be read.
 
-Owns: that nothing of either kind passes silently. An insider's act that is found, or on record as
-one that nobody can find, breaks neither: who was deceived knows it. Must not know: the mechanisms.
+They ensure that neither kind of failure goes unnoticed. Tampering by an insider violates neither if
+it is detected, or if it is recorded as undetectable. The compliance components make the checks and
+report here.
 """
 
 from __future__ import annotations
@@ -12,20 +13,20 @@ from sim.monitor.base import NOBODY, Monitor
 
 
 class AuditLogIntact(Monitor):
-    """No record of the audit log changes, vanishes or appears without somebody finding out."""
+    """No audit record is changed, removed or inserted without being detected."""
 
     name: ClassVar[str] = "audit_log_intact"
 
     def changed(self, now_ns: int, *, by: str, finding: str, what: str) -> None:
-        """Take in a change that nobody found though it could be, or a finding without a cause."""
+        """Report detectable tampering that went undetected, or a finding without tampering."""
         self._fire(NOBODY, now_ns, now_ns, by=by, finding=finding, what=what)
 
 
 class ErasureComplete(Monitor):
-    """What an erasure calls complete opens with no key that is left, on no replica."""
+    """After an erasure is complete, no remaining key decrypts the subject's data on any replica."""
 
     name: ClassVar[str] = "erasure_complete"
 
     def left(self, now_ns: int, *, token: str, left: int, since_ns: int) -> None:
-        """Take in an erased subject whose rows still open though the erasure is complete."""
+        """Report a data subject whose rows can still be decrypted after a completed erasure."""
         self._fire(NOBODY, now_ns, since_ns, token=token, rows=left)

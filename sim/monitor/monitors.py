@@ -1,6 +1,6 @@
-"""The one stream of what validators observe and sign: monitors see it first, then the recorder.
+"""Dispatches validators' observations and signed messages to the monitors, then to the recorder.
 
-Owns: which monitors run, and which validators they believe. Must not know: SimPy, tables, checks.
+This module selects the monitors of a run and tracks which validators count as honest.
 """
 
 from __future__ import annotations
@@ -32,13 +32,14 @@ from sim.protocol.types import Block
 from sim.protocol.words import Word
 
 MODULES = (safety, votes, progress, pinned, branches, punishment, own)
-"""Every monitor in these modules runs wherever it applies."""
+"""Every monitor in these modules is active in the runs to which it applies."""
 
 
 class Monitors:
     """The monitors of one replicate.
 
-    `recorder`: what to call for each type of observation after the monitors, whoever made it.
+    `recorder` maps each type of observation to a function that is called after the monitors, for
+    honest and Byzantine validators alike.
     """
 
     def __init__(
@@ -63,22 +64,23 @@ class Monitors:
         self._believed = _routes(self.active, recorded)
         self._doubted = _routes([m for m in self.active if not m.honest_only], recorded)
         self._again = _routes([m for m in self.active if m.every_commit], recorded).get(Committed)
-        """Called for a commit that another validator has shown already."""
+        """The handlers for a commit that another validator has already reported."""
         self._shown: dict[int, tuple[Committed, int]] = {}
-        """By height: the commit that was shown first, and by which validator."""
+        """For each height, the first commit reported and the validator that reported it."""
         self._of = [
             self._believed if context.honest >> node & 1 else self._doubted
             for node in range(context.validators)
         ]
 
     def observe(self, node: int, now_ns: int, observation: Observation | Message) -> None:
-        """Take in what validator `node` observes, or a message as it signs it."""
+        """Dispatch an observation of validator `node`, or a message that it is signing."""
         routes = self._of[node]
         handlers = routes.get(type(observation))
         if handlers is None and isinstance(observation, Word):
             handlers = routes[type(observation)] = routes.get(Word, ())
         elif type(observation) is Committed and routes is self._believed:
-            # Validators that derive one ledger may show one object: most monitors need it once.
+            # Validators that share a ledger report the same object, which most monitors need only
+            # once.
             first = self._shown.get(observation.height)
             if first is None:
                 remember(self._shown, observation.height, (observation, node))
@@ -90,10 +92,10 @@ class Monitors:
                 handler(node, boxed_ns, observation)
 
     def restarted(self, node: int, *, amnesia: bool = False) -> None:
-        """Take in that a validator came back.
+        """Record that a validator has restarted.
 
-        After `amnesia` it may contradict what it signed before: it may be convicted like a
-        dishonest one, though its commits still count.
+        After `amnesia` it may contradict what it signed before, so it may be convicted like a
+        Byzantine validator. Its commits are still checked.
         """
         for monitor in self.active:
             monitor.restarted(node)
@@ -101,20 +103,20 @@ class Monitors:
             self._distrust(node)
 
     def held(self, node: int, now_ns: int, chain: Chain) -> None:
-        """Take in what a validator holds as it comes back: its own blocks, or a restored copy."""
+        """Pass on the chain of a restarted validator: its own blocks, or a restored backup."""
         if self._believes(node):
             for monitor in self.active:
                 monitor.held(node, now_ns, chain)
 
     def corrupted(self, node: int) -> None:
-        """Believe a validator no longer: an adversary took it over."""
+        """Stop treating a validator as honest, because an adversary has corrupted it."""
         self._of[node] = self._doubted
         self._distrust(node)
 
     def released(self, node: int) -> None:
-        """Believe what a validator commits: an adversary let go of it, and it starts anew.
+        """Check a validator's commits again, because its adversary has released it.
 
-        What it signed may still convict it, as with one that has lost its memory.
+        Its earlier signatures may still convict it, as after an amnesia crash.
         """
         self._of[node] = self._believed
 
@@ -124,43 +126,43 @@ class Monitors:
             monitor.distrusted(node)
 
     def healed(self, now_ns: int) -> None:
-        """Take in that a fault or an attack ended."""
+        """Record that a fault or an attack has ended."""
         for monitor in self.active:
             monitor.healed(now_ns)
 
     def open_heal_ns(self, now_ns: int) -> int | None:
-        """Return the last heal if a commit is expected after it and has not come."""
+        """Return when the last fault ended, if liveness is checked and no commit has followed."""
         heals = (each.open_heal_ns(now_ns) for each in self.active if isinstance(each, Liveness))
         return next(filter(None, heals), None)
 
     def received(self, node: int, now_ns: int, message: Message) -> None:
-        """Take in a verified message of a validator in doubt that is about to reach `node`."""
+        """Pass on a verified message from a Byzantine validator that is about to reach `node`."""
         if self._believes(node):
             for monitor in self.active:
                 monitor.received(node, now_ns, message)
 
     def proposed(self, block: Block, now_ns: int) -> None:
-        """Take in a block as its proposer makes it; as it leaves, too, which may be later."""
+        """Pass on a block when its proposer builds it, and again when it is sent."""
         if self._believes(block.proposer):
             for monitor in self.active:
                 monitor.proposed(block, now_ns)
 
     def each_second(self, now_ns: int, chains: Mapping[int, Chain]) -> None:
-        """Take in the chains of all validators, by identity; none if they run a baseline."""
+        """Pass on the honest validators' chains. `chains` is empty for a protocol of `Rules`."""
         believed = {node: chain for node, chain in chains.items() if self._believes(node)}
         for monitor in self.active:
             monitor.each_second(now_ns, believed)
 
     @property
     def accountable(self) -> int:
-        """Bitmap of who has to answer for what it signs: nobody owns it, it kept its memory."""
+        """Bitmap of the validators that are honest and have never lost their state."""
         return self.context.accountable
 
     def _believes(self, node: int) -> bool:
         return self._of[node] is self._believed
 
     def finish(self, now_ns: int) -> tuple[Violation, ...]:
-        """End the run: return each broken invariant's first occurrence, earliest first."""
+        """End the run, and return the first violation of each invariant, earliest first."""
         for monitor in self.active:
             monitor.finish(now_ns)
         found = [m.violation for m in self.active if m.violation is not None]
@@ -168,7 +170,7 @@ class Monitors:
 
 
 def _kinds() -> list[type[Monitor]]:
-    """Return the classes of monitors that the modules define, in their order."""
+    """Return the monitor classes in `MODULES`, in order of definition."""
     return [
         kind
         for module in MODULES
@@ -180,7 +182,7 @@ def _kinds() -> list[type[Monitor]]:
 def _routes(
     monitors: Sequence[Monitor], recorder: Mapping[type, Handler]
 ) -> dict[type, tuple[Handler, ...]]:
-    """Return what to call for each type of observation: monitors first, then the recorder."""
+    """Return the handlers for each type of observation: monitors first, then the recorder."""
     routes: dict[type, list[Handler]] = {}
     for handlers in (*map(handlers_of, monitors), recorder):
         for kind, handler in handlers.items():

@@ -1,4 +1,4 @@
-"""Monitors for users' own code: their invariants, and that their validators keep their word."""
+"""Monitors for user-defined code: user-defined invariants, and double signing after a restart."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from sim.protocol.words import Word
 
 
 class SaidOnce(Monitor):
-    """No honest validator contradicts a word that it has forgotten in a restart."""
+    """No honest validator contradicts a signed message that it forgot in a restart."""
 
     name = "said_once"
 
@@ -31,7 +31,7 @@ class SaidOnce(Monitor):
 
 
 class InvariantMonitor(Monitor):
-    """Shows a user's invariant what happens, and reports what it returns."""
+    """Passes events to a user-defined `Invariant` and reports the violations that it returns."""
 
     name = "own"
     every_commit = True
@@ -43,7 +43,7 @@ class InvariantMonitor(Monitor):
 
     @classmethod
     def applies(cls, context: MonitorContext) -> bool:
-        return False  # Only where a scenario names one.
+        return False  # It is created only for the invariants that a scenario names.
 
     def _committed(self, node: int, now_ns: int, seen: Committed) -> None:
         block = self._context.block(seen.block)

@@ -1,7 +1,7 @@
-"""Monitors of what an epoch pins: quorums that overlap enough, weights below the cap.
+"""Monitors of an epoch's fixed parameters: quorum intersection and the weight cap.
 
-Owns the arithmetic of overlap, written down a second time. Once a second they see what each honest
-validator judges certificates by. Must not know how weights and levels are derived.
+Once per second they read the weights and the quorum by which each honest validator checks
+certificates. The arithmetic is written here independently of the protocol's own.
 """
 
 from __future__ import annotations
@@ -16,13 +16,13 @@ from sim.protocol.units import PPM
 
 _EPOCHS_KEPT = 64
 _JUDGEMENTS_KEPT = 8
-"""Different tables and quorums of one epoch that are held against one another."""
+"""Maximum number of distinct (weight table, quorum) pairs that are compared within an epoch."""
 
 
 def drift(one: WeightTable, other: WeightTable) -> tuple[int, int]:
-    """Return how much weight changes hands from one table to the other, as a fraction of W.
+    """Return the share of the total weight that moves between two weight tables.
 
-    Half the sum of the differences of shares: (numerator, denominator).
+    This is half the sum of the differences in shares, as (numerator, denominator).
     """
     pairs = zip(one.weights, other.weights, strict=True)
     moved = sum(abs(a * other.total - b * one.total) for a, b in pairs)
@@ -30,10 +30,11 @@ def drift(one: WeightTable, other: WeightTable) -> tuple[int, int]:
 
 
 def overlap_exceeds_third(one: EpochParameters, other: EpochParameters) -> bool:
-    """Return True if Q1 + Q2 - W > W / 3 for any two quorums, each by its own table.
+    """Return whether any two quorums, one from each table, share over a third of the weight.
 
-    Shares of unequal tables: what changes hands from one table to the other may be in the second
-    quorum only, so that it is taken off. Exact, in integers.
+    With equal tables this is Q1 + Q2 - W > W / 3, for quorum weights Q and total weight W. With
+    unequal tables, the weight that moves between them may be in the second quorum only, so it is
+    subtracted. The test is exact.
     """
     (q1, w1), (q2, w2) = ((p.quorum, p.weights.total) for p in (one, other))
     moved, whole = drift(one.weights, other.weights)
@@ -43,11 +44,11 @@ def overlap_exceeds_third(one: EpochParameters, other: EpochParameters) -> bool:
 
 
 class QuorumOverlap(Monitor):
-    """Any two quorums that honest validators may accept at one height share over a third of W.
+    """Any two quorums that honest validators may accept at a height share over 1/3 of the weight.
 
-    All heights of an epoch are decided by what the epoch pins: its tail can commit nothing but its
-    root. So what counts is each pair of (weights, quorum) that some honest validator judges
-    certificates of one epoch by, the pair of one with itself included. Different roots are
+    All heights of an epoch are decided by that epoch's parameters, because its tail blocks can
+    commit only its last block. The monitor therefore compares every two (weights, quorum) pairs
+    that honest validators use in an epoch, and each pair with itself. Different epoch roots are
     conflicting commits, which `agreement` reports.
     """
 
@@ -62,7 +63,7 @@ class QuorumOverlap(Monitor):
             self._judges_by(node, now_ns, chain.epoch)
 
     def _judges_by(self, node: int, now_ns: int, parameters: EpochParameters) -> None:
-        """Take in what validator `node` judges certificates of its epoch by now."""
+        """Compare the parameters that validator `node` uses now with those seen in its epoch."""
         known = self._of.setdefault(parameters.epoch, [])
         for seen, weights, _ in known:
             same = seen is parameters and weights is parameters.weights
@@ -76,7 +77,7 @@ class QuorumOverlap(Monitor):
         for seen, weights, since_ns in known:
             if seen.root != parameters.root and self._context.conflict_ns is not None:
                 continue
-            other = replace(seen, weights=weights)  # as it was when it was shown
+            other = replace(seen, weights=weights)  # The weights as they were when first seen.
             if not overlap_exceeds_third(parameters, other):
                 moved, whole = drift(parameters.weights, weights)
                 self._fire(
@@ -93,10 +94,9 @@ class QuorumOverlap(Monitor):
 
 
 class WeightCap(Monitor):
-    """Nobody holds more voting weight than the cap, or than an equal part where that is more.
+    """No validator's voting weight exceeds the cap, or an equal share if that is larger.
 
-    Weights are floored shares: the n units that flooring may take off
-    the total are granted.
+    Weights are rounded down, so the check allows for the n units that the total may lose.
     """
 
     name = "weight_cap"

@@ -1,7 +1,6 @@
-"""Monitors of what must keep happening, and of what must add up.
+"""Monitors of liveness, and of the conservation of messages, bytes, registrations and stake.
 
-Owns: liveness, and the conservation of messages, bytes, registrations and stake. The engine hands
-in values that no observation carries.
+No observation carries the totals that the conservation monitors need, so the engine passes them in.
 """
 
 from __future__ import annotations
@@ -13,11 +12,12 @@ from sim.protocol.effects import Committed
 
 
 class Liveness(Monitor):
-    """New heights are committed within a bound.
+    """The time between commits of new heights stays within a bound.
 
-    The clock starts with the run, or at `start_ns`, and anew at each first commit of a new height
-    by an honest validator. Time under a fault counts, and a heal does not restart the clock: the
-    proof of a wait that outlasted one says when it was.
+    The clock starts at `start_ns`, and restarts whenever an honest validator is the first to commit
+    a new height. Time during a fault counts, and the end of a fault does not restart the clock.
+    Otherwise recurring faults would hide a chain that never commits. If a fault ended during the
+    wait, the proof says when.
     """
 
     name = "liveness"
@@ -37,7 +37,7 @@ class Liveness(Monitor):
         self._healed_ns = now_ns
 
     def open_heal_ns(self, now_ns: int) -> int | None:
-        """Return the last heal before `now_ns` if no commit has followed it."""
+        """Return when the last fault ended, if that was before `now_ns` and no commit followed."""
         return self._healed_ns if self._since_ns < self._healed_ns < now_ns else None
 
     def _committed(self, node: int, now_ns: int, seen: Committed) -> None:
@@ -72,14 +72,15 @@ class NoLostMessage(Monitor):
     def __init__(self, context: MonitorContext) -> None:
         super().__init__(context)
         self.lost: int | None = None
-        """Messages without an account at the last comparison; negative if some count twice."""
+        """Messages unaccounted for at the last check. It is negative if some were counted twice."""
 
     def compare(
         self, now_ns: int, *, offered: int, dropped: Mapping[str, int], **held: int
     ) -> None:
-        """Compare the agent plane's counters.
+        """Check that the agent model's message counters add up.
 
-        `dropped` by reason, none of them empty. `held`: delivered, stored, in flight.
+        `dropped` counts by reason, and no reason may be empty. `held` counts the messages that are
+        delivered, stored or in flight.
         """
         self.lost = offered - sum(held.values()) - sum(dropped.values())
         nameless = dropped.get("", 0)
@@ -103,14 +104,14 @@ class ByteConservation(Monitor):
     name = "byte_conservation"
 
     def compare(self, now_ns: int, *, sent: int, recorded: int) -> None:
-        """Compare the counters of all uplinks with the recorded rows, both since the start."""
+        """Compare the bytes sent by all uplinks with the bytes recorded, both since the start."""
         if sent != recorded:
             self._fire(NOBODY, now_ns, self._since_ns, sent_bytes=sent, recorded_bytes=recorded)
         self._since_ns = now_ns
 
 
 class NoLostRegistration(Monitor):
-    """What the agents' registry has acknowledged outlives the crash of a host."""
+    """A write that the agent registry has acknowledged survives the crash of a host."""
 
     name = "no_lost_registration"
 
@@ -119,7 +120,7 @@ class NoLostRegistration(Monitor):
         self._lost: dict[int, int] = {}
 
     def compare(self, now_ns: int, lost: Mapping[int, int]) -> None:
-        """Compare the acknowledged writes lost since the start, by the host that went down."""
+        """Report new losses. `lost` counts the acknowledged writes lost so far, by failed host."""
         for node, count in sorted(lost.items()):
             fresh = count - self._lost.get(node, 0)
             if fresh:
@@ -129,12 +130,12 @@ class NoLostRegistration(Monitor):
 
 
 class SupplyConservation(Monitor):
-    """Stake is neither made nor lost: what is held adds up to what was minted."""
+    """Stake is neither created nor lost: all holdings add up to the amount that was minted."""
 
     name = "supply_conservation"
 
     def compare(self, now_ns: int, node: int, *, minted: int, held: Mapping[str, int]) -> None:
-        """Compare a ledger's books: `held` by what it is (bonded, unbonding, free, burned)."""
+        """Check a ledger's totals. `held` has the bonded, unbonding, free and burned stake."""
         total = sum(held.values())
         negative = sorted(name for name, amount in held.items() if amount < 0)
         if total != minted or negative:

@@ -1,8 +1,7 @@
-"""Monitors of what follows an offence: it is noticed, proposed, and costs vote and stake.
+"""Monitors of punishment: an offence is detected, proposed, and costs the offender vote and stake.
 
-One class a step: conviction by who holds the proof, evidence in the blocks of who has it, jail from
-the next epoch on, the penalty. They see observations, proposals, and what adversaries' validators
-send to honest ones. Must not know how a validator does any of it.
+There is one monitor for each step. They use observations, proposals, and the messages that
+Byzantine validators send to honest ones, but not the internals of a validator.
 """
 
 from __future__ import annotations
@@ -18,14 +17,15 @@ from sim.protocol.types import Block, BlockId, Vote
 from sim.protocol.units import PPM
 
 OffenceKey: TypeAlias = tuple[str, int, int, int]
-"""(kind, offender, epoch, view)."""
+"""Identifies an offence: (kind, offender, epoch, view)."""
 
 _BEHIND, _AHEAD = 4, 32
-"""Views around its own for which a collector surely takes votes (it has 8 and 64)."""
+"""Views around its own for which a collector is certain to accept votes. Its limits are 8 and
+64."""
 
 
 class OffenceMonitor(Monitor):
-    """Judges what follows an offence, in runs whose ledger punishes offences."""
+    """Base of the monitors of punishment, which apply if the ledger punishes offences."""
 
     def __init__(self, context: MonitorContext) -> None:
         super().__init__(context)
@@ -38,7 +38,7 @@ class OffenceMonitor(Monitor):
         return judged and not context.baseline
 
     def _first_committed(self, block_id: BlockId) -> Block | None:
-        """Return a committed block; None if it was shown before, or nobody knows it any more."""
+        """Return a committed block, or None if it was already seen or is no longer known."""
         if block_id in self._shown:
             return None
         remember(self._shown, block_id, None)
@@ -46,12 +46,12 @@ class OffenceMonitor(Monitor):
 
 
 class DoubleVotersConvicted(OffenceMonitor):
-    """Who collects two votes of one voter in one view convicts the voter.
+    """A vote collector that receives two conflicting votes from one voter accuses that voter.
 
-    Judged of collectors that are honest, that stayed up and in the epoch from the first vote to
-    the second, and that formed the view's certificate, which proves that they were its collector.
-    Somebody's accusation is enough. Nothing is asked once agreement broke, for validators halt,
-    nor of who said that it had no room for evidence.
+    This is checked for honest collectors that stayed up and in the same epoch between the two
+    votes, and that formed the view's certificate, which proves that they were its collector. An
+    accusation by any honest validator suffices. The check is skipped after a violation of
+    agreement, because validators then halt, and for a collector whose evidence pool was full.
     """
 
     name = "conviction"
@@ -72,7 +72,7 @@ class DoubleVotersConvicted(OffenceMonitor):
         return OffenceMonitor.applies(context) and liars
 
     def restarted(self, node: int) -> None:
-        # It has forgotten what it had collected.
+        # A restart loses the votes that the validator had collected.
         self._votes[node].clear()
         self._places[node] = (0, 0)
 
@@ -126,11 +126,11 @@ class DoubleVotersConvicted(OffenceMonitor):
 
 
 class EvidenceProposed(OffenceMonitor):
-    """Who has accused somebody proposes the evidence, until a committed block holds it.
+    """A validator that has accused an offender proposes the evidence until it is committed.
 
-    Judged at the commit of each block of an honest validator: what its proposer had accused when
-    it proposed is in the block, or was in one committed before. Excused is a full block, an offence
-    that is too old, and what a restart has lost.
+    When a block of an honest proposer is committed, all evidence that the proposer held must be in
+    that block or in an earlier one. Exceptions are a full block, an offence that is too old, and
+    evidence that was lost in a restart.
     """
 
     name = "evidence_proposed"
@@ -142,11 +142,11 @@ class EvidenceProposed(OffenceMonitor):
         self._made: dict[BlockId, None] = {}
 
     def restarted(self, node: int) -> None:
-        # It has lost its pool of evidence.
+        # A restart loses the validator's evidence pool.
         self._held[node].clear()
 
     def proposed(self, block: Block, now_ns: int) -> None:
-        # What counts is when a block is made: a slow disk lets it leave later.
+        # Use the time at which the block is built, because a slow disk can delay sending it.
         held = self._held[block.proposer]
         if block.id in self._made:
             return
@@ -191,10 +191,10 @@ class EvidenceProposed(OffenceMonitor):
 
 
 class Jail(OffenceMonitor):
-    """Whom a committed block convicts has no vote in the next epoch.
+    """A validator that a committed block convicts has no voting weight in the next epoch.
 
-    Excused is an epoch that keeps the table of the one before, which the ledger does where too few
-    members would be left; so is an offence that was too old, and one that was punished before.
+    Exceptions are an offence that was too old or already punished, and an epoch that keeps the
+    previous weights, which the ledger does if too few members would remain.
     """
 
     name = "jail"
@@ -202,7 +202,8 @@ class Jail(OffenceMonitor):
     def __init__(self, context: MonitorContext) -> None:
         super().__init__(context)
         self._due: dict[int, dict[int, int]] = {}
-        """By epoch: who may have no vote in it, and since when that is settled."""
+        """For each epoch, the validators that must have no vote, with the time of their
+        conviction."""
 
     def _committed(self, node: int, now_ns: int, seen: Committed) -> None:
         for epoch in [epoch for epoch in self._due if epoch <= seen.epoch]:
@@ -236,10 +237,11 @@ class Jail(OffenceMonitor):
 
 
 class Penalty(OffenceMonitor):
-    """An offender pays with all that it had at stake at the offence, bonded or on its way out.
+    """An offender is slashed on all stake that it had at the offence, whether bonded or unbonding.
 
-    Judged when the epoch of its first conviction closes: it has lost the offence's fraction, and
-    of the rest the share that those convicted with it bring about. More may be due.
+    This is checked when the epoch of its first conviction closes. By then it must have lost at
+    least the offence's fraction, and of the remainder the correlation penalty that follows from the
+    stake convicted in that epoch.
     """
 
     name = "penalty"
@@ -248,7 +250,7 @@ class Penalty(OffenceMonitor):
         super().__init__(context)
         self._convicted = 0
         self._due: dict[int, tuple[int, int, int, int]] = {}
-        """By offender of this epoch: what it owned, had at stake, its fraction in ppm, and when."""
+        """For each offender of this epoch: holdings, stake at risk, penalty in ppm, and time."""
 
     def _committed(self, node: int, now_ns: int, seen: Committed) -> None:
         block, ledger = self._first_committed(seen.block), self._context.ledger
@@ -275,7 +277,8 @@ class Penalty(OffenceMonitor):
         for who, (owned, at_stake, slash_ppm, since_ns) in self._due.items():
             owed = at_stake - at_stake * (PPM - slash_ppm) * (PPM - share_ppm) // (PPM * PPM)
             paid = owned - _staked(after, who) - after.free[who]
-            # Each of two penalties rounds down once for the bond and for each epoch's unbonding.
+            # Allow for rounding: both penalties round down once for the bonded stake and once for
+            # each epoch's unbonding stake.
             if paid < owed - 2 * (self._rules.evidence_epochs + 2):
                 why = "an offender kept stake that it had at the offence"
                 self._fire(NOBODY, now_ns, since_ns, offender=who, owed=owed, paid=paid, why=why)
@@ -283,6 +286,6 @@ class Penalty(OffenceMonitor):
 
 
 def _staked(stake: StakeState, who: int, released_from: int = 0) -> int:
-    """Return a validator's bonded stake, and what it unbonds until that epoch or a later one."""
+    """Return a validator's bonded stake, plus unbonding stake due in `released_from` or later."""
     leaving = [e for e in stake.unbonding if e.validator == who]
     return stake.bonded[who] + sum(e.amount for e in leaving if e.release_epoch >= released_from)

@@ -1,7 +1,7 @@
-"""Monitors of what must never happen: conflicting commits, certificates, parameters, states.
+"""Safety monitors, which detect conflicting commits, certificates, parameters and ledger states.
 
-Owns: one class an invariant. They judge blocks from their content. Each remembers the last `KEEP`
-heights, views or epochs, but for what is final, which is remembered for good.
+Each class checks one invariant. It remembers the last `KEEP` heights, views or epochs, except that
+final blocks are remembered for the entire run.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ _ID_BYTES = 32
 
 
 class _Final(NamedTuple):
-    """A final block: who held it first, and since when."""
+    """A final block, with the first validator that held it as final and the time of that."""
 
     block: BlockId
     node: int
@@ -27,10 +27,10 @@ class _Final(NamedTuple):
 
 
 class _FinalBlocks:
-    """The block that was final first at each height, whoever held it, for the whole run.
+    """The first block that became final at each height, at any honest validator.
 
-    Who comes back without memory can be told another past, however old: so no height is forgotten.
-    Each takes 48 bytes.
+    No height is ever forgotten, because a validator that lost its state can be fed an alternative
+    history of any age. Each height takes 48 bytes.
     """
 
     def __init__(self) -> None:
@@ -39,14 +39,14 @@ class _FinalBlocks:
         self._times = array("q")
 
     def at(self, height: int) -> _Final | None:
-        """Return what was final first at a height, or None if nothing was yet."""
+        """Return the first final block at a height, or None if there is none yet."""
         if height >= len(self._nodes) or self._nodes[height] == NOBODY:
             return None
         block = bytes(self._blocks[_ID_BYTES * height : _ID_BYTES * (height + 1)])
         return _Final(block, self._nodes[height], self._times[height])
 
     def add(self, height: int, final: _Final) -> None:
-        """Store what is final first at a height."""
+        """Store the first final block at a height."""
         missing = height + 1 - len(self._nodes)
         if missing == 1:
             self._blocks += final.block
@@ -61,18 +61,19 @@ class _FinalBlocks:
         self._nodes[height], self._times[height] = final.node, final.time_ns
 
     def height_of(self, block: BlockId) -> int | None:
-        """Return the height of a block that was final first there, or None (linear time)."""
+        """Return the height of a stored block, or None. This takes linear time."""
         place = self._blocks.rfind(block)
         return place // _ID_BYTES if place >= 0 and place % _ID_BYTES == 0 else None
 
 
 class Agreement(Monitor):
-    """No two honest validators hold different blocks final at one height, at any time of the run.
+    """No two honest validators ever hold different final blocks at the same height.
 
-    Each commit is compared, and what a validator holds final when it comes back (a restored copy
-    may hold what nobody has shown) and when the run ends. A finality fork that one of them reports
-    counts as well: it has seen the proofs of two final blocks, even if all others hold only one.
-    Once a conflict is known, only commits are counted on.
+    The monitor compares every commit. It also compares a validator's final chain when it restarts,
+    because a restored backup may hold blocks that no commit reported, and when the run ends. A
+    finality fork that a validator reports counts too: it has seen proofs of two conflicting final
+    blocks, even if all other validators hold only one. After the first conflict, only conflicting
+    commits add to the count.
     """
 
     name = "agreement"
@@ -110,9 +111,9 @@ class Agreement(Monitor):
         )
 
     def held(self, node: int, now_ns: int, chain: Chain) -> None:
-        """Compare a final chain, from its end down to the first block that is known.
+        """Compare a validator's final chain from its tip down to the first block that matches.
 
-        A block names its parent: if two are the same, so is all that is below.
+        A block's id covers its parent, so all blocks below a matching one match too.
         """
         if self._context.conflict_ns is not None:
             return
@@ -160,7 +161,7 @@ class Agreement(Monitor):
 
 
 class CertificateUniqueness(Monitor):
-    """One view of one epoch certifies one block, whoever collects the certificate."""
+    """At most one block is certified in each view of an epoch, whichever validator collects."""
 
     name = "certificate_uniqueness"
     of_baselines = True
@@ -185,9 +186,9 @@ class CertificateUniqueness(Monitor):
 
 
 class CommitMonotonicity(Monitor):
-    """Each honest validator commits height after height, each block on the one before.
+    """Each honest validator commits consecutive heights, and each block extends the previous one.
 
-    Its first commit after the start, a restart or a reconciliation may be at any height.
+    The first commit after the start, a restart or a reconciliation may be at any height.
     """
 
     name = "commit_monotonicity"
@@ -227,7 +228,7 @@ class CommitMonotonicity(Monitor):
 
 
 class LedgerEquality(Monitor):
-    """All honest validators derive one ledger from one block."""
+    """All honest validators derive the same ledger state from the same block."""
 
     name = "ledger_equality"
 
@@ -249,7 +250,7 @@ class LedgerEquality(Monitor):
 class PinnedParameters(Monitor):
     """All honest validators derive the same parameters for an epoch.
 
-    Different roots are conflicting commits, which `agreement` reports.
+    Different epoch roots are conflicting commits, which `agreement` reports.
     """
 
     name = "pinned_parameters"
@@ -273,13 +274,15 @@ class PinnedParameters(Monitor):
 
 
 class Validity(Monitor):
-    """What honest validators commit is a proper block.
+    """Every block that an honest validator commits is valid.
 
-    It is the block that the observation names; it stands on its certified parent; its certificate
-    has the epoch's quorum, counted here from the weight table; its view is above its parent's in
-    the epoch; and each gateway's transactions follow on from those before it: none twice, none
-    skipped. Each block is judged once, at its first commit; more than `KEEP` heights below the
-    highest judged, nobody knows any more whether it was.
+    - It is the block that the observation names, and it extends its certified parent.
+    - Its certificate has the epoch's quorum, recomputed here from the weight table.
+    - Within an epoch, its view is above its parent's.
+    - Each gateway's transactions continue the sequence, with no repeat and no gap.
+
+    Each block is checked once, at its first commit. A block more than `KEEP` heights below the
+    highest one is skipped, because the monitor no longer knows whether it was checked.
     """
 
     name = "validity"
@@ -348,7 +351,7 @@ class Validity(Monitor):
         return None if weight >= parameters.quorum else "certificate_below_quorum"
 
     def _payload_fault(self, block: Block) -> str | None:
-        """Follow each gateway from 0 along the chain committed first; a rival is not judged."""
+        """Check each gateway's sequence along the first committed chain. Skip rival branches."""
         if self._latest is not None and block.parent != self._latest.id:
             return None
         for ref in block.payload:
@@ -363,10 +366,10 @@ class Validity(Monitor):
 
 
 class Accountability(Monitor):
-    """Offences convict their authors: never an honest validator, and enough after a conflict.
+    """No honest validator is ever convicted, and a conflict convicts enough Byzantine weight.
 
-    Two conflicting commits of an epoch need certificates that overlap in 2q - W of its weight
-    (q the quorum, W the total): by the end of the run that much must be convicted.
+    Two conflicting commits in an epoch need certificates that overlap in 2Q - W, where Q is the
+    quorum weight and W the total. At least that weight must be convicted by the end of the run.
     """
 
     name = "accountability"

@@ -1,12 +1,12 @@
-"""The verdict of a run: what was expected, what was found, and what that proves.
+"""The verdict of a run, which compares its violations and metrics with the scenario's expectations.
 
-Owns: how violations and metrics turn into an outcome, the lines that give the evidence, and the
-exit codes. Must not know: how figures were measured.
+A verdict has one line per expectation, and the worst line determines its outcome and exit code:
 
-violated: an invariant broke that the scenario does not expect to break. missed: nothing broke, but
-a figure that was asked for was not reached. inconclusive: the run ended early, or there was nothing
-to measure. not tested: the run reached its end without what the expectation is about. met:
-everything else; over the replicates of one point it is stated as a bound, not as a proof.
+- violated: an invariant was violated that the scenario does not expect to be.
+- missed: no invariant was violated, but a metric is outside its expected bounds.
+- inconclusive: the run ended early, or there was nothing to measure.
+- not tested: the run finished, but the situation that the expectation is about never arose.
+- met: everything else. For several replicates, the verdict gives a confidence bound, not a proof.
 """
 
 from __future__ import annotations
@@ -37,51 +37,52 @@ from sim.settings.quantities import DURATION, SHARE, SIZE
 
 NOT_TESTED = "not tested"
 OUTCOMES = ("met", NOT_TESTED, "inconclusive", "missed", "violated")
-"""From best to worst: the worst line decides."""
+"""The outcomes from best to worst."""
 
 EXIT_CODES: Mapping[str, int] = dict(zip(OUTCOMES, (0, 3, 3, 1, 1), strict=True))
 
 CONFLICT = frozenset(
     ("agreement", "certificate_uniqueness", "commit_monotonicity", "ledger_equality", "validity")
 )
-"""Monitors that break when honest validators commit conflicting blocks, which
-`safety: violated` asks for."""
+"""The monitors that fire when honest validators commit conflicting blocks. `safety: violated`
+expects them to."""
 
 _NAMED = 3
-"""Runs of a study that are named in a line of its verdict."""
+"""Maximum number of runs that one line of a study's verdict names."""
 
 SAFETY = CONFLICT | {"conflict_noticed", "vote_safety"}
-"""What `safety: held` asks to hold. However many are dishonest, no honest one may break the rules
-of voting, and no monitor may miss a conflict: `safety: violated` does not ask for that."""
+"""The monitors that `safety: held` covers. The two beyond `CONFLICT` must hold even under `safety:
+violated`: however many validators are Byzantine, an honest one keeps the voting rules, and the
+monitors notice every conflict."""
 
 _ACHIEVED = (
     *("_committed", "_delivered", "_served", "_success", "epochs"),
     *("commit_share", "delivery_share", "signing_weight"),
 )
-"""Endings of the metrics that a fault lowers; it raises the others, if anything."""
+"""Suffixes of the metrics that a fault can only lower. A fault can only raise the others."""
 _AT_THE_END = (
     *("_last", "_pending", "_open", "_unseen", "_unused", "_left", "_incomplete", "_since"),
     *("_waiting", "_held", "_expiring", "_weight"),
 )
-"""Endings of the metrics that describe the end of a run: they may fall as it goes on."""
+"""Suffixes of the metrics that describe the state at the end of a run, which may fall over time."""
 
 
 @dataclass(frozen=True, slots=True)
 class Coverage:
-    """How much of its scenario a replicate that reached its end has run."""
+    """The parts of its scenario that a finished replicate did or did not exercise."""
 
     end_ns: int
     absent: Mapping[str, str] = field(default_factory=dict)
-    """Faults, attacks and other events that never happened: name -> why."""
+    """The faults, attacks and other events that never happened, by name, each with the reason."""
     shortened: bool = False
     open_heal_ns: int | None = None
-    """The last heal, if no commit followed it."""
+    """Time at which the last fault ended, if no commit followed."""
     struck_ns: int | None = None
-    """When the last fault or attack began."""
+    """Time at which the last fault or attack started."""
 
 
 class VerdictLine(NamedTuple):
-    """One expectation or broken invariant. `found` says what the outcome rests on."""
+    """One expectation or violated invariant. `found` is the evidence for the outcome."""
 
     expectation: str
     outcome: str
@@ -93,16 +94,16 @@ class VerdictLine(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Verdict:
-    """An outcome and the lines that it follows from."""
+    """An outcome, with the lines from which it follows."""
 
     outcome: str
     lines: tuple[VerdictLine, ...]
     points: tuple[Verdict, ...] = ()
-    """The verdict of each point of a sweep; `outcome` is then that of the worst."""
+    """The verdict of each point of a sweep. `outcome` is then the worst of their outcomes."""
 
     @property
     def exit_code(self) -> int:
-        """0 met, 1 violated or missed, 3 not tested or inconclusive."""
+        """The exit code: 0 if met, 1 if violated or missed, 3 if not tested or inconclusive."""
         return EXIT_CODES[self.outcome]
 
     @property
@@ -113,7 +114,7 @@ class Verdict:
 
     @property
     def summary(self) -> dict[str, list[str]]:
-        """What `summary.json` keeps beside the outcome."""
+        """The entries that `summary.json` stores next to the outcome."""
         outcomes = [point.outcome for point in self.points] or [self.outcome]
         return {"evidence": list(self.evidence), "point_verdicts": outcomes}
 
@@ -137,12 +138,15 @@ def judge(
     complete: bool,
     coverage: Coverage | None = None,
 ) -> Verdict:
-    """Judge one replicate.
+    """Return the verdict of one replicate.
 
-    `checks`: the scenario's `expect` list. `levels`: the quorum level of each epoch in order.
-    `complete`: whether the run reached its end; what the rest of an interrupted run could still
-    have changed is inconclusive. `coverage`: what a complete run left out; by default nothing.
-    Raises TypeError for a check of no known kind.
+    - `checks` is the scenario's `expect` list.
+    - `levels` holds the quorum level of each epoch, in order.
+    - `complete` says whether the run reached its end. If not, every expectation that the rest of
+      the run could have changed is inconclusive.
+    - `coverage` says what a complete run left out. By default it left out nothing.
+
+    Raises TypeError for a check of an unknown kind.
     """
     lines: list[VerdictLine] = []
     expected: set[str] = set()
@@ -176,7 +180,7 @@ def judge(
 def _why_untested(
     check: Any, outcome: str, metrics: Mapping[str, int | None], coverage: Coverage
 ) -> str:
-    """Return why a run does not settle an expectation; nothing if it does."""
+    """Return why the run did not test an expectation, or an empty string if it did."""
     if outcome == "violated" or _stands(check, outcome, metrics, coverage.shortened):
         return ""
     if coverage.absent:
@@ -199,7 +203,7 @@ def _why_untested(
 
 
 def _stands(check: Any, outcome: str, metrics: Mapping[str, int | None], shortened: bool) -> bool:
-    """Return True if neither more faults nor the rest of a shortened run would turn an outcome."""
+    """Return whether an outcome would survive the missing faults and the rest of a short run."""
     match check:
         case Safety():
             return outcome == "met" and check.safety == "violated"
@@ -239,7 +243,7 @@ def _safety(check: Safety, violations: Sequence[Violation], complete: bool) -> V
 
 
 def _halt(metrics: Mapping[str, int | None]) -> str:
-    """Return the words that say that the chain has halted; nothing if it has not."""
+    """Return a phrase that says when the chain halted, or an empty string if it did not."""
     since_ns = metrics.get("halted_since_ns")
     if since_ns is None:
         return ""
@@ -256,7 +260,8 @@ def _liveness(
     for each in violations:
         ours = each.proof.get("bound_ns", within_ns) == within_ns
         if each.monitor == LivenessMonitor.name and ours and each.window_from_ns >= after_ns:
-            # A chain that waited for a heal, and no longer than its bound after it, is not broken.
+            # If the chain recovered within the bound after the fault ended, the expectation is only
+            # missed, not violated.
             back = "healed_ns" in each.proof and each.time_ns - each.proof["healed_ns"] <= within_ns
             if halt:
                 return VerdictLine(words, "violated", f"{halt}; {each}")
@@ -278,14 +283,14 @@ def _level(check: Level, levels: Sequence[int], complete: bool) -> VerdictLine:
     if course.returned is not None:
         words.append(f"level back to {course.returned}")
         came_back = bool(levels) and levels[-1] <= course.returned < max(levels)
-        # A later epoch may rise again: only the end of the run settles it.
+        # The level could rise again in a later epoch, so only a complete run settles this.
         outcomes.append("met" if came_back and complete else unmet)
     found = "no epoch" if not levels else "by epoch: " + _course(levels)
     return VerdictLine(" and ".join(words), _worst(outcomes), found)
 
 
 def _course(levels: Sequence[int]) -> str:
-    """Write a course of levels as runs: `0 x 3, 2 x 1, 0 x 2`."""
+    """Format the levels of successive epochs with run lengths: `0 x 3, 2 x 1, 0 x 2`."""
     return ", ".join(f"{level} x {len(list(same))}" for level, same in groupby(levels))
 
 
@@ -306,9 +311,10 @@ def _bounds(check: MetricCheck, metrics: Mapping[str, int | None], complete: boo
     high = at_most is not None and value > at_most
     halt = _halt(metrics)
     if halt and name == "longest_commit_gap_ns":
-        # The last gap of a halted chain never ends: it is above any bound.
+        # The last gap of a halted chain never ends, so it exceeds every upper bound.
         return VerdictLine(words, "met" if at_most is None else "missed", f"> {found}: {halt}")
-    # A chain that goes on always has blocks under way, and one of them may be its slowest.
+    # A running chain always has blocks in flight, and one of them may be the slowest. That alone
+    # does not make its latency a mere lower bound.
     stopped = bool(halt) or metrics.get("stalled_since_ns") is not None
     goes_on = name.startswith("block_latency") and not stopped
     is_open = isinstance(value, AtLeast) and not goes_on
@@ -316,7 +322,8 @@ def _bounds(check: MetricCheck, metrics: Mapping[str, int | None], complete: boo
         return VerdictLine(words, NOT_TESTED, f"{found} when the run ended")
     if complete:
         return VerdictLine(words, "missed" if low or high else "met", found)
-    # What only grows stays past a bound that it has passed; the rest may still move anywhere.
+    # The run is incomplete. A metric that only grows stays past a bound that it has passed. Any
+    # other metric could still move either way.
     moves = check.metric.endswith((*_AT_THE_END, "_p50", "_p99", "_mean"))
     grows = not moves and not isinstance(check, ShareCheck)
     if grows and high:
@@ -327,7 +334,7 @@ def _bounds(check: MetricCheck, metrics: Mapping[str, int | None], complete: boo
 
 
 def _text(check: MetricCheck, value: int, digits: int | None = None) -> str:
-    """Write a bound as the scenario would; what was found to so many digits, summaries have all."""
+    """Format a value as a scenario would write it, or rounded to `digits` significant digits."""
     if isinstance(check, CountCheck):
         return f"{value:,}"
     dimension = {SizeCheck: SIZE, ShareCheck: SHARE}.get(type(check), DURATION)
@@ -337,10 +344,11 @@ def _text(check: MetricCheck, value: int, digits: int | None = None) -> str:
 def by_point(
     verdicts: Iterable[tuple[int, Verdict]], points: int, wanted: Sequence[int] | None = None
 ) -> Verdict:
-    """Judge each point by its own replicates, which are given as (point, verdict).
+    """Combine the verdicts of a sweep's replicates, which are given as (point, verdict).
 
-    Runs of different points are no draws of one chance: no line counts them together. `wanted`:
-    the replicates that each point should have. A point with fewer is inconclusive at best.
+    Different points have different failure probabilities, so their runs are never pooled. `wanted`
+    holds the planned number of replicates of each point. A point with fewer is at best
+    inconclusive.
     """
     groups: list[list[Verdict]] = [[] for _ in range(points)]
     for point, verdict in verdicts:
@@ -357,10 +365,11 @@ def by_point(
 
 
 def combine(verdicts: Sequence[Verdict], wanted: int = 0) -> Verdict:
-    """Join the verdicts of one point's replicates: the worst decides, what was met becomes a bound.
+    """Combine the verdicts of one point's replicates. The worst outcome decides.
 
-    What many runs miss alike is one line, which names the first of them. With fewer verdicts than
-    `wanted`, the point is inconclusive unless a run has already failed it.
+    The first line bounds the probability that a run fails. An expectation that several runs fail in
+    the same way gets one line, which names the first few; each run's `result.json` has its own
+    values. With fewer verdicts than `wanted`, the outcome is at best inconclusive.
     """
     if not verdicts:
         return Verdict("inconclusive", (VerdictLine("a run", "inconclusive", "no replicate ran"),))
@@ -392,7 +401,7 @@ def _joined(words: str, outcome: str, cases: Sequence[tuple[int, str]], runs: in
 
 
 def bound_line(verdicts: Sequence[Verdict]) -> str:
-    """Return how many conclusive runs of a point met it, and the bound at 95 %."""
+    """Return how many conclusive runs met the expectations, and the 95 % bound on failure."""
     left = [each.outcome for each in verdicts if each.outcome in (NOT_TESTED, "inconclusive")]
     conclusive = [verdict for verdict in verdicts if verdict.outcome not in left]
     if not conclusive:

@@ -1,7 +1,7 @@
-"""The monitor of what honest validators sign: votes and timeouts, each as it is made.
+"""The monitor of the votes and timeouts that honest validators sign.
 
-Owns the rules of voting and of the lock, written down a second time: it judges by statements and
-blocks alone, and shares no code with the core that it watches. Must not know the event loop.
+It is an independent second implementation of the voting and locking rules. It uses only signed
+messages and blocks, and shares no code with the protocol that it checks.
 
 Source: Gelashvili et al., "Jolteon and Ditto", arXiv:2106.10362, figure 2; DiemBFT v4, section 3.
 """
@@ -17,38 +17,45 @@ from sim.protocol.types import TC, Block, BlockId, Timeout, Vote
 
 @dataclass(slots=True)
 class _Signed:
-    """What a validator has signed in its epoch; views are 0 before the first."""
+    """What a validator has signed in its current epoch. A view of 0 means nothing yet."""
 
     epoch: int
     since_ns: int
-    """When it made the last of these statements."""
+    """Time of its last vote or timeout."""
     voted_view: int = 0
     voted: BlockId = b""
-    """For which it voted last."""
+    """The block of its last vote."""
     timed_out_view: int = 0
     spent_view: int = 0
-    """No vote is left at or below: the higher of the two views above."""
+    """The higher of `voted_view` and `timed_out_view`. It may vote only in later views."""
     lock_view: int = 0
-    """Highest view with which a block justifies that it voted for."""
+    """The highest view among the certificates in the blocks that it voted for."""
     high_qc_view: int = 0
-    """Of its last timeout."""
+    """The view of the certificate that its last timeout named."""
 
 
 _SHOWN_BEFORE = ("epoch", "voted_view", "voted", "timed_out_view", "high_qc_view", "lock_view")
-"""What a proof says of the statements before the one that broke a rule."""
+"""The fields of the validator's earlier state that the proof of a violation includes."""
 
 
 class VoteSafety(Monitor):
-    """Honest validators keep the rules of voting, and their locks.
+    """Honest validators follow the voting rules and respect their locks.
 
-    A vote of view r: never a second one in a view, never below an earlier vote (`vote_twice`,
-    `vote_below_vote`); never at or below a view that the validator gave up (`vote_after_timeout`);
-    only for a block that justifies with a certificate of view r - 1, or carries a TC of view r - 1
-    of the epoch's quorum and justifies with no less than the highest certificate in it
-    (`vote_against_rule`). A timeout: never of a lower view than the one before
-    (`timeout_below_timeout`); its high certificate never sinks (`high_qc_sank`), and is at least
-    that on which the validator voted (`timeout_below_lock`). Epochs never go back (`past_epoch`).
-    Views count in their epoch. A block that nobody knows any more is not judged by its content.
+    Each rule has a name, which the proof reports. A vote in view r is not:
+
+    - a second vote in r (`vote_twice`), or below an earlier vote (`vote_below_vote`);
+    - at or below a view in which the validator timed out (`vote_after_timeout`);
+    - for a block without justification (`vote_against_rule`). A block needs the QC of view r - 1,
+      or a TC of view r - 1 with a quorum and a QC at least as high as any in that TC.
+
+    A timeout is not:
+
+    - for a lower view than the previous timeout (`timeout_below_timeout`);
+    - naming a lower QC than the previous timeout did (`high_qc_sank`);
+    - naming a lower QC than a block that the validator voted for carried (`timeout_below_lock`).
+
+    Neither belongs to an earlier epoch than the validator's last one (`past_epoch`). Views are
+    compared within an epoch. The content of a block that is no longer known is not checked.
     """
 
     name = "vote_safety"
@@ -59,9 +66,9 @@ class VoteSafety(Monitor):
             _Signed(0, 0) if context.honest >> node & 1 else None
             for node in range(context.validators)
         ]
-        """By validator; None for those that need not answer for what they sign."""
+        """The state of each validator, or None if it is not expected to follow the rules."""
         self._judged: dict[BlockId, tuple[str | None, int]] = {}
-        """By block: why nobody may vote for it, and the view of its justification."""
+        """For each block: the rule that forbids voting for it, if any, and the view of its QC."""
 
     def distrusted(self, node: int) -> None:
         self._signed[node] = None
@@ -76,7 +83,7 @@ class VoteSafety(Monitor):
         if known is None or known[0] or view <= signed.spent_view or epoch != signed.epoch:
             self._voted(node, now_ns, vote)
             return
-        # The path of nearly all votes: the first of its view, for a block that was judged.
+        # Fast path for nearly all votes: the first in its view, for a block known to be valid.
         signed.voted_view = signed.spent_view = view
         signed.voted = block
         signed.since_ns = now_ns
@@ -88,7 +95,7 @@ class VoteSafety(Monitor):
             self._timed_out(node, now_ns, message.timeout)
 
     def _in_epoch(self, node: int, now_ns: int, statement: Vote | Timeout) -> _Signed | None:
-        """Return what the validator signed in the statement's epoch; None after an accusation."""
+        """Return the validator's state in the statement's epoch. Report a past epoch as None."""
         signed = self._signed[node]
         assert signed is not None, "who may do as it likes is not judged"
         if statement.epoch > signed.epoch:
@@ -135,7 +142,7 @@ class VoteSafety(Monitor):
         signed.since_ns = now_ns
 
     def _judgement(self, block_id: BlockId) -> tuple[str | None, int]:
-        """Return why nobody may vote for a block, and on which view it stands; once a block."""
+        """Return the rule that forbids voting for a block, if any, and its QC's view. Cached."""
         known = self._judged.get(block_id)
         if known is not None:
             return known
@@ -159,7 +166,7 @@ class VoteSafety(Monitor):
         return any(timeout.high_qc_view > justify.view for timeout in tc.timeouts)
 
     def _weak(self, tc: TC) -> bool:
-        """Return True if a TC lacks the quorum of its epoch, signers counted once."""
+        """Return whether a TC lacks the quorum of its epoch, counting each signer once."""
         parameters = self._context.agreed_epoch(tc.epoch)
         if parameters is None:
             return not tc.timeouts

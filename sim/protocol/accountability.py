@@ -1,12 +1,11 @@
-"""Turn what the chain shows into evidence: certificates and timeouts that contradict each other.
+"""Forensics: derive evidence from certificates and timeouts that contradict each other.
 
-Owns forensics over certificates. Must not know how anything was collected or sent.
-
-Why it suffices: two conflicting commits imply two certificates of one view (their common signers
-voted twice), or a certified block above the first commit's view that does not extend it. Such a
-block of least view has a justification below that commit, so either its voters broke the TC rule
-or its TC holds, of everyone who signed both, a timeout that hides what he had voted upon. In each
-case the convicted weigh at least 2Q - W, a share 2q - 1.
+These checks suffice to explain any safety violation. Two conflicting commits imply one of two
+things. Either two certificates of one view exist, and their common signers voted twice. Or a
+certified block above the first commit's view does not extend that commit. The lowest such block
+carries a QC below that commit. So either its voters broke the voting rule, or its TC holds a stale
+timeout from every validator that signed both the TC and the commit. In each case the convicted
+validators weigh at least 2Q - W, for quorum weight Q and total weight W.
 """
 
 from __future__ import annotations
@@ -19,17 +18,17 @@ from sim.protocol.multi_signature import members
 from sim.protocol.types import Evidence, ValidatorId, Vote
 
 Certified = tuple[VerifiedBlock, VerifiedQC]
-"""A block and a certificate of it."""
+"""A block and its certificate."""
 
 
 def vote_of(qc: VerifiedQC, signer: ValidatorId) -> Vote:
-    """Take one signer's vote out of a certificate, signature included."""
+    """Extract one signer's vote, with its signature, from a certificate."""
     index = (qc.signers & ((1 << signer) - 1)).bit_count()
     return Vote(qc.epoch, qc.view, qc.block, signer, qc.signatures[index])
 
 
 def double_votes(one: VerifiedQC, other: VerifiedQC) -> list[Evidence]:
-    """Convict who signed both of two certificates of one view for different blocks."""
+    """Return evidence against the common signers of two conflicting certificates of one view."""
     if (one.epoch, one.view) != (other.epoch, other.view) or one.block == other.block:
         return []
     return [
@@ -39,7 +38,7 @@ def double_votes(one: VerifiedQC, other: VerifiedQC) -> list[Evidence]:
 
 
 def stale_timeouts(tc: VerifiedTC, certified: Iterable[Certified]) -> list[Evidence]:
-    """Convict who timed out, in `tc`, with a high QC below one that he had voted upon."""
+    """Return evidence against signers of `tc` that named a lower QC than one they had voted on."""
     found: dict[ValidatorId, Evidence] = {}
     lowest = min((t.high_qc_view for t in tc.timeouts), default=0)
     for block, qc in certified:
@@ -56,7 +55,7 @@ def stale_timeouts(tc: VerifiedTC, certified: Iterable[Certified]) -> list[Evide
 
 
 def rule_breakers(block: VerifiedBlock, qc: VerifiedQC) -> list[Evidence]:
-    """Convict who signed the certificate of a block that the TC rule forbids."""
+    """Return evidence against all signers of `qc` if the voting rule forbids its block."""
     if vote_rule(block) is None:
         return []
     found = (tc_rule(vote_of(qc, signer), block) for signer in members(qc.signers))
@@ -64,7 +63,7 @@ def rule_breakers(block: VerifiedBlock, qc: VerifiedQC) -> list[Evidence]:
 
 
 def convict(one: Sequence[Certified], other: Sequence[Certified]) -> list[Evidence]:
-    """Convict over two certified branches that conflict; each offence once, in a fixed order."""
+    """Return the evidence in two conflicting certified branches, each offence once, sorted."""
     found: dict[tuple[str, int, int, int], Evidence] = {}
     for mine, theirs in ((one, other), (other, one)):
         by_view = {(qc.epoch, qc.view): qc for _, qc in mine}

@@ -1,8 +1,8 @@
-"""Quorum levels and the rule that moves between them: a pure function of the committed chain.
+"""The adaptive quorum: its levels, and the rule that moves between them at the end of an epoch.
 
-Owns thresholds and levels. Must not know blocks or signatures. Raising the quorum share q buys
-safety (two certificates overlap in >= 2q-1 of the weight) and sells liveness (the chain moves while
-Byzantine and offline weight is <= 1-q).
+The level is a pure function of the committed chain. Raising the quorum share q trades liveness for
+safety: two certificates overlap in at least 2q - 1 of the weight, but the chain advances only while
+Byzantine and offline validators hold at most 1 - q.
 """
 
 from __future__ import annotations
@@ -13,20 +13,27 @@ from typing import NamedTuple
 from sim.protocol.units import PPM
 
 LEVELS = ((67, 100), (75, 100), (82, 100))
-"""Quorum shares as exact ratios (phase7.md, "Adaptive Quorum Thresholds": 67 %, 75 %, 82 %)."""
+"""The quorum share of each level, as an exact ratio (the Phase 7 design, "Adaptive Quorum
+Thresholds": 67 %, 75 % and 82 %)."""
 
 TOP_LEVEL = len(LEVELS) - 1
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class QuorumParameters:
-    """When the level moves. Pairs are (calls for level 1, calls for level 2), in ppm, ascending.
+    """The rules for changing the quorum level.
 
-    byzantine_ppm: weight share proven Byzantine, summed over the window. timeouts_ppm: timeouts per
-    committed block, over the window. missed_ppm: weight share that did not vote, mean of the
-    window. A level goes down one step once the window calls for less and `cooldown_epochs` have
-    passed since the last change. liveness_guard: take level L only while, in each epoch of the
-    window, proven + missed share <= 1 - q_L - guard_margin_ppm.
+    Three signals are measured over the last `window_epochs`. Each has a pair of ascending
+    thresholds in ppm, which call for level 1 and level 2:
+
+    - `byzantine_ppm`: the share of the weight that was convicted, summed over the window.
+    - `timeouts_ppm`: timeouts per committed block.
+    - `missed_ppm`: the mean share of the weight that did not vote.
+
+    The level falls by one step when the window calls for a lower one and `cooldown_epochs` have
+    passed since the last change. With `liveness_guard`, a level with quorum share q is used only if
+    convicted and missing weight together were at most 1 - q - `guard_margin_ppm` in every epoch of
+    the window.
     """
 
     initial_level: int = 0
@@ -52,12 +59,12 @@ class QuorumParameters:
 
 
 class EpochSignals(NamedTuple):
-    """What one epoch's committed blocks say. Weights in units of that epoch's total_weight."""
+    """The signals from one epoch's committed blocks. Weights are in that epoch's units."""
 
     proven_weight: int
     total_weight: int
     timeouts: int
-    """Views of the epoch that its chain skipped."""
+    """Number of views of the epoch that have no block on the chain."""
     committed_blocks: int
     missed_weight: int
 
@@ -65,12 +72,12 @@ class EpochSignals(NamedTuple):
 class LevelState(NamedTuple):
     level: int
     window: tuple[EpochSignals, ...] = ()
-    """Newest last, at most `window_epochs`."""
+    """The signals of the last `window_epochs` epochs at most, newest last."""
     epochs_since_change: int = 0
 
 
 def quorum_weight(total: int, level: int) -> int:
-    """Return ceil(q W), the least weight of a certificate."""
+    """Return the minimum weight of a certificate: ceil(q W), for quorum share q and total W."""
     numerator, denominator = LEVELS[level]
     return -(-total * numerator // denominator)
 
@@ -78,15 +85,18 @@ def quorum_weight(total: int, level: int) -> int:
 def next_level(
     state: LevelState, signals: EpochSignals, parameters: QuorumParameters
 ) -> tuple[LevelState, str]:
-    """Return the level of the next epoch and why.
+    """Return the quorum level of the next epoch, and the reason for it.
 
-    Up to what the window calls for at once; down one step a cooldown. Reasons: up:byzantine,
-    up:timeouts, up:missed, down:calm, down:guard, hold:cooldown, hold:guard, steady.
+    The level rises at once to what the signals call for, and falls by one step per cooldown. The
+    reason is up:byzantine, up:timeouts, up:missed, down:calm, down:guard, hold:cooldown, hold:guard
+    or steady.
     """
     window = (*state.window, signals)[-parameters.window_epochs :]
     called, cause = _called_level(window, parameters)
     allowed = called
     if parameters.liveness_guard:
+        # A quorum that the remaining validators cannot reach would halt the chain, and a halted
+        # chain can never commit a lower level.
         while allowed > 0 and not _guard_allows(allowed, window, parameters):
             allowed -= 1
     since = state.epochs_since_change + 1
@@ -96,6 +106,7 @@ def next_level(
     if allowed == state.level:
         return LevelState(state.level, window, since), "hold:guard" if guarded else "steady"
     if since < parameters.cooldown_epochs:
+        # Lowering the level too soon would let it oscillate under an intermittent attack.
         return LevelState(state.level, window, since), "hold:cooldown"
     reason = "down:guard" if called >= state.level else "down:calm"
     return LevelState(state.level - 1, window, 0), reason

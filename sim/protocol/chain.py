@@ -1,7 +1,7 @@
-"""One validator's chain: blocks, certificates, commits, epochs.
+"""One validator's chain: its blocks, certificates, commits and epochs.
 
-Owns the block tree, the highest certificate, the epoch's pinned parameters and the epoch proofs.
-Must not know votes in progress, timers, who sent what.
+`Chain` holds the block tree, the highest certificate, the parameters of the current epoch and the
+proofs of past epochs, and applies the commit rule. Votes, timers and peers are left to `Validator`.
 """
 
 from __future__ import annotations
@@ -27,13 +27,14 @@ from sim.protocol.multi_signature import bitmap_weight
 from sim.protocol.types import BlockId, EpochProof, PayloadRef, digest
 
 PENDING_CERTIFICATES = 16
-"""Certificates kept whose block is not here yet."""
+"""Maximum number of certificates kept whose block has not arrived."""
 _EPOCHS_JUDGED = 4
-"""Epochs whose certificates can be weighed and whose proofs are kept in any case."""
+"""Number of recent epochs whose certificates can be checked and whose proofs are always kept."""
 
 
 class Chain:
-    """The blocks a validator holds and what it has concluded from their certificates."""
+    """The blocks that a validator holds, and the conclusions that follow from their
+    certificates."""
 
     def __init__(self, ledger: Ledger, *, keep: int, on_safety_violation: str) -> None:
         self.ledger = ledger
@@ -43,15 +44,16 @@ class Chain:
         self.tree = BlockTree(first, self._weigh, keep=keep)
         self.proofs: dict[int, VerifiedProof] = {}
         self.pending: dict[BlockId, VerifiedQC] = {}
-        """Certificates of blocks that are not here."""
+        """Certificates whose block has not arrived, by block id."""
         self.returned: list[PayloadRef] = []
-        """Payload of branches that died, for the mempool."""
+        """Payload of abandoned branches, which the validator returns to its mempool."""
         self.halted = False
         self.conflict: tuple[list[Certified], list[Certified]] | None = None
-        """After a finality fork: what is certified on our branch and on the other one."""
+        """After a finality fork, the certified blocks of our branch and of the other branch."""
         self._open(first)
 
     def _open(self, root: VerifiedBlock) -> None:
+        """Start the epoch that follows `root`."""
         opened = self.ledger.next_epoch(root)
         self.epoch = opened.parameters
         self.change = opened.change
@@ -66,30 +68,33 @@ class Chain:
 
     @property
     def known_view(self) -> int:
-        """Highest view of which a certificate is at hand, its block here or not."""
+        """The highest view with a known certificate, whether or not its block has arrived."""
         if not self.pending:
             return self.high_qc.view
         return max([self.high_qc.view, *(qc.view for qc in self.pending.values())])
 
     def certificate(self, block_id: BlockId) -> VerifiedQC | None:
-        """Return the certificate of a block, also of one that is not here yet."""
+        """Return the certificate of a block, even if the block itself has not arrived."""
         if block_id == self.high_qc.block:
             return self.high_qc
         return self.tree.certificate(block_id) or self.pending.get(block_id)
 
     def adopt(self, qc: VerifiedQC, out: list[Effect]) -> str | None:
-        """Take up a certificate: certify, commit, change epochs.
+        """Process a certificate: mark its block certified, commit, and change epoch if due.
 
-        Returns unknown_block when its block has to be fetched first (then it waits in `pending`),
-        else None. The 2-chain rule: a certified block commits its parent if the parent was
-        certified one view before.
+        The commit rule is the 2-chain rule: a certified block commits its parent if the parent is
+        from the directly preceding view. Returns "unknown_block" if the block must be fetched
+        first, in which case the certificate waits in `pending`, and None otherwise.
         """
         view = qc.view
         if view == 0:
+            # A root certificate only stands for the epoch proof, and adds nothing new.
             return None
         tree = self.tree
         block = tree.get(qc.block)
         if block is None:
+            # Keep the certificate until its block arrives. If there is no room, drop the lowest
+            # view: fetching a higher block brings its ancestors too.
             self.pending.pop(qc.block, None)
             while len(self.pending) >= PENDING_CERTIFICATES:
                 del self.pending[min(self.pending, key=lambda b: self.pending[b].view)]
@@ -103,12 +108,14 @@ class Chain:
             self.high_qc = qc
         justify = block.justify
         before = justify.view
+        # The views must be consecutive. After a gap, a conflicting block could have been certified
+        # in between.
         if before and before + 1 == block.view and justify.block != tree.final.id:
             self._commit(justify.block, qc, out)
         return None
 
     def latest(self, count: int) -> list[Certified]:
-        """Return the last certified blocks of the epoch, highest first."""
+        """Return the last `count` certified blocks of the epoch, highest first."""
         found: list[Certified] = []
         qc = self.high_qc
         while qc.view and len(found) < count:
@@ -122,7 +129,7 @@ class Chain:
     def insert(
         self, block: VerifiedBlock, out: list[Effect], *, certified: bool = False
     ) -> str | None:
-        """Store a block; its parent must be here. Returns why not: see `check_insert`."""
+        """Store a block, or return why not (see `BlockTree.check_insert`)."""
         reason = self.tree.check_insert(block, certified=certified)
         if reason is None:
             self.ledger.apply(block)
@@ -130,31 +137,39 @@ class Chain:
         return reason
 
     def _commit(self, block_id: BlockId, qc: VerifiedQC, out: list[Effect]) -> None:
+        """Commit a block and its ancestors, but not beyond the last block of the epoch."""
         final, block = self.tree.final, self.tree.get(block_id)
         if block is not None and block.parent == final.id:
+            # The common case is a child of the final block, in the middle of an epoch.
             if not self.ledger.is_root(block_id):
                 self._finalize(block_id, out)
                 return
             root: VerifiedBlock | None = block
         else:
             path = self.tree.path(block_id, final.height, 1 << 30)
+            # A late certificate may commit a block that is final already.
             if not path and self.tree.extends(final.id, block_id):
                 return
             root = next((b for b in path if self.ledger.is_root(b.id)), None)
         if root is None:
             self._finalize(block_id, out)
             return
+        # The epoch's last block is on the path. The tail blocks above it do not become final: they
+        # only form the proof that closes the epoch.
         above = self.tree.path(qc.block, root.height, 1 << 30)
         if self._finalize(root.id, out):
             self._close(derived_proof(root, above, qc))
 
     def _finalize(self, block_id: BlockId, out: list[Effect]) -> bool:
+        """Make a block final, and return whether it is. It may not be if it conflicts."""
         block = self.tree.advance(block_id)
         if block is not None:
             self._report((block,), out)
             return True
         finalized = self.tree.finalize(block_id)
         if finalized.fork is not None:
+            # The block conflicts with one that is final here, so safety has been violated. Keep
+            # both branches for forensics, then halt or reconcile.
             out.append(finalized.fork)
             self.conflict = self._branches(finalized.fork)
             if self._on_violation == "halt":
@@ -168,18 +183,20 @@ class Chain:
         return True
 
     def _give_back(self, orphaned: tuple[VerifiedBlock, ...]) -> None:
-        """Return the payload of orphaned blocks, as far as a quorum has held it.
+        """Queue the payload of orphaned blocks for the mempool, if they were certified.
 
-        What nobody certified may name batches that don't exist: whoever proposed them again would
-        get no votes, for ever. The true ones among them still wait where they were taken from.
+        An uncertified block may name batches that do not exist, and a leader that proposed them
+        again would never get votes. Its real batches are still in the mempools anyway.
         """
         held = (block for block in orphaned if self.tree.certificate(block.id) is not None)
         self.returned.extend(ref for block in held for ref in block.payload)
 
     def contradicting(self, proof: EpochProof) -> VerifiedProof | Refused | None:
-        """Judge the proof of a closed epoch; None when its root is ours or its epoch forgotten.
+        """Verify a proof of a past epoch that names another root than ours.
 
-        All roots of an epoch have one height: any other block of ours is as final, and no root.
+        Returns None if the root is ours or the epoch has been forgotten. Every valid root of an
+        epoch has the same height. A proof for another height is refused, because any committed
+        block of ours has a 2-chain too, and must not be mistaken for a conflict.
         """
         epoch = proof.root.epoch
         known, gate = self.proofs.get(epoch), self._gates.get(epoch)
@@ -190,9 +207,9 @@ class Chain:
         return gate.proof(proof)
 
     def contradict(self, proof: VerifiedProof, out: list[Effect]) -> None:
-        """Answer a proof of a closed epoch with another root than ours.
+        """Record a valid proof that a past epoch closed with another root than ours, and halt.
 
-        That is a finality fork that no branch of this epoch can heal: the chain halts.
+        This is a finality fork that no branch of the current epoch can reconcile.
         """
         epoch = proof.root.epoch
         known, gate = self.proofs[epoch], self._gates[epoch]
@@ -215,7 +232,7 @@ class Chain:
         self._report(verdict.adopted, out)
 
     def _branches(self, fork: Forked) -> tuple[list[Certified], list[Certified]]:
-        """Return the certified blocks above each of the two blocks that part at `fork.parent`."""
+        """Return the certified blocks of both branches that diverge at `fork.parent`."""
         tree = self.tree
         ours: list[Certified] = []
         theirs: list[Certified] = []
@@ -239,7 +256,7 @@ class Chain:
         self._open(proven_blocks(proof)[0])
 
     def _forget_proofs(self) -> None:
-        """Drop the proofs that help nobody: the blocks that follow their roots are gone here."""
+        """Drop old proofs that no peer can use, because the blocks after their root are pruned."""
         lowest, judged = self.tree.lowest_height, self.epoch.epoch - _EPOCHS_JUDGED + 1
         while True:
             oldest = next(iter(self.proofs))
@@ -248,7 +265,7 @@ class Chain:
             del self.proofs[oldest]
 
     def announce(self, out: list[Effect]) -> None:
-        """Return which parameters are pinned now."""
+        """Emit the observations that report the current epoch's parameters."""
         epoch, memo = self.epoch, self.epoch.memo
         if "digest" not in memo:
             memo["digest"] = digest(epoch.weights.weights)
@@ -266,9 +283,10 @@ class Chain:
         )
 
     def close(self, proof: VerifiedProof, out: list[Effect]) -> str | None:
-        """Take up a proof of the present epoch: commit its root, open the next epoch.
+        """Apply a proof that the current epoch has closed: commit its root and start the next.
 
-        Returns unknown_root when the root has to be fetched first, or not_the_last_block.
+        Returns "unknown_root" if the root's ancestors must be fetched first, "not_the_last_block"
+        if the root does not close the epoch, and None otherwise.
         """
         root = proven_blocks(proof)[0]
         if root.id not in self.tree and self.insert(root, out, certified=True) is not None:
@@ -281,5 +299,5 @@ class Chain:
 
 
 def _certified(chain: tuple[VerifiedBlock, ...], qc: VerifiedQC) -> list[Certified]:
-    """Pair each block of an unbroken chain with its certificate; `qc` is the last one's."""
+    """Pair each block of a chain with its certificate. `qc` certifies the last block."""
     return list(zip(chain, (*map(justification, chain[1:]), qc), strict=True))

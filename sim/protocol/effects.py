@@ -1,6 +1,7 @@
-"""What a validator asks of its driver, in order, and what it lets observers see.
+"""Effects: the actions that a validator asks its driver to carry out, and its observations.
 
-Their order is part of the contract: a Persist takes effect before any effect after it.
+The driver is the code that connects a validator to a simulated or real network. It must carry out
+effects in order: a Persist is durable before any later effect takes place.
 """
 
 from __future__ import annotations
@@ -14,9 +15,9 @@ from sim.protocol.words import Certificate
 
 
 class PersistentState(NamedTuple):
-    """What must survive a crash, in one record: written before a vote, timeout or proposal leaves.
+    """The state that must survive a crash. It is written before a signed message is sent.
 
-    The block store is durable of itself: a validator that restarts still holds its blocks.
+    Blocks are not part of it: the block store is durable by itself.
     """
 
     epoch: int
@@ -24,16 +25,16 @@ class PersistentState(NamedTuple):
     last_proposed_view: int
     high_qc: VerifiedQC
     high_tc: VerifiedTC | None
-    """Of the last view that a timeout certificate ended: nobody else may have it."""
+    """The latest timeout certificate. It is kept because no other validator may have it."""
     last_timeout: Timeout | None
     voted_payload: tuple[PayloadRef, ...]
-    """What the last vote was for: to be proposed again if that block dies."""
+    """The payload of the last block voted for, to be proposed again if that block is abandoned."""
 
 
 class Send(NamedTuple):
-    """To one validator (may be oneself: the driver signs and loops it back).
+    """Send a message to one validator. The driver signs it, and loops it back if `to` is oneself.
 
-    A message that one `handle` both sends and broadcasts is the same object: sign it once.
+    If one step both sends and broadcasts a message, it is the same object and is signed once.
     """
 
     to: ValidatorId
@@ -41,9 +42,9 @@ class Send(NamedTuple):
 
 
 class Broadcast(NamedTuple):
-    """To every other member of the epoch, in keyed-permutation order or by tree or gossip.
+    """Send a message to all other members of the epoch, directly, by a tree or by gossip.
 
-    The epoch is that of this validator's last EpochChanged before this effect.
+    The epoch is the one of this validator's last EpochChanged before this effect.
     """
 
     message: Message
@@ -59,11 +60,11 @@ class Persist(NamedTuple):
 
 
 class RequestPayload(NamedTuple):
-    """A request to the driver for payload.
+    """Ask the driver for payload. The driver answers with PayloadReady.
 
-    `refs` empty: a leader asks which references have arrived since it last asked; the driver
-    answers at once with PayloadReady. `refs` given: a voter asks to be told when it holds all of
-    them (at once where it does); the driver pulls what is missing.
+    With empty `refs`, a leader asks which references have arrived since it last asked, and is
+    answered at once. Otherwise a voter asks to be told when it holds all of `refs`, and the driver
+    fetches those that are missing.
     """
 
     refs: tuple[PayloadRef, ...]
@@ -71,7 +72,7 @@ class RequestPayload(NamedTuple):
 
 
 class RequestBlocks(NamedTuple):
-    """Fetch `wanted` and its ancestors from `peer`; the answer comes as BlocksReceived."""
+    """Fetch `wanted` and its ancestors from `peer`. The answer arrives as BlocksReceived."""
 
     peer: ValidatorId
     wanted: BlockId
@@ -80,7 +81,7 @@ class RequestBlocks(NamedTuple):
 
 
 class Certified(NamedTuple):
-    """A collector formed a certificate."""
+    """A vote collector formed a quorum certificate."""
 
     qc: QC
     weight: int
@@ -94,7 +95,7 @@ class TimeoutCertified(NamedTuple):
 
 
 class Committed(NamedTuple):
-    """A block became final here, in chain order. `orphaned` never holds committed refs."""
+    """A block became final at this validator. Blocks are reported in chain order."""
 
     block: BlockId
     epoch: int
@@ -108,11 +109,11 @@ class ViewChanged(NamedTuple):
     epoch: int
     view: int
     reason: str
-    """certificate | timeout (by a TC) | sync (joined timeouts of a view ahead) | epoch."""
+    """One of "certificate", "timeout" (a TC), "sync" (joined a later view's timeouts), "epoch"."""
 
 
 class EpochChanged(NamedTuple):
-    """A new epoch's pinned parameters, as this validator derived them."""
+    """The parameters of a new epoch, as this validator derived them."""
 
     epoch: int
     root: BlockId
@@ -130,8 +131,7 @@ class LevelChanged(NamedTuple):
 
 
 class Forked(NamedTuple):
-    """Two branches now share `parent`. `kind`: equivocation | view_change | partition |
-    amnesia | finality."""
+    """Two branches diverge at `parent`. `sim.protocol.fork_detector` lists the kinds of fork."""
 
     kind: str
     parent: BlockId
@@ -156,7 +156,7 @@ class NoVote(NamedTuple):
 
 
 class Rejected(NamedTuple):
-    """A message or a part of it that had no effect, and why."""
+    """A message, or a part of one, was ignored for the given reason."""
 
     sender: ValidatorId
     what: str
@@ -164,7 +164,7 @@ class Rejected(NamedTuple):
 
 
 class Dropped(NamedTuple):
-    """A bounded queue overflowed. `refs` count as untold: the driver may offer them again."""
+    """A bounded queue overflowed. The driver may offer the dropped `refs` again."""
 
     queue: str
     dropped: int
@@ -197,4 +197,4 @@ Effect: TypeAlias = (
     | Observation
     | Certificate
 )
-"""A certificate stands for itself: a protocol of rules has put it together."""
+"""As an effect, a Certificate reports that a protocol written as `Rules` has formed it."""

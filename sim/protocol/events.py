@@ -1,4 +1,4 @@
-"""What a driver tells a validator. `Validator.handle(event, now_ns)` takes one of these."""
+"""The events that a driver passes to `Validator.handle(event, now_ns)`."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from sim.protocol.types import Operation, PayloadRef, ValidatorId
 
 
 class MessageReceived(NamedTuple):
-    """`verified` is False when any signature that the message carries failed at the edge."""
+    """A message arrived. `verified` is False if the driver found an invalid signature in it."""
 
     sender: ValidatorId
     message: Message
@@ -18,14 +18,14 @@ class MessageReceived(NamedTuple):
 
 
 class TimerFired(NamedTuple):
-    """The timer set under `timer_id`; a stale one (superseded view) must have no effect."""
+    """A timer expired. A timer of a view that has ended must have no effect."""
 
     timer_id: tuple[int, int, str]
-    """(epoch, view, purpose)."""
+    """The timer's (epoch, view, purpose)."""
 
 
 class PayloadReady(NamedTuple):
-    """Answer to RequestPayload: these references are held by this validator now."""
+    """The answer to RequestPayload: the validator now holds the batches of these references."""
 
     refs: tuple[PayloadRef, ...]
     request_id: int
@@ -40,17 +40,17 @@ class BlocksReceived(NamedTuple):
 
 
 class Restarted(NamedTuple):
-    """First event after a crash: what was persisted, or None after an amnesia crash."""
+    """The first event after a crash, with the persisted state, or None after an amnesia crash."""
 
     persisted: PersistentState | None
 
 
 class Started(NamedTuple):
-    """First event of a validator's first life."""
+    """The first event that a validator ever receives."""
 
 
 class OperationSubmitted(NamedTuple):
-    """A local operator hands an operation to this validator."""
+    """The validator's operator submits a stake operation."""
 
     operation: Operation
 

@@ -1,8 +1,8 @@
-"""What convicts a validator: structural validity of evidence, and how to build it.
+"""The four provable offences: how evidence of each is built and checked.
 
-Owns the four provable offences. Must not know keys: that the statements are truly signed is
-checked at the edge. No honest validator that keeps what it persisted can be convicted; one that
-lost it (an amnesia crash) can, which is why that fault class is not an honest one.
+Only the structure is checked here; the driver verifies the signatures. An honest validator that
+keeps its persisted state can never be convicted. One that loses it in an amnesia crash can be,
+which is why such a validator counts as faulty.
 """
 
 from __future__ import annotations
@@ -13,10 +13,11 @@ KINDS = ("double_vote", "double_proposal", "stale_timeout", "tc_rule")
 
 
 def vote_rule(block: Block) -> str | None:
-    """Return why no honest validator may vote for `block`; None when its justification allows it.
+    """Return why no honest validator may vote for `block`, or None if its QC justifies a vote.
 
-    The Jolteon rule (Gelashvili et al. 2022, figure 2): the justification is of the view before, or
-    the block carries the TC of the view before and justifies with no less than its highest QC.
+    This is Jolteon's rule (Gelashvili et al. 2022, figure 2). The block's QC must be from the
+    previous view. Or else the block must carry the TC of the previous view, and a QC at least as
+    high as any that the TC names.
     """
     justify, tc, view = block.justify, block.tc, block.view
     if justify.epoch != block.epoch:
@@ -24,20 +25,24 @@ def vote_rule(block: Block) -> str | None:
     if justify.block != block.parent:
         return "justification_is_not_the_parent"
     if justify.view == view - 1:
+        # The normal case: no view lies between the parent and this block.
         return None
     if justify.view >= view:
         return "justification_not_older"
+    # The block skips views. It must prove that the previous view failed, or a leader could fork off
+    # certified blocks at will.
     if tc is None:
         return "no_tc"
     if tc.epoch != block.epoch or tc.view != view - 1 or not tc.timeouts:
         return "tc_of_other_view"
     if justify.view < tc.high_qc_view:
+        # A signer of the TC knows a higher certified block, which may be committed.
         return "justification_below_tc"
     return None
 
 
 def check_evidence(evidence: Evidence) -> str | None:
-    """Return None when `evidence` convicts its offender by its structure, else the reason not."""
+    """Return why the structure of `evidence` does not convict its offender, or None if it does."""
     if evidence.kind not in KINDS:
         return "unknown_kind"
     if evidence.kind == "double_vote":
@@ -102,19 +107,19 @@ def _speaks_of(vote: Vote, block: Block) -> bool:
 
 
 def double_vote(first: Vote, second: Vote) -> Evidence:
-    """Build the evidence of two votes in one view; the votes are put in block order."""
+    """Build the evidence of two votes in one view, ordered by block id."""
     pair = (first, second) if first.block <= second.block else (second, first)
     return Evidence("double_vote", first.voter, first.epoch, first.view, votes=pair)
 
 
 def double_proposal(first: Block, second: Block) -> Evidence:
-    """Build the evidence of two proposals in one view; the blocks are put in id order."""
+    """Build the evidence of two proposals in one view, ordered by block id."""
     pair = (first, second) if first.id <= second.id else (second, first)
     return Evidence("double_proposal", first.proposer, first.epoch, first.view, blocks=pair)
 
 
 def stale_timeout(vote: Vote, block: Block, timeout: Timeout) -> Evidence | None:
-    """Build the evidence of a timeout that hides a QC its signer had voted upon, or None."""
+    """Build the evidence that a timeout hides a QC that its signer had voted on, or return None."""
     evidence = Evidence(
         "stale_timeout", vote.voter, vote.epoch, vote.view, (vote,), (block,), timeout
     )
@@ -122,6 +127,6 @@ def stale_timeout(vote: Vote, block: Block, timeout: Timeout) -> Evidence | None
 
 
 def tc_rule(vote: Vote, block: Block) -> Evidence | None:
-    """Build the evidence of a vote against the TC rule, or None when the rule was obeyed."""
+    """Build the evidence that a vote broke `vote_rule`, or return None if it did not."""
     evidence = Evidence("tc_rule", vote.voter, vote.epoch, vote.view, (vote,), (block,))
     return evidence if check_evidence(evidence) is None else None

@@ -1,18 +1,21 @@
-"""The block tree: branches, forks, fork choice, finality, reconciliation.
+"""The block tree: branches, fork detection, fork choice, finality and reconciliation.
 
-Owns the known blocks from `keep` below finality upward. Must not know votes, views in progress or
-payload contents; it ranks branches and never decides what may be voted for.
+The tree holds all known blocks from `keep` heights below the final block upwards. It ranks
+branches, but never decides what a validator may vote for.
 
-What kind a fork is, is read from the tree alone; branches of different epochs are no fork (an
-epoch's discarded tail beside the next epoch's first block):
-- equivocation: two blocks of one (epoch, view, proposer), wherever they hang.
-- view_change: two siblings of different views, at most one branch holding a certificate: the later
-  leader did not build on a block that was never certified.
-- partition: both branches hold a certificate: the later one's quorum timed out or voted without
-  the earlier certificate, which existed.
-- amnesia: as partition, but the later sibling breaks the vote rule, or its TC holds a timeout whose
-  signer had already voted, on the earlier branch, upon a higher certificate than it reports.
-- finality: a block that conflicts with the final one was committed too.
+The kind of a fork follows from the tree alone:
+
+- equivocation: two blocks have the same epoch, view and proposer, whatever their parents.
+- view_change: two siblings have different views, and at most one branch is certified. The later
+  leader skipped a block that was never certified.
+- partition: both branches are certified. The later quorum timed out or voted without knowing the
+  earlier certificate.
+- amnesia: like partition, but the later sibling breaks the voting rule, or its TC holds a timeout
+  that names a lower QC than its signer had voted on in the earlier branch.
+- finality: a block that conflicts with the final block has also been committed.
+
+Branches of different epochs are not a fork: they are an epoch's discarded tail and the first block
+of the next epoch.
 """
 
 from __future__ import annotations
@@ -27,17 +30,20 @@ from sim.protocol.gate import VerifiedBlock, VerifiedQC, justification
 from sim.protocol.types import BlockId, PayloadRef
 
 TWINS = 4
-"""Blocks of one proposer and view that are held, certified ones apart. Two convict him, and only a
-certified one can count; so nobody crowds out anybody else's blocks."""
+"""Maximum number of blocks kept per proposer and view, not counting a certified one. Two suffice to
+convict the proposer, and only a certified one can matter, so a flood displaces no other block."""
 _LIVE: Final = 0
 _FINAL: Final = 1
 _DEAD: Final = 2
 
 
 class Finalized(NamedTuple):
-    """`final`: newly final, ascending. `orphaned`: newly dead blocks of other branches. `tail`:
-    newly dead blocks of a closed epoch. `fork`: set, and nothing moves, when the block conflicts
-    with finality."""
+    """The result of `BlockTree.finalize`.
+
+    `final` holds the newly final blocks, ascending. `orphaned` holds the newly abandoned blocks of
+    other branches, and `tail` those of a closed epoch's tail. If the block conflicts with the final
+    chain, `fork` is set and nothing changes.
+    """
 
     final: tuple[VerifiedBlock, ...]
     orphaned: tuple[VerifiedBlock, ...]
@@ -46,9 +52,12 @@ class Finalized(NamedTuple):
 
 
 class Reconciliation(NamedTuple):
-    """`winner`: the final block now. `depth`: final blocks undone (0: the old finality stands).
-    `orphaned`: the losing branch. `adopted`: newly final, ascending. `returned`: transactions of
-    `orphaned` that the winning branch does not hold."""
+    """The result of `BlockTree.reconcile`.
+
+    `winner` is the final block now, and `depth` the number of final blocks undone, which is 0 if
+    our branch won. `orphaned` is the losing branch, and `adopted` holds the newly final blocks,
+    ascending. `returned` is the payload of the losing branch that the winning one lacks.
+    """
 
     winner: BlockId
     depth: int
@@ -66,19 +75,19 @@ class TreeNode:
     def __init__(self, block: VerifiedBlock, state: int, parent: TreeNode | None) -> None:
         self.block = block
         self.state = state
-        self.parent = parent  # None once it is forgotten
+        self.parent = parent  # None once the parent has been pruned.
         self.children: tuple[TreeNode, ...] = ()
         self.qc: VerifiedQC | None = None
-        self.marked = False  # it or a descendant is certified
+        self.marked = False  # Whether this block or a descendant is certified.
         self.tail = False
 
 
 class BlockTree:
-    """Blocks above `root`, which is final. `weigh` gives a certificate's weight.
+    """The blocks that descend from the final block `root`. `weigh` returns a certificate's weight.
 
-    keep: final blocks held below finality, to answer sync and to see finality forks. Above it a
-    view adds at most `TWINS` blocks and its certified one, and a view lasts until a quorum has
-    voted or timed out.
+    `keep` final blocks stay below the last one, to serve lagging peers and to detect finality
+    forks. Above it, each view adds at most `TWINS` blocks and a certified one, and a view ends only
+    when a quorum has voted or timed out.
     """
 
     def __init__(
@@ -108,11 +117,11 @@ class BlockTree:
 
     @property
     def lowest_height(self) -> int:
-        """Height of the oldest final block held; every other block is above it."""
+        """The height of the oldest final block held. All other blocks are above it."""
         return self._chain[0].block.height
 
     def highest_height(self) -> int:
-        """Return the height of the highest block held, on whichever branch (linear time)."""
+        """Return the height of the highest block on any branch. This takes linear time."""
         return max(node.block.height for node in self._nodes.values())
 
     def get(self, block_id: BlockId) -> VerifiedBlock | None:
@@ -129,7 +138,7 @@ class BlockTree:
         return tuple(child.block.id for child in self._nodes[block_id].children)
 
     def extends(self, block_id: BlockId, ancestor: BlockId) -> bool:
-        """Return whether `ancestor` is the block or above it in the tree; False when unknown."""
+        """Return whether `ancestor` is the block itself or an ancestor. False if one is unknown."""
         node, goal = self._nodes.get(block_id), self._nodes.get(ancestor)
         if goal is None:
             return False
@@ -138,7 +147,7 @@ class BlockTree:
         return node is goal
 
     def path(self, block_id: BlockId, above_height: int, limit: int) -> tuple[VerifiedBlock, ...]:
-        """Return, ascending, the lowest `limit` blocks up to `block_id` above a height."""
+        """Return the lowest `limit` blocks above a height on the path to `block_id`, ascending."""
         found: deque[VerifiedBlock] = deque(maxlen=limit)
         node = self._nodes.get(block_id)
         while node is not None and node.block.height > above_height:
@@ -146,11 +155,14 @@ class BlockTree:
             node = node.parent
         return tuple(found)
 
-    # Growth
+    # Adding blocks and certificates
 
     def check_insert(self, block: VerifiedBlock, *, certified: bool = False) -> str | None:
-        """Return why `add` may not take a block: None | known | unknown_parent | wrong_height |
-        too_many_twins. A certificate makes room: one block a view can have it."""
+        """Return why a block cannot be added, or None if it can.
+
+        The reason is known, unknown_parent, wrong_height or too_many_twins. A certified block is
+        exempt from the limit on twins: a view has only one, and the chain cannot do without it.
+        """
         if block.id in self._nodes:
             return "known"
         parent = self._nodes.get(block.parent)
@@ -163,10 +175,11 @@ class BlockTree:
         return "too_many_twins"
 
     def insert(self, block: VerifiedBlock) -> list[Forked]:
-        """Add a block, certify its justification, and return the forks that this makes.
+        """Add a block, record the certificate that it carries, and return the resulting forks.
 
-        A block makes at most one fork by itself: with an equivocating twin, else with its latest
-        sibling of the same epoch. Errors: ValueError with the reason of `check_insert`.
+        The block itself causes at most one fork: with a twin from the same proposer and view, or
+        else with its latest sibling of the same epoch. Raises ValueError if `check_insert` refuses
+        the block.
         """
         reason = self.check_insert(block)
         if reason is not None:
@@ -174,10 +187,11 @@ class BlockTree:
         return self.add(block)
 
     def add(self, block: VerifiedBlock) -> list[Forked]:
-        """Insert a block that `check_insert` takes."""
+        """Add a block that `check_insert` has accepted, and return the resulting forks."""
         parent = self._nodes[block.parent]
         node = TreeNode(block, _LIVE, parent)
         if parent.state == _DEAD or (parent.state == _FINAL and parent.block is not self.final):
+            # The block arrives too late: finality has already moved past its branch.
             self._bury(node, parent)
         siblings = parent.children
         parent.children = (*siblings, node) if siblings else (node,)
@@ -197,10 +211,10 @@ class BlockTree:
         return forks
 
     def certify(self, qc: VerifiedQC) -> list[Forked]:
-        """Record a certificate and return the forks whose kind it settles.
+        """Record a certificate, and return the forks that now have two certified branches.
 
-        No effect for an unknown block, a certificate of another place than its block's, a second
-        certificate, or an epoch's root certificate (view 0).
+        Nothing happens if the block is unknown or already certified, if the certificate's epoch or
+        view is not the block's, or if it is a root certificate (view 0).
         """
         node = self._nodes.get(qc.block)
         if node is None or node.qc is not None or qc.view == 0:
@@ -237,21 +251,23 @@ class BlockTree:
         kind = "amnesia" if _forgot(early, late.block) else "partition"
         return Forked(kind, parent.block.id, (early.block.id, late.block.id))
 
-    # Choice and finality
+    # Fork choice and finality
 
     def fork_choice(self) -> BlockId:
-        """Return the best certified tip above finality, the final block when there is none.
+        """Return the best certified descendant of the final block, or else the final block.
 
-        Latest epoch (a new epoch's root is committed; the old one's tail is discarded), then
-        longest, then heaviest votes since finality, then lowest id. Only descendants of the final
-        block are looked at: no length or weight can outvote finality.
+        The order of preference is the latest epoch, the greatest height, the most vote weight since
+        the final block, and the lowest id. The epoch comes first because the previous epoch's tail
+        is discarded. Only descendants of the final block are considered, so no length or weight can
+        override finality.
         """
         return self._best(self._chain[-1], self._chain[-1]).block.id
 
     def advance(self, block_id: BlockId) -> VerifiedBlock | None:
-        """Make the only child of the final block final, by far the most common case.
+        """Finalize and return the block if it is the only child of the final block.
 
-        None, and nothing happens, in any other case: `finalize` is for all of them.
+        This is a fast path for the most common case. In any other case it does nothing and returns
+        None, and the caller uses `finalize`.
         """
         node = self._nodes.get(block_id)
         if node is None or node.parent is None or node.parent.block is not self.final:
@@ -267,15 +283,17 @@ class BlockTree:
         return block
 
     def finalize(self, block_id: BlockId) -> Finalized:
-        """Make a block and its ancestors final; see Finalized. Already final: nothing happens.
+        """Make a block and its ancestors final. Nothing happens if it is final already.
 
-        Errors: ValueError when the block is unknown.
+        Raises ValueError if the block is unknown.
         """
         node = self._known(block_id)
         if node.state == _FINAL:
             return Finalized((), (), (), None)
         tip = self._chain[-1]
         if node.state == _DEAD:
+            # The block is on an abandoned branch. Report the conflict and leave the final chain as
+            # it is: the caller decides whether to halt or reconcile.
             base = self._common(tip, node)
             assert base is not None, "a dead block's branch is pruned with its fork point"
             fork = Forked("finality", base.block.id, (tip.block.id, block_id))
@@ -292,11 +310,11 @@ class BlockTree:
         return Finalized(tuple(n.block for n in path), orphaned, tail, None)
 
     def reconcile(self, conflicting: BlockId) -> Reconciliation:
-        """Resolve a finality fork: the longest certified branch wins, then votes, then lowest id.
+        """Resolve a finality fork by the rule of `fork_choice`, counting votes from the fork.
 
-        The rule is that of `fork_choice`, with votes counted from where the branches part. The
-        one place where finality moves sideways; only `on_safety_violation: reconcile` calls it.
-        Errors: ValueError when the block is unknown or does not conflict with finality.
+        This is the only operation that can undo finality, and it is used only with
+        `on_safety_violation: reconcile`. Raises ValueError if the block is unknown or does not
+        conflict with the final chain.
         """
         other = self._known(conflicting)
         if other.state != _DEAD:
@@ -307,7 +325,9 @@ class BlockTree:
         ours, theirs = self._best(tip, base), self._best(other, base)
         kept, lost = self._down_from(base, tip), self._down_from(base, other)
         if _rank(ours, self._votes(ours, base)) <= _rank(theirs, self._votes(theirs, base)):
+            # Our branch wins, so the final chain stays as it is.
             return _reconciliation(tip, 0, _subtree(lost[0]), kept, ())
+        # The other branch wins. Undo our final blocks down to the fork and adopt its blocks.
         undone = _subtree(kept[0])
         for node in undone:
             node.state = _DEAD
@@ -322,7 +342,7 @@ class BlockTree:
         self._unreported = [n for n in self._unreported if n.state == _DEAD]
         return _reconciliation(other, len(kept), undone, lost, tuple(n.block for n in lost))
 
-    # Inside
+    # Internals
 
     def _known(self, block_id: BlockId) -> TreeNode:
         node = self._nodes.get(block_id)
@@ -350,7 +370,7 @@ class BlockTree:
         return path
 
     def _best(self, start: TreeNode, base: TreeNode) -> TreeNode:
-        """Return the best certified block of `start`'s subtree, `start` itself when none is."""
+        """Return the best certified block in the subtree of `start`, or else `start` itself."""
         best = start
         for node in _subtree(start):
             if node.qc is None or node is start:
@@ -361,7 +381,7 @@ class BlockTree:
 
     def _outranks(self, one: TreeNode, other: TreeNode, base: TreeNode) -> bool:
         a, b = one.block, other.block
-        if a.epoch != b.epoch or a.height != b.height:  # Votes need not be counted.
+        if a.epoch != b.epoch or a.height != b.height:  # No need to count votes.
             return a.epoch > b.epoch or (a.epoch == b.epoch and a.height > b.height)
         return _rank(one, self._votes(one, base)) < _rank(other, self._votes(other, base))
 
@@ -383,7 +403,7 @@ class BlockTree:
                     self._unreported.append(dead)
 
     def _bury(self, node: TreeNode, parent: TreeNode) -> None:
-        """Mark a latecomer on a branch that finality has already passed by."""
+        """Mark a block as abandoned because it extends a branch that finality has passed."""
         node.state = _DEAD
         successor = next((c for c in parent.children if c.state == _FINAL), None)
         if successor is None:
@@ -415,12 +435,12 @@ class BlockTree:
 
 
 def _rank(node: TreeNode, votes: int) -> tuple[int, int, int, BlockId]:
-    """Best first: latest epoch, longest, heaviest, lowest id."""
+    """Return a sort key that puts the best first: latest epoch, longest, heaviest, lowest id."""
     return (-node.block.epoch, -node.block.height, -votes, node.block.id)
 
 
 def _subtree(node: TreeNode) -> list[TreeNode]:
-    """Return `node` and its descendants, every parent before its children."""
+    """Return `node` and its descendants, with every parent before its children."""
     found = [node]
     for each in found:
         found.extend(each.children)
@@ -428,7 +448,7 @@ def _subtree(node: TreeNode) -> list[TreeNode]:
 
 
 def _forgot(early: TreeNode, late: VerifiedBlock) -> bool:
-    """Return whether the later sibling stands on statements that contradict earlier votes."""
+    """Return whether the later sibling rests on statements that contradict earlier votes."""
     if vote_rule(late) is not None or late.tc is None:
         return True
     for node in _subtree(early):

@@ -1,9 +1,9 @@
-"""The gate: whatever comes from outside is judged here, before state or voting rules see it.
+"""The gate validates certificates, blocks and proofs from peers before any state or rule sees them.
 
-Owns the types that say so. Only this module makes them, and the chain, the block tree, the voting
-rules and accountability take nothing else, so that a type checker refuses every way around it.
-Here signers, weight, epoch, view and hash links are judged; the driver has verified each signature
-that a message carries. Must not know what is done with what passes.
+Only this module creates the `Verified...` types. The chain, the block tree, the voting rules and
+the forensics accept no others, so the type checker rejects any attempt to bypass validation. The
+gate checks signers, weight, epoch, view and hash links. The driver has already verified the
+signatures.
 """
 
 from __future__ import annotations
@@ -14,24 +14,27 @@ from sim.protocol.multi_signature import check_certificate, check_tc
 from sim.protocol.types import QC, TC, Block, BlockId, EpochParameters, EpochProof
 
 VerifiedQC = NewType("VerifiedQC", QC)
-"""A quorum of its epoch signed it."""
+"""A QC that a quorum of its epoch has signed."""
 VerifiedTC = NewType("VerifiedTC", TC)
-"""A quorum of its epoch timed out in its view."""
+"""A TC with timeouts of its view from a quorum of its epoch."""
 VerifiedBlock = NewType("VerifiedBlock", Block)
-"""Its justification and its timeout certificate hold. What it contains is the ledger's matter."""
+"""A block whose QC and TC are valid. The ledger checks its content separately."""
 VerifiedProof = NewType("VerifiedProof", EpochProof)
-"""It commits its root, and each certificate in it holds."""
+"""An epoch proof that commits its root, and all of whose certificates are valid."""
 
 _CERTIFICATES_KEPT = 8192
 _TCS_KEPT = 16
 
 
 class Refused(NamedTuple):
-    """What did not pass, and why.
+    """The kind of object that failed validation, and the reason.
 
-    certificate: wrong_epoch | not_the_root | stranger | below_quorum | signature_count.
-    tc: wrong_epoch | wrong_view | order | stranger | below_quorum.
-    proposal: wrong_epoch. epochproof: empty_path | broken_path | not_consecutive.
+    - certificate: wrong_epoch, not_the_root, stranger, below_quorum or signature_count.
+    - tc: wrong_epoch, wrong_view, order, stranger or below_quorum.
+    - proposal: wrong_epoch.
+    - epochproof: empty_path, broken_path, not_consecutive, or the reason of a certificate in it.
+
+    A stranger is a signer that is not a member of the epoch.
     """
 
     what: str
@@ -43,7 +46,7 @@ _TCs: TypeAlias = dict[int, tuple[TC, VerifiedTC | Refused]]
 
 
 class Gate:
-    """Judge by one epoch's parameters; each object once, whoever of its validators asks."""
+    """Validates against one epoch's parameters. Validators share its cache of results."""
 
     __slots__ = ("_certificates", "_tcs", "epoch")
 
@@ -53,8 +56,9 @@ class Gate:
         self._tcs: _TCs = epoch.memo.setdefault("tcs", {})
 
     def certificate(self, qc: QC) -> VerifiedQC | Refused:
-        """Return the certificate as a verified one, or why it is none of this epoch."""
+        """Return the QC as verified, or the reason why it is invalid in this epoch."""
         known = self._certificates.get(qc.block)
+        # Reuse a result only for the very same object: a forgery may name the same block.
         if known is not None and known[0] is qc:
             return known[1]
         reason = check_certificate(qc, self.epoch)
@@ -65,7 +69,7 @@ class Gate:
         return verdict
 
     def timeout_certificate(self, tc: TC) -> VerifiedTC | Refused:
-        """Return the timeout certificate as a verified one, or why it is none of this epoch."""
+        """Return the TC as verified, or the reason why it is invalid in this epoch."""
         known = self._tcs.get(tc.view)
         if known is not None and known[0] is tc:
             return known[1]
@@ -77,7 +81,7 @@ class Gate:
         return verdict
 
     def block(self, block: Block) -> VerifiedBlock | Refused:
-        """Return the block as a verified one, or why one of its certificates is none."""
+        """Return the block as verified, or the reason why its epoch, QC or TC is invalid."""
         if block.epoch != self.epoch.epoch:
             return Refused("proposal", "wrong_epoch")
         justify = self.certificate(block.justify)
@@ -90,9 +94,9 @@ class Gate:
         return VerifiedBlock(block)
 
     def proof(self, proof: EpochProof) -> VerifiedProof | Refused:
-        """Return the proof as a verified one, or why it does not commit its root in this epoch.
+        """Return the proof as verified, or the reason why it does not commit its root.
 
-        Whether the root is the epoch's last block is for the ledger to say.
+        The ledger checks separately whether the root is the last block of the epoch.
         """
         root, path, qc = proof
         if any(block.epoch != self.epoch.epoch for block in (root, *path)):
@@ -111,7 +115,7 @@ class Gate:
 
 
 def _broken_path(root: Block, path: tuple[Block, ...], qc: QC) -> str | None:
-    """Return why no 2-chain leads from the root to `qc`; None when one does."""
+    """Return why `path` does not link the root to a 2-chain ending in `qc`, or None if it does."""
     if not path:
         return "empty_path"
     before, last = root, root
@@ -126,11 +130,11 @@ def _broken_path(root: Block, path: tuple[Block, ...], qc: QC) -> str | None:
     return None if last.view == before.view + 1 else "not_consecutive"
 
 
-# What follows from something verified is verified.
+# Values that are verified because they are derived from verified values or from local state
 
 
 def justification(block: VerifiedBlock) -> VerifiedQC:
-    """Return the certificate that a block stands on."""
+    """Return the QC that a block carries for its parent."""
     return VerifiedQC(block.justify)
 
 
@@ -140,7 +144,7 @@ def ticket(block: VerifiedBlock) -> VerifiedTC | None:
 
 
 def proven_blocks(proof: VerifiedProof) -> tuple[VerifiedBlock, ...]:
-    """Return the root of a proof and the blocks that commit it, ascending."""
+    """Return the root of a proof and the blocks that commit it, in ascending order."""
     return tuple(VerifiedBlock(block) for block in (proof.root, *proof.path))
 
 
@@ -152,15 +156,15 @@ def closing_certificate(proof: VerifiedProof) -> VerifiedQC:
 def derived_proof(
     root: VerifiedBlock, path: tuple[VerifiedBlock, ...], qc: VerifiedQC
 ) -> VerifiedProof:
-    """Build the proof of an epoch that this validator saw closing."""
+    """Build the proof of an epoch from this validator's own verified blocks and certificate."""
     return VerifiedProof(EpochProof(root, path, qc))
 
 
 def genesis(block: Block) -> VerifiedBlock:
-    """Return the first block, which nobody has to certify."""
+    """Return the genesis block as verified. It needs no certificate."""
     return VerifiedBlock(block)
 
 
 def root_certificate(epoch: EpochParameters) -> VerifiedQC:
-    """Stand for the epoch proof: valid only for who holds it (genesis needs none)."""
+    """Return the QC of view 0, which stands for the epoch proof that this validator holds."""
     return VerifiedQC(QC(epoch.epoch, 0, epoch.root, 0))

@@ -1,4 +1,4 @@
-"""What a user may claim of any protocol, for a run to check: the base of `monitors`."""
+"""The base class of user-defined invariants, which a scenario lists under `monitors`."""
 
 from __future__ import annotations
 
@@ -7,22 +7,22 @@ from sim.protocol.types import Block
 
 
 class Invariant:
-    """Sees what honest validators do. A method returns a sentence if the invariant breaks.
+    """Observes honest validators. A method reports a violation by returning a description of it.
 
-    Annotated attributes of a subclass are its settings, and its name in snake case names it.
+    The annotated attributes of a subclass are its settings. Results use its name in snake case.
     """
 
     def start(self) -> None:
-        """Create what it remembers."""
+        """Create the attributes that hold the invariant's state."""
 
     def committed(self, node: int, now_ns: int, block: Block) -> str | None:
-        """Judge that a validator commits a block."""
+        """Check a validator's commit of a block."""
 
     def entered(self, node: int, now_ns: int, view: int) -> str | None:
-        """Judge that a validator enters a view."""
+        """Check a validator's entry into a view."""
 
     def signed(self, node: int, now_ns: int, message: Message) -> str | None:
-        """Judge a word as it is signed; of the main protocol, a vote or a timeout."""
+        """Check a message that is being signed: a word, or the main protocol's vote or timeout."""
 
     def ended(self, now_ns: int) -> str | None:
-        """Judge what only the end of the run can show."""
+        """Make the checks that are possible only at the end of the run."""

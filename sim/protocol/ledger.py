@@ -1,9 +1,9 @@
-"""The replicated state: state(block) = apply(state(parent), block), pure and memoised by block id.
+"""The replicated state machine: state(block) = apply(state(parent), block), cached by block id.
 
-Owns stake, reputation, uptime, the order of transactions, and what each epoch pins. Must not know
-views in progress, keys or clocks. `apply` depends on nothing that a block's id does not cover (of
-evidence only the key, of votes no signature), so two copies of a block cannot give two states;
-whether evidence is sound is for `check_content`, before a vote.
+The state holds stake, reputation, uptime, each gateway's transaction sequence and each epoch's
+parameters. `apply` uses only what a block's id covers, which is the key of evidence and votes
+without their signatures, so two copies of a block cannot give different states. `check_content`
+validates the evidence itself before a validator votes.
 """
 
 from __future__ import annotations
@@ -48,7 +48,8 @@ __all__ = ["GenesisAccount", "Ledger", "LedgerParameters", "LedgerState", "NextE
 _NO_PARENT = bytes(32)
 _EPOCHS_KEPT = 64
 _EPOCHS_REMEMBERED = 4
-"""Newest epochs that keep what is remembered of them: leaders, certificates, verdicts."""
+"""Number of recent epochs that keep their caches of leaders, certificates and validation
+results."""
 _COMMITS_KEPT = 1024
 
 
@@ -58,14 +59,13 @@ class NextEpoch(NamedTuple):
 
 
 class Ledger:
-    """States by block id. One instance may be shared by any number of validators.
+    """Ledger states by block id. Any number of validators may share one instance.
 
-    Bounded by `forget`, which its owner has to call. Errors: KeyError from `state`, `apply` and
-    `next_epoch` when the block (or the parent) is unknown or forgotten; ask `knows` first.
+    Its owner must call `forget` to bound its memory. `state`, `apply` and `next_epoch` raise
+    KeyError if the block, or its parent, is unknown or forgotten; check with `knows` first.
 
-    The id of the genesis block draws the leaders of the first epoch. It follows from `seed` alone,
-    so runs that differ only in their accounts stay paired. Without a seed it follows from the
-    accounts.
+    The id of the genesis block seeds the first epoch's leaders. It depends on `seed` alone, so runs
+    that differ only in their accounts remain paired. Without a seed it depends on the accounts.
     """
 
     def __init__(
@@ -86,14 +86,14 @@ class Ledger:
         self._committed: dict[BlockId, Committed] = {}
 
     def knows(self, block_id: BlockId) -> bool:
-        """Return whether `state(block_id)` can be given."""
+        """Return whether `state(block_id)` is available."""
         return block_id in self._states
 
     def state(self, block_id: BlockId) -> LedgerState:
         return self._states[block_id]
 
     def apply(self, block: Block) -> LedgerState:
-        """Return the state after `block`, total: what is invalid in it has no effect."""
+        """Return the state after `block`. Invalid content has no effect and raises no error."""
         known = self._states.get(block.id)
         if known is not None:
             return known
@@ -103,21 +103,25 @@ class Ledger:
             if state.blocks == self.parameters.epoch_blocks:
                 state = _close(state, block.id, self.parameters)
         else:
+            # A tail block only helps to commit the epoch's last block, and changes nothing.
             state = replace(before, height=before.height + 1)
         self._states[block.id] = state
         self._by_height.setdefault(state.height, []).append(block.id)
         return state
 
     def check_payload(self, parent_id: BlockId, refs: Sequence[PayloadRef]) -> str | None:
-        """Return unknown_gateway | empty_range | gap, or None when all of `refs` would commit."""
+        """Return unknown_gateway, empty_range or gap, or None if all of `refs` would commit."""
         return _run_payload(self._states[parent_id].next_tx, refs)[2]
 
     def check_content(self, block: Block) -> str | None:
-        """Return why no honest validator votes for this content on its parent, or None.
+        """Return why an honest validator must not vote for this block's content, or None.
 
-        unknown_parent, wrong_height, wrong_epoch, on_tail (a new epoch starts on its root),
-        tail_not_empty, check_payload's, attendance_surplus, evidence:<check_evidence's>. What
-        merely has no effect (a repeated credit or key, a stale operation) is allowed.
+        The reason is unknown_parent, wrong_height, wrong_epoch, on_tail (a new epoch must extend
+        its root), tail_not_empty, attendance_surplus, a reason of `check_payload`, or "evidence:"
+        followed by a reason of `check_evidence`.
+
+        Content that merely has no effect is allowed, such as repeated attendance or evidence and
+        stale operations. A leader with an outdated mempool therefore does not lose its view.
         """
         before = self._states.get(block.parent)
         if before is None:
@@ -125,6 +129,7 @@ class Ledger:
         if block.height != before.height + 1:
             return "wrong_height"
         if block.epoch == before.epoch - 1 and before.blocks == 0:
+            # This is a tail block. It will be discarded, so any content in it would be lost.
             content = (block.payload, block.operations, block.attendance, block.evidence)
             return "tail_not_empty" if any(content) else None
         if block.epoch != before.epoch:
@@ -141,25 +146,26 @@ class Ledger:
         return _run_payload(before.next_tx, block.payload)[2]
 
     def check_operation(self, parent_id: BlockId, operation: Operation) -> str | None:
-        """Return why `operation` would have no effect right after `parent_id`, or None."""
+        """Return why `operation` would have no effect in a child of `parent_id`, or None."""
         state = self._states[parent_id]
         return _check_operation(
             state.books.stake, state.books.nonces, operation, state.epoch, self.parameters
         )
 
     def check_accusation(self, parent_id: BlockId, evidence: Evidence) -> str | None:
-        """Return why `evidence` would punish nobody right after `parent_id`, or None."""
+        """Return why `evidence` would punish no validator in a child of `parent_id`, or None."""
         state = self._states[parent_id]
         return check_evidence(evidence) or _check_key(
             state, state.books.punished, evidence.key(), self.parameters
         )
 
     def is_root(self, block_id: BlockId) -> bool:
-        """Return whether the block closes its epoch (genesis does)."""
+        """Return whether the block closes its epoch and so is the root of the next, as genesis
+        is."""
         return self._states[block_id].root == block_id
 
     def committed(self, block: Block) -> Committed:
-        """Return what a validator shows that commits `block`: one object for all of them."""
+        """Return the observation of committing `block`. All validators share one object."""
         found = self._committed.get(block.id)
         if found is None:
             if len(self._committed) >= _COMMITS_KEPT:
@@ -170,9 +176,9 @@ class Ledger:
         return found
 
     def next_epoch(self, root: Block) -> NextEpoch:
-        """Return what the epoch opened by `root` pins, and its level change if it makes one.
+        """Return the parameters of the epoch that starts at `root`, and any change of level.
 
-        Errors: ValueError when `root` closes no epoch.
+        Raises ValueError if `root` does not close an epoch.
         """
         found = self._epochs.get(root.id)
         if found is None:
@@ -183,17 +189,17 @@ class Ledger:
             if len(self._epochs) > _EPOCHS_KEPT:
                 del self._epochs[next(iter(self._epochs))]
             if len(self._epochs) > _EPOCHS_REMEMBERED:
-                # Who still lives in that epoch computes again what it had remembered.
+                # A validator that is still in that epoch recomputes what it needs.
                 past = next(islice(reversed(self._epochs.values()), _EPOCHS_REMEMBERED, None))
                 past.parameters.memo.clear()
         return found
 
     def forget(self, needed: Iterable[tuple[int, int]]) -> None:
-        """Drop the states at heights within none of `needed`, (lowest, highest) ranges.
+        """Drop the states whose heights are in none of the `needed` (lowest, highest) ranges.
 
-        Whoever shares the ledger needs the heights of the blocks that it holds: every block that
-        can come next has its parent among them. Genesis stays, an amnesia crash goes back to it;
-        what is dropped and comes again is applied anew.
+        Each validator that shares the ledger needs the heights of the blocks that it holds, because
+        any new block extends one of them. Genesis always stays, because an amnesia crash returns to
+        it. A dropped state is recomputed if its block is applied again.
         """
         ranges, place, reach = sorted(needed), 0, 0
         for height in sorted(self._by_height):
@@ -237,13 +243,15 @@ def _blank(n: int) -> EpochTally:
 
 
 def _step(state: LedgerState, block: Block, parameters: LedgerParameters) -> LedgerState:
-    """Apply one block of the epoch that counts."""
+    """Apply one block that belongs to the current epoch and is not a tail block."""
     tally = state.tally
     books, offences = _judge(state, block, parameters)
     books = _operate(books, block.operations, state.epoch, parameters)
     next_tx, count, _ = _run_payload(state.next_tx, block.payload)
     recent, expected, attended = _credit(state, block), tally.expected, tally.attended
     if len(recent) > parameters.late_blocks + 1:
+        # The oldest block's window for late votes has closed, so its attendance counts now.
+        # Counting earlier would penalise distant regions.
         voters, recent = recent[0].voters, recent[1:]
         counts = list(attended)
         for voter in members(voters):
@@ -266,7 +274,7 @@ def _step(state: LedgerState, block: Block, parameters: LedgerParameters) -> Led
 
 
 def _credit(state: LedgerState, block: Block) -> tuple[Credit, ...]:
-    """Credit the justification's signers and the late votes, then open the block's own account."""
+    """Credit the signers of the block's QC and its late votes, and open its own attendance."""
     recent = list(state.tally.recent)
     weights = state.weights.weights
     everyone = (1 << len(weights)) - 1 - sum([1 << i for i, w in enumerate(weights) if not w])
@@ -289,6 +297,7 @@ def _credit(state: LedgerState, block: Block) -> tuple[Credit, ...]:
 def _judge(
     state: LedgerState, block: Block, parameters: LedgerParameters
 ) -> tuple[LedgerAccounts, tuple[int, ...]]:
+    """Slash the offenders that a block's evidence convicts. Repeated or old evidence is ignored."""
     books, offences = state.books, state.tally.offences
     for evidence in block.evidence:
         key = evidence.key()
@@ -320,6 +329,7 @@ def _check_key(
 def _operate(
     books: LedgerAccounts, operations: Sequence[Operation], epoch: int, parameters: LedgerParameters
 ) -> LedgerAccounts:
+    """Apply the valid stake operations of a block, and ignore the others."""
     stake, nonces = books.stake, books.nonces
     for operation in operations:
         if _check_operation(stake, nonces, operation, epoch, parameters) is None:
@@ -344,7 +354,7 @@ def _check_operation(
 def _run_payload(
     next_tx: tuple[int, ...], refs: Sequence[PayloadRef]
 ) -> tuple[tuple[int, ...], int, str | None]:
-    """Return (next numbers, transactions committed, first reason why a ref does not commit)."""
+    """Return the next transaction numbers, the count committed, and the first reason to skip."""
     after, count, reason = list(next_tx), 0, None
     for ref in refs:
         if not 0 <= ref.gateway < len(after):
@@ -360,7 +370,7 @@ def _run_payload(
 
 
 def _close(state: LedgerState, root: BlockId, parameters: LedgerParameters) -> LedgerState:
-    """End the epoch at its L-th block: fix the next one's weights, level and membership."""
+    """Close the epoch at its last block, and fix the next one's weights, level and members."""
     books, tally, terms = state.books, state.tally, parameters.stake
     weights, expected = books.weights.weights, tally.expected
     level, reason = next_level(books.level, _signals(state), parameters.quorum)
@@ -377,6 +387,7 @@ def _close(state: LedgerState, root: BlockId, parameters: LedgerParameters) -> L
         for uptime, weight, attended in zip(books.uptimes, weights, tally.attended, strict=True)
     )
     voting = stakes.eligible(stake, terms)
+    # If too few validators qualify, keep the old members: a chain must not vote itself away.
     kept = sum(1 for s in voting if s) < parameters.least_members
     table = books.weights
     if not kept:
@@ -424,6 +435,7 @@ def _activities(state: LedgerState) -> list[Activity]:
 
 
 def _pin(state: LedgerState) -> NextEpoch:
+    """Return the parameters of the epoch that starts at this state."""
     books, root = state.books, state.root
     old, new, table = books.old_level, books.level.level, books.weights
     quorum = quorum_weight(table.total, new)

@@ -1,7 +1,4 @@
-"""The shapes of the replicated state: parameters, accounts, books, an epoch's tally, the state.
-
-Owns what the ledger remembers and the digest over it. Must not know how it changes: see ledger.py.
-"""
+"""The data types of the replicated state and their digests. `ledger.py` has the transitions."""
 
 from __future__ import annotations
 
@@ -16,18 +13,20 @@ from sim.protocol.units import PPM
 from sim.protocol.weighted_voting import WeightParameters
 
 OffenceKey: TypeAlias = tuple[str, int, int, int]
-"""(kind, offender, epoch, view)."""
+"""Identifies an offence: (kind, offender, epoch, view)."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LedgerParameters:
     """The ledger's rules.
 
-    epoch_blocks: L, blocks of an epoch. late_blocks: k, how many further leaders may credit a late
-    vote: a block may credit votes for its last k + 1 ancestors of the epoch. A block's attendance
-    counts once that window has closed, so the last k + 1 blocks of an epoch count for nobody.
-    uptime_gain_ppm: weight of the newest epoch in the uptime average (assumption). least_members:
-    a membership below it is not taken; the old one stays (3f + 1 for f = 1).
+    - `epoch_blocks` is the number of blocks in an epoch.
+    - `late_blocks` is the number k of further leaders that may credit a late vote. A block may
+      credit votes for its last k + 1 ancestors in the epoch. A block's attendance counts once that
+      window has closed, so the last k + 1 blocks of an epoch do not count for any validator.
+    - `uptime_gain_ppm` is the weight of the newest epoch in the uptime average (an assumption).
+    - `least_members` is the smallest allowed membership (3f + 1 for f = 1). If fewer validators
+      qualify, the previous members stay.
     """
 
     stake: StakeParameters
@@ -52,7 +51,7 @@ class LedgerParameters:
 
 
 class GenesisAccount(NamedTuple):
-    """Genesis values of one identity. stake, free: stake units; reputation, uptime: ppm."""
+    """A validator's initial account. Stakes are in stake units, reputation and uptime in ppm."""
 
     stake: int
     reputation: int = 500_000
@@ -61,7 +60,7 @@ class GenesisAccount(NamedTuple):
 
 
 class Credit(NamedTuple):
-    """Who is known to have voted for a block of this epoch."""
+    """A block of this epoch, with the bitmap of the validators known to have voted for it."""
 
     block: BlockId
     view: int
@@ -70,24 +69,24 @@ class Credit(NamedTuple):
 
 @dataclass(frozen=True)
 class LedgerAccounts:
-    """What changes by operations, evidence and epochs only."""
+    """The part of the state that only operations, evidence and the end of an epoch change."""
 
     weights: WeightTable
     level: LevelState
     old_level: int
     level_reason: str
     membership_kept: bool
-    """True when too few qualified and the epoch before lends its members."""
+    """Whether too few validators qualified, so that the previous epoch's members were kept."""
     stake: StakeState
     reputation: ReputationState
     uptimes: tuple[int, ...]
     nonces: tuple[int, ...]
     punished: tuple[OffenceKey, ...]
-    """Keys of evidence still within its age."""
+    """Keys of punished offences that are recent enough to be submitted again."""
     _digests: list[bytes] = field(default_factory=list, init=False, compare=False, repr=False)
 
     def digest(self) -> bytes:
-        """Return the SHA-256 over all of it, computed once: most blocks leave the books alone."""
+        """Return the SHA-256 of all fields. It is cached, as most blocks change no account."""
         if not self._digests:
             stake, level = self.stake, self.level
             whole = digest(
@@ -106,34 +105,34 @@ class LedgerAccounts:
 
 
 class EpochTally(NamedTuple):
-    """What the epoch's blocks have shown so far; tuples by validator."""
+    """Counts over the epoch's blocks so far. Tuples of integers are indexed by validator."""
 
     expected: int
-    """Blocks whose attendance is closed."""
+    """Number of blocks whose attendance is final."""
     attended: tuple[int, ...]
     proposals: tuple[int, ...]
     offences: tuple[int, ...]
     timeouts: int
     recent: tuple[Credit, ...]
-    """Blocks whose attendance is still open, oldest first."""
+    """Blocks that can still be credited with late votes, oldest first."""
 
 
 @dataclass(frozen=True)
 class LedgerState:
-    """The ledger after one block. `root` is that block's id iff it closes its epoch."""
+    """The ledger after one block. `root` is that block's id exactly if it closes its epoch."""
 
     height: int
     epoch: int
-    """Epoch of the blocks that count next."""
+    """The epoch of the next block that can change the state."""
     root: BlockId
     root_height: int
     view: int
-    """View of the last block of `epoch`; 0 at its root."""
+    """The view of the last block of `epoch`, or 0 at its root."""
     blocks: int
-    """Blocks of `epoch` so far."""
+    """Number of blocks in `epoch` so far."""
     books: LedgerAccounts
     next_tx: tuple[int, ...]
-    """By gateway: the transaction number that must come next, so each commits exactly once."""
+    """For each gateway, the transaction number that must come next, so that each commits once."""
     transactions: int
     tally: EpochTally
 

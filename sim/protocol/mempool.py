@@ -1,7 +1,7 @@
-"""What waits to be proposed: payload references, operations, evidence, late votes.
+"""The mempool: payload references, operations, evidence and late votes that await a proposal.
 
-Owns four bounded pools and the order in which a leader draws on them. Must not know views, votes'
-counting, transport. Whether an item is still of use is the ledger's word, which the caller gives.
+All four pools are bounded. The caller supplies the ledger state that says which items are still of
+use.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from collections.abc import Iterable, Sequence
 from sim.protocol.effects import Dropped, Effect
 from sim.protocol.types import Evidence, Operation, PayloadRef, ValidatorId, Vote
 
-# Bounds by who causes an item, so that no identity can fill a pool.
+# The limits apply per originator, so that no single validator can fill a pool.
 OPERATIONS_PER_VALIDATOR = 8
 EVIDENCE_PER_OFFENDER = 4
 VOTES_PER_VOTER = 16
@@ -23,8 +23,8 @@ EvidenceKey = tuple[str, int, int, int]
 class Mempool:
     """The pools of one validator.
 
-    References wait by gateway, ascending and disjoint: a gateway's ranges commit in order and
-    without gap, so only the run that starts at the ledger's `next_tx` can be drawn.
+    References are queued per gateway, in ascending and disjoint ranges. A gateway's ranges commit
+    in order and without gaps, so only those that continue from the ledger's `next_tx` can be drawn.
     """
 
     __slots__ = ("_limits", "_queues", "evidence", "operations", "votes")
@@ -35,20 +35,20 @@ class Mempool:
         self.operations: dict[tuple[int, int], Operation] = {}
         self.evidence: dict[EvidenceKey, Evidence] = {}
         self.votes: dict[ValidatorId, dict[int, Vote]] = {}
-        """By voter and view."""
+        """Late votes by voter and view."""
 
     def __len__(self) -> int:
-        """Count the references that wait."""
+        """Return the number of queued references."""
         return sum(map(len, self._queues.values()))
 
     def add_refs(
         self, refs: Iterable[PayloadRef], next_tx: Sequence[int], out: list[Effect]
     ) -> None:
-        """Take up references; skip what is committed, held or malformed, drop what has no room.
+        """Queue references. Skip committed, known or malformed ones, and drop any overflow.
 
-        `next_tx`: first uncommitted transaction by gateway, on the final chain. Each gateway has
-        an equal share of the room, which its earliest references keep: what comes next in order
-        is never shut out by what comes later.
+        `next_tx` holds each gateway's first uncommitted transaction on the final chain. Each
+        gateway has an equal share of the capacity and keeps its earliest references. Otherwise
+        later references could fill the pool and shut out, forever, the one that must commit next.
         """
         self._prune_refs(next_tx)
         share = max(1, self._limits[0] // max(1, len(next_tx)))
@@ -75,7 +75,7 @@ class Mempool:
             out.append(Dropped("mempool", len(overflow), "full", tuple(overflow)))
 
     def _prune_refs(self, next_tx: Sequence[int]) -> None:
-        """Forget what the final chain has committed."""
+        """Drop the references that the final chain has committed."""
         for gateway, queue in self._queues.items():
             if queue and queue[0].first < next_tx[gateway]:
                 del queue[: bisect_left(queue, next_tx[gateway], key=_first)]
@@ -83,11 +83,12 @@ class Mempool:
     def draw_refs(
         self, next_tx: Sequence[int], *, turn: int, refs: int, transactions: int
     ) -> tuple[PayloadRef, ...]:
-        """Choose a block's references: gateways in turn, one reference each a round.
+        """Choose a block's references by round robin over the gateways.
 
-        `next_tx`: by gateway, on the block's parent. `turn` says who comes first, so that a full
-        block does not always leave the same gateways out. Bounds: both limits, counts. A reference
-        larger than a whole block waits for ever, and with it its gateway.
+        `next_tx` holds each gateway's next transaction after the block's parent. `turn` selects the
+        first gateway, so that full blocks do not always omit the same ones. `refs` and
+        `transactions` limit the block. A reference with more transactions than a block may hold is
+        never chosen, and blocks its gateway.
         """
         gateways = sorted(gateway for gateway, queue in self._queues.items() if queue)
         if not gateways:
@@ -116,9 +117,9 @@ class Mempool:
         return tuple(sorted(chosen))
 
     def add_operation(self, operation: Operation, next_nonce: int) -> str | None:
-        """Take up an operation; the reason it is refused: known | stale_nonce | far_nonce | full.
+        """Queue an operation, or return why not: known, stale_nonce, far_nonce or full.
 
-        `next_nonce`: the validator's next on the final chain.
+        `next_nonce` is the validator's next nonce on the final chain.
         """
         key = (operation.validator, operation.nonce)
         if key in self.operations:
@@ -133,7 +134,7 @@ class Mempool:
         return None
 
     def add_evidence(self, evidence: Evidence) -> str | None:
-        """Take up evidence once a key; the reason it is refused: known | full."""
+        """Queue evidence once per offence, or return why not: known or full."""
         key = evidence.key()
         if key in self.evidence:
             return "known"
@@ -143,9 +144,10 @@ class Mempool:
         return None
 
     def add_vote(self, vote: Vote) -> Vote | str | None:
-        """Take up a late vote; a vote returned conflicts with this one, "known" refuses it.
+        """Queue a late vote.
 
-        "full": taken up, and the voter's oldest gave way, which is the first to lose its use.
+        Returns the earlier vote if the two conflict, and "known" for a duplicate. Returns "full" if
+        the vote was queued in place of the voter's oldest, which would be the first to expire.
         """
         votes = self.votes.setdefault(vote.voter, {})
         known = votes.get(vote.view)

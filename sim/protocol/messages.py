@@ -1,6 +1,6 @@
-"""What validators send to one another, its size on the wire and the signatures in it.
+"""The messages between validators, their sizes on the wire, and the signatures that they contain.
 
-Values only: the driver signs and moves them. Must not know keys or links.
+Messages are plain values. The driver signs, verifies and transmits them.
 """
 
 from __future__ import annotations
@@ -26,19 +26,19 @@ from sim.protocol.words import Again, Certificate, Missing, Word, parts
 
 
 class Proposal(NamedTuple):
-    """A leader's block. Its `justify` of view 0 stands for an epoch proof, sent apart."""
+    """A leader's block. A `justify` of view 0 stands for the epoch proof, which is sent apart."""
 
     block: Block
 
 
 class VoteMessage(NamedTuple):
-    """A vote on its way to the next leader."""
+    """A vote, sent to the next leader."""
 
     vote: Vote
 
 
 class TimeoutMessage(NamedTuple):
-    """A timeout. It names the high QC; a peer that lacks it pulls it with CertificateRequest."""
+    """A timeout. It names the highest QC, which a peer can fetch with a CertificateRequest."""
 
     timeout: Timeout
 
@@ -56,13 +56,13 @@ class CertificateResponse(NamedTuple):
 
 
 class EpochProofMessage(NamedTuple):
-    """Sent by the collector whose certificate closed the epoch, and to whoever is behind."""
+    """The proof that an epoch closed, for the next leader, new members and lagging validators."""
 
     proof: EpochProof
 
 
 class LateVotes(NamedTuple):
-    """Votes that came after their certificate, forwarded to coming leaders for attendance."""
+    """Votes that arrived after their certificate, forwarded to later leaders for attendance."""
 
     votes: tuple[Vote, ...]
 
@@ -76,10 +76,10 @@ class OperationMessage(NamedTuple):
 
 
 class BlocksRequest(NamedTuple):
-    """A request for `wanted` and its ancestors above `above_height`, in the asker's `epoch`.
+    """A request for `wanted` and its ancestors above `above_height`, in the requester's `epoch`.
 
-    `wanted` empty: whatever the peer follows. A peer in a later epoch answers with `epoch`'s
-    remaining blocks and, with the last of them, the proof that closed it.
+    An empty `wanted` asks for the peer's highest certified block. A peer in a later epoch answers
+    with the remaining blocks of `epoch`, and attaches the epoch proof to the last of them.
     """
 
     wanted: BlockId
@@ -88,11 +88,10 @@ class BlocksRequest(NamedTuple):
 
 
 class BlocksResponse(NamedTuple):
-    """Blocks of one epoch, ascending; `certificate` certifies the last where the peer has it.
+    """Blocks of one epoch, ascending. `certificate` certifies the last one, if the peer has it.
 
-    `proof` closes the epoch of the blocks. The certificates inside the blocks are checked as well:
-    hashes tie the blocks to the last one but do not cover signatures, and who takes a block up
-    serves it to others.
+    `proof` closes the epoch of the blocks. The receiver also verifies the certificates inside the
+    blocks: hash links do not cover signatures, and it will serve these blocks to other peers.
     """
 
     blocks: tuple[Block, ...]
@@ -114,44 +113,44 @@ CoreMessage: TypeAlias = (
     | BlocksRequest
     | BlocksResponse
 )
-"""What validators of the main protocol send; all protocols fetch blocks alike."""
+"""The messages of the main protocol. Other protocols share its two messages for fetching blocks."""
 
 Message: TypeAlias = CoreMessage | Word | Missing | Again
 
 FIELD_BYTES = 8
-"""A number, count or index on the wire."""
+"""Size of a number, count or index on the wire."""
 ID_BYTES = 32
-"""SHA-256."""
+"""Size of a SHA-256 digest."""
 FRAME_BYTES = 16
-"""Kind, length and sender of a message (assumption: a compact binary encoding)."""
+"""Size of a message's kind, length and sender, assuming a compact binary encoding."""
 
 Statement: TypeAlias = tuple[ValidatorId, bytes, bytes]
-"""(signer, signed bytes, signature)."""
+"""A signature to verify: (signer, signed bytes, signature)."""
 
 _FIELDS: dict[type, int] = {Vote: 3, Timeout: 4}
-"""Numbers in a statement about a block or a digest, its signature apart."""
+"""Number of integer fields in a vote and in a timeout, besides a block id and a signature."""
 _LARGEST_BATCH = 1 << 34
-"""Bytes; a member may claim any size for a batch that it has made up."""
+"""Cap on the size of a batch in bytes, because a Byzantine leader can claim any size."""
 _NOBODY: Statement = (-1, b"", b"")
-"""A statement that cannot hold: what is not as its bitmap says does not verify."""
+"""A statement that never verifies. It stands for a certificate that does not match its bitmap."""
 
 
 class Sizes(NamedTuple):
-    """What the sizes of messages depend on."""
+    """The settings on which the sizes of messages depend."""
 
     signature: int
     aggregated: bool = False
-    """Whether the signatures of a certificate add up to one."""
+    """Whether the signatures of a certificate are aggregated into one."""
     inline: bool = False
-    """Whether blocks hold their transactions, and not references to them."""
+    """Whether blocks contain their transactions instead of references to them."""
 
     def of_signers(self, signers: int) -> int:
-        """Return the bytes of the signatures in a certificate."""
+        """Return the size in bytes of a certificate's signatures."""
         return self.signature * (min(signers, 1) if self.aggregated else signers)
 
 
 def wire_size_bytes(message: Message, sizes: Sizes | int) -> int:
-    """Size a message: fields, bitmaps, signatures. A number is the size of one signature."""
+    """Return the size of a message on the wire. An integer `sizes` is the size of a signature."""
     if isinstance(message, Missing):
         bitmaps = sum([(entry[3].bit_length() + 7) // 8 for entry in message.heard])
         return FRAME_BYTES + 3 * FIELD_BYTES * (1 + len(message.heard)) + bitmaps
@@ -159,7 +158,7 @@ def wire_size_bytes(message: Message, sizes: Sizes | int) -> int:
 
 
 def is_statement(message: Message) -> bool:
-    """Return whether a message is one signed statement, like all others of its kind in cost."""
+    """Return whether a message is a single signed statement, whose cost its type determines."""
     if type(message) is VoteMessage:
         return True
     if isinstance(message, Word):
@@ -169,7 +168,7 @@ def is_statement(message: Message) -> bool:
 
 
 def proposed_block(message: Message | None) -> Block | None:
-    """Return the block of a proposal, of whichever protocol; None for other messages."""
+    """Return the block of a proposal in any protocol, or None for another message."""
     if isinstance(message, (Proposal, Word)):
         block = message.block if isinstance(message, Proposal) else message.value
         return block if isinstance(block, Block) else None
@@ -187,11 +186,11 @@ def _size(value: Any, sizes: Sizes) -> int:
         bitmap = (value.signers.bit_length() + 7) // 8
         return 2 * FIELD_BYTES + ID_BYTES + bitmap + sizes.of_signers(value.signers.bit_count())
     if isinstance(value, Word):
-        # A block's size has its proposer's signature in it.
+        # The size of a block already includes its proposer's signature.
         own = 3 * FIELD_BYTES + (0 if isinstance(value.value, Block) else sig)
         return own + sum([_size(part, sizes) for part in (value.value, *value.proof)])
     if isinstance(value, TC):
-        # Epoch and view once; of each timeout the signer, the high QC's reference, the signature.
+        # A TC has one epoch and view, and a signer, a QC reference and a signature per timeout.
         count = len(value.timeouts)
         return 3 * FIELD_BYTES + count * (2 * FIELD_BYTES + ID_BYTES) + sizes.of_signers(count)
     if isinstance(value, Block):
@@ -219,11 +218,11 @@ def _block_size(block: Block, sizes: Sizes) -> int:
 
 
 def signed_statements(message: Message) -> tuple[Statement, ...]:
-    """Return each signature that a receiver has to check, nested certificates' included.
+    """Return every signature that a receiver must verify, including those in certificates.
 
-    Of blocks that a quorum has signed already, in answers and proofs, that is their certificates,
-    which are passed on, and the proposers' signatures where they are there, for who finds a twin
-    convicts with them. Of evidence it is what convicts, not the certificates inside.
+    For certified blocks in sync responses and proofs, these are the certificates inside, which the
+    receiver passes on, and the proposers' signatures if present, with which it can convict an
+    equivocator. For evidence, they are the signatures that convict, but not nested certificates.
     """
     if isinstance(message, BlocksResponse):
         return _certified(message.blocks) + _of(message.certificate) + _of(message.proof)
@@ -268,7 +267,7 @@ def _of(value: Any) -> tuple[Statement, ...]:
 
 
 def _certified(blocks: tuple[Block, ...]) -> tuple[Statement, ...]:
-    """Return what is to be checked in blocks that a quorum has signed."""
+    """Return the signatures to verify in blocks that a quorum has already certified."""
     found: list[Statement] = []
     for block in blocks:
         if block.signature:
@@ -282,7 +281,7 @@ def _proposer(block: Block) -> Statement:
 
 
 def with_signatures(message: Message, me: ValidatorId, sign: Callable[[bytes], bytes]) -> Message:
-    """Fill in what `me` owes: his own statement, where it is not signed yet; else no change."""
+    """Return the message signed, if it is an unsigned statement of `me`, or else unchanged."""
     if isinstance(message, Proposal):
         block = message.block
         if block.proposer == me and not block.signature:

@@ -1,8 +1,8 @@
-"""Collect partial signatures into certificates, and judge certificates.
+"""Collection of votes and timeouts into certificates, and validation of certificates.
 
-Owns what counts toward a quorum. Must not know keys: the edge verifies each signature as it comes
-and says so. FIPS 204 has no algebraic aggregation, so a certificate is a bitmap and exactly as many
-signatures as reached the quorum.
+The driver verifies each signature and reports the result. ML-DSA (FIPS 204) signatures cannot be
+aggregated, so a certificate is a bitmap of signers with the signatures that it took to reach the
+quorum.
 """
 
 from __future__ import annotations
@@ -14,28 +14,29 @@ from sim.protocol.types import QC, TC, EpochParameters, Timeout, Vote, WeightTab
 
 
 class Accepted(NamedTuple):
-    """The vote counts. `certificate` is set exactly once a collector: at the quorum."""
+    """The vote was counted. `certificate` is set only for the vote that reaches the quorum."""
 
     certificate: QC | None
 
 
 class AcceptedTimeout(NamedTuple):
-    """The timeout counts. `certificate` is set exactly once a collector: at the quorum."""
+    """The timeout was counted. `certificate` is set only for the one that reaches the quorum."""
 
     certificate: TC | None
 
 
 class RejectedVote(NamedTuple):
-    """No effect on any certificate.
+    """The vote or timeout was not counted.
 
-    reason: wrong_epoch | wrong_view | invalid_signature | stranger | duplicate | late.
+    The reason is wrong_epoch, wrong_view, invalid_signature, stranger (not a member), duplicate or
+    late.
     """
 
     reason: str
 
 
 class Conflict(NamedTuple):
-    """Two votes of one voter in one view; only the first counts."""
+    """Two votes of one voter for different blocks in one view. Only the first counts."""
 
     first: Vote
     second: Vote
@@ -52,10 +53,11 @@ _LATE = RejectedVote("late")
 
 
 class VoteCollector:
-    """Gather the votes of one view; at most one vote a member counts, so memory is O(n).
+    """Collects the votes of one view. One vote per member counts, so memory is O(n).
 
-    `late` keeps the votes for the certified block that came after its certificate: they earn
-    attendance. A vote that fails verification leaves no trace, so nobody can spend another's vote.
+    `late` holds the votes for the certified block that arrived after the certificate. They still
+    earn attendance. A vote with an invalid signature leaves no trace, so a forgery cannot use up
+    another validator's vote.
     """
 
     def __init__(self, parameters: EpochParameters, view: int) -> None:
@@ -69,9 +71,10 @@ class VoteCollector:
         self.late: list[Vote] = []
 
     def add(self, vote: Vote, verified: bool) -> Accepted | RejectedVote | Conflict:
-        """Count `vote` (constant time), or say why not; see the reasons of RejectedVote.
+        """Count `vote` in constant time, or return the reason why it does not count.
 
-        Precedence: epoch, view, signature, membership, then double or repeated vote, then late.
+        The checks are made in this order: epoch, view, signature, membership, conflict or
+        duplicate, and lateness.
         """
         epoch, view, block, voter, _ = vote
         if view != self._view:
@@ -100,11 +103,11 @@ class VoteCollector:
         return Accepted(self.certificate)
 
     def weight(self, block: bytes) -> int:
-        """Return the weight that has been counted for `block`, up to its certificate."""
+        """Return the weight counted for `block`. It stops growing once there is a certificate."""
         return self._tally.get(block, 0)
 
     def _certify(self, block: bytes) -> QC:
-        """Every counted vote for `block` goes in: the last of them reached the quorum."""
+        """Build the certificate from all counted votes for `block`."""
         octets, signatures = [0] * (len(self._weights) // 8 + 1), []
         for voter in sorted(self._first):
             vote = self._first[voter]
@@ -116,9 +119,9 @@ class VoteCollector:
 
 
 class TimeoutCollector:
-    """Gather the timeouts of one view; a signer's first statement counts.
+    """Collects the timeouts of one view. Only the first timeout of each signer counts.
 
-    `weight` is that of the distinct signers so far: above `parameters.join`, others join.
+    `weight` is the weight of the signers so far. Above `parameters.join`, other validators join in.
     """
 
     def __init__(self, parameters: EpochParameters, view: int) -> None:
@@ -129,7 +132,7 @@ class TimeoutCollector:
         self.weight = 0
 
     def add(self, timeout: Timeout, verified: bool) -> AcceptedTimeout | RejectedVote:
-        """Count `timeout`, or say why not. A high QC not older than the view is malformed."""
+        """Count `timeout`, or return why not. The QC that it names must be of an earlier view."""
         if timeout.epoch != self._parameters.epoch:
             return _WRONG_EPOCH
         if timeout.view != self._view or not 0 <= timeout.high_qc_view < timeout.view:
@@ -157,7 +160,7 @@ _BITS = [[bit for bit in range(8) if octet >> bit & 1] for octet in range(256)]
 
 
 def members(bitmap: int) -> tuple[int, ...]:
-    """Return the validators of `bitmap`, ascending. Errors: ValueError when it is negative."""
+    """Return the validators in `bitmap`, ascending. Raises ValueError if it is negative."""
     if bitmap < 0:
         raise ValueError("a bitmap is not negative")
     octets = bitmap.to_bytes((bitmap.bit_length() + 7) // 8, "little")
@@ -166,7 +169,7 @@ def members(bitmap: int) -> tuple[int, ...]:
 
 @lru_cache(maxsize=4096)
 def bitmap_weight(bitmap: int, table: WeightTable) -> int:
-    """Return the weight of `bitmap`; -1 when a signer has none (or the bitmap is negative)."""
+    """Return the weight of `bitmap`, or -1 if it is negative or a signer has no weight."""
     if bitmap < 0 or bitmap.bit_length() > len(table.weights):
         return -1
     weights = [table.weights[i] for i in members(bitmap)]
@@ -174,10 +177,10 @@ def bitmap_weight(bitmap: int, table: WeightTable) -> int:
 
 
 def check_certificate(qc: QC, parameters: EpochParameters) -> str | None:
-    """Return None when `qc` is a certificate of this epoch, else the reason it is not.
+    """Return why `qc` is not a valid certificate of this epoch, or None if it is.
 
-    Reasons: wrong_epoch, not_the_root, stranger, below_quorum, signature_count. A root certificate
-    (view 0) is good for the epoch's own root only; signatures themselves are the edge's.
+    The reason is wrong_epoch, not_the_root, stranger, below_quorum or signature_count. A root
+    certificate (view 0) is valid only for the epoch's own root. The driver verifies the signatures.
     """
     if qc.epoch != parameters.epoch:
         return "wrong_epoch"
@@ -193,10 +196,9 @@ def check_certificate(qc: QC, parameters: EpochParameters) -> str | None:
 
 
 def check_tc(tc: TC, parameters: EpochParameters) -> str | None:
-    """Return None when `tc` is a timeout certificate of this epoch, else the reason it is not.
+    """Return why `tc` is not a valid timeout certificate of this epoch, or None if it is.
 
-    Reasons: wrong_epoch, wrong_view, order (signers not strictly ascending), stranger,
-    below_quorum.
+    The reason is wrong_epoch, wrong_view, order, stranger or below_quorum.
     """
     if tc.epoch != parameters.epoch:
         return "wrong_epoch"
@@ -208,6 +210,7 @@ def check_tc(tc: TC, parameters: EpochParameters) -> str | None:
         if not 0 <= timeout.high_qc_view < tc.view:
             return "wrong_view"
         if timeout.signer <= last:
+            # Signers must be strictly ascending, so that none is counted twice.
             return "order"
         if timeout.signer >= len(weights) or not weights[timeout.signer]:
             return "stranger"

@@ -1,7 +1,7 @@
-"""Views: who leads them, how long they last, when a validator gives up on one.
+"""The pacemaker: the leader of each view, the view timer, and the collection of timeouts.
 
-Owns the consensus parameters, the leader schedule, the timer rule with the bound that follows from
-it, and the timeouts of coming views. Must not know blocks' contents, the ledger, transport.
+This module also defines the consensus parameters, and the bound on recovery after a partition that
+follows from the timer rule.
 """
 
 from __future__ import annotations
@@ -17,31 +17,34 @@ from sim.protocol.types import EpochParameters, Timeout, ValidatorId, digest
 from sim.protocol.units import PPM
 
 VIEWS_AHEAD: Final = 64
-"""Votes and timeouts of views further ahead than this are refused: collectors stay bounded."""
+"""Votes and timeouts more than this many views ahead are rejected, which bounds memory."""
 VIEWS_BEHIND: Final = 8
-"""A collector is kept this many views after its own, for late votes."""
+"""Number of views for which a vote collector is kept after its own, to receive late votes."""
 LONGEST_TIMER: Final = 4
-"""Longest timer, as a multiple of the shortest, where none is stated."""
+"""The default maximum of the view timer, as a multiple of its base value."""
 _VIEWS_KEPT = 1024
 _ORDERS_KEPT = 16
 _ROUNDS_OF_AN_ORDER = 2
-"""Two rounds hold every three neighbours, also the last and the first ones of a round."""
+"""Rotations per leader order. Two contain every three neighbours, including across the wrap."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ConsensusParameters:
-    """Settings of the consensus core. Times in ns of the local clock; limits are counts."""
+    """Settings of the consensus core. Times are nanoseconds of the local clock.
+
+    The section `consensus` of a scenario takes its defaults from here.
+    """
 
     timer_base_ns: int = 2_000_000_000
     timer_backoff_ppm: int = 1_500_000
-    """Factor on the timer for each view in a row that ended in a timeout."""
+    """Factor by which the view timer grows with each consecutive view that times out."""
     timer_max_ns: int = LONGEST_TIMER * 2_000_000_000
     leader: str = "weighted"
-    """weighted | round_robin | shuffled."""
+    """The leader schedule: weighted, round_robin or shuffled."""
     late_vote_leaders: int = 2
-    """Late votes are forwarded to this many coming leaders."""
+    """Number of upcoming leaders to which late votes are forwarded."""
     min_block_interval_ns: int = 0
-    """A leader proposes no sooner than this after it first saw the parent, on its own clock."""
+    """Minimum time from when a leader first sees the parent block to its own proposal."""
     max_block_refs: int = 512
     max_block_transactions: int = 20_000
     max_block_operations: int = 64
@@ -50,11 +53,11 @@ class ConsensusParameters:
     mempool_refs: int = 16_384
     mempool_operations: int = 1_024
     sync_blocks: int = 16
-    """Blocks in one sync response."""
+    """Maximum number of blocks in one sync response."""
     store_blocks: int = 1_024
-    """Final blocks kept to answer who syncs."""
+    """Number of final blocks that are kept for lagging peers."""
     on_safety_violation: str = "halt"
-    """halt | reconcile."""
+    """The reaction to conflicting commits: halt or reconcile."""
 
     def __post_init__(self) -> None:
         if self.leader not in ("weighted", "round_robin", "shuffled"):
@@ -70,7 +73,7 @@ class ConsensusParameters:
 
 
 def members(parameters: EpochParameters) -> tuple[ValidatorId, ...]:
-    """Return who has a vote in the epoch, ascending."""
+    """Return the validators that have voting weight in the epoch, in ascending order."""
     known: tuple[ValidatorId, ...] | None = parameters.memo.get("members")
     if known is None:
         weights = parameters.weights.weights
@@ -79,12 +82,13 @@ def members(parameters: EpochParameters) -> tuple[ValidatorId, ...]:
 
 
 def leader(parameters: EpochParameters, view: int, kind: str) -> ValidatorId:
-    """Return the leader of `view`: a pure function of the epoch's beacon, weights and the view.
+    """Return the leader of `view`, as a pure function of the epoch's beacon and weights.
 
-    weighted: a member is drawn with probability weight / W, by SHA-256 of (beacon, epoch, view).
-    round_robin: members in turn, from an offset that the beacon draws; after every second round it
-    draws a new order. A fixed one could have no three in a row who are up, for ever.
-    shuffled: members in turn, in one order that the beacon draws, with that risk.
+    - weighted: a member is drawn in proportion to its weight, by SHA-256 of (beacon, epoch, view).
+    - round_robin: members take turns from a random offset, and a new order is drawn after every
+      second rotation. A commit needs three consecutive leaders that are up, and a fixed order might
+      never have them.
+    - shuffled: members take turns in one random order for the entire epoch, with that risk.
     """
     if kind == "shuffled":
         order = _order(parameters, 1)
@@ -102,7 +106,7 @@ def leader(parameters: EpochParameters, view: int, kind: str) -> ValidatorId:
 
 
 def _order(parameters: EpochParameters, number: int) -> tuple[ValidatorId, ...]:
-    """Return an order in which members lead: an epoch's first one ascends, the others are drawn."""
+    """Return an epoch's `number`-th leader order. Order 0 is by id, and the others are random."""
     orders: dict[int, tuple[ValidatorId, ...]] = parameters.memo.setdefault("orders", {})
     if number in orders:
         return orders[number]
@@ -119,21 +123,21 @@ def _order(parameters: EpochParameters, number: int) -> tuple[ValidatorId, ...]:
 
 
 class View(NamedTuple):
-    """What everyone knows of a view beforehand."""
+    """The facts about a view that are known in advance and are the same for all validators."""
 
     leader: ValidatorId
     entered: ViewChanged
-    """What whoever a certificate brings here shows."""
+    """The observation of entering this view through a quorum certificate."""
     timer: SetTimer
-    """For who has made progress: without backoff."""
+    """The view timer without backoff, as it is set after a quorum certificate."""
 
 
 Views: TypeAlias = dict[int, View]
-"""Of one epoch, by number: all validators share them."""
+"""The views of one epoch by number. All validators share this cache."""
 
 
 def views_of(epoch: EpochParameters, parameters: ConsensusParameters) -> Views:
-    """Return the views that the validators of an epoch share, as far as their settings are one."""
+    """Return the epoch's shared cache of views, or a private one if the parameters differ."""
     shared: tuple[ConsensusParameters, Views] = epoch.memo.setdefault("views", (parameters, {}))
     return shared[1] if shared[0] is parameters or shared[0] == parameters else {}
 
@@ -141,7 +145,7 @@ def views_of(epoch: EpochParameters, parameters: ConsensusParameters) -> Views:
 def look_at(
     known: Views, number: int, epoch: EpochParameters, parameters: ConsensusParameters
 ) -> View:
-    """Add a view to the `known` ones of its epoch."""
+    """Compute a view, add it to the cache `known`, and return it."""
     if len(known) >= _VIEWS_KEPT:
         known.clear()
     timer = SetTimer((epoch.epoch, number, "view"), delay_ns(parameters, 0))
@@ -151,11 +155,12 @@ def look_at(
 
 
 def delay_ns(parameters: ConsensusParameters, failures: int) -> int:
-    """Time to give a view after `failures`: min(base x backoff^k, max) and a leader's pacing.
+    """Return the view timer after `failures` consecutive timeouts.
 
-    A validator repeats its timeout at this pace for as long as it stays in the view, as Aptos' does
-    (consensus/src/liveness/round_state.rs). If the pause grew with each repetition, a network that
-    was cut would stand still after the healing for as long again as its last pause.
+    It is min(base x backoff^failures, max), plus the minimum block interval. A validator repeats
+    its timeout at this interval for as long as it stays in the view, as in Aptos
+    (consensus/src/liveness/round_state.rs). If the interval grew with each repetition, a network
+    would stay stalled after a partition for as long as its last interval.
     """
     delay = parameters.timer_base_ns
     for _ in range(failures):
@@ -166,17 +171,18 @@ def delay_ns(parameters: ConsensusParameters, failures: int) -> int:
 
 
 def healing_ns(parameters: ConsensusParameters, lost_views: int, message_ns: int) -> int:
-    """Bound the time from the healing of a cut network, which no side could go on in, to a commit.
+    """Bound the time from the end of a partition, in which no side had a quorum, to a commit.
 
-    From the healing on a quorum is up, and a message takes `message_ns` at most, until its receiver
-    has dealt with it. Within three timers all are past the view in which the cut held them: who is
-    one behind says so twice (see `Pacemaker.tells`), then that view's own timer runs out, and that
-    of the next where some enter it a timer late. Three leaders in a row who are up then commit.
+    The bound assumes that a quorum is up, and that a message is delivered and processed within
+    `message_ns`. Within three timers, all validators pass the view in which they were stuck. One
+    timer lets a validator that is a view behind repeat its timeout (see `Pacemaker.tells`). The
+    second is that view's own. The third is that of the next view, which fails if some validators
+    enter it a timer late. Three consecutive leaders that are up then commit a block.
 
-    `lost_views`: views until then whose leader, or the next one, who collects the votes, is down.
-    While d members are down, fewer than a third by number, leaders in turn lose 4 d at most: 2 d in
-    one order, and as many in the next if it begins meanwhile. Leaders drawn by weight lose
-    (1 + a) / a^3 - 2 on average, a being the share of the weight that is up; no number is sure.
+    `lost_views` counts the views until then whose leader or vote collector is down. If d members
+    are down, fewer than a third by number, `round_robin` loses at most 4 d views: 2 d in one order,
+    and as many in the next if it starts meanwhile. Leaders drawn by weight lose (1 + a) / a^3 - 2
+    views on average, where a is the share of the weight that is up, with no upper bound.
     """
     interval = parameters.min_block_interval_ns
     grows = parameters.timer_backoff_ppm > PPM
@@ -185,11 +191,12 @@ def healing_ns(parameters: ConsensusParameters, lost_views: int, message_ns: int
 
 
 TELLING_NEIGHBOURS = 3
-"""Validators that tell a peer that is one view behind: with a third down, one is up in 96 %."""
+"""Number of peers that answer a validator that is one view behind. If a third of the validators are
+down, at least one of three is up with a probability of 96 %."""
 
 
 class Pacemaker:
-    """The view that a validator is in, its timer, and the timeouts it has collected."""
+    """A validator's current view, its timer backoff, and the timeouts that it has collected."""
 
     __slots__ = ("_collectors", "_epoch", "_late", "_parameters", "consecutive", "view")
 
@@ -198,16 +205,16 @@ class Pacemaker:
         self.open(epoch)
 
     def open(self, epoch: EpochParameters) -> None:
-        """Start over in a new epoch: views restart, nothing of the old one counts."""
+        """Reset for a new epoch, in which views restart and earlier timeouts do not count."""
         self._epoch = epoch
         self._collectors: dict[int, TimeoutCollector] = {}
         self._late: dict[ValidatorId, int] = {}
         self.view = 0
         self.consecutive = 0
-        """Views in a row that ended in a timeout."""
+        """Number of consecutive views that ended in a timeout."""
 
     def enter(self, view: int, *, progress: bool) -> None:
-        """Move to `view`; a certificate is progress and resets the backoff, a timeout is not."""
+        """Move to `view`. Progress resets the timer backoff, and a timeout increases it."""
         self.view = view
         self.consecutive = 0 if progress else self.consecutive + 1
         if self._collectors:
@@ -215,11 +222,11 @@ class Pacemaker:
                 del self._collectors[old]
 
     def delay_ns(self) -> int:
-        """Time to give the present view; see the function of this name."""
+        """Return the timer of the current view, including its backoff."""
         return delay_ns(self._parameters, self.consecutive)
 
     def add(self, timeout: Timeout) -> AcceptedTimeout | RejectedVote:
-        """Count a verified timeout of this epoch, of the present view or one not far ahead."""
+        """Count a verified timeout of this epoch, if its view is current or not too far ahead."""
         if timeout.view < self.view:
             return RejectedVote("late")
         if timeout.view > self.view + VIEWS_AHEAD:
@@ -230,10 +237,11 @@ class Pacemaker:
         return collector.add(timeout, verified=True)
 
     def tells(self, me: ValidatorId, late: Timeout) -> bool:
-        """Return whether validator `me` shows the signer of a late timeout how views went on.
+        """Return whether validator `me` should send a catch-up to the signer of a late timeout.
 
-        Who is one view behind hears what all hear and is told by its next neighbours only: 150
-        certificates to each of 150 would be 6 GB a view change. Who repeats itself is told by all.
+        A validator that is one view behind is usually about to catch up by itself, so only its next
+        neighbours by id answer. If all answered, a view change of 150 validators could send
+        gigabytes of certificates. All answer if it repeats its timeout or is further behind.
         """
         near = (me - late.signer) % len(self._epoch.weights.weights) <= TELLING_NEIGHBOURS
         again = self._late.get(late.signer) == late.view
@@ -246,5 +254,6 @@ class Pacemaker:
         return 0 if collector is None else collector.weight
 
     def joins(self, view: int) -> bool:
-        """Return whether the weight that timed out in `view` includes an honest validator."""
+        """Return whether so much weight timed out in `view` that no quorum is possible without
+        it."""
         return self.weight(view) > self._epoch.join

@@ -1,7 +1,4 @@
-"""Assemble a leader's block from the pools.
-
-Owns what a block holds and in which order. Must not know timers, votes' counting, transport.
-"""
+"""Assembly of a leader's block from the mempool, and validation of a received block's content."""
 
 from __future__ import annotations
 
@@ -14,11 +11,11 @@ from sim.protocol.pacemaker import ConsensusParameters
 from sim.protocol.types import TC, Block, Evidence, Operation, ValidatorId, Vote
 
 _VERDICTS_KEPT = 64
-"""Each keeps its block in memory."""
+"""Number of cached validation results. Each keeps its block in memory."""
 
 
 def is_tail(chain: Chain, parent: Block) -> bool:
-    """Return whether a block on `parent` only serves to commit the epoch's last block."""
+    """Return whether a child of `parent` is a tail block, which only commits the epoch's last."""
     return chain.ledger.state(parent.id).epoch != chain.epoch.epoch
 
 
@@ -31,7 +28,7 @@ def assemble(
     view: int,
     tc: TC | None,
 ) -> Block:
-    """Build the block of `view` on the highest certificate; a tail block is empty."""
+    """Build the block of `view` on the highest certificate. A tail block is empty."""
     justify = chain.high_qc
     parent = chain.tree.get(justify.block)
     assert parent is not None, "the highest certificate's block is here by definition"
@@ -60,10 +57,10 @@ def assemble(
 
 
 def refusal(block: Block, chain: Chain, parameters: ConsensusParameters) -> str | None:
-    """Return what is wrong with a block's content on its parent; each object is judged once.
+    """Return why a block's content is invalid, or None if it is valid.
 
-    Whoever shares a ledger shares the verdict: the epoch's parameters are the ledger's own.
-    reason: too_large, or what the ledger's `check_content` says.
+    The reason is too_large or one of `Ledger.check_content`. The result is cached in the epoch's
+    parameters, so validators that share a ledger check each block object only once.
     """
     memo: dict[bytes, tuple[Any, ...]] | None = chain.epoch.memo.get("contents")
     if memo is None:
@@ -81,7 +78,7 @@ def refusal(block: Block, chain: Chain, parameters: ConsensusParameters) -> str 
 
 
 def _too_large(block: Block, chain: Chain, parameters: ConsensusParameters) -> bool:
-    """Return whether a block of sound content exceeds what a leader may put in."""
+    """Return whether a block with valid content exceeds a size limit."""
     ledger, transactions = chain.ledger, 0
     if block.payload:
         transactions = ledger.apply(block).transactions - ledger.state(block.parent).transactions
@@ -95,7 +92,7 @@ def _too_large(block: Block, chain: Chain, parameters: ConsensusParameters) -> b
 
 
 def _operations(chain: Chain, pool: Mempool, parent: Block, limit: int) -> tuple[Operation, ...]:
-    """At most one operation a validator a block, so that each is judged on the parent alone."""
+    """Choose at most one operation per validator, so that each is valid on the parent alone."""
     final = chain.ledger.state(chain.tree.final.id).books.nonces
     for key in [k for k in pool.operations if k[1] < final[k[0]]]:
         del pool.operations[key]
@@ -111,6 +108,7 @@ def _operations(chain: Chain, pool: Mempool, parent: Block, limit: int) -> tuple
 
 
 def _evidence(chain: Chain, pool: Mempool, parent: Block, limit: int) -> tuple[Evidence, ...]:
+    """Drop evidence that the final chain has made useless, and choose from the rest."""
     judge = chain.ledger.check_accusation
     final = chain.tree.final.id
     for key in [k for k, e in pool.evidence.items() if judge(final, e) is not None]:
@@ -120,7 +118,7 @@ def _evidence(chain: Chain, pool: Mempool, parent: Block, limit: int) -> tuple[E
 
 
 def _attendance(chain: Chain, pool: Mempool, parent: Block, limit: int) -> tuple[Vote, ...]:
-    """Credit late votes for the last blocks that no certificate and no ancestor credits."""
+    """Choose late votes for recent blocks that no certificate or ancestor has credited yet."""
     recent = chain.ledger.state(parent.id).tally.recent
     if not pool.votes or not recent:
         return ()

@@ -1,6 +1,6 @@
-"""Reputation: a score a validator, moved once an epoch by what the chain saw of it.
+"""Reputation: one score per validator, updated once per epoch from its behaviour on the chain.
 
-Owns scores and their history. Must not know stake or blocks. Scores are ppm, decay is fixed-point.
+Scores are in ppm, and their decay uses fixed-point arithmetic.
 """
 
 from __future__ import annotations
@@ -18,12 +18,15 @@ _FIXED = 32
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ReputationParameters:
-    """How scores move, all in ppm but for the epochs.
+    """The rules for reputation scores. All values are in ppm, except for numbers of epochs.
 
-    attendance_gain_ppm / absence_loss_ppm: for all / none of an epoch's blocks attended, pro rata.
-    proposal_gain_ppm: a committed proposal. offence_loss_ppm: fraction lost by each proven offence.
-    half_life_epochs: an inactive score halves its distance to `prior_ppm` in so many epochs.
-    All values are assumptions: phase7.md names the rules (behaviour, decay), not the figures.
+    - `attendance_gain_ppm` is the gain for voting on all blocks of an epoch, and `absence_loss_ppm`
+      the loss for voting on none. Both apply pro rata.
+    - `proposal_gain_ppm` is the gain for each committed proposal.
+    - `offence_loss_ppm` is the fraction of the score lost for each proven offence.
+    - `half_life_epochs` is the time in which an inactive score halves its distance to `prior_ppm`.
+
+    All values are assumptions. The Phase 7 design names the rules but gives no numbers.
     """
 
     prior_ppm: int = 500_000
@@ -50,7 +53,7 @@ class ReputationParameters:
 
 
 class Activity(NamedTuple):
-    """What an epoch saw of one validator; `expected` 0: it was no member."""
+    """A validator's activity in one epoch. `expected` is 0 if it was not a member."""
 
     expected: int
     attended: int
@@ -60,23 +63,23 @@ class Activity(NamedTuple):
 
 class ReputationState(NamedTuple):
     epoch: int
-    """The epoch in which `scores` are in force."""
+    """The epoch to which `scores` apply."""
     scores: tuple[int, ...]
     past: tuple[tuple[int, tuple[int, ...]], ...]
-    """(epoch, scores) of earlier epochs, oldest first, at most `history_epochs`."""
+    """The (epoch, scores) of up to `history_epochs` earlier epochs, oldest first."""
 
 
 def genesis_reputation(
     scores: Sequence[int], epoch: int, parameters: ReputationParameters
 ) -> ReputationState:
-    """Return the first state, scores clamped to floor and ceiling."""
+    """Return the initial state, with the scores clamped to floor and ceiling."""
     return ReputationState(epoch, tuple(_clamp(s, parameters) for s in scores), ())
 
 
 def update(
     state: ReputationState, activities: Sequence[Activity], parameters: ReputationParameters
 ) -> ReputationState:
-    """Close the epoch: return the scores of the next. One activity a validator, by index."""
+    """Return the state for the next epoch. `activities` is indexed by validator."""
     scores = tuple(
         _moved(score, activity, parameters)
         for score, activity in zip(state.scores, activities, strict=True)
@@ -86,7 +89,7 @@ def update(
 
 
 def decayed(score: int, epochs: int, parameters: ReputationParameters) -> int:
-    """Return `score` after `epochs` epochs of inactivity: exponential toward the prior."""
+    """Return `score` after `epochs` inactive epochs of exponential decay towards the prior."""
     for _ in range(epochs):
         distance = score - parameters.prior_ppm
         kept = abs(distance) * _decay_factor(parameters.half_life_epochs) >> _FIXED
@@ -95,32 +98,33 @@ def decayed(score: int, epochs: int, parameters: ReputationParameters) -> int:
 
 
 def score(state: ReputationState, validator: ValidatorId) -> int:
-    """Return the score in force. Errors: IndexError for an unknown validator."""
+    """Return a validator's current score. Raises IndexError for an unknown validator."""
     return state.scores[validator]
 
 
 def history(state: ReputationState, validator: ValidatorId) -> tuple[tuple[int, int], ...]:
-    """Return (epoch, score) pairs, oldest first, the one in force last."""
+    """Return a validator's (epoch, score) pairs, oldest first, ending with the current one."""
     known = (*state.past, (state.epoch, state.scores))
     return tuple((epoch, scores[validator]) for epoch, scores in known)
 
 
 def top(state: ReputationState, count: int) -> tuple[tuple[ValidatorId, int], ...]:
-    """Return the `count` best (validator, score), best first, ties by lowest id."""
+    """Return the `count` best (validator, score) pairs, best first, with ties by lowest id."""
     ranked = sorted(enumerate(state.scores), key=lambda pair: (-pair[1], pair[0]))
     return tuple(ranked[:count])
 
 
 def at_epoch(state: ReputationState, epoch: int) -> tuple[int, ...] | None:
-    """Return the scores in force in `epoch`, None when it is not (or no longer) known."""
+    """Return the scores of `epoch`, or None if they are not yet or no longer known."""
     return dict((*state.past, (state.epoch, state.scores))).get(epoch)
 
 
 def _moved(score: int, activity: Activity, parameters: ReputationParameters) -> int:
-    """An absent member cannot climb by decay: its score falls toward the prior, never rises."""
+    """Return a score after one epoch's activity."""
     expected, attended, proposals, offences = activity
     if attended == 0 and proposals == 0:
         idle = decayed(score, 1, parameters)
+        # A member that stays away must not recover a low score through decay alone.
         score = idle if expected == 0 else min(score, idle)
     if expected:
         gain = parameters.attendance_gain_ppm * attended
@@ -137,7 +141,7 @@ def _clamp(score: int, parameters: ReputationParameters) -> int:
 
 @lru_cache(maxsize=64)
 def _decay_factor(half_life_epochs: int) -> int:
-    """2^(-1/h) in units of 2^-32: the integer h-th root of 2^(32 h - 1), by bisection."""
+    """Return 2^(-1/h) in units of 2^-32: the integer h-th root of 2^(32 h - 1), by bisection."""
     goal = 1 << (_FIXED * half_life_epochs - 1)
     low, high = 0, 1 << _FIXED
     while high - low > 1:

@@ -1,7 +1,8 @@
-"""Write a protocol as rules over what has been said: all that its author imports.
+"""The interface for writing a protocol as rules over the messages received so far.
 
-`own_protocol.md` beside this file is the manual, and `baselines/` has five examples. Never
-compiled, for authors subclass `Rules`; what they call is in `hosting/`, which is.
+This module has everything that a protocol's author imports. See
+`sim/docs/how-to/write-a-protocol.md` for the guide and `baselines/` for five examples. The module
+is never compiled, because authors subclass `Rules`. The runtime in `hosting/` is compiled.
 """
 
 from __future__ import annotations
@@ -20,74 +21,77 @@ __all__ = ["NIL", "Ballot", "Block", "BlockWord", "Certificate", "Rules", "Word"
 
 
 class Rules:
-    """One validator of a protocol. Annotated attributes of a subclass are its settings.
+    """One validator of a protocol. The annotated attributes of a subclass are its settings.
 
-    What it keeps in attributes survives a restart, and its timers run on.
+    A rule sends ("says") signed messages, called words, and queries those received. Attributes
+    survive a restart, and timers keep running.
     """
 
     resilience: ClassVar[int] = 3
-    """The total weight is more than so many times f: 3 for n >= 3f + 1, 5 for n >= 5f + 1."""
+    """The total weight exceeds this multiple of f: 3 for n >= 3f + 1, and 5 for n >= 5f + 1."""
     chained: ClassVar[bool] = True
-    """Whether blocks have one parent. If not, `commit` makes a block's whole history final."""
+    """Whether each block has one parent. If not, `commit` orders all ancestors of a block."""
     synchronous_clocks: ClassVar[bool] = False
-    """Whether it goes on only while clocks agree: `explore` then asks no commit after a jump."""
+    """Whether liveness needs synchronised clocks. `explore` then expects no commit after a jump."""
     symmetric: ClassVar[bool] = False
-    """Whether any quorum is as good as another: the rules never ask who made a certificate of
-    ballots, nor in which order words came. `explore` then plays fewer states."""
+    """Whether all quorums are interchangeable: the rules never look at the signers of a ballot
+    certificate or at the order in which words arrived. `explore` then visits fewer states."""
 
     def __init__(self, replica: Replica) -> None:
         electorate, heard = replica.electorate, replica.heard
         self.me, self._heard = replica.me, heard
         self.quorum = electorate.quorum
-        """The total weight less f."""
+        """The total weight minus f."""
         self.view = self.now_ns = 0
         self.final = electorate.genesis
-        """The block that was committed last."""
-        # Questions
+        """The last committed block."""
+        # Queries
         self.leader, self.weight, self.coin = electorate.leader, electorate.weight, electorate.coin
         self.said, self.high, self.ahead = heard.said, heard.high, heard.ahead
         self.certificates, self.certificate = heard.certificates, heard.certificate
         self.spoke, self.patience = replica.spoke, replica.patience
         self.proposal, self.block = replica.proposal, replica.block
         self.parent = replica.blocks.parent
-        # Acts
+        # Actions
         self.say, self.propose, self.repeat = replica.say, replica.propose, replica.repeat
         self.commit, self.enter, self.timer = replica.commit, replica.enter, replica.timer
 
     @property
     def n(self) -> int:
         """The number of validators."""
-        self._heard.eager = True  # Who knows n or f may wait for any weight.
+        # Rules that use n or f may wait for any weight, not only a quorum.
+        self._heard.eager = True
         return self._heard.electorate.size
 
     @property
     def f(self) -> int:
-        """The most weight that may be faulty. With equal stakes each validator weighs 1."""
+        """The maximum faulty weight. With equal stakes, each validator weighs 1."""
         self._heard.eager = True
         return self._heard.electorate.faults
 
     def start(self) -> None:
-        """Create what the rules keep, and enter the first view. Not called after a restart."""
+        """Create the protocol's state and enter the first view. A restart does not call this."""
         self.enter(1)
 
     def upon(self) -> None:
-        """Apply the rules: after each event, and again while they say, enter or commit anything."""
+        """Apply the rules. This runs after each event, and again while they say, enter or
+        commit."""
         raise NotImplementedError
 
     def restart(self) -> None:
-        """Forget what the protocol does not keep on disk."""
+        """Reset the state that the protocol would not keep on disk across a crash."""
 
     def quorum_of(self, phase: Phase) -> int:
-        """Return the weight that makes a certificate of a phase."""
+        """Return the weight that a certificate of this phase needs."""
         return self.quorum
 
 
 class AuthorError(Exception):
-    """A user's own code has failed; the text has the line in their file, and what led there."""
+    """An error in user-defined code. The message gives the line and the event that led to it."""
 
     @staticmethod
     def place(error: BaseException) -> tuple[str, int, int, str] | None:
-        """Return file, line, column and text of the last own line that an error has passed."""
+        """Return the file, line, column and text of the innermost user code in a traceback."""
         if isinstance(error, SyntaxError) and error.filename:
             return PurePath(error.filename).name, error.lineno or 1, max(1, error.offset or 1), ""
         found, trace = None, error.__traceback__
@@ -99,7 +103,7 @@ class AuthorError(Exception):
 
     @classmethod
     def of(cls, error: Exception, occasion: str) -> Exception:
-        """Return an error in its author's terms; itself if no own code has had a part in it."""
+        """Wrap an error with its place in user code. Return it as is if no such code was run."""
         place = cls.place(error)
         if place is None:
             return error
@@ -122,6 +126,6 @@ _CALLS = (
     "commit(block_id)",
     "timer(name, after_ns, about)",
 )
-"""Calls whose arguments are easily mixed up."""
+"""The signatures of the calls whose arguments are easy to mix up."""
 OWN_MARK = "__creto_sim_own__"
-"""A global of each module that was loaded as a user's own."""
+"""The name of a global variable that marks each module loaded as user-defined code."""

@@ -1,8 +1,7 @@
-"""When a validator may sign: the vote rule, the timeout rule, and what must be on disk first.
+"""The safety rules, which decide when a validator may sign a vote, a timeout or a proposal.
 
-Owns the last voted and last proposed views, the last timeout, the payload of the last vote, and the
-record of all of it that a restart begins with. Everything that leaves with this validator's
-signature passes here. Must not know collectors, timers, the ledger.
+Every such message passes through `SafetyRules`, which also produces the record that must be on disk
+before the message is sent.
 
 Source: Gelashvili et al., "Jolteon and Ditto", arXiv:2106.10362, figure 2; DiemBFT v4, section 3.
 """
@@ -16,7 +15,7 @@ from sim.protocol.types import PayloadRef, Timeout, ValidatorId, Vote
 
 
 class SafetyRules:
-    """Sign votes, timeouts and proposals of one epoch, each view at most once."""
+    """Permits at most one vote, one timeout and one proposal in each view of an epoch."""
 
     __slots__ = (
         "_epoch",
@@ -33,7 +32,7 @@ class SafetyRules:
         self.open(epoch)
 
     def open(self, epoch: int) -> None:
-        """Start over in a new epoch, where views begin at 1 again."""
+        """Reset for a new epoch, in which views start at 1 again."""
         self._epoch = epoch
         self.last_voted_view = 0
         self.last_proposed_view = 0
@@ -42,7 +41,7 @@ class SafetyRules:
         self._restored_qc: VerifiedQC | None = None
 
     def restore(self, state: PersistentState) -> None:
-        """Take up what was on disk; views of another epoch bind nothing here."""
+        """Restore the persisted state. State from another epoch does not constrain this one."""
         self.open(self._epoch)
         if state.epoch == self._epoch:
             self.last_voted_view = state.last_voted_view
@@ -52,7 +51,7 @@ class SafetyRules:
             self._restored_qc = state.high_qc
 
     def state(self, high_qc: VerifiedQC, high_tc: VerifiedTC | None) -> PersistentState:
-        """Return what has to be on disk before anything leaves that was signed up to now."""
+        """Return the record that must be durable before any message signed so far is sent."""
         return PersistentState(
             self._epoch,
             self.last_voted_view,
@@ -64,9 +63,10 @@ class SafetyRules:
         )
 
     def _highest(self, high_qc: VerifiedQC) -> VerifiedQC:
-        """Return the highest certificate known: after a restart the disk's, whose block may lack.
+        """Return the higher of `high_qc` and the QC restored from disk.
 
-        A lower one would hide a certificate that this validator has voted upon.
+        After a restart, the restored QC may be higher because its block is missing. Reporting the
+        lower one would hide a certificate that this validator has voted on, which is an offence.
         """
         restored = self._restored_qc
         if restored is None:
@@ -77,13 +77,15 @@ class SafetyRules:
         return high_qc
 
     def refusal(self, block: VerifiedBlock) -> str | None:
-        """Return why `block` gets no vote: voted_or_timed_out, or what the TC rule says."""
+        """Return why `block` gets no vote: voted_or_timed_out, or a reason of `vote_rule`."""
         if block.view <= self.last_voted_view:
+            # A second vote could certify two blocks in one view. A vote after a timeout could
+            # commit a block that the timeout did not report to the next leader.
             return "voted_or_timed_out"
         return vote_rule(block)
 
     def vote(self, block: VerifiedBlock) -> Vote:
-        """Spend this view's vote on `block`. Errors: ValueError when `refusal` gives a reason."""
+        """Cast this view's vote for `block`. Raises ValueError if `refusal` gives a reason."""
         reason = self.refusal(block)
         if reason is not None:
             raise ValueError(f"no vote in view {block.view}: {reason}")
@@ -92,7 +94,7 @@ class SafetyRules:
         return Vote(block.epoch, block.view, block.id, self._me, b"")
 
     def timeout(self, view: int, high_qc: VerifiedQC) -> Timeout:
-        """Return the timeout of `view`; nothing at or below it gets a vote any more. Idempotent."""
+        """Return the timeout of `view`, and stop voting up to that view. A repeat is identical."""
         if self.last_timeout is None or self.last_timeout.view < view:
             known = self._highest(high_qc)
             self.last_timeout = Timeout(self._epoch, view, known.view, known.block, self._me)
@@ -103,5 +105,5 @@ class SafetyRules:
         return view > self.last_proposed_view
 
     def propose(self, view: int) -> None:
-        """Spend this view's proposal."""
+        """Record that this validator has proposed in `view`, so that it never does so again."""
         self.last_proposed_view = max(self.last_proposed_view, view)

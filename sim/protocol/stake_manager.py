@@ -1,7 +1,7 @@
-"""Stake: registration, top-up, unbonding, minimum, slashing, jail. Pure functions over tuples.
+"""Stake: registration, top-up, unbonding, slashing and jail, as pure functions of `StakeState`.
 
-Owns every unit of stake: bonded + unbonding + free + burned is the same before and after anything
-here. Must not know blocks or votes; who is guilty is decided elsewhere. Index = validator.
+Every function preserves the sum of bonded, unbonding, free and burned stake. Tuples of amounts are
+indexed by validator. The ledger decides which validators are guilty.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from sim.protocol.types import Operation, ValidatorId
 from sim.protocol.units import PPM
 
 NEVER = 1 << 62
-"""`jailed_until` of who may not return (a tombstone)."""
+"""The `jailed_until` of a validator that may never return (a tombstone)."""
 
 SAFETY_OFFENCES = ("double_vote", "double_proposal", "stale_timeout", "tc_rule")
 OFFENCES = (*SAFETY_OFFENCES, "downtime")
@@ -21,17 +21,21 @@ OFFENCES = (*SAFETY_OFFENCES, "downtime")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StakeParameters:
-    """Terms of stake. Amounts in stake units, fractions in ppm, delays in epochs.
+    """The rules of staking. Amounts are in stake units, fractions in ppm, and delays in epochs.
 
-    Sources. double_vote_ppm, double_proposal_ppm 5 % and downtime_ppm 1 %: Cosmos SDK v0.45
-    x/slashing defaults slash_fraction_double_sign and slash_fraction_downtime. stale_timeout_ppm,
-    tc_rule_ppm: no chain publishes one; they break safety as a double signature does and default to
-    its figure. tombstone: Cosmos SDK v0.53 x/slashing jails double signers for good.
-    correlation_multiplier 3: Ethereum, min(3 x slashed, total) x stake / total, over convictions of
-    the last `correlation_epochs`. Here it is charged when an epoch with a conviction closes, and
-    those convicted before pay what the new share is above theirs.
-    Assumptions: unbonding_epochs, jail_epochs and correlation_epochs, sized for runs of tens of
-    epochs. min_signed_ppm 0 switches downtime off (Cosmos SDK default: 500,000).
+    The defaults have these sources:
+
+    - `double_vote_ppm` and `double_proposal_ppm` (5 %), and `downtime_ppm` (1 %), are
+      `slash_fraction_double_sign` and `slash_fraction_downtime` of Cosmos SDK v0.45 x/slashing.
+    - `stale_timeout_ppm` and `tc_rule_ppm` have no published value. These offences endanger safety
+      as double signing does, so they use its fraction.
+    - `tombstone` follows Cosmos SDK v0.53 x/slashing, which jails double signers permanently.
+    - `correlation_multiplier` follows Ethereum: min(3 x slashed, total) x stake / total, over the
+      convictions of the last `correlation_epochs`. Here it is charged when an epoch with a
+      conviction closes, and earlier offenders then pay the difference to the new share.
+    - `unbonding_epochs`, `jail_epochs` and `correlation_epochs` are assumptions that suit runs of
+      tens of epochs.
+    - `min_signed_ppm` is 0, which disables the downtime penalty. The Cosmos SDK default is 500,000.
     """
 
     min_stake: int
@@ -62,8 +66,11 @@ class StakeParameters:
 
     @property
     def evidence_epochs(self) -> int:
-        """Epochs in which an offence can be punished, its own included: while stake that left in it
-        still waits. Two at least: what happens in an epoch's last views is proven in the next."""
+        """Number of epochs in which an offence can be punished, including its own.
+
+        It equals the unbonding time, after which the stake could be gone. It is at least two,
+        because an offence in the last views of an epoch is proven in the next.
+        """
         return max(2, self.unbonding_epochs)
 
     def slash_ppm(self, offence: str) -> int:
@@ -72,7 +79,7 @@ class StakeParameters:
 
 
 class Unbonding(NamedTuple):
-    """Stake that has left but can still be slashed. One entry a (validator, release_epoch)."""
+    """Unbonded stake that can still be slashed. There is one entry per validator and release."""
 
     validator: ValidatorId
     amount: int
@@ -80,17 +87,17 @@ class Unbonding(NamedTuple):
 
 
 class Conviction(NamedTuple):
-    """What the correlation penalty counts: a validator convicted lately, once however often."""
+    """A recently convicted validator, which the correlation penalty counts only once."""
 
     epoch: int
-    """Of the last conviction."""
+    """The epoch of its last conviction."""
     validator: ValidatorId
     stake: int
-    """At risk when it was convicted, at most."""
+    """The largest stake that it had at risk in any of its convictions."""
     since: int
-    """Epoch of its first offence: what left the stake then or later pays as well."""
+    """The epoch of its first offence. Stake unbonded in that epoch or later is slashed too."""
     paid_ppm: int
-    """Share that the correlation penalty has taken so far."""
+    """The share of its stake that the correlation penalty has taken so far."""
 
 
 class StakeState(NamedTuple):
@@ -99,25 +106,25 @@ class StakeState(NamedTuple):
     unbonding: tuple[Unbonding, ...]
     burned: int
     jailed_until: tuple[int, ...]
-    """First epoch in which an unjail is accepted; 0: not jailed."""
+    """The first epoch in which each validator may unjail, or 0 if it is not jailed."""
     convictions: tuple[Conviction, ...]
 
 
 def genesis_stake(bonded: tuple[int, ...], free: tuple[int, ...]) -> StakeState:
-    """Return the first state. Errors: ValueError on a negative amount."""
+    """Return the initial state. Raises ValueError for a negative amount."""
     if min((*bonded, *free), default=0) < 0:
         raise ValueError("stake must not be negative")
     return StakeState(bonded, free, (), 0, (0,) * len(bonded), ())
 
 
 def supply(state: StakeState) -> int:
-    """Return bonded + unbonding + free + burned: what was minted, always."""
+    """Return the sum of bonded, unbonding, free and burned stake, which equals the minted total."""
     leaving = sum(entry.amount for entry in state.unbonding)
     return sum(state.bonded) + sum(state.free) + leaving + state.burned
 
 
 def eligible(state: StakeState, parameters: StakeParameters) -> tuple[int, ...]:
-    """Return the stake that counts in the next epoch: 0 when below the minimum or jailed."""
+    """Return each validator's stake for the next epoch: 0 if below the minimum or jailed."""
     return tuple(
         stake if stake >= parameters.min_stake and not jailed else 0
         for stake, jailed in zip(state.bonded, state.jailed_until, strict=True)
@@ -127,7 +134,7 @@ def eligible(state: StakeState, parameters: StakeParameters) -> tuple[int, ...]:
 def check_operation(
     state: StakeState, operation: Operation, epoch: int, parameters: StakeParameters
 ) -> str | None:
-    """Return why `operation` would have no effect, or None. Its nonce is the ledger's."""
+    """Return why `operation` would have no effect, or None. The ledger checks its nonce."""
     who, amount = operation.validator, operation.amount
     if not 0 <= who < len(state.bonded):
         return "unknown_validator"
@@ -154,7 +161,7 @@ def check_operation(
 def apply_operation(
     state: StakeState, operation: Operation, epoch: int, parameters: StakeParameters
 ) -> StakeState:
-    """Return the state after an operation that `check_operation` lets pass."""
+    """Return the state after an operation that `check_operation` has accepted."""
     who, amount = operation.validator, operation.amount
     if operation.kind == "unjail":
         return state._replace(jailed_until=_set(state.jailed_until, who, 0))
@@ -178,9 +185,10 @@ def slash(
     epoch: int,
     parameters: StakeParameters,
 ) -> StakeState:
-    """Burn the offence's fraction of what was bonded at the offence, and jail the offender.
+    """Burn the offence's fraction of the offender's stake, and jail the offender.
 
-    Unbonding entries pay too when they left in or after `offence_epoch`. A jail term only grows.
+    Stake that was unbonded in or after `offence_epoch` is slashed too, so unbonding is no escape.
+    An existing jail term is never shortened.
     """
     ppm = parameters.slash_ppm(offence)
     at_risk, state = _burn(state, validator, ppm, PPM, offence_epoch, parameters)
@@ -201,7 +209,7 @@ def slash(
 
 
 def end_epoch(state: StakeState, epoch: int, parameters: StakeParameters) -> StakeState:
-    """Close `epoch`: charge correlation penalties, then release what has waited long enough."""
+    """Close `epoch`: charge correlation penalties, then release the stake that has unbonded."""
     oldest = epoch - parameters.correlation_epochs + 1
     recent = tuple(c for c in state.convictions if c.epoch >= oldest)
     state = state._replace(convictions=recent)
@@ -211,9 +219,9 @@ def end_epoch(state: StakeState, epoch: int, parameters: StakeParameters) -> Sta
 
 
 def _charge_company(state: StakeState, parameters: StakeParameters) -> StakeState:
-    """Charge all who were convicted lately for how many they are.
+    """Charge the correlation penalty to all recently convicted validators.
 
-    Each pays up to the same share, so it makes no difference who is proven guilty first.
+    Each ends up paying the same share, so the order of the convictions makes no difference.
     """
     total = sum(state.bonded) + sum(entry.amount for entry in state.unbonding)
     guilty = sum(conviction.stake for conviction in state.convictions)
@@ -222,7 +230,7 @@ def _charge_company(state: StakeState, parameters: StakeParameters) -> StakeStat
     for conviction in state.convictions:
         who, paid_ppm = conviction.validator, conviction.paid_ppm
         if share_ppm > paid_ppm:
-            # Of what the earlier share has left.
+            # Take the increase as a fraction of the stake that the earlier charge has left.
             rest = (share_ppm - paid_ppm, PPM - paid_ppm)
             _, state = _burn(state, who, *rest, conviction.since, parameters)
             conviction = conviction._replace(paid_ppm=share_ppm)
@@ -231,9 +239,9 @@ def _charge_company(state: StakeState, parameters: StakeParameters) -> StakeStat
 
 
 def _release(state: StakeState, epoch: int, parameters: StakeParameters) -> StakeState:
-    """Free the stake that has waited long enough by the next epoch.
+    """Release the unbonding stake that is due by the next epoch.
 
-    That of who was convicted lately waits on: the correlation penalty may still grow.
+    Stake of a recently convicted validator is held back, because its correlation penalty may grow.
     """
     guilty = {conviction.validator: conviction.since for conviction in state.convictions}
     free = list(state.free)
@@ -257,7 +265,7 @@ def _burn(
     since_epoch: int,
     parameters: StakeParameters,
 ) -> tuple[int, StakeState]:
-    """Return what was at risk, and the state without the fraction of it that burns."""
+    """Burn a fraction of a validator's stake. Return the stake at risk and the new state."""
     at_risk = state.bonded[validator]
     loss = at_risk * numerator // denominator
     bonded = _set(state.bonded, validator, state.bonded[validator] - loss)
@@ -275,7 +283,7 @@ def _burn(
 
 
 def _merge(entries: tuple[Unbonding, ...]) -> tuple[Unbonding, ...]:
-    """At most one entry a (validator, release epoch): the list is bounded by n x delay."""
+    """Merge entries with the same validator and release epoch, which bounds their number."""
     amounts: dict[tuple[int, int], int] = {}
     for who, amount, release in entries:
         amounts[who, release] = amounts.get((who, release), 0) + amount

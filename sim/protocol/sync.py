@@ -1,7 +1,4 @@
-"""Catching up: what to ask of whom, what to answer, what of an answer may be believed.
-
-Owns the asking's bookkeeping and the judgement of responses. Must not know votes, leaders, timers.
-"""
+"""Block synchronisation: requesting missing blocks, serving them, and validating the responses."""
 
 from __future__ import annotations
 
@@ -20,17 +17,18 @@ from sim.protocol.messages import (
 from sim.protocol.types import BlockId, CertificateRef, ValidatorId
 
 ANYTHING = b""
-"""As `wanted`: whatever the peer follows."""
+"""As `wanted`, this asks for the peer's highest certified block."""
 ORPHANS = 16
-"""Proposals kept until their parent has been fetched."""
+"""Maximum number of proposals that are kept while their parent is fetched."""
 _IN_VAIN = 4
-"""Questions without a new block that a peer may be ahead of another, and still be waited for."""
+"""A peer is no longer waited for once it has this many more useless requests than another, plus
+one."""
 _PULLS = 64
 _PULLS_A_CERTIFICATE = 3
 
 
 class Sync:
-    """What one validator has asked for and not got yet; each ask may be repeated after a while."""
+    """One validator's outstanding requests. Each may be repeated after `retry_ns`."""
 
     __slots__ = (
         "_above",
@@ -52,17 +50,17 @@ class Sync:
         self._above = 0
         self._peer = me
         self.in_vain: dict[ValidatorId, int] = {}
-        """Questions to each peer since an answer last brought a new block."""
+        """Number of requests to each peer since a response last brought a new block."""
         self._pulls: dict[CertificateRef, tuple[int, int]] = {}
         self.orphans: dict[BlockId, tuple[ValidatorId, Proposal]] = {}
-        """Parent that is not here -> sender and proposal."""
+        """The sender and proposal that wait for each missing parent."""
         self.depth = 0
-        """How far below the final block to ask: grows while answers do not connect."""
+        """How far below the final block to request. It grows while responses do not connect."""
         self.floor: int | None = None
-        """Height up to which the wanted branch is here, once an answer has connected."""
+        """The height up to which the wanted branch has arrived, once a response has connected."""
 
     def keep_orphan(self, sender: ValidatorId, proposal: Proposal, out: list[Effect]) -> None:
-        """Keep a proposal until its parent is here: of two the higher view, then the first."""
+        """Keep a proposal until its parent arrives. Per parent, the first of the top view stays."""
         known = self.orphans.get(proposal.block.parent)
         if known is not None and known[1].block.view >= proposal.block.view:
             return
@@ -74,9 +72,10 @@ class Sync:
     def ask(
         self, peer: ValidatorId, wanted: BlockId, chain: Chain, now_ns: int, out: list[Effect]
     ) -> None:
-        """Request blocks unless an answer is still awaited.
+        """Request blocks from `peer`, unless an earlier request is still outstanding.
 
-        No peer keeps the one question to itself, by silence or by answers that bring nothing.
+        Only one request is outstanding at a time. A peer that has repeatedly been useless is not
+        waited for, so it cannot monopolise that request by silence or by empty answers.
         """
         awaited = self._asked_ns is not None and now_ns - self._asked_ns < self._retry_ns
         asked = self.in_vain.get(peer, 0)
@@ -90,9 +89,10 @@ class Sync:
         out.append(RequestBlocks(peer, wanted, floor, chain.epoch.epoch))
 
     def answered(self, sender: ValidatorId, response: BlocksResponse) -> bool:
-        """Await no answer any more; return False instead if this one is not the awaited one.
+        """Return whether a response answers the outstanding request, and if so clear that.
 
-        Only the awaited answer may lead to the next question, or each duplicate would double them.
+        Only that response may trigger the next request. Otherwise every duplicated response would
+        double the requests.
         """
         earlier = bool(response.blocks) and response.blocks[0].height != self._above + 1
         if self._asked_ns is not None and (earlier or sender != self._peer):
@@ -101,7 +101,7 @@ class Sync:
         return True
 
     def pull(self, peer: ValidatorId, ref: CertificateRef, now_ns: int, out: list[Effect]) -> None:
-        """Request a certificate from a few peers at once at most: the first may not answer."""
+        """Request a certificate. A few peers are asked at once, as the first may not answer."""
         count, since_ns = self._pulls.pop(ref, (0, now_ns))
         if now_ns - since_ns >= self._retry_ns:
             count, since_ns = 0, now_ns
@@ -114,9 +114,9 @@ class Sync:
 
 
 def answer(chain: Chain, request: BlocksRequest, limit: int) -> BlocksResponse:
-    """Return up to `limit` blocks of the asker's epoch, ascending, and what proves them.
+    """Return up to `limit` blocks of the requester's epoch, ascending, with their certificate.
 
-    An asker in an earlier epoch gets that epoch's blocks and, with its last, the proof.
+    A requester in an earlier epoch gets that epoch's blocks, and the epoch proof with the last one.
     """
     tree = chain.tree
     proof = None
@@ -132,17 +132,19 @@ def answer(chain: Chain, request: BlocksRequest, limit: int) -> BlocksResponse:
     whole = tree.path(target, request.above_height, 1 << 30)
     blocks = whole[:limit]
     if len(blocks) < len(whole):
+        # The response is truncated. The next block carries the certificate of the last one sent.
         return BlocksResponse(blocks, None, whole[limit].justify)
     certificate = tree.certificate(blocks[-1].id) if blocks else None
     return BlocksResponse(blocks, proof, certificate)
 
 
 def check_response(chain: Chain, response: BlocksResponse) -> tuple[VerifiedBlock, ...] | Refused:
-    """Return the blocks of a response, or why they may not be believed.
+    """Return the blocks of a response as verified, or the reason why they cannot be trusted.
 
-    Each one's certificates hold; the last is certified by the response, by its proof or by a
-    certificate that waits here. reason: wrong_epoch | broken_chain | unconnected | uncertified |
-    what a certificate lacks.
+    The certificates in every block must be valid. The last block must be certified by the
+    response's certificate or proof, or by a pending certificate. Otherwise a peer could feed a
+    lagging validator a forged chain. The reason is wrong_epoch, broken_chain, unconnected,
+    uncertified, or that of an invalid certificate.
     """
     blocks, gate = response.blocks, chain.gate
     if any(block.epoch != chain.epoch.epoch for block in blocks):
@@ -169,7 +171,7 @@ def _refused(reason: str) -> Refused:
 
 
 def _uncertified(chain: Chain, response: BlocksResponse) -> str | None:
-    """Return what is wrong with the certificate of a response's last block, None if nothing."""
+    """Return why the last block of a response is not certified, or None if it is."""
     last = response.blocks[-1]
     known = chain.pending.get(last.id)
     if known is not None and known.view == last.view:
@@ -186,5 +188,5 @@ def _uncertified(chain: Chain, response: BlocksResponse) -> str | None:
 
 
 def concerns(message: Message) -> str:
-    """Name a message's kind for a rejection, in lower case."""
+    """Return the name of a message's type in lower case, as a rejection reports it."""
     return type(message).__name__.removesuffix("Message").lower()

@@ -1,7 +1,6 @@
-"""Values all protocol modules share: identities, statements, certificates, blocks, parameters.
+"""The values that all protocol modules share: votes, certificates, blocks and epoch parameters.
 
-Owns: the shapes and the canonical bytes of what validators sign and hash.
-Must not know: keys, clocks, chance, transport. Standard library only; integers only.
+This module also defines the canonical byte encoding that validators sign and hash.
 """
 
 from __future__ import annotations
@@ -11,18 +10,18 @@ from dataclasses import dataclass, field, fields
 from typing import Any, Final, NamedTuple, TypeAlias
 
 ValidatorId: TypeAlias = int
-"""Index into the registry of identities; never reused. Bit `i` of a bitmap is validator `i`."""
+"""A validator's index, which is never reused. Bit `i` of a bitmap stands for validator `i`."""
 
 BlockId: TypeAlias = bytes
-"""32 bytes: SHA-256 of a block's canonical bytes; signatures are not part of them."""
+"""The SHA-256 (32 bytes) of a block's canonical encoding, which excludes signatures."""
 
 WEIGHT_UNIT = 10**9
-"""Weights are floor(WEIGHT_UNIT x share)."""
+"""A validator's weight is floor(WEIGHT_UNIT x its share)."""
 
 
 _NUMBERS: Final[dict[int, bytes]] = {}
 _NUMBERS_KEPT = 1 << 16
-"""Encodings of integers are remembered: states are mostly tuples of the same few thousand."""
+"""Size of the cache of encoded integers. Ledger states mostly repeat the same few thousand."""
 
 
 def canonical(*parts: object) -> bytes:
@@ -33,7 +32,8 @@ def canonical(*parts: object) -> bytes:
 
 
 new_tuple: Final = tuple.__new__
-"""Makes a named tuple of its class and all its fields, in half the time of calling the class."""
+"""Builds a named tuple from its class and a tuple of all fields, twice as fast as the class
+does."""
 
 
 _SHORT: Final = 64
@@ -81,7 +81,7 @@ _SMALL: Final = [_encode_number(number) for number in range(256)]
 
 
 def digest(*parts: object) -> bytes:
-    """SHA-256 over canonical bytes (32 bytes)."""
+    """Return the SHA-256 (32 bytes) of the canonical encoding of `parts`."""
     return hashlib.sha256(canonical(*parts)).digest()
 
 
@@ -99,7 +99,7 @@ class PayloadRef(NamedTuple):
 
 
 class CertificateRef(NamedTuple):
-    """Name a certificate without its signatures: (epoch, view, block)."""
+    """Identifies a certificate without carrying its signatures."""
 
     epoch: int
     view: int
@@ -120,10 +120,10 @@ class Vote(NamedTuple):
 
 
 class QC(NamedTuple):
-    """Quorum certificate: the bitmap of signers and, in ascending signer order, their signatures.
+    """A quorum certificate: a bitmap of signers, and their signatures in ascending signer order.
 
-    A root certificate (epoch e, view 0, signers 0) stands for the epoch proof that made its
-    block the root of epoch e; it is valid only for who holds that proof.
+    A root certificate has view 0 and no signers. It stands for the epoch proof that made its block
+    the root of the epoch, and is valid only for a validator that holds that proof.
     """
 
     epoch: int
@@ -137,12 +137,12 @@ class QC(NamedTuple):
         return CertificateRef(self.epoch, self.view, self.block)
 
     def id(self) -> bytes:
-        """Identity over (epoch, view, block, bitmap): never over signature bytes."""
+        """Return a hash of the epoch, view, block and signers. It excludes the signatures."""
         return digest("qc", self.epoch, self.view, self.block, self.signers)
 
 
 class Timeout(NamedTuple):
-    """One validator's signed timeout. Covers (epoch, view, high_qc view, high_qc block)."""
+    """One validator's signed timeout. The signature covers the epoch, view and highest QC."""
 
     epoch: int
     view: int
@@ -157,14 +157,14 @@ class Timeout(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class TC:
-    """Timeout certificate: each signer's own statement is kept, so offences stay provable."""
+    """A timeout certificate. It keeps each signer's own timeout, so that offences stay provable."""
 
     epoch: int
     view: int
     timeouts: tuple[Timeout, ...]
-    """In ascending signer order."""
+    """The timeouts, in ascending signer order."""
     high_qc_view: int = field(init=False, compare=False)
-    """The highest that a signer reports; -1 without signers."""
+    """The highest QC view that any signer reports, or -1 if there are no signers."""
 
     def __post_init__(self) -> None:
         highest = max((t.high_qc_view for t in self.timeouts), default=-1)
@@ -175,10 +175,10 @@ class TC:
 
 
 class Operation(NamedTuple):
-    """A validator operation, the only kind of transaction that changes the ledger.
+    """A stake operation, the only kind of transaction that changes validators' accounts.
 
-    `kind`: register | top_up | unbond | unjail. `amount` in stake units (0 where it has none).
-    `nonce` makes each operation of a validator apply once.
+    `kind` is register, top_up, unbond or unjail. `amount` is in stake units, and is 0 for unjail.
+    `nonce` ensures that each operation is applied only once.
     """
 
     kind: str
@@ -193,13 +193,16 @@ class Operation(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Evidence:
-    """Two signed statements (and the blocks they speak of) that convict `offender`.
+    """Signed statements, with the blocks that they refer to, that convict `offender`.
 
-    `kind`: double_vote | double_proposal | stale_timeout | tc_rule.
-    double_vote: `votes` are two votes of one view. double_proposal: `blocks` are two blocks of
-    one view by one proposer. stale_timeout: `votes[0]` for `blocks[0]`, and `timeout` of a view
-    >= the vote's whose high QC is below the block's justification. tc_rule: `votes[0]` for
-    `blocks[0]`, whose justification is below the highest QC of its own TC (or that lacks a TC).
+    The content depends on `kind`:
+
+    - double_vote: `votes` are two votes for different blocks in one view.
+    - double_proposal: `blocks` are two blocks by one proposer in one view.
+    - stale_timeout: `votes[0]` is for `blocks[0]`, and `timeout` is of that view or a later one but
+      names a lower QC than the block carries.
+    - tc_rule: `votes[0]` is for `blocks[0]`, which lacks a required TC or carries a lower QC than
+      its TC names.
     """
 
     kind: str
@@ -211,13 +214,13 @@ class Evidence:
     timeout: Timeout | None = None
 
     def key(self) -> tuple[str, int, int, int]:
-        """One offence counts once: (kind, offender, epoch, view)."""
+        """Return (kind, offender, epoch, view), by which each offence is punished only once."""
         return (self.kind, self.offender, self.epoch, self.view)
 
 
 @dataclass(frozen=True, slots=True)
 class Block:
-    """A proposal's content. `id` is computed here, so a block cannot claim another's id."""
+    """A block. Its `id` is computed from its content, so it cannot claim another block's id."""
 
     epoch: int
     view: int
@@ -229,15 +232,15 @@ class Block:
     payload: tuple[PayloadRef, ...] = ()
     operations: tuple[Operation, ...] = ()
     attendance: tuple[Vote, ...] = ()
-    """Late votes credited by this block; each carries its signature (its bytes are charged)."""
+    """The late votes that this block credits. Their signatures count towards its size."""
     evidence: tuple[Evidence, ...] = ()
     signature: bytes = field(default=b"", compare=False)
-    """The proposer's, over the id; set at the edge, never part of the id."""
+    """The proposer's signature over the id. The driver sets it, and the id does not cover it."""
     others: tuple[BlockId, ...] = ()
-    """Further parents, in protocols whose blocks are a graph."""
+    """Further parents, in protocols whose blocks form a DAG."""
     id: BlockId = field(init=False)
     place: bytes = field(init=False, compare=False, repr=False)
-    """Epoch, view and proposer as one key: two blocks of one place are twins."""
+    """Epoch, view and proposer as one key. Different blocks with the same key are called twins."""
 
     def __post_init__(self) -> None:
         content = (
@@ -264,9 +267,9 @@ class Block:
         return canonical("block", self.id)
 
     def signed(self, signature: bytes) -> Block:
-        """Copy the block with its proposer's signature."""
+        """Return a copy of the block with the proposer's signature."""
         signed = Block.__new__(Block)
-        # Field by field, for the digest is the same: `replace` would make it once more.
+        # Copy field by field, because `replace` would needlessly recompute the id.
         for name in _FIELDS:
             object.__setattr__(signed, name, getattr(self, name))
         object.__setattr__(signed, "signature", signature)
@@ -277,7 +280,7 @@ _FIELDS = tuple(each.name for each in fields(Block))
 
 
 class WeightTable(NamedTuple):
-    """Integer weights by validator index (0 for who has no vote) and their sum W."""
+    """Integer voting weights by validator, 0 for non-members, and their total."""
 
     weights: tuple[int, ...]
     total: int
@@ -285,30 +288,32 @@ class WeightTable(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class EpochParameters:
-    """What one epoch pins: every certificate of the epoch is judged by these and nothing else."""
+    """The parameters fixed ("pinned") for an epoch. They alone validate its certificates."""
 
     epoch: int
     root: BlockId
     root_height: int
     weights: WeightTable
     level: int
-    """0, 1, 2: index into adaptive_quorum.LEVELS (67 %, 75 %, 82 %)."""
+    """The quorum level: an index into `adaptive_quorum.LEVELS` (67 %, 75 % and 82 %)."""
     quorum: int
-    """Least weight of a certificate: ceil(q W)."""
+    """The minimum weight of a certificate: ceil(q W), for quorum share q and total weight W."""
     join: int
-    """Timeout weight above which others join: W - quorum."""
+    """The weight of timeouts above which other validators join in: W - quorum."""
     beacon: bytes
-    """Committed block id that seeds leader choice and broadcast order."""
+    """The id of a committed block, which seeds the leader schedule and the broadcast order."""
     memo: dict[Any, Any] = field(default_factory=dict, compare=False, repr=False)
-    """Pure functions of this value, remembered (leaders, verdicts): sharing cannot matter."""
+    """A cache of leaders and validation results. They are pure, so validators can share it."""
 
 
 class EpochProof(NamedTuple):
-    """Why a block is an epoch's root: a 2-chain of the old epoch's certificates at or above it.
+    """The proof that a block closed an epoch: a 2-chain of that epoch at or above the block.
 
-    `path` leads from the root's child up to the 2-chain's child. Its last block is one view above
-    its parent (the root itself where `path` has one block) and its `justify` certifies that
-    parent; `qc` certifies the last block. Tail blocks in between are there for their hash links.
+    `path` leads from the root's child to the second block of the 2-chain. Its last block is one
+    view above its parent, which is the root itself if `path` has one block, and carries the
+    parent's certificate. `qc` certifies the last block. A path is needed because timeouts may leave
+    only a later 2-chain of tail blocks to commit the root; the blocks between supply the hash
+    links.
     """
 
     root: Block

@@ -1,9 +1,14 @@
-"""One validator: chained two-phase BFT as a state machine without clock, keys or transport.
+"""A validator of the main protocol: chained two-phase BFT as a deterministic state machine.
 
-Owns the course of views: which message leads to which vote, timeout, proposal or question. It must
-not know how effects are carried out; the rules themselves live in the parts it stands on.
+`Validator` decides which event leads to which vote, timeout, proposal or request. It has no clock,
+keys or transport, and returns effects for a driver to carry out. The rules themselves are in
+`safety`, `pacemaker`, `chain`, `gate` and `ledger`. See `sim/docs/model/protocol.md` for an
+overview.
 
-Source: Gelashvili et al., "Jolteon and Ditto", arXiv:2106.10362; weights and quorum by epoch.
+A QC is a quorum certificate and a TC a timeout certificate. An epoch's root is the last block of
+the previous epoch. A member is a validator with voting weight in the current epoch.
+
+Source: Gelashvili et al., "Jolteon and Ditto", arXiv:2106.10362, extended by weights and epochs.
 """
 
 from __future__ import annotations
@@ -100,15 +105,16 @@ from sim.protocol.types import (
 )
 
 AWAITED_PAYLOADS = 8
-"""Questions about payload kept open at once."""
+"""Maximum number of outstanding payload requests."""
 BLOCKS_COMPARED = 4
-"""Certified blocks against which the timeouts of a TC are held."""
+"""Number of recent certified blocks against which a TC is checked for stale timeouts."""
 BROKEN_BLOCKS = 16
-"""Proposals against the TC rule that are remembered, to convict who votes for them."""
+"""Number of proposals that break the voting rule which are kept, to convict their voters."""
 CERTIFICATES_COMPARED = 64
-"""Views whose certificate is kept at least, to convict who signs another one."""
+"""Minimum number of views whose QC is kept, to convict the signers of a conflicting one."""
 EARLY_MESSAGES = 8
-"""Messages of the next epoch kept of each sender until its proof is here."""
+"""Number of messages of the next epoch that are kept per sender until this epoch's proof
+arrives."""
 _METHODS: dict[type, str] = {
     MessageReceived: "_on_unverified",
     TimerFired: "_on_timer",
@@ -126,11 +132,12 @@ _METHODS: dict[type, str] = {
     OperationMessage: "_on_operation",
     BlocksRequest: "_on_blocks_request",
 }
-"""By type of what came: the method that takes it; what comes n times a view has its own."""
+"""The handler for each type of event or message. `_receive` dispatches the frequent ones
+directly."""
 
 
 class Validator:
-    """Follow the chain, vote, time out and lead. `handle` is total: it answers whatever comes."""
+    """Follows the chain, votes, times out and leads. No event makes `handle` raise an error."""
 
     def __init__(self, me: ValidatorId, parameters: ConsensusParameters, ledger: Ledger) -> None:
         self.me = me
@@ -140,10 +147,10 @@ class Validator:
         self._forget()
 
     def handle(self, event: Event, now_ns: int) -> list[Effect]:
-        """Take one event at local time `now_ns` and return what to do, in order.
+        """Process one event at local time `now_ns` and return the effects, in order.
 
-        `now_ns` is only ever subtracted from an earlier one of the same validator. After a safety
-        violation under `halt` nothing is answered any more.
+        `now_ns` is only compared with earlier times of the same validator, so clocks need not
+        agree. After a safety violation with `on_safety_violation: halt`, all events are ignored.
         """
         out: list[Effect] = []
         if self.chain.halted:
@@ -156,7 +163,7 @@ class Validator:
         return out
 
     def _forget(self) -> None:
-        """Start from genesis with empty hands."""
+        """Reset all state, including the blocks, to genesis."""
         parameters = self.parameters
         self.chain = Chain(
             self.ledger,
@@ -166,7 +173,7 @@ class Validator:
         self._forget_volatile()
 
     def _forget_volatile(self) -> None:
-        """Lose what a crash loses: all but the blocks and what was concluded from them."""
+        """Reset the state that a crash loses: everything except the chain."""
         parameters = self.parameters
         self.pool = Mempool(refs=parameters.mempool_refs, operations=parameters.mempool_operations)
         self.sync = Sync(self.me, parameters.timer_base_ns)
@@ -182,13 +189,14 @@ class Validator:
         self._restart_views()
 
     def _join_epoch(self) -> None:
+        """Adopt the number, membership and leader schedule of the chain's current epoch."""
         self.epoch = self.chain.epoch.epoch
         self.is_member = self.chain.epoch.weights.weights[self.me] > 0
         self._views = views_of(self.chain.epoch, self.parameters)
         self._by_view: dict[int, VerifiedQC] = {}
 
     def leader(self, view: int) -> ValidatorId:
-        """Return the leader of a view of the present epoch."""
+        """Return the leader of a view of the current epoch."""
         return self._at(view).leader
 
     def _at(self, view: int) -> View:
@@ -205,9 +213,9 @@ class Validator:
         self._last_tc: VerifiedTC | None = None
         self._waiting_tc: tuple[ValidatorId, VerifiedTC] | None = None
         self._seen, self._seen_ns = b"", 0
-        """The block that was proposed last, and when it came."""
+        """The last proposed block that was accepted, and the time at which it arrived."""
 
-    # Life
+    # Start and restart
 
     def _on_started(self, event: Started, out: list[Effect]) -> None:
         self.chain.announce(out)
@@ -215,7 +223,7 @@ class Validator:
         self._poll(out)
 
     def _on_restarted(self, event: Restarted, out: list[Effect]) -> None:
-        """Come back with what was on disk, or, after an amnesia crash, with nothing."""
+        """Restart from the persisted state, or from genesis after an amnesia crash."""
         if event.persisted is None:
             self._forget()
         else:
@@ -225,16 +233,18 @@ class Validator:
         self._opened(out)
         self._poll(out)
         if self.is_member:
+            # The chain may have moved on during the downtime. Non-members asked in `_poll`.
             self._ask_someone(out)
 
     def _opened(self, out: list[Effect]) -> None:
-        """Begin an epoch at view 1, or where the disk says that this validator was in it."""
+        """Start an epoch in view 1, or in the view that the persisted state records for it."""
         self._pacemaker.open(self.chain.epoch)
         self._safety.open(self.epoch)
         self._restart_views()
         restored, view = self._restored, 1
         if restored is not None and restored.epoch > self.epoch:
-            # It has signed in a later epoch: until that one is synced it must not sign again.
+            # This validator has already signed in a later epoch. It no longer knows what it signed
+            # in this one, so it must not sign until it has caught up.
             self.is_member = False
         elif restored is not None:
             self._restored = None
@@ -245,16 +255,20 @@ class Validator:
         self._enter(max(view, self.chain.high_qc.view + 1), "epoch", out)
 
     def _restore(self, disk: PersistentState, out: list[Effect]) -> int:
-        """Take up what was on disk in this epoch; return the view that this validator was in."""
+        """Restore this epoch's persisted state, and return the view that this validator was in."""
         self._safety.restore(disk)
         if disk.high_qc.block not in self.chain.tree:
+            # The highest QC survived but its block is missing. Keep it until the block is fetched.
             self.chain.pending[disk.high_qc.block] = disk.high_qc
+        # The mempool is lost. Recover the payload of the last vote, in case its block is abandoned.
         self.pool.add_refs(disk.voted_payload, self._final_state().next_tx, out)
+        # Resume after the last TC. If no other validator has that TC, falling back to an earlier
+        # view would leave the network split over two views for ever.
         tc = self._last_tc = disk.high_tc
         return max(1, disk.last_voted_view, 0 if tc is None else tc.view + 1)
 
     def _persist(self, out: list[Effect]) -> None:
-        """Write down what binds this validator, before what it has signed leaves."""
+        """Emit the write of the safety state. It must precede the signed message that it covers."""
         out.append(Persist(self._safety.state(self.chain.high_qc, self._last_tc)))
 
     def _on_submitted(self, event: OperationSubmitted, out: list[Effect]) -> None:
@@ -281,12 +295,16 @@ class Validator:
         if epoch != self.epoch:
             return
         if purpose == "early":
+            # Messages of the next epoch are still waiting, so the proof seems lost. `number` is the
+            # peer that sent the first of them.
             if self._early:
                 self.sync.ask(number, ANYTHING, self.chain, self._now_ns, out)
         elif purpose == "poll":
+            # Only the timer of the latest poll counts, so that polls do not multiply.
             if number == self._polls:
                 self._poll(out)
         elif number == self.view:
+            # The timer is of the current view. Timers of earlier views are ignored.
             if purpose == "propose":
                 self._lead(out)
             elif purpose == "view" and self.is_member:
@@ -295,23 +313,27 @@ class Validator:
     # Views
 
     def _progressed(self, out: list[Effect]) -> None:
+        """Resume everything that was waiting for a higher certificate."""
         chain = self.chain
         if chain.high_qc.view >= self.view:
             self._enter(chain.high_qc.view + 1, "certificate", out)
         if self._waiting_tc is not None:
+            # A TC named a QC that was unknown. It may be known now.
             sender, tc = self._waiting_tc
             self._waiting_tc = None
             self._take_tc(sender, tc, out)
         if self._held:
+            # Count the timeouts that were held back until the QC that they name was known.
             known = chain.known_view
             ready = [s for s, (_, t) in self._held.items() if t.high_qc_view <= known]
             for signer in ready:
                 self._count_timeout(*self._held.pop(signer), out)
         if self._last_tc is not None:
+            # A leader that entered its view through a TC may have been waiting for this QC's block.
             self._lead(out)
 
     def _enter(self, view: int, reason: str, out: list[Effect]) -> None:
-        """Move to `view`, set its timer, and lead it if it is this validator's."""
+        """Move to `view`, start its timer, and propose if this validator is its leader."""
         known = self._at(view)
         certified = reason == "certificate"
         self.view = view
@@ -330,9 +352,9 @@ class Validator:
                 self._lead(out)
 
     def _forward_late(self, view: int, out: list[Effect]) -> None:
-        """Hand votes that came after their certificate to the next leaders; drop old collectors.
+        """Forward votes that missed their certificate to the next leaders; drop old collectors.
 
-        Two views later the slow regions' votes are in as well.
+        Forwarding waits for two views, so that the votes from distant regions have arrived too.
         """
         for old in [v for v in self._collectors if v <= view - 2]:
             collector = self._collectors[old]
@@ -345,7 +367,8 @@ class Validator:
                 del self._collectors[old]
 
     def _time_out(self, out: list[Effect]) -> None:
-        """Send a timeout of the present view; repeated each time the timer runs out."""
+        """Broadcast a timeout for the current view. It is repeated whenever the timer expires."""
+        # A vote that still waits for its payload can no longer be cast after the timeout.
         waiting = [b for b in self._awaiting.values() if b is not None and b.view == self.view]
         out.extend(NoVote(self.epoch, self.view, b.id, "payload_missing") for b in waiting)
         self._awaiting.clear()
@@ -363,18 +386,23 @@ class Validator:
         if block.epoch != self.epoch:
             self._other_epoch(sender, message, block.epoch, out)
             return
+        # Ignore a duplicate, and a block that fails the checks that need no certificate.
         if block.id in tree or not self._sound(sender, block, out):
             return
         verified = self.chain.gate.block(block)
         if isinstance(verified, Refused):
             self._refuse(sender, verified, out)
             return
+        # The block's QC may move this validator into the block's view. It may also close the epoch
+        # or reveal a conflict, and then the proposal is obsolete.
         if not self._take_certificate(sender, justification(verified), out):
             return
         tc = ticket(verified)
         if tc is not None:
             self._take_tc(sender, tc, out)
         if block.parent not in tree:
+            # The parent was requested when its QC was processed above. `_resume_waiting` processes
+            # the proposal again once the parent has arrived.
             self.sync.keep_orphan(sender, message, out)
             return
         reason = self._insert(verified, out)
@@ -386,10 +414,10 @@ class Validator:
         self._complete(sender, verified, out)
 
     def _insert(self, block: VerifiedBlock, out: list[Effect]) -> str | None:
-        """Store a proposed block whose content is sound; return why not."""
+        """Store a proposed block if its content is valid, or else return the reason."""
         chain = self.chain
         certified = block.id in chain.pending
-        # First whether there is room: what floods a view must not reach the ledger.
+        # Check for room first, so that a flood of blocks in one view never reaches the ledger.
         return (
             chain.tree.check_insert(block, certified=certified)
             or refusal(block, chain, self.parameters)
@@ -399,20 +427,24 @@ class Validator:
     def _refuse(self, sender: ValidatorId, refused: Refused, out: list[Effect]) -> None:
         out.append(Rejected(sender, refused.what, refused.reason))
         if refused.reason == "not_the_root":
+            # The sender started this epoch from another root. Our proof lets it see the fork.
             self._show_proof(sender, out)
 
     def _sound(self, sender: ValidatorId, block: Block, out: list[Effect]) -> bool:
-        """Check who proposed and on what; convict a second proposal of a view."""
+        """Check a block's proposer and the voting rule, and convict a leader that equivocates."""
         view, reason = block.view, None
         if view < 1 or block.proposer != self.leader(view):
             reason = "not_the_leader"
         elif self.view - VIEWS_BEHIND <= view <= self.view + VIEWS_AHEAD:
+            # Remember the first proposal of each nearby view. The window bounds the memory that a
+            # Byzantine leader can use up with proposals for distant views.
             first = self._proposals.setdefault(view, block)
             if first is not block and first.id != block.id:
                 self._accuse(double_proposal(first, block), out, tell=True)
         if reason is None:
             reason = vote_rule(block)
             if reason is not None:
+                # Keep the invalid block, because any vote for it is evidence against the voter.
                 self._broken[block.id] = block
                 if len(self._broken) > BROKEN_BLOCKS:
                     del self._broken[next(iter(self._broken))]
@@ -421,18 +453,21 @@ class Validator:
         return reason is None
 
     def _consider(self, block: VerifiedBlock, out: list[Effect]) -> None:
-        """Vote for a block of the present view once its payload is held."""
+        """Vote for a block of the current view if that is safe, once its payload has arrived."""
         if not self.is_member:
             return
         reason = "not_the_view" if block.view != self.view else self._safety.refusal(block)
         if reason is not None:
             out.append(NoVote(block.epoch, block.view, block.id, reason))
         elif block.payload:
+            # Vote only after the transactions have arrived. A certificate then proves that a quorum
+            # holds them.
             out.append(RequestPayload(block.payload, self._await(block, out)))
         else:
             self._vote(block, out)
 
     def _await(self, block: VerifiedBlock | None, out: list[Effect]) -> int:
+        """Register a payload request for a vote on `block`, or for a proposal if it is None."""
         self._requests += 1
         self._awaiting[self._requests] = block
         if len(self._awaiting) > AWAITED_PAYLOADS:
@@ -441,13 +476,16 @@ class Validator:
         return self._requests
 
     def _on_payload(self, event: PayloadReady, out: list[Effect]) -> None:
+        # Ignore the answer if a timeout, a restart or a new epoch has cancelled the request.
         if event.request_id not in self._awaiting:
             return
         block = self._awaiting.pop(event.request_id)
         if block is None:
+            # This validator asked as a leader, and can now fill its block.
             self.pool.add_refs(event.refs, self._final_state().next_tx, out)
             self._propose(out)
         elif block.view == self.view and self._safety.refusal(block) is None:
+            # The safety check was repeated, because the view may have ended during the wait.
             self._vote(block, out)
 
     def _vote(self, block: VerifiedBlock, out: list[Effect]) -> None:
@@ -462,6 +500,8 @@ class Validator:
             return
         collector = self._collectors.get(vote.view)
         if collector is None:
+            # This is the view's first vote. Open a collector only for a nearby view whose votes are
+            # meant for this validator, so that Byzantine voters cannot exhaust its memory.
             reason = None
             if not self.view - VIEWS_BEHIND <= vote.view <= self.view + VIEWS_AHEAD:
                 reason = "wrong_view"
@@ -479,10 +519,12 @@ class Validator:
                 out.append(Certified(qc, bitmap_weight(qc.signers, self.chain.epoch.weights)))
                 self._judge_certificate(sender, qc, out, formed=True)
         elif type(result) is Conflict:
+            # Votes go only to the collector, so no other validator has seen this offence.
             self._accuse(double_vote(result.first, result.second), out, tell=True)
         elif type(result) is RejectedVote and result.reason != "late":
             out.append(Rejected(sender, "vote", result.reason))
         if self._broken and vote.block in self._broken:
+            # The vote is for a block that the voting rule forbids.
             evidence = tc_rule(vote, self._broken[vote.block])
             if evidence is not None:
                 self._accuse(evidence, out, tell=True)
@@ -495,27 +537,33 @@ class Validator:
             self._other_epoch(sender, message, timeout.epoch, out)
             return
         if not timeout.high_qc_view and timeout.high_qc_block != self.chain.epoch.root:
-            # The sender's epoch has another root. That root draws other leaders, so its proposals
-            # are refused unread, and only its timeouts reveal the fork.
+            # The sender's epoch has another root. That root yields other leaders, so the sender's
+            # proposals are rejected early, and only its timeouts reveal the fork.
             self._show_proof(sender, out)
         weights = self.chain.epoch.weights.weights
         if not 0 <= timeout.signer < len(weights) or not weights[timeout.signer]:
             out.append(Rejected(sender, "timeout", "stranger"))
         elif timeout.view < self.view:
+            # The sender is stuck in a view that has ended here. It cannot collect a quorum for that
+            # view any more, so it needs the certificate that ended it.
             if self._pacemaker.tells(self.me, timeout):
                 self._bring_up(sender, timeout.view, out)
             out.append(Rejected(sender, "timeout", "late"))
         elif timeout.high_qc_view > self.chain.known_view:
-            # Counted only once its certificate is at hand: a lie about it must not reach a TC.
+            # The timeout names an unknown QC. Fetch that before counting the timeout: a TC with a
+            # false claim in it would demand a QC that no leader can ever present.
             ref = CertificateRef(timeout.epoch, timeout.high_qc_view, timeout.high_qc_block)
             self._held[timeout.signer] = (sender, timeout)
             self.sync.pull(sender, ref, self._now_ns, out)
         else:
-            if timeout.high_qc_block in self.chain.pending:  # blocks asked for, maybe in vain
+            # The named QC is known but its block is missing. Ask again, because the first request
+            # may have been lost, and after a halt nothing else would ask.
+            if timeout.high_qc_block in self.chain.pending:
                 self.sync.ask(sender, timeout.high_qc_block, self.chain, self._now_ns, out)
             self._count_timeout(sender, timeout, out)
 
     def _count_timeout(self, sender: ValidatorId, timeout: Timeout, out: list[Effect]) -> None:
+        """Count a timeout, and form a TC or join in if enough weight has timed out."""
         result = self._pacemaker.add(timeout)
         if type(result) is RejectedVote:
             out.append(Rejected(sender, "timeout", result.reason))
@@ -524,6 +572,8 @@ class Validator:
             out.append(TimeoutCertified(tc, self._pacemaker.weight(tc.view)))
             self._judge_tc(sender, tc, out)
         elif self.is_member and self._pacemaker.joins(timeout.view):
+            # So much weight has timed out that the rest cannot certify a block. Join in at once,
+            # even in a later view, so that the TC does not wait for the slowest timer.
             last = self._safety.last_timeout
             if last is None or last.view < timeout.view:
                 if timeout.view > self.view:
@@ -531,7 +581,7 @@ class Validator:
                 self._time_out(out)
 
     def _bring_up(self, peer: ValidatorId, view: int, out: list[Effect]) -> None:
-        """Send a peer that is behind the certificate by which this validator came to its view."""
+        """Send a lagging peer the TC or QC through which this validator entered its view."""
         if not self._may_tell(peer, view):
             return
         if self._last_tc is not None and self._last_tc.view + 1 == self.view:
@@ -553,16 +603,19 @@ class Validator:
             self._take_tc(sender, verdict, out)
 
     def _take_tc(self, sender: ValidatorId, tc: VerifiedTC, out: list[Effect]) -> None:
-        """Enter the view after `tc`, unless this validator is further."""
+        """Enter the view after `tc`, unless this validator is already past it."""
         if tc.view < self.view:
             return
         if tc.high_qc_view > self.chain.known_view:
+            # The next proposal must extend the highest QC that the TC names. Fetch that QC first;
+            # `_progressed` returns to the TC when it arrives.
             best = max(tc.timeouts, key=lambda t: t.high_qc_view)
             self._waiting_tc = (sender, tc)
             ref = CertificateRef(tc.epoch, best.high_qc_view, best.high_qc_block)
             self.sync.pull(sender, ref, self._now_ns, out)
             return
         self._last_tc = tc
+        # Every validator that has the TC can derive this evidence, so it is not broadcast.
         for evidence in stale_timeouts(tc, self.chain.latest(BLOCKS_COMPARED)):
             self._accuse(evidence, out, tell=False)
         self._enter(tc.view + 1, "timeout", out)
@@ -570,22 +623,29 @@ class Validator:
     # Leading
 
     def _lead(self, out: list[Effect]) -> None:
-        """Propose in this view if it is ours, its certificate is at hand and the pace allows."""
+        """Start a proposal if this validator leads the view, can justify it, and is not early."""
         view, chain = self.view, self.chain
         if self.leader(view) != self.me or not self._safety.may_propose(view):
             return
         if not self.is_member or self._ticket() is False:
             return
         if self._seen == chain.high_qc.block:
+            # Keep the minimum interval after the parent block.
             wait_ns = self._seen_ns + self.parameters.min_block_interval_ns - self._now_ns
             if wait_ns > 0:
                 out.append(SetTimer((self.epoch, view, "propose"), wait_ns))
                 return
         if None not in self._awaiting.values():
+            # Ask for the latest transactions, unless that is under way. The answer calls
+            # `_propose`.
             out.append(RequestPayload((), self._await(None, out)))
 
     def _ticket(self) -> TC | bool | None:
-        """What entitles to propose: None needs no TC; False when nothing does yet."""
+        """Return what justifies a proposal in this view besides the highest QC.
+
+        That is None if the QC is of the previous view and suffices, the previous view's TC if the
+        QC is at least as high as any in it, and False if no proposal can be justified yet.
+        """
         view, high = self.view, self.chain.high_qc.view
         if high == view - 1:
             return None
@@ -595,6 +655,7 @@ class Validator:
         return False
 
     def _propose(self, out: list[Effect]) -> None:
+        # Check again, because the view may have changed while the payload was requested.
         view, ticket = self.view, self._ticket()
         mine = self.leader(view) == self.me and self._safety.may_propose(view)
         if not mine or isinstance(ticket, bool):
@@ -619,28 +680,35 @@ class Validator:
     def _take_certificate(
         self, sender: ValidatorId, qc: VerifiedQC, out: list[Effect], *, formed: bool = False
     ) -> bool:
-        """Take up a certificate; False when what came with it is void now.
+        """Process a QC. Return False if the message that carried it is now obsolete.
 
-        `formed`: this validator's collector made it, so nobody else has it yet; that holds as well
-        where the block comes after its votes.
+        `formed` says that this validator collected the QC, so that no other validator has it yet.
+        That remains true if the block arrives after its votes. If it were forgotten, a QC that
+        closes the epoch would not be broadcast, and all validators would wait for their timers.
         """
         chain = self.chain
         view = qc.view
         if view and chain.tree.certificate(qc.block) is not None:
+            # The block is already certified here, so the QC adds nothing.
             return qc.epoch == self.epoch
         old = chain.epoch
         if formed:
             self._formed = qc.block
         if view and self._by_view.setdefault(view, qc) is not qc:
+            # A QC of this view was seen before. If it is for another block, some signers voted
+            # twice.
             self._compare(qc, out)
         if len(self._by_view) > 2 * CERTIFICATES_COMPARED:
             newest = sorted(self._by_view)[-CERTIFICATES_COMPARED:]
             self._by_view = {view: self._by_view[view] for view in newest}
         if chain.adopt(qc, out) == "unknown_block":
+            # A quorum certified a block that this validator missed.
             self.sync.ask(sender, qc.block, chain, self._now_ns, out)
         if chain.conflict is not None:
             self._answer_conflict(out)
         if chain.epoch is not old:
+            # The QC committed the epoch's last block. The rest of the message belongs to the old
+            # epoch.
             self._change_epoch(old, out, formed=formed)
             return False
         if chain.returned:
@@ -649,6 +717,7 @@ class Validator:
         return not chain.halted
 
     def _take_back(self, out: list[Effect]) -> None:
+        """Return the payload of abandoned branches to the mempool."""
         returned, self.chain.returned = self.chain.returned, []
         self.pool.add_refs(returned, self._final_state().next_tx, out)
 
@@ -656,10 +725,11 @@ class Validator:
         return self.ledger.state(self.chain.tree.final.id)
 
     def _change_epoch(self, old: EpochParameters, out: list[Effect], *, formed: bool) -> None:
-        """Enter the epoch that `chain` has just opened.
+        """Enter the epoch that the chain has just started.
 
-        Who formed the certificate that closed the old one gives it to all: whoever holds the
-        blocks derives the proof from it. New members hold nothing, they get the proof itself.
+        The validator that formed the closing QC broadcasts it. Members hold the blocks and derive
+        the epoch proof from that QC, at half the bytes. New members may lack the blocks, so they
+        get the complete proof, as does the first leader.
         """
         chain = self.chain
         proof = chain.proofs[old.epoch]
@@ -674,27 +744,28 @@ class Validator:
             out.extend(Send(m, message) for m in newcomers if m not in (self.me, first))
         chain.announce(out)
         self._take_back(out)
-        # Late votes of the old epoch: views start over, and they would stand in the way.
+        # Drop the old epoch's late votes. Views restart, so they would collide with new ones.
         self.pool.votes.clear()
         self._join_epoch()
         self._told.clear()
         self.sync = Sync(self.me, self.parameters.timer_base_ns)
         self._opened(out)
         self._poll(out)
+        # Process the messages of this epoch that arrived before its proof.
         early, self._early = self._early, {}
         for sender, messages in early.items():
             for held in messages:
                 self._receive(sender, held, out)
 
     def _poll(self, out: list[Effect]) -> None:
-        """Without a vote nobody is obliged to write: ask a member now and then."""
+        """As a non-member, which receives no broadcasts, ask a member for blocks periodically."""
         if self.is_member:
             return
         self._ask_someone(out)
         out.append(SetTimer((self.epoch, self._polls, "poll"), self.parameters.timer_base_ns))
 
     def _ask_someone(self, out: list[Effect]) -> None:
-        """Request whatever a member follows, from another member each time."""
+        """Request the latest blocks from a member, a different one each time."""
         self._polls += 1
         everyone = [m for m in members(self.chain.epoch) if m != self.me]
         peer = everyone[(self.me + self._polls) % len(everyone)]
@@ -703,8 +774,10 @@ class Validator:
     def _other_epoch(
         self, sender: ValidatorId, message: Message, epoch: int, out: list[Effect]
     ) -> None:
-        """Help who is behind, keep what is ahead until the proof is here."""
+        """Handle a message of another epoch: help a lagging sender, or catch up with it."""
         if epoch < self.epoch:
+            # The sender is behind. A late vote is normal at the end of an epoch, but a proposal or
+            # a timeout shows that the sender has missed the proof.
             out.append(Rejected(sender, concerns(message), "wrong_epoch"))
             proof = self.chain.proofs.get(epoch)
             asks = isinstance(message, (Proposal, TimeoutMessage))
@@ -714,16 +787,22 @@ class Validator:
         following = epoch == self.epoch + 1
         if following and len(self._early.get(sender, ())) < EARLY_MESSAGES:
             if not self._early:
-                # The proof is likely under way: it is larger than what overtook it.
+                # The proof is probably on its way, overtaken by this smaller message. Wait briefly
+                # before requesting it.
                 delay_ns = self.parameters.timer_base_ns // 4
                 out.append(SetTimer((self.epoch, sender, "early"), delay_ns))
             self._early.setdefault(sender, []).append(message)
             return
+        # The sender is too far ahead, or has used up its buffer. Catch up by fetching blocks.
         out.append(Dropped("early", 1, "full" if following else "far_epoch"))
         self.sync.ask(sender, ANYTHING, self.chain, self._now_ns, out)
 
     def _may_tell(self, peer: ValidatorId, what: int) -> bool:
-        """Bound what one peer can make this validator send: one answer a matter and a while."""
+        """Limit replies: send a peer the same reply at most once per half `timer_base`.
+
+        `what` identifies the reply, and only the last one per peer is remembered. Without the
+        limit, a peer could trigger large certificates and proofs by repeating a small message.
+        """
         known, since_ns = self._told.get(peer, (None, 0))
         if known == what and self._now_ns - since_ns < self.parameters.timer_base_ns // 2:
             return False
@@ -736,13 +815,16 @@ class Validator:
         self._take_proof(sender, message.proof, out)
 
     def _take_proof(self, sender: ValidatorId, proof: EpochProof, out: list[Effect]) -> None:
+        """Process an epoch proof, which may close the current epoch or contradict a past one."""
         chain = self.chain
         if proof.root.epoch > self.epoch:
+            # The weights of a later epoch are unknown here, so its proof cannot be checked yet.
             self.sync.ask(sender, ANYTHING, chain, self._now_ns, out)
             return
         old = chain.epoch
         current = proof.root.epoch == self.epoch
         verdict = chain.gate.proof(proof) if current else chain.contradicting(proof)
+        # A past epoch's proof needs no action if it agrees with ours or is too old to check.
         if verdict is None:
             return
         if isinstance(verdict, Refused):
@@ -751,11 +833,13 @@ class Validator:
         if current:
             reason = chain.close(verdict, out)
         else:
+            # A quorum closed a past epoch with another block. Safety has been violated.
             reason = None
             chain.contradict(verdict, out)
         if chain.conflict is not None:
             self._answer_conflict(out)
         if reason == "unknown_root":
+            # The proof is valid, but the blocks that lead to its root are missing.
             self.sync.ask(sender, proof.root.id, chain, self._now_ns, out)
         elif reason is not None:
             out.append(Rejected(sender, "epochproof", reason))
@@ -770,7 +854,7 @@ class Validator:
         out.append(Send(sender, answer(self.chain, request, self.parameters.sync_blocks)))
 
     def _on_blocks(self, event: BlocksReceived, out: list[Effect]) -> None:
-        """Take up a peer's blocks as far as they are proved, then ask for the rest."""
+        """Store the blocks of a sync response if they are certified, then request the rest."""
         sender, response, signatures_hold = event
         awaited = self.sync.answered(sender, response)
         if not signatures_hold:
@@ -783,12 +867,14 @@ class Validator:
             if isinstance(verified, Refused):
                 self._refuse(sender, verified, out)
                 if verified.reason == "unconnected" and awaited:
+                    # The peer's branch does not connect to any block here, so it forks lower down.
                     self._look_deeper(sender, response.blocks[-1].id, out)
                 return
             if awaited:
                 self.sync.depth, self.sync.floor = 0, verified[-1].height
             for block in verified:
                 if self.epoch != epoch:
+                    # A block closed the epoch. The remaining ones are its tail, which is discarded.
                     break
                 self._take_synced(sender, block, out)
         if self.epoch == epoch and response.certificate is not None:
@@ -796,8 +882,12 @@ class Validator:
         if self.epoch == epoch and response.proof is not None:
             self._take_proof(sender, response.proof, out)
         elif awaited and missing and not response.blocks and response.proof is None:
+            # The peer had nothing above the requested height, yet a certified block is still
+            # missing. It may lie on a branch below the final block.
             self._look_deeper(sender, missing, out)
             return
+        # Keep requesting while there may be more: after a change of epoch, while certified blocks
+        # are missing, or after a full response.
         if self.epoch != epoch:
             self.sync.ask(sender, ANYTHING, self.chain, self._now_ns, out)
         elif response.blocks and chain.pending:
@@ -808,7 +898,7 @@ class Validator:
             self.sync.floor = None
 
     def _take_synced(self, sender: ValidatorId, block: VerifiedBlock, out: list[Effect]) -> None:
-        """Insert a proved block, then take up what waited for it."""
+        """Store a synced block, then resume whatever was waiting for it."""
         if block.id in self.chain.tree:
             return
         if block.justify.view:
@@ -819,10 +909,12 @@ class Validator:
             self._complete(sender, block, out)
 
     def _complete(self, sender: ValidatorId, block: VerifiedBlock, out: list[Effect]) -> None:
-        """Take up the certificate and the proposal that waited for `block`."""
+        """Process the certificate and the proposal that were waiting for `block`."""
         first = self._proposals.get(block.view, block)
         signed = first.signature and block.signature
         if signed and first.id != block.id and first.proposer == block.proposer:
+            # The leader sent this validator another block than the one that was certified. Synced
+            # blocks carry their proposer's signature so that this can be proven.
             self._accuse(double_proposal(first, block), out, tell=True)
         waiting = self.chain.pending.get(block.id) if self.chain.pending else None
         if waiting is not None:
@@ -832,9 +924,11 @@ class Validator:
             self._receive(*orphan, out)
 
     def _look_deeper(self, sender: ValidatorId, wanted: BlockId, out: list[Effect]) -> None:
-        """The peer's branch parts from ours below our final block: look for where.
+        """Search further down for the point at which the peer's branch diverges from ours.
 
-        Down to the epoch's root; below it the two proofs of the epoch before contradict.
+        The depth doubles until it reaches the epoch's root. If the branches diverge even below
+        that, the two sides closed the previous epoch differently, and their proofs contradict each
+        other.
         """
         chain = self.chain
         self.sync.floor = None
@@ -845,10 +939,10 @@ class Validator:
         self._show_proof(sender, out)
 
     def _show_proof(self, peer: ValidatorId, out: list[Effect]) -> None:
-        """Send our epoch's proof to a peer whose epoch has another root: the proofs contradict.
+        """Send our epoch proof to a peer whose epoch has another root, to reveal the conflict.
 
-        Nothing else would tell it where the epoch's quorum needs both sides, and so forms no
-        certificate whose block is missing on one of them.
+        If the epoch's quorum needs both sides, neither side forms a certificate, and so nothing
+        else would make the peer fetch the other branch.
         """
         proof = self.chain.proofs.get(self.epoch - 1)
         if proof is not None and self._may_tell(peer, -1):
@@ -857,7 +951,7 @@ class Validator:
     def _on_certificate_request(
         self, sender: ValidatorId, request: CertificateRequest, out: list[Effect]
     ) -> None:
-        """Send the certificate that was asked for, or a higher one, which serves as well."""
+        """Send the requested certificate, or a higher one, which serves the requester as well."""
         ref = request.ref
         qc = self.chain.certificate(ref.block) or self.chain.high_qc
         if qc.epoch == ref.epoch and qc.view >= ref.view:
@@ -872,10 +966,11 @@ class Validator:
         elif qc.epoch > self.epoch:
             self.sync.ask(sender, ANYTHING, self.chain, self._now_ns, out)
 
-    # Accusing, operations, late votes
+    # Evidence, operations and late votes
 
     def _accuse(self, evidence: Evidence, out: list[Effect], *, tell: bool) -> None:
-        """Take up evidence. `tell`: it was seen here alone, so all others are told."""
+        """Queue evidence for a proposal. Set `tell` to broadcast what no other validator saw."""
+        # Skip evidence against oneself, and evidence that is invalid, too old or already punished.
         mine = evidence.offender == self.me
         if mine or self.ledger.check_accusation(self.chain.tree.final.id, evidence) is not None:
             return
@@ -888,14 +983,14 @@ class Validator:
                 out.append(Broadcast(EvidenceMessage(evidence)))
 
     def _compare(self, qc: VerifiedQC, out: list[Effect]) -> None:
-        """Hold a certificate against the one of its view that was seen before."""
+        """Convict the double voters if `qc` conflicts with the earlier QC of its view."""
         twin = self._by_view[qc.view]
         if twin.block != qc.block:
             for evidence in accountability.double_votes(twin, qc):
                 self._accuse(evidence, out, tell=False)
 
     def _answer_conflict(self, out: list[Effect]) -> None:
-        """Convict whoever made two conflicting commits possible."""
+        """Convict the validators that made two conflicting commits possible."""
         ours, theirs = self.chain.conflict or ((), ())
         self.chain.conflict = None
         for evidence in accountability.convict(ours, theirs):
@@ -907,7 +1002,7 @@ class Validator:
         self._accuse(message.evidence, out, tell=False)
 
     def _on_late_votes(self, sender: ValidatorId, message: LateVotes, out: list[Effect]) -> None:
-        """Keep late votes for a proposal; a conflicting pair is evidence that nobody else has."""
+        """Keep late votes for a proposal, and convict a voter whose late votes conflict."""
         weights = self.chain.epoch.weights.weights
         for vote in message.votes[: len(weights)]:
             if vote.epoch != self.epoch or not 0 <= vote.voter < len(weights):

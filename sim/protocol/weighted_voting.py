@@ -1,7 +1,7 @@
 """Voting weights from stake, reputation and uptime, capped by exact water-filling.
 
-Owns the weight rule. Must not know epochs, blocks, or who earned what. Integers only: every share
-is a ratio of integers until the last floor, so equal inputs give equal weights.
+Every share remains a ratio of integers until the final rounding, so equal inputs give equal
+weights.
 """
 
 from __future__ import annotations
@@ -17,11 +17,12 @@ COMBINE = ("additive", "stake_multiplied")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class WeightParameters:
-    """How weights are made. Coefficients and cap: ppm; the coefficients add up to 1,000,000.
+    """The rules for voting weights. Values are in ppm, and the three coefficients sum to 100 %.
 
-    Defaults: 40 % stake, 40 % reputation, 20 % uptime (phase7.md, "Weighted Voting System"), cap
-    15 % a node (design section 3). `additive` sums shares of the whole; `stake_multiplied` takes
-    reputation and uptime (ppm) as factors on stake, so that splitting a stake gains nothing.
+    The default coefficients are those of the Phase 7 design ("Weighted Voting System"): 40 % stake,
+    40 % reputation and 20 % uptime. The default cap is 15 % per validator. `additive` sums a
+    validator's shares of the three totals. `stake_multiplied` applies reputation and uptime as
+    factors to the stake, so that splitting a stake over several validators gains nothing.
     """
 
     stake_ppm: int = 400_000
@@ -41,9 +42,9 @@ class WeightParameters:
 
 
 def effective_cap_ppm(positive: int, parameters: WeightParameters) -> int:
-    """Return the cap that can hold: max(cap, 1/n) for n positive shares, rounded up to ppm.
+    """Return the cap that applies to n positive shares: max(cap, 1/n), rounded up to ppm.
 
-    Below 1/n no split of the whole respects the cap (at 15 %: fewer than seven validators).
+    No distribution can satisfy a cap below 1/n. At 15 %, this affects fewer than seven validators.
     """
     if positive <= 0:
         raise ValueError(f"no cap for {positive} positive shares")
@@ -56,11 +57,12 @@ def weight_table(
     uptimes: Sequence[int],
     parameters: WeightParameters,
 ) -> WeightTable:
-    """Return integer weights floor(10^9 x capped share) by validator index, and their sum.
+    """Return each validator's weight, floor(10^9 x its capped share), and their total.
 
-    stakes: stake units; reputations, uptimes: ppm; equal lengths, none negative. Stake 0 is no
-    member: weight 0, and its reputation and uptime count nowhere. A component that is 0 for all
-    members is left out and the others keep their proportions. No members: all weights 0.
+    Stakes are in stake units, and reputations and uptimes in ppm. The sequences must have equal
+    lengths and no negative values. A validator without stake is not a member: its weight is 0, and
+    its reputation and uptime are ignored. A component that is 0 for all members is left out, and
+    the others keep their proportions. Without members, all weights are 0.
     """
     if not len(stakes) == len(reputations) == len(uptimes):
         raise ValueError(f"lengths differ: {len(stakes)}, {len(reputations)}, {len(uptimes)}")
@@ -79,7 +81,7 @@ def weight_table(
 
 
 def _additive(columns: list[list[int]], parameters: WeightParameters) -> list[int]:
-    """Numerators of c_s s/S + c_r r/R + c_u u/U over the common denominator S R U."""
+    """Return the numerators of c_s s/S + c_r r/R + c_u u/U over the common denominator S R U."""
     coefficients = (parameters.stake_ppm, parameters.reputation_ppm, parameters.uptime_ppm)
     sums = [sum(column) or 1 for column in columns]
     whole = sums[0] * sums[1] * sums[2]
@@ -94,12 +96,12 @@ def _stake_multiplied(columns: list[list[int]], parameters: WeightParameters) ->
 
 
 def _water_fill(raw: list[int], cap_ppm: int) -> list[int]:
-    """Cap each share at c = max(cap, 1/n), scale the rest to what is left, until none exceeds.
+    """Cap the largest shares at c = max(cap, 1/n) and scale up the rest, until none exceeds c.
 
-    With the k largest at c, the next may stay iff raw x (1 - k c) / rest <= c; that test is exact
-    in integers (c = a / b). Equal shares end up together: if one of two equals exceeds, removing
-    it leaves the other exceeding. Clamping and renormalising instead would lift the clamped ones
-    back over the cap.
+    With the k largest shares capped, the next one stays uncapped exactly if raw x (1 - k c) / rest
+    <= c. With c = a / b, this test is exact in integers. Equal shares are treated alike: if one
+    exceeds the cap, the other still does after the first is capped. Clamping and then renormalising
+    would instead lift the clamped shares above the cap again.
     """
     positive = sum(1 for value in raw if value > 0)
     if positive == 0:
@@ -107,7 +109,7 @@ def _water_fill(raw: list[int], cap_ppm: int) -> list[int]:
     a, b = (cap_ppm, PPM) if cap_ppm * positive >= PPM else (1, positive)
     rest = sum(raw)
     left = b  # b x (1 - k c)
-    limit = None  # the least raw share that is capped
+    limit = None  # The smallest raw share that is capped.
     for value in sorted(raw, reverse=True):
         if value * left <= a * rest:
             break

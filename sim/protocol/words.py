@@ -1,7 +1,7 @@
-"""What protocols that are written as `Rules` send: words, their certificates, and repairs.
+"""The messages of protocols written as `Rules`: words, certificates and retransmission requests.
 
-Owns their shapes, the bytes that are signed, and `parts`, from which size, cost and signatures of a
-message follow. Never compiled, for authors subclass these.
+A word is a signed message. This module defines the bytes that are signed, and `parts`, from which a
+message's size, cost and signatures follow. It is never compiled, because authors subclass `Word`.
 """
 
 from __future__ import annotations
@@ -13,11 +13,11 @@ from typing import Any, ClassVar, NamedTuple, TypeAlias, get_args, get_origin
 from sim.protocol.types import Block, ValidatorId, digest
 
 NIL = b""
-"""The value of a ballot for no block. `Rules.high` passes over its certificates."""
+"""The value of a ballot for no block. `Rules.high` ignores certificates of this value."""
 YES = b"yes"
-"""The value of a word that says nothing but its phase and view."""
+"""The value of a word that conveys only its phase and view."""
 FARTHEST = 1 << 60
-"""Views and heights lie below this, so that tables can hold them."""
+"""The exclusive upper limit of views and heights, so that they fit into result tables."""
 
 
 class _WordFields(NamedTuple):
@@ -26,20 +26,22 @@ class _WordFields(NamedTuple):
     value: Any
     by: ValidatorId
     proof: tuple[Any, ...] = ()
-    """Certificates and words that come along. They speak for themselves, and are not signed."""
+    """Attached certificates and words. They have their own signatures; this word's omits them."""
     signature: bytes = b""
 
 
 class Word(_WordFields):
-    """A signed statement. Each subclass is a phase, and its name a kind of message in tables."""
+    """A signed message. Each subclass is a phase, whose name is the message kind in tables."""
 
     __slots__ = ()
     holds: ClassVar[Any] = bytes
-    """Type of the value: bytes, int, None, Certificate, a phase, and tuples and unions of them."""
+    """The type of the value: bytes, int, None, Certificate, a phase, or tuples and unions of
+    them."""
     durable: ClassVar[bool] = True
-    """Whether a validator remembers after a restart that it has said it."""
+    """Whether a validator still knows after a restart that it has sent this word."""
     counts_as: ClassVar[Phase | None] = None
-    """Of a proposal: the ballot for its block that its signature is as well."""
+    """For a proposal, the ballot phase in which its signature also counts as a vote for the
+    block."""
 
     def signed_bytes(self) -> bytes:
         value = _content(self.value)
@@ -47,30 +49,31 @@ class Word(_WordFields):
         return _statement(self.counts_as or type(self), self.view, self.height, said)
 
     def signed(self, signature: bytes) -> Word:
-        """Copy the word with a signature."""
+        """Return a copy of the word with the given signature."""
         return tuple.__new__(type(self), (*self[:5], signature))
 
 
 class Ballot(Word):
-    """A vote: its value is bytes, mostly the id of a block.
+    """A vote. Its value is bytes, usually the id of a block.
 
-    Rules are applied when a quorum has voted, and after each ballot only if they use `f` or `n`.
+    The rules are applied once a quorum has voted, or after every ballot if they use `f` or `n`.
     """
 
 
 class BlockWord(Word):
-    """A word that holds a block: `Rules.propose` says it, and `Rules.proposal` reads it."""
+    """A word that carries a block. `Rules.propose` sends it, and `Rules.proposal` reads it."""
 
     holds = Block
     fresh: ClassVar[bool] = True
-    """Whether the block has to be its speaker's own, of the word's view; else it may be older."""
+    """Whether the block must be the sender's own and of the word's view. If not, it may be
+    older."""
 
 
 Phase: TypeAlias = type[Word]
 
 
 class Certificate(NamedTuple):
-    """The signatures of a quorum under one value. That of the first block has no signers."""
+    """The signatures of a quorum on one value. The genesis certificate has no signers."""
 
     phase: Phase
     view: int
@@ -78,26 +81,26 @@ class Certificate(NamedTuple):
     value: bytes
     signers: int = 0
     signatures: tuple[bytes, ...] = ()
-    """In ascending order of the signers."""
+    """The signatures, in ascending signer order."""
 
     def signed_bytes(self) -> bytes:
         return _statement(self.phase, self.view, self.height, self.value)
 
 
 class Missing(NamedTuple):
-    """A request of a validator that stands still, for what it has not heard."""
+    """A stalled validator's request for the words that it has not received."""
 
     view: int
     height: int
-    """Both of its last final block."""
+    """The height of the requester's last final block, whose view is `view`."""
     heard: tuple[tuple[Phase, int, int, int, int], ...]
-    """Phase, view, height, the bitmap of those whom it has heard, the number of certificates."""
+    """For each known slot: phase, view, height, bitmap of senders, and number of certificates."""
     of_others: bool
-    """Whether the receiver is asked for all that it has heard, or only for what it has said."""
+    """Whether the receiver should send all words that it holds, or only its own."""
 
 
 class Again(NamedTuple):
-    """The answer to `Missing`: words, and certificates in place of the ballots in them."""
+    """The answer to `Missing`: words, with certificates in place of the ballots that they cover."""
 
     proof: tuple[Any, ...]
 
@@ -107,7 +110,7 @@ def _statement(phase: Phase, view: int, height: int, value: bytes) -> bytes:
 
 
 def _content(value: Any) -> Any:
-    """Return a value without signatures, in a form that has canonical bytes."""
+    """Return a value without signatures, in a form that has a canonical encoding."""
     if isinstance(value, Block):
         return value.id
     if isinstance(value, Word):
@@ -118,7 +121,7 @@ def _content(value: Any) -> Any:
 
 
 def parts(message: Any) -> list[Any]:
-    """Return all that a message holds, itself first: words, certificates, blocks, plain values."""
+    """Return a message followed by all its nested words, certificates, blocks and plain values."""
     found = [message]
     for part in found:
         if isinstance(part, Word):
@@ -129,7 +132,7 @@ def parts(message: Any) -> list[Any]:
 
 
 def fits(value: Any, holds: Any) -> bool:
-    """Return whether a value has the type that a phase `holds`."""
+    """Return whether a value has the type that a phase declares in `holds`."""
     if type(value) is holds or (value is None and holds is None):
         return True
     kinds = get_args(holds)
@@ -143,14 +146,14 @@ def fits(value: Any, holds: Any) -> bool:
 
 
 def without_proofs(value: Any) -> Any:
-    """Return a value whose words have left behind what came along with them."""
+    """Return a value with the attached proofs removed from the words in it."""
     if isinstance(value, Word):
         return value._replace(proof=())
     return tuple(map(without_proofs, value)) if type(value) is tuple else value
 
 
 def phases_of(protocol: type) -> tuple[Phase, ...]:
-    """Return the phases that the files of a protocol and of its base classes name."""
+    """Return the phases defined or imported in the modules of a protocol and its base classes."""
     names = [vars(sys.modules[each.__module__]) for each in protocol.__mro__]
     classes = [each for known in names for each in known.values() if isinstance(each, type)]
     return tuple({c: None for c in classes if issubclass(c, Word) and c.__module__ != __name__})

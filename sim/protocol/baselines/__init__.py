@@ -1,4 +1,4 @@
-"""Published protocols beside the main one, written as `Rules`: to compare with, and to copy.
+"""Published protocols written as `Rules`, for comparison with the main one and as templates.
 
-A copy of any of these files runs as `protocol: {kind: copy.py:Class}`.
+A copy of any of these files can be run with `protocol: {kind: copy.py:Class}`.
 """

@@ -1,37 +1,39 @@
 """Chained HotStuff: Yin et al., arXiv:1803.05069, algorithm 3.
 
 The paper leaves the pacemaker open. Here views end as in LibraBFT and Bamboo (Gai et al.,
-arXiv:2103.00777): timeouts go to all, more than f make others join, and a quorum ends the view.
+arXiv:2103.00777): timeouts are broadcast, more than f of them make other replicas join in, and a
+quorum of them ends the view.
 """
 
 from sim.protocol.rules import Ballot, BlockWord, Rules
 
 
 class Proposal(BlockWord):
-    """The leader's block, on the highest certificate that it knows."""
+    """The leader's block, which extends the highest certificate that the leader knows."""
 
 
 class Vote(Ballot):
-    """For the block of a view, to the next leader."""
+    """A vote for the block of a view, sent to the next leader."""
 
 
 class Timeout(Ballot):
-    """The view is given up."""
+    """The sender gives up the view."""
 
 
 class NewView(Ballot):
-    """To the leader of a view after a timeout, with the highest certificate."""
+    """Sent to the next leader after a timeout, with the sender's highest certificate."""
 
 
 class HotStuff(Rules):
     symmetric = True
     reign: int = 1
-    """Views in a row that one leader keeps."""
+    """Number of consecutive views that each leader keeps."""
     repeat_votes: bool = True
-    """Whether who gives a view up tells everybody the vote that its leader was to collect. Without
-    that, a commit takes four leaders in a row who are up."""
+    """Whether a replica that times out broadcasts the vote that the failed leader should have
+    collected. Without this, a commit needs four consecutive leaders that are up."""
     leave_on_vote: bool = True
-    """Whether a vote ends the voter's view. Else a dead leader costs the view before its own."""
+    """Whether voting ends the voter's view. If not, a crashed leader also costs the view before its
+    own."""
 
     def start(self) -> None:
         self.locked, self.decided_by = self.final, 0
@@ -45,7 +47,7 @@ class HotStuff(Rules):
             first = self.parent(second)
             if third.view == second.view + 1 == first.view + 2:
                 self.commit(first.id)
-        # Pacemaker: a certificate ends a view, or a quorum that has given it up.
+        # Pacemaker: a view ends with a certificate, or with a quorum of timeouts.
         if ended > high.view:
             self.say(NewView, ended + 1, proof=[high], to=self.leader((ended + 1) // self.reign))
         else:
@@ -56,10 +58,10 @@ class HotStuff(Rules):
             self.give_up(joined)
         view = self.view
         leader = self.leader(view // self.reign)
-        # As a leader: propose upon the last view's certificate, or upon n - f new-view messages.
+        # As a leader: propose with the previous view's certificate, or n - f new-view messages.
         if leader == self.me and (high.view == view - 1 or self.said(NewView, view).value):
             self.propose(Proposal, view, high.value, proof=[high])
-        # As a replica, safeNode: the block's certificate is that of the lock, or a higher one.
+        # As a replica (safeNode): vote if the block's certificate is at least as high as the lock.
         if block := self.proposal(Proposal, leader, view):
             parent = self.parent(block)
             if self.locked.view <= parent.view < view and self.certificate(Vote, parent):

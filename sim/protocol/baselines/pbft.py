@@ -1,8 +1,8 @@
 """PBFT: Castro and Liskov, OSDI 1999, section 4, with signatures. A sequence number is a height.
 
-Blocks stand on one another where requests do not. So a replica prepares a block only after its
-parent, and what was prepared last says all: that one certificate is the set P of a view change, and
-a new view begins by preparing the highest of them again (the set O).
+Unlike the paper's requests, blocks form a chain, and a replica prepares a block only after its
+parent. The last prepared certificate therefore implies all earlier ones. It serves as the set P of
+a view change, and a new view starts by preparing the highest such block again (the set O).
 """
 
 from sim.protocol.rules import Ballot, BlockWord, Certificate, Rules, Word
@@ -13,27 +13,27 @@ class Prepare(Ballot):
 
 
 class Proposal(BlockWord):
-    """The pre-prepare: the primary's block, which stands for its prepare."""
+    """The pre-prepare: the primary's block, which also counts as the primary's prepare."""
 
     counts_as = Prepare
 
 
 class Commit(Ballot):
-    """The block is prepared here."""
+    """The sender has a prepared certificate for the block."""
 
 
 class Checkpoint(Ballot):
-    """All up to this block is executed here."""
+    """The sender has executed all blocks up to this one."""
 
 
 class ViewChange(Word):
-    """View and height of what was prepared last; its certificate comes along."""
+    """The view and height of the sender's last prepared block, sent with its certificate."""
 
     holds = tuple[int, int]
 
 
 class NewView(Word):
-    """What is prepared again, and a quorum of view changes that name nothing higher."""
+    """The certificate to prepare again, and a quorum of view changes that name no higher one."""
 
     holds = tuple[Certificate, tuple[ViewChange, ...]]
 
@@ -51,12 +51,12 @@ class Pbft(Rules):
         self.active = True
 
     def upon(self) -> None:
-        # Section 4.2: execute what is committed. Section 4.3: now and then, say so.
+        # Section 4.2: execute committed blocks. Section 4.3: send periodic checkpoints.
         done = self.high(Commit)
         executed = done.height > self.final.height and self.commit(done.value)
         if executed and done.height % self.checkpoint_interval == 0:
             self.say(Checkpoint, 0, done.value, done.height)
-        # Section 4.5.2: join a later view that more than f have gone to.
+        # Section 4.5.2: join a later view once more than f replicas have moved to it.
         later = max(self.ahead(ViewChange, self.view), done.view)
         if later > self.view:
             self.give_up(later)
@@ -64,12 +64,13 @@ class Pbft(Rules):
             self.order()
         elif not self.change_view():
             return
-        # Sections 4.4 and 4.5.2: the timer runs in a view, and once a quorum has asked for one.
+        # Sections 4.4 and 4.5.2: the timer runs during a view, and once a quorum has requested the
+        # next one.
         if self.timer("view", self.patience(self.view - done.view), (self.view, self.final.height)):
             self.give_up(self.view + 1)
 
     def order(self) -> None:
-        """Section 4.2, the normal case, for the next sequence number."""
+        """Run the normal case (section 4.2) for the next sequence number."""
         view, primary, final = self.view, self.leader(self.view), self.final
         if self.prepared.view < view and final.height < self.first.height:
             block = self.block(self.first.value)
@@ -91,7 +92,7 @@ class Pbft(Rules):
             self.say(Commit, view, block.id, block.height)
 
     def below_high_water_mark(self, height: int) -> bool:
-        """Section 4.3: an interval begins only when the one before the last is stable."""
+        """Section 4.3: a checkpoint interval may start only once the last but one is stable."""
         interval, stable = self.checkpoint_interval, self.high(Checkpoint).height
         return (height - 1) % interval != 0 or height <= stable + 2 * interval
 
@@ -99,13 +100,13 @@ class Pbft(Rules):
         return max(self.high(Commit), self.prepared, *self.certificates(Prepare), key=rank)
 
     def give_up(self, view: int) -> None:
-        """Section 4.4: accept nothing of earlier views, and say what is prepared."""
+        """Section 4.4: stop accepting earlier views, and send the last prepared certificate."""
         self.active, highest = False, self.highest()
         self.enter(view, timeout=True)
         self.say(ViewChange, view, rank(highest), proof=[highest])
 
     def change_view(self) -> bool:
-        """Section 4.4, the new-view message. Return whether a quorum has asked for the view."""
+        """Section 4.4: send or accept a new-view. Return whether a quorum requested the view."""
         view, primary = self.view, self.leader(self.view)
         changes = self.said(ViewChange, view)
         if primary == self.me and changes.weight >= self.quorum:
@@ -119,7 +120,7 @@ class Pbft(Rules):
         return changes.weight >= self.quorum
 
     def quorum_below(self, first: Certificate, changes: tuple[Word, ...]) -> tuple[Word, ...]:
-        """Return this view's changes that name nothing above `first`, if they are a quorum."""
+        """Return this view's changes that name nothing above `first`, if they form a quorum."""
         sound = tuple(c for c in changes if c.view == self.view and c.value <= rank(first))
         prepared = first.phase in (Prepare, Commit) and first.view < self.view
         return sound if prepared and self.weight(c.by for c in sound) >= self.quorum else ()

@@ -1,25 +1,25 @@
 """Simplex: Chan and Pass, "Simplex Consensus", TCC 2023 (eprint 2023/463), section 2.
 
-An iteration is a view, and the scenario's timer stands for 3 delta.
+An iteration is a view, and the scenario's view timer takes the place of 3 delta.
 """
 
 from sim.protocol.rules import Ballot, Block, BlockWord, Rules
 
 
 class Proposal(BlockWord):
-    """The leader's block, on a notarized one."""
+    """The leader's block, which extends a notarized block."""
 
 
 class Vote(Ballot):
-    """For the block of an iteration. A quorum notarizes it."""
+    """A vote for the block of an iteration. A quorum of votes notarizes it."""
 
 
 class Skip(Ballot):
-    """For the dummy block of an iteration."""
+    """A vote for the dummy block of an iteration."""
 
 
 class Finalize(Ballot):
-    """For a notarized block, by who has not voted for the dummy block."""
+    """Sent for a notarized block by a validator that has not voted for the dummy block."""
 
 
 class Simplex(Rules):
@@ -28,9 +28,10 @@ class Simplex(Rules):
     def upon(self) -> None:
         view, notarized, skipped = self.view, self.high(Vote), self.high(Skip)
         leader = self.leader(view)
-        # Finalization: a quorum of finalize messages makes a block final, and the chain below it.
+        # Finalization: a quorum of finalize messages makes a block and its ancestors final.
         self.commit(self.high(Finalize).value)
-        # Next iteration: upon a notarized block, pass it on, and finalize unless the timer fired.
+        # Next iteration: on a notarized block, send finalize with the notarization, unless the
+        # timer has fired, and move on.
         if notarized.view >= view:
             if not self.spoke(Skip, notarized.view):
                 self.say(Finalize, notarized.view, notarized.value, proof=[notarized])
@@ -44,13 +45,13 @@ class Simplex(Rules):
         # Dummy blocks: vote for one when the timer fires.
         if self.timer("iteration", self.patience(view - self.final.view - 2), view):
             self.say(Skip, view)
-        # Notarizing: vote for the leader's first proposal, if the chain below it is notarized.
+        # Notarizing: vote for the leader's first proposal if it extends a notarized chain.
         block = self.proposal(Proposal, leader, view)
         if block and self.on_notarized_chain(block):
             self.say(Vote, view, block.id)
 
     def on_notarized_chain(self, block: Block) -> bool:
-        """Return whether the parent is notarized, and a dummy block in each iteration since."""
+        """Return whether the parent is notarized, as is a dummy block of each later iteration."""
         parent = self.parent(block)
         if parent.view >= block.view or not self.certificate(Vote, parent):
             return False

@@ -1,18 +1,18 @@
 """Streamlet: Chan and Shi, AFT 2020 (eprint 2020/088), section 3.
 
-An epoch is a view, and lasts `timer_base`. The paper echoes every message; here only who stands
-still is told again.
+An epoch is a view, and lasts `timer_base`. The paper echoes every message. Here messages are only
+retransmitted to a validator that has stalled.
 """
 
 from sim.protocol.rules import Ballot, BlockWord, Rules
 
 
 class Proposal(BlockWord):
-    """The leader's block, on a longest notarized chain."""
+    """The leader's block, which extends a longest notarized chain."""
 
 
 class Vote(Ballot):
-    """For the block of an epoch. A quorum notarizes it."""
+    """A vote for the block of an epoch. A quorum of votes notarizes it."""
 
 
 class Streamlet(Rules):
@@ -23,7 +23,7 @@ class Streamlet(Rules):
         self.longest, self.ends_ns = self.final, 0
 
     def upon(self) -> None:
-        # Epochs: they begin at the same time for all.
+        # Epochs follow the clock, so they start at the same time for all validators.
         if self.now_ns >= self.ends_ns or self.timer(
             "epoch", self.ends_ns - self.now_ns, self.view
         ):
@@ -44,7 +44,7 @@ class Streamlet(Rules):
         leader, longest = self.leader(epoch), self.longest
         if leader == self.me:
             self.propose(Proposal, epoch, longest.id, proof=[self.certificate(Vote, longest)])
-        # Vote: for the leader's first proposal, if it extends a longest notarized chain.
+        # Vote for the leader's first proposal if it extends a longest notarized chain.
         block = self.proposal(Proposal, leader, epoch)
         if block and block.height > longest.height:
             parent = self.parent(block)

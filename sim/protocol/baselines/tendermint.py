@@ -1,6 +1,6 @@
-"""Tendermint: Buchman, Kwon and Milosevic, arXiv:1807.04938, algorithm 1, whose lines are named.
+"""Tendermint: Buchman, Kwon and Milosevic, arXiv:1807.04938. Comments cite lines of algorithm 1.
 
-A round is a view, and the first of a height is 1. A proposal carries the prevotes of its valid
+A round is a view, and each height starts with round 1. A proposal carries the prevotes of its valid
 round instead of that round's number.
 """
 
@@ -8,17 +8,17 @@ from sim.protocol.rules import NIL, Ballot, Block, BlockWord, Certificate, Rules
 
 
 class Proposal(BlockWord):
-    """A new block, or the valid one of an earlier round."""
+    """A new block, or the valid block of an earlier round."""
 
     fresh = False
 
 
 class Prevote(Ballot):
-    """For a block, or NIL."""
+    """A prevote for a block or for NIL."""
 
 
 class Precommit(Ballot):
-    """For a block, or NIL."""
+    """A precommit for a block or for NIL."""
 
 
 class Tendermint(Rules):
@@ -32,12 +32,12 @@ class Tendermint(Rules):
         self.enter(1, self.height)
 
     def upon(self) -> None:
-        # Line 49: a quorum of precommits decides, of whatever round; here also of later heights.
+        # Line 49: a quorum of precommits from any round decides. Here later heights count too.
         decided = self.high(Precommit)
         if decided.height >= self.height and self.commit(decided.value):
             return self.start()
         height, round_ = now = self.height, self.view
-        # Line 55: more than f are in a later round.
+        # Line 55: move to a later round once more than f validators are in it.
         if later := self.ahead(Prevote, round_, height):
             return self.enter(later, height, timeout=True)
         pauses = self.commit_wait_ns and round_ == 1 < height
@@ -47,7 +47,7 @@ class Tendermint(Rules):
             self.step_propose(height, round_)
         elif not self.spoke(Precommit, round_, height):
             self.step_prevote(height, round_)
-        # Lines 47 and 65: a quorum has precommitted, and nothing is decided in time.
+        # Lines 47 and 65: a quorum has precommitted, but no decision follows in time.
         ended = self.said(Precommit, round_, height).weight >= self.quorum
         if ended and self.timer("precommit", self.patience(round_ - 1), now):
             self.enter(round_ + 1, height, timeout=True)
@@ -61,16 +61,16 @@ class Tendermint(Rules):
                 self.propose(Proposal, round_, self.final.id, height)
             elif block := self.block(valid.value):
                 self.say(Proposal, round_, block, height, proof=[valid])
-        # Lines 22 and 28: prevote for the proposal, unless the lock is against it.
+        # Lines 22 and 28: prevote for the proposal, unless it conflicts with the lock.
         if block := self.proposal(Proposal, proposer, round_, height):
             good = block.parent == self.final.id and self.lock_allows(block)
             self.say(Prevote, round_, block.id if good else NIL, height)
-        # Line 57: no proposal in time.
+        # Line 57: prevote NIL if no proposal arrives in time.
         elif self.timer("propose", self.patience(round_ - 1), (height, round_)):
             self.say(Prevote, round_, NIL, height)
 
     def lock_allows(self, block: Block) -> bool:
-        """Lines 23 and 29: there is no lock, or the block had a quorum of prevotes since."""
+        """Lines 23 and 29: allow a block if unlocked, or if it had a prevote quorum since."""
         if self.locked is None:
             return True
         rounds = range(self.locked.view, self.view)
@@ -84,7 +84,7 @@ class Tendermint(Rules):
         if self.block(prevotes.value):
             self.locked = prevotes.certificate
             self.say(Precommit, round_, prevotes.value, height)
-        # Lines 44, 34 and 61: a quorum for NIL, or one that is not of one mind in time.
+        # Lines 44, 34 and 61: precommit NIL if a quorum prevoted NIL or did not agree in time.
         elif prevotes.value == NIL or self.timer(
             "prevote", self.patience(round_ - 1), (height, round_)
         ):

@@ -1,1 +1,1 @@
-"""What runs a protocol that is written as `Rules`: it keeps, counts, fetches and repeats."""
+"""The runtime of protocols written as `Rules`: it counts, stores, fetches and retransmits."""

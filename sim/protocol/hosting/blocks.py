@@ -1,7 +1,4 @@
-"""The blocks that one validator holds: which have their whole history here, and which are final.
-
-Must not know words, peers or timers.
-"""
+"""The block store of a validator that runs `Rules`, which tracks ancestry and finality."""
 
 from __future__ import annotations
 
@@ -11,30 +8,30 @@ from sim.protocol.types import Block, BlockId
 
 
 class HeldBlock:
-    """A block whose whole history is here."""
+    """A block whose ancestors have all been received."""
 
     __slots__ = ("block", "final", "next_tx", "payload", "seen_ns")
 
     def __init__(self, block: Block, next_tx: tuple[int, ...], seen_ns: int) -> None:
         self.block = block
         self.next_tx = next_tx
-        """By gateway: the transaction that comes next on this block."""
+        """For each gateway, the number of the next transaction after this block."""
         self.seen_ns = seen_ns
         self.final = False
         self.payload = not block.payload
-        """Whether its transactions are here."""
+        """Whether the validator holds the block's transactions."""
 
 
 class BlockStore:
-    """Blocks by id. `kept`: heights below the final block that stay, for who is behind."""
+    """Blocks by id. `kept` heights below the final block are retained for lagging peers."""
 
     def __init__(self, genesis: Block, gateways: int, kept: int, *, chained: bool) -> None:
         self.tip = HeldBlock(genesis, (0,) * gateways, -1 << 60)
-        """The block that became final last."""
+        """The last final block."""
         self.tip.final = True
         self.held = {genesis.id: self.tip}
         self.loose: dict[BlockId, Block] = {}
-        """Blocks whose history has a gap."""
+        """Blocks that lack an ancestor."""
         self._genesis = genesis
         self._kept = kept
         self._chained = chained
@@ -42,7 +39,7 @@ class BlockStore:
         self._final: deque[Block] = deque()
 
     def become(self, other: BlockStore) -> None:
-        """Take on the state of another store; final blocks never change, and are shared."""
+        """Copy the state of another store. Final blocks never change, so they are shared."""
         self.tip, self.held, self.loose = other.tip, other.held.copy(), other.loose.copy()
         self._open = other._open.copy()
         self._final.extend(other._final)
@@ -52,12 +49,12 @@ class BlockStore:
             own.payload = held.payload
 
     def parent(self, block: Block) -> Block:
-        """Return a block's first parent; the first block for itself, and for what is forgotten."""
+        """Return a block's first parent, or the genesis block if it has none or it was pruned."""
         held = self.held.get(block.parent)
         return self._genesis if held is None else held.block
 
     def add(self, blocks: tuple[Block, ...], now_ns: int) -> None:
-        """Keep blocks, and take up all whose history is whole now."""
+        """Store blocks, and connect every block whose ancestors are now all present."""
         connected = False
         for block in blocks:
             if block.id in self.held:
@@ -72,7 +69,7 @@ class BlockStore:
                     del self.loose[block.id]
 
     def _connect(self, block: Block, now_ns: int) -> bool:
-        """Take up a block whose parents are here and which follows on from them."""
+        """Connect a block if its parents are present and its height and payload continue theirs."""
         parent = self.held.get(block.parent)
         if parent is None:
             return False
@@ -96,7 +93,7 @@ class BlockStore:
         return True
 
     def gaps(self, block_id: BlockId) -> list[BlockId]:
-        """Return what has to be fetched for a block to have its whole history here."""
+        """Return the ids to fetch in order to connect a block to its ancestors."""
         found, seen, waiting = [], {block_id}, [block_id]
         while waiting:
             step = waiting.pop()
@@ -110,7 +107,7 @@ class BlockStore:
         return found
 
     def history(self, block_id: BlockId, above: int, most: int) -> tuple[Block, ...]:
-        """Return a block and its nearest ancestors above a height, `most` in all, ascending."""
+        """Return up to `most` blocks, ascending: one and its nearest ancestors above a height."""
         found: dict[BlockId, Block] = {}
         waiting = deque([block_id])
         while waiting and len(found) < most:
@@ -122,7 +119,7 @@ class BlockStore:
         return tuple(sorted(found.values(), key=_place))
 
     def finalize(self, top: HeldBlock) -> list[Block] | None:
-        """Make a block and its history final, and return them in order; None for a conflict."""
+        """Finalize a block and its ancestors and return them in order, or None on a conflict."""
         path = [top.block]
         if top.block.parent != self.tip.block.id or top.block.others:
             path = sorted(self._not_final([top.block.id]).values(), key=_place)
@@ -136,7 +133,7 @@ class BlockStore:
         return path
 
     def _not_final(self, waiting: list[BlockId]) -> dict[BlockId, Block]:
-        """Return some blocks and their histories, as far as they are here and not final."""
+        """Return those of the given blocks and their ancestors that are present and not final."""
         found: dict[BlockId, Block] = {}
         while waiting:
             step = waiting.pop()
@@ -147,7 +144,7 @@ class BlockStore:
         return found
 
     def forget(self, needed: list[BlockId]) -> None:
-        """Drop final blocks that are old, and others that none of the `needed` stands on."""
+        """Drop old final blocks, and other blocks that are not `needed` or an ancestor of one."""
         while self._final and self._final[0].height < self.tip.block.height - self._kept:
             del self.held[self._final.popleft().id]
         reached = self._not_final(needed)
@@ -157,5 +154,5 @@ class BlockStore:
 
 
 def _place(block: Block) -> tuple[int, int, bytes]:
-    """Order blocks as they are committed: parents come first."""
+    """Return the sort key of the commit order, in which parents precede their children."""
     return block.height, block.proposer, block.id

@@ -1,6 +1,6 @@
-"""Who takes part in a protocol of rules: weights, the fault bound, leaders, and the first block.
+"""The validator set of a protocol written as `Rules`: weights, fault bound, leaders and genesis.
 
-Owns what all validators derive alike. Must not know any protocol's course.
+These values are the same for all validators and do not depend on the protocol's progress.
 """
 
 from __future__ import annotations
@@ -26,10 +26,10 @@ _KEPT: Final = 4096
 
 
 class Electorate:
-    """What the validators of one run share; every value is a pure function of the arguments.
+    """The values that all validators of a run share. Each is a pure function of the arguments.
 
-    Weights are the `stakes` in lowest terms. `beacon` seeds leaders and the coin. `loaded`: whether
-    anybody submits transactions.
+    The weights are the `stakes` divided by their greatest common divisor. `beacon` seeds the leader
+    schedule and the common coin. `loaded` says whether any transactions are submitted.
     """
 
     def __init__(
@@ -54,7 +54,7 @@ class Electorate:
         self._leaders = leaders
         self._turns: dict[int, ValidatorId] = {}
         self.contents: dict[int, Any] = {}
-        """What the latest messages hold, by their `id`."""
+        """The validated contents of recent messages, by the `id()` of the message."""
         self._commits: dict[bytes, Committed] = {}
         self._entered = ViewChanged(0, 0, "certificate")
         self._timers: dict[str, SetTimer] = {}
@@ -62,7 +62,7 @@ class Electorate:
         self.pinned = EpochParameters(0, root, 0, table, 0, self.quorum, self.faults, root)
 
     def leader(self, turn: int) -> ValidatorId:
-        """Return who leads a turn, by the scenario's rule: drawn, or round robin in one order."""
+        """Return the leader of a turn: drawn by weight, or from one fixed rotation."""
         known = self._turns.get(turn)
         if known is None:
             if len(self._turns) >= _KEPT:
@@ -76,13 +76,13 @@ class Electorate:
         return sum(self.weights[who] for who in dict.fromkeys(validators))
 
     def weight_of(self, bitmap: int) -> int:
-        """Return the weight of the validators in a bitmap; 0 if it names a stranger."""
+        """Return the weight of the validators in a bitmap, or 0 if it names an unknown one."""
         if bitmap >> self.size:
             return 0
         return bitmap.bit_count() if self._equal else self.weight(members(bitmap))
 
     def committed(self, block: Block, place: int) -> Committed:
-        """Return what validators show that commit a block at a place: one object for all."""
+        """Return the observation that `block` is the `place`-th commit, shared by validators."""
         known = self._commits.get(block.id)
         if known is None or known.height != place:
             if len(self._commits) >= _KEPT:
@@ -92,14 +92,14 @@ class Electorate:
         return known
 
     def entered(self, height: int, view: int, reason: str) -> ViewChanged:
-        """Return what validators show that enter a view: mostly one object for all."""
+        """Return the observation of entering a view, reusing the last object if it is equal."""
         known = self._entered
         if known.view != view or known.epoch != height or known.reason != reason:
             known = self._entered = new_tuple(ViewChanged, (height, view, reason))
         return known
 
     def timer(self, name: str, after_ns: int) -> SetTimer:
-        """Return the effect that starts a timer: mostly one object for all."""
+        """Return the effect that starts a timer, reusing the last object if it is equal."""
         known = self._timers.get(name)
         if known is None or known.delay_ns != after_ns:
             if len(self._timers) >= _KEPT:
@@ -108,5 +108,5 @@ class Electorate:
         return known
 
     def coin(self, *about: int | bytes | str) -> int:
-        """Return 64 random bits that depend on the seed and on `about`, the same for everybody."""
+        """Return 64 random bits that depend only on the seed and `about`: a common coin."""
         return int.from_bytes(digest("coin", self.genesis.id, about)[:8], "big")

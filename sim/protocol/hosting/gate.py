@@ -1,7 +1,7 @@
-"""What rules may see of a message whose signatures hold: all of it, or nothing.
+"""Validation of messages for protocols written as `Rules`, after their signatures are verified.
 
-A verdict depends on nothing but the message and the protocol, so each is reached once, however many
-validators receive the message.
+A message is accepted or rejected in its entirety. The result depends only on the message and the
+protocol, so it is computed once for all receivers.
 """
 
 from __future__ import annotations
@@ -15,10 +15,10 @@ from sim.protocol.words import FARTHEST, BlockWord, Certificate, Word, fits, par
 
 
 class Contents:
-    """What a message holds, or its `flaw`.
+    """The parts of a message, or in `flaw` the reason why it is invalid.
 
-    Certificates and proposals come with their slot, and with the tally of who has heard nothing
-    else in it: all such validators share that one.
+    Each certificate and proposal comes with its slot and with a tally that holds it alone. All
+    validators that have received nothing else in that slot share this tally.
     """
 
     __slots__ = ("certificates", "flaw", "message", "proposals", "words")
@@ -44,6 +44,7 @@ class Contents:
             tally.certify(certificate, weight)
             self.certificates.append((certificate, certificate[:3], tally))
         elif certificate[1:5] != (0, 0, heard.electorate.genesis.id, 0):
+            # Only the genesis certificate is valid without a quorum.
             self.flaw = "below_quorum"
 
     def _word(self, word: Word, electorate: Electorate) -> None:
@@ -73,7 +74,7 @@ def _flaw(word: Word, heard: Tallies) -> str:
 
 
 def is_sound(block: Block, heard: Tallies) -> bool:
-    """Return whether a block holds nothing but what `propose` puts into one."""
+    """Return whether a block has only the fields that `propose` fills, with valid values."""
     if block.tc or block.operations or block.attendance or block.evidence or block.signature:
         return False
     if heard.chained and (block.others or block.epoch not in (0, block.height)):

@@ -1,7 +1,8 @@
-"""A validator that runs `Rules`, with the main protocol's contract: `handle(event, now_ns)`.
+"""A validator that runs `Rules`, behind the main protocol's interface `handle(event, now_ns)`.
 
-Owns what no author should have to think of: what may come in, saying each word once, timers,
-restarts, transactions, and asking again for what is missing. Must not know any protocol's course.
+It does the work that all protocols need, so that their authors need not: it validates messages,
+signs at most one message (a `Word`) per phase, view and height, runs timers, survives restarts,
+fills blocks with transactions, and requests lost messages again.
 """
 
 from __future__ import annotations
@@ -49,20 +50,21 @@ from sim.protocol.words import (
 )
 
 REPAIR: Final = "(repair)"
-"""The timer at which a validator that has committed nothing since the last one asks its peers."""
+"""The timer on which a validator asks its peers for lost messages, if it has not committed
+since."""
 _PACE: Final = "(pace)"
 _RUN_OUT: Final = -1
 _RESTLESS: Final = 100_000
-"""Times that rules are applied at one instant before they count as going round in circles."""
+"""Number of passes over the rules at one instant after which they count as an endless loop."""
 _CONTENTS_KEPT: Final = 512
 _ROOM: Final = 16
-"""Slots that may be opened between two looks at what can be forgotten, at least."""
+"""Minimum number of new slots between two prunings of old state."""
 _WORDS: Final = 2_048
-"""Words that may be heard between them, roughly."""
+"""Approximate number of words received between two prunings."""
 
 
 class Replica:
-    """One validator. `handle` is synchronous and deterministic; it may raise AuthorError."""
+    """One validator. `handle` is synchronous and deterministic, and may raise AuthorError."""
 
     def __init__(
         self,
@@ -76,7 +78,8 @@ class Replica:
         self.parameters = parameters
         self.electorate = electorate
         self.epoch = 0
-        """The height that the rules have entered, where their views begin anew at each."""
+        """The height that the rules have entered, in protocols whose views restart at each
+        height."""
         self.view = 0
         self.halted = False
         self.committed = 0
@@ -89,15 +92,15 @@ class Replica:
         )
         self.mine: dict[Slot, Word] = {}
         self.timers: dict[str, Any] = {}
-        """By name: what it is about, and when it runs out."""
+        """For each timer's name, what it is `about` and when it expires."""
         self._private: dict[Slot, ValidatorId] = {}
         self._mempool = Mempool(refs=parameters.mempool_refs, operations=0)
         self._drawn_ns = -1
         self._awaited: dict[BlockId, None] = {}
-        """Blocks whose transactions were asked for."""
+        """Blocks whose transactions have been requested."""
         self._asked: dict[BlockId, None] = {}
         self._stalls = 0
-        """Repair timers that have run out since the last commit."""
+        """Number of repair timers that have expired since the last commit."""
         self._room = 4 * _ROOM
         self._patience_ns = delay_ns(parameters, 0)
         self._now_ns = 0
@@ -112,7 +115,7 @@ class Replica:
         self.heard.quorum_of = self.rules.quorum_of
 
     def handle(self, event: Event, now_ns: int) -> list[Effect]:
-        """Take one event at local time `now_ns` and return what to do, in order."""
+        """Process one event at local time `now_ns` and return the effects, in order."""
         out: list[Effect] = []
         if self.halted:
             return out
@@ -125,7 +128,8 @@ class Replica:
                 if not event.verified:
                     moved = self._forged(said)
                 elif (
-                    # Nearly all messages are bare ballots: all that the gate would ask of them.
+                    # Fast path: nearly all messages are plain ballots, and these are all the checks
+                    # that `Contents` would make on them.
                     isinstance(said, Word)
                     and type(said.value) is bytes
                     and not said.proof
@@ -148,13 +152,13 @@ class Replica:
         return out
 
     def twin(self) -> Replica:
-        """Return a second core of this validator, at genesis."""
+        """Return a second core for this validator, at genesis."""
         return Replica(
             self.me, self.parameters, self.electorate, self._made_of[0], self._made_of[1]
         )
 
     def copy(self) -> Replica:
-        """Return a core in the same state, with new rules: for a network without transactions."""
+        """Return a core in the same state with new rules. Valid only without transactions."""
         twin = self.twin()
         twin.heard.become(self.heard)
         twin.blocks.become(self.blocks)
@@ -166,7 +170,7 @@ class Replica:
         return twin
 
     def standing(self) -> str:
-        """Return where it stands and what it has heard last, as a sentence."""
+        """Return a sentence with the validator's view and the last messages that it received."""
         heard = [
             f"{phase.__name__} of view {view} by weight {tally.weight:,}"
             + (f" of the {tally.quorum:,} needed" if tally.weight < tally.quorum else "")
@@ -177,6 +181,7 @@ class Replica:
         return f"{place} and has heard {', '.join(heard) or 'nothing'}; {quorum}"
 
     def _apply(self) -> None:
+        """Apply the rules repeatedly until a pass sends, enters and commits nothing."""
         rules, self._moved = self.rules, True
         if self._applied_ns != self._now_ns:
             rules.now_ns = self._applied_ns = self._now_ns
@@ -187,12 +192,12 @@ class Replica:
             rules.upon()
 
     def _act(self) -> None:
-        """Note that rules have to be applied again. They fail here, so at a line of their own."""
+        """Schedule another pass. An endless loop raises here, so the traceback shows its rule."""
         self._moved = True
         if self._passes > _RESTLESS:
             raise RuntimeError("the rules never come to rest: this one holds again and again")
 
-    # -- what rules call: words -----------------------------------------------------------------
+    # Called by rules: messages
 
     def say(
         self,
@@ -204,13 +209,14 @@ class Replica:
         proof: Sequence[Any] = (),
         to: ValidatorId | None = None,
     ) -> bool:
-        """Sign a word and send it to everybody, oneself included, or `to` one validator.
+        """Sign a word and send it to all validators including this one, or only `to` one.
 
-        Return False, and do nothing, if a word of this phase, view and height was said before.
-        `proof`: certificates and words of others that come along.
+        If a word of this phase, view and height was already sent, do nothing and return False.
+        `proof` holds certificates and other validators' words to attach.
         """
         slot: Slot = (phase, view, height)
         if slot in self.mine or self.heard.age(view, height) > KEPT_BEHIND:
+            # Never sign twice in a slot. Old slots have been pruned, so they count as used.
             return False
         if type(view) is not int or type(height) is not int:
             raise TypeError("view and height are whole numbers: say(Phase, view, value, height)")
@@ -230,16 +236,16 @@ class Replica:
         return True
 
     def spoke(self, phase: Phase, view: int, height: int = 0) -> bool:
-        """Return whether this validator has said a word of this phase, view and height."""
+        """Return whether this validator has signed a word of this phase, view and height."""
         return (phase, view, height) in self.mine or self.heard.age(view, height) > KEPT_BEHIND
 
     def repeat(self, phase: Phase, view: int, height: int = 0) -> None:
-        """Send to everybody what was said `to` one validator, if anything was; once."""
+        """Broadcast a word that was sent `to` a single validator. Later calls do nothing."""
         if self._private.pop((phase, view, height), None) is not None:
             word = self.mine[phase, view, height].signed(b"")
             self._out += (Send(self.me, word), Broadcast(word))
 
-    # -- what rules call: blocks ----------------------------------------------------------------
+    # Called by rules: blocks
 
     def propose(
         self,
@@ -251,10 +257,10 @@ class Replica:
         proof: Sequence[Any] = (),
         others: Sequence[BlockId] = (),
     ) -> bool:
-        """Say a new block on `parent` and `others`, filled with the transactions that wait.
+        """Propose a new block on `parent` and `others`, filled with pending transactions.
 
-        Return whether that has happened now. It waits for the parents and for the scenario's
-        `min_block_interval`; the rules are applied again then.
+        Return whether the block was proposed in this call. The proposal may have to wait for its
+        parents, its transactions or `min_block_interval`. The rules are applied again after that.
         """
         if self.spoke(phase, view, height):
             return False
@@ -280,7 +286,7 @@ class Replica:
         return self.say(phase, view, block, height, proof=proof)
 
     def _draw(self, next_tx: tuple[int, ...]) -> tuple[PayloadRef, ...] | None:
-        """Return transactions for a block; None while the driver is asked for the newest."""
+        """Return the payload of a new block, or None while the driver is asked for the latest."""
         if self._drawn_ns != self._now_ns:
             self._out.append(RequestPayload((), 0))
             return None
@@ -293,7 +299,7 @@ class Replica:
         )
 
     def proposal(self, phase: Phase, by: ValidatorId, view: int, height: int = 0) -> Block | None:
-        """Return the first block that `by` has proposed, once its history and payload are here."""
+        """Return the first block that `by` proposed, once its ancestors and payload are here."""
         tally = self.heard.slots.get((phase, view, height))
         word = None if tally is None else tally.by.get(by)
         if word is None:
@@ -310,7 +316,7 @@ class Replica:
         return None
 
     def block(self, block_id: BlockId | None) -> Block | None:
-        """Return a block whose whole history is here. Else fetch that, and return None for now."""
+        """Return a block if it and its ancestors are present. If not, fetch and return None."""
         if not block_id:
             return None
         if not isinstance(block_id, bytes):
@@ -326,9 +332,9 @@ class Replica:
         return None
 
     def commit(self, block_id: BlockId | None) -> bool:
-        """Make a block and its history final, once they are here; return whether it is final.
+        """Finalize a block and its ancestors once they are present. Return whether it is final.
 
-        A validator halts at a block that conflicts with what it holds final.
+        The validator halts if the block conflicts with its final chain.
         """
         final = self.heard.final
         held = self.blocks.held.get(block_id) if type(block_id) is bytes else None
@@ -350,10 +356,10 @@ class Replica:
         self._stalls, self._moved = 0, True
         return True
 
-    # -- what rules call: time ------------------------------------------------------------------
+    # Called by rules: views and timers
 
     def enter(self, view: int, height: int = 0, *, timeout: bool = False) -> None:
-        """Go on to a view; `timeout`: because the one before has failed."""
+        """Enter a view. Set `timeout` if the previous view failed."""
         if view != self.view or height != self.epoch:
             self.rules.view = self.view = view
             self.epoch = height
@@ -362,7 +368,7 @@ class Replica:
             self._act()
 
     def timer(self, name: str, after_ns: int, about: Any) -> bool:
-        """Return whether a timer has run out. It starts anew when it is `about` another thing."""
+        """Return whether a timer has expired. It restarts whenever `about` changes."""
         known = self.timers.get(name)
         if known is not None and known[0] == about:
             return bool(known[1] == _RUN_OUT)
@@ -376,13 +382,13 @@ class Replica:
         self._out.append(self.electorate.timer(name, after_ns))
 
     def patience(self, failures: int = 0) -> int:
-        """Return the time that the scenario's `consensus` gives a view after so many failed."""
+        """Return the view timer of the scenario's `consensus` after `failures` failed views."""
         return self._patience_ns if failures <= 0 else delay_ns(self.parameters, min(failures, 999))
 
-    # -- what comes in --------------------------------------------------------------------------
+    # Incoming events
 
     def _receive(self, message: Message) -> bool:
-        """Take a request; return False, for rules don't care."""
+        """Answer a peer's request. Return False, because the rules need not be applied."""
         if isinstance(message, Missing):
             self._answer(message)
         elif isinstance(message, BlocksRequest):
@@ -395,6 +401,7 @@ class Replica:
         return False
 
     def _hear(self, message: Message) -> bool:
+        """Validate a message and count its parts. Return whether the rules must be applied."""
         heard, known, new = self.heard, self.electorate.contents, False
         contents: Contents | None = known.get(id(message))
         if contents is None or contents.message is not message:
@@ -421,7 +428,7 @@ class Replica:
         return False
 
     def _take(self, event: Event) -> bool:
-        """Take any event but a message; return whether rules may care."""
+        """Process an event other than a message. Return whether the rules must be applied."""
         self._sender, self.rules.now_ns = self.me, self._now_ns
         if isinstance(event, TimerFired):
             name = event.timer_id[2]
@@ -453,7 +460,7 @@ class Replica:
                 del self._awaited[block_id]
 
     def _take_blocks(self, response: BlocksResponse) -> bool:
-        """Take a block that was asked for, with ancestors: their hashes prove them."""
+        """Store a requested block and its ancestors, which its hash links authenticate."""
         named = dict(self._asked)
         for block in reversed(response.blocks):
             if not (block.id in named or block.id in self.blocks.held) or not is_sound(
@@ -464,7 +471,7 @@ class Replica:
         self.blocks.add(response.blocks, self._now_ns)
         return True
 
-    # -- repairs --------------------------------------------------------------------------------
+    # Restarts and retransmission
 
     def _restart(self) -> None:
         self.mine = {slot: word for slot, word in self.mine.items() if word.durable}
@@ -477,18 +484,19 @@ class Replica:
         self._repair()
 
     def _repair(self) -> None:
-        """Ask everybody for their own words and two peers for all, if nothing became final."""
+        """If stalled, ask all peers for their own words and two peers for all that they hold."""
         self._arm(REPAIR, None, self.patience(self._stalls - 1))
         self._asked.clear()
         self._awaited.clear()
         self._stalls += 1
         if self._stalls == 1:
+            # There was a commit since the previous repair timer, so nothing is missing.
             return
         for slot, word in self.mine.items():
             tally = self.heard.said(slot[0], slot[1], slot[2])
             unheard = self.me not in tally.by and tally.certificate is None
             if unheard and self.heard.age(word.view, word.height) <= 0:
-                # Said to one only, or lost before it was signed.
+                # The word went to a single peer, or a crash lost it before it was signed.
                 self._out.append(Send(self._private.get(slot, self.me), word.signed(b"")))
         request, relays = self.heard.missing(), self._relays()
         for peer in range(self.electorate.size):
@@ -497,7 +505,7 @@ class Replica:
                 self._out.append(Send(peer, asked))
 
     def _relays(self) -> list[ValidatorId]:
-        """Return two peers that lie far apart, others at each repair."""
+        """Return two peers whose ids lie far apart, different ones at each repair."""
         size, turn = self.electorate.size, self._stalls + self.committed
         return [(self.me + 1 + (turn + step) % (size - 1)) % size for step in (0, size // 2)]
 
@@ -507,6 +515,7 @@ class Replica:
             self._out.append(Send(self._sender, Again(tuple(lacking))))
 
     def _forget(self) -> None:
+        """Prune old words and blocks, and set the number of slots at which to prune again."""
         heard = self.heard
         heard.forget()
         self.blocks.forget(heard.block_ids())
@@ -519,7 +528,7 @@ class Replica:
 
 
 def _checked(phase: Phase, value: Any) -> Any:
-    """Return a value as it is sent. Raises TypeError if it is not what the phase holds."""
+    """Return a value in the form that is sent. Raises TypeError if it does not fit the phase."""
     if not fits(value, phase.holds):
         holds = phase.holds.__name__ if isinstance(phase.holds, type) else phase.holds
         hint = "say `block.id`" if isinstance(value, Block) else "state its type as `holds = ...`"
@@ -528,7 +537,7 @@ def _checked(phase: Phase, value: Any) -> Any:
 
 
 def _checked_proof(proof: Sequence[Any]) -> tuple[Any, ...]:
-    """Return a proof as it is sent. Raises TypeError for what is none."""
+    """Return a proof in the form that is sent. Raises TypeError for an invalid element."""
     if not all(each is None or isinstance(each, (Word, Certificate)) for each in proof):
         raise TypeError("`proof` is a list of certificates and words")
     kept = [e for e in proof if isinstance(e, Word) or (e is not None and e.signers)]
@@ -536,7 +545,7 @@ def _checked_proof(proof: Sequence[Any]) -> tuple[Any, ...]:
 
 
 def _occasion(event: Event) -> str:
-    """Return an event in an author's terms."""
+    """Describe an event for an error message to a protocol's author."""
     if isinstance(event, MessageReceived):
         word = event.message
         if not isinstance(word, Word):

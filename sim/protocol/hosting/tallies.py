@@ -1,6 +1,6 @@
-"""What one validator has heard, counted by phase, view and height; and what a peer lacks of it.
+"""The signed messages (words) that one validator has received, counted by phase, view and height.
 
-Owns certificates, and the bounds on what is kept. Must not know blocks, timers or effects.
+This module forms certificates, bounds what is kept, and works out what a peer is missing.
 """
 
 from __future__ import annotations
@@ -13,42 +13,43 @@ from sim.protocol.types import Block, ValidatorId
 from sim.protocol.words import FARTHEST, Ballot, Certificate, Missing, Phase, Word
 
 Slot: TypeAlias = tuple[Any, ...]
-"""Phase, view and height: each validator says one word in it."""
+"""A (phase, view, height). Each validator signs at most one word per slot."""
 
 KEPT_BEHIND: Final = 16
-"""Views, or heights, below the final block of which words are kept."""
+"""Number of views, or heights, below the final block for which words are kept."""
 KEPT_OF_EACH: Final = 64
-"""Words without a certificate that are kept of one validator and phase: its highest."""
+"""Number of uncertified words kept per validator and phase. The highest ones are kept."""
 KEPT_CERTIFICATES: Final = 1024
-"""Certificates of one phase that are kept beyond that, while nothing becomes final."""
+"""Number of additional certificates kept per phase while no block becomes final."""
 
 
 class Tally:
-    """What was said of one phase in one view and height."""
+    """The words received in one slot."""
 
     def __init__(self, shared: bool = False) -> None:
         self.shared = shared
-        """Whether other validators hold it too: who hears more takes a copy."""
+        """Whether other validators hold this object too, so that it is copied before a change."""
         self.closed = False
-        """Whether further words can't matter: they are ballots, and a quorum has agreed."""
+        """Whether further words are ignored, because they are ballots and a quorum has agreed."""
         self.eager = False
         self.quorum = 0
-        """Both known once a word was counted here: whether each matters, and a quorum's weight."""
+        """The quorum weight. It and `eager` (every word triggers the rules) are set on first
+        use."""
         self.by: dict[ValidatorId, Word] = {}
         """The first word of each validator."""
         self.counted = 0
-        """Their weight."""
+        """The total weight of the words in `by`."""
         self.weight = 0
-        """Weight of all who are known to have spoken, by their words or by a certificate."""
+        """The weight known to have signed in this slot, from words or from a certificate."""
         self.weights: dict[bytes, int] = {}
-        """The same for each value that is bytes."""
+        """The weight known to have signed each value, for values that are bytes."""
         self.value: bytes | None = None
-        """What a quorum agreed on first; None if on nothing yet."""
+        """The first value that reached a quorum, or None."""
         self.certificate: Certificate | None = None
         self.certificates: dict[bytes, Certificate] = {}
-        """By value: quorums that need not overlap can agree on several."""
+        """Certificates by value. There can be several if quorums need not intersect."""
         self.numbers: Any = None
-        """What `explore` compares a shared tally by."""
+        """A cached key by which `explore` compares shared tallies."""
 
     def copy(self) -> Tally:
         own = Tally()
@@ -69,7 +70,7 @@ _NOTHING: Final = Tally()
 
 
 class Tallies:
-    """All that a validator has heard. It takes words and certificates that were checked."""
+    """All words and certificates that a validator has received. The caller validates them."""
 
     def __init__(self, electorate: Electorate, *, chained: bool) -> None:
         self.slots: dict[Slot, Tally] = {}
@@ -80,31 +81,31 @@ class Tallies:
         self._quorums: dict[Phase, int] = {}
         self._high: dict[Phase, Certificate] = {}
         self._recent: dict[Phase, list[Certificate]] = {}
-        """Of the phases whose `certificates` were asked for."""
+        """Certificates from the final block on, for the phases passed to `certificates`."""
         self._top: dict[Phase, tuple[int, int]] = {}
-        """Of the phases for which `ahead` was asked: the highest height and view spoken of."""
+        """The highest (height, view) seen, for the phases passed to `ahead`."""
         self._beyond: dict[Phase, int] = {}
-        """And the view that it was last asked about."""
+        """The last `above` that was passed to `ahead`, by phase."""
         self.eager = False
-        """Whether rules are applied after every ballot."""
+        """Whether the rules are applied after every ballot, and not only from a quorum on."""
 
     def become(self, other: Tallies) -> None:
-        """Take on the state of another, all of whose tallies are `shared`."""
+        """Copy the state of another instance, all of whose tallies must be `shared`."""
         self.slots, self.final, self.eager = other.slots.copy(), other.final, other.eager
         self._quorums, self._high = other._quorums.copy(), other._high.copy()
         self._top, self._beyond = other._top.copy(), other._beyond.copy()
         self._recent = {phase: each.copy() for phase, each in other._recent.items()}
 
-    # -- what rules ask -------------------------------------------------------------------------
+    # Queries by rules
 
     def said(self, phase: Phase, view: int, height: int = 0) -> Tally:
-        """Return what was heard of a phase: `by` whom, its `weight`, the `value` of a quorum."""
+        """Return the tally of a slot: its words (`by`), their `weight`, a quorum's `value`."""
         return self.slots.get((phase, view, height), _NOTHING)
 
     def high(self, phase: Phase) -> Certificate:
-        """Return the highest certificate of a phase, by height and then view; none for NIL.
+        """Return the highest certificate of a phase, by height and then view, ignoring NIL.
 
-        At first that is the one of the first block, in view 0.
+        Initially this is the certificate of the genesis block, in view 0.
         """
         known = self._high.get(phase)
         if known is None:
@@ -112,7 +113,7 @@ class Tallies:
         return known
 
     def certificates(self, phase: Phase) -> list[Certificate]:
-        """Return the certificates of a phase from the final block on, as they came."""
+        """Return the certificates of a phase from the final block on, in order of arrival."""
         if phase not in self._recent:
             tallies = [tally for slot, tally in self.slots.items() if slot[0] is phase]
             held = [each for tally in tallies for each in tally.certificates.values()]
@@ -120,13 +121,13 @@ class Tallies:
         return self._recent[phase].copy()
 
     def certificate(self, phase: Phase, block: Block) -> Certificate | None:
-        """Return the certificate that a block got in the view of its proposal, or None."""
+        """Return the certificate that a block received in the view of its proposal, or None."""
         if not block.height:
             return Certificate(phase, 0, 0, block.id)
         return self.slots.get((phase, block.view, block.epoch), _NOTHING).certificates.get(block.id)
 
     def ahead(self, phase: Phase, above: int, height: int = 0) -> int:
-        """Return the highest view beyond `above` that more than f have reached in a phase, or 0."""
+        """Return the highest view after `above` that over f have reached in a phase, or 0."""
         top = self._top.get(phase)
         if top is None:
             spoken = [(slot[2], slot[1]) for slot in self.slots if slot[0] is phase]
@@ -143,27 +144,27 @@ class Tallies:
                 return int(view)
         return 0
 
-    # -- hearing --------------------------------------------------------------------------------
+    # Counting
 
     def age(self, view: int, height: int) -> int:
-        """Return how far a word lies below the final block: by its height, if it has one."""
+        """Return how far a word lies below the final block, in heights if set or else in views."""
         return self.final.height - height if height and self.chained else self.final.view - view
 
     def settle(self, final: Block) -> None:
-        """Take in the block that has become final last."""
+        """Record a new final block, and drop older certificates from the recent ones."""
         self.final = final
         for recent in self._recent.values():
             recent[:] = [c for c in recent if self.age(c.view, c.height) <= 0]
 
     def quorum(self, phase: Phase) -> int:
-        """Return the weight that makes a certificate of a phase."""
+        """Return the weight that a certificate of this phase needs."""
         known = self._quorums.get(phase)
         if known is None:
             known = self._quorums[phase] = self.quorum_of(phase)
         return known
 
     def share(self, slot: Slot, tally: Tally) -> bool:
-        """Take a tally for a slot of which nothing was heard yet; return whether that was so."""
+        """Use `tally` for a slot if the slot is still empty, and return whether it was."""
         before = len(self.slots)
         self.slots.setdefault(slot, tally)
         if len(self.slots) == before:
@@ -173,15 +174,17 @@ class Tallies:
         return True
 
     def add(self, word: Word, formed: list[Any]) -> bool:
-        """Count a word; return whether rules may care. A new certificate is added to `formed`."""
+        """Count a word and return whether rules must run. A new certificate goes into `formed`."""
         phase, by, value = type(word), word.by, word.value
         slot: Slot = (phase, word.view, word.height)
         tally = self.slots.get(slot)
         if tally is None:
+            # Do not reopen a slot that has been pruned.
             if self.age(word.view, word.height) > KEPT_BEHIND:
                 return False
             self.share(slot, tally := Tally())
         elif tally.closed or by in tally.by:
+            # Only a validator's first word counts, so no validator adds its weight twice.
             return False
         elif tally.shared:
             tally = self.slots[slot] = tally.copy()
@@ -191,15 +194,19 @@ class Tallies:
         if counted > tally.weight:
             tally.weight = counted
         if type(value) is not bytes:
+            # Only values that are bytes form certificates. The rules evaluate the others.
             return True
         if not tally.quorum:
             tally.quorum, tally.eager = self.quorum(phase), not isinstance(word, Ballot)
         if tally.certificate is not None and value in tally.certificates:
+            # The value is already certified, perhaps by a received certificate that includes this
+            # signer. Recount instead of adding, so that it is not counted twice.
             same = [who for who, said in tally.by.items() if said.value == value]
             tally.weights[value] = max(self.electorate.weight(same), tally.weights[value])
         else:
             tally.weights[value] = agreed = tally.weights.get(value, 0) + weight
             if counted < tally.quorum:
+                # Below a quorum, a ballot matters only to rules that use f, n or `ahead`.
                 return self.eager or tally.eager or word.view > self._beyond.get(phase, FARTHEST)
             if agreed < tally.quorum:
                 return True
@@ -210,7 +217,7 @@ class Tallies:
         return True
 
     def adopt(self, certificate: Certificate, slot: Slot, alone: Tally) -> bool:
-        """Keep a certificate that a peer has sent; return whether it is new."""
+        """Store a certificate from a peer, and return whether it is new."""
         if not self.share(slot, alone):
             if certificate.value in self.slots[slot].certificates:
                 return False
@@ -228,7 +235,7 @@ class Tallies:
             self._high[phase] = new
 
     def forget(self) -> None:
-        """Drop what is old. The rest is bounded by who has said it: no flood crowds anybody out."""
+        """Prune old slots. The rest is bounded per signer, so a flood displaces no other's word."""
         self.slots = {slot: self.slots[slot] for slot in self.young(self.slots)}
         if len(self.slots) > 2 * KEPT_OF_EACH:
             for slot in self._surplus(list(self.slots)):
@@ -237,13 +244,13 @@ class Tallies:
         self._recent.clear()
 
     def young(self, slots: dict[Slot, Any]) -> list[Slot]:
-        """Return the slots whose `age` lets them be kept."""
+        """Return the slots whose `age` is at most `KEPT_BEHIND`."""
         view, height = self.final.view - KEPT_BEHIND, self.final.height - KEPT_BEHIND
         return [s for s in slots if (s[2] >= height if s[2] and self.chained else s[1] >= view)]
 
     def _surplus(self, slots: list[Slot]) -> dict[Slot, None]:
-        """Return the slots that are among the highest of none who has spoken in them."""
-        # In a graph of blocks a validator may speak once for each block of a view.
+        """Return the slots that are not among the highest of any validator that signed in them."""
+        # If blocks form a DAG, a validator may sign one word for each block of a view.
         each = KEPT_OF_EACH * (1 if self.chained else self.electorate.size)
         counts: dict[Slot, int] = {}
         found: dict[Slot, None] = {}
@@ -256,7 +263,7 @@ class Tallies:
         return found
 
     def block_ids(self) -> list[bytes]:
-        """Return the ids of the blocks that were proposed or certified, as far as that is kept."""
+        """Return the ids of the proposed or certified blocks in the slots that are kept."""
         found = [certificate.value for certificate in self._high.values()]
         for slot, tally in self.slots.items():
             found += tally.certificates
@@ -264,10 +271,10 @@ class Tallies:
                 found += [word.value.id for word in tally.by.values()]
         return found
 
-    # -- repairs --------------------------------------------------------------------------------
+    # Retransmission
 
     def missing(self) -> Missing:
-        """Return a request that lists what was heard from the final block on."""
+        """Return a request that lists the words received from the final block on."""
         heard = {(c.phase, c.view, c.height): (0, 1) for c in self._high.values()}
         for slot, tally in self.slots.items():
             if self.age(slot[1], slot[2]) <= 0:
@@ -277,7 +284,7 @@ class Tallies:
         return Missing(self.final.view, self.final.height, listed, False)
 
     def lacking(self, request: Missing, me: ValidatorId) -> list[Any]:
-        """Return the certificates and the words that a peer asks for."""
+        """Return the certificates and words that the sender of `request` is missing."""
         theirs = {entry[:3]: entry[3:] for entry in request.heard}
         found: list[Any] = []
         for high in self._high.values():
@@ -300,7 +307,7 @@ class Tallies:
 
 
 def _assembled(last: Word, tally: Tally) -> Certificate:
-    """Return the certificate of all words that say the same as the `last`."""
+    """Build the certificate from all words that have the same value as `last`."""
     signers, signatures, value = 0, [], last.value
     for who in sorted(tally.by):
         word = tally.by[who]

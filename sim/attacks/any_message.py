@@ -220,8 +220,8 @@ class Forger:
         name = names[self.below(len(names))]
         if kind is TC:
             return self._ended(value.epoch, value.view)
-        if kind in _SPOILING and not self.below(_SPOILING[kind]):
-            return _spoilt(value)
+        if kind in _CORRUPTION_ODDS and not self.below(_CORRUPTION_ODDS[kind]):
+            return _corrupted(value)
         other = self._other(getattr(value, name), _FIELDS[kind][name], name)
         if kind is QC:
             at = {"epoch": value.epoch, "view": value.view, "block": value.block, name: other}
@@ -257,7 +257,7 @@ class Forger:
         if same and value.signed_bytes() == before.signed_bytes():
             return value
         if self._coalition.owns(signer):
-            return self._coalition.sign(signer, _SAID[kind](_with_signature(value, b"")))[0]
+            return self._coalition.sign(signer, _MESSAGE_OF[kind](_with_signature(value, b"")))[0]
         # A block that a quorum has certified may be sent without its proposer's signature.
         return _with_signature(value, b"" if kind is Block else FORGED)
 
@@ -376,12 +376,12 @@ def _with_signature(value: Any, said: bytes) -> Any:
     return value.signed(said) if isinstance(value, Block) else value._replace(signature=said)
 
 
-def _spoilt(value: Any) -> Any:
+def _corrupted(value: Any) -> Any:
     """Return the value with an invalid signature in it. Block ids do not cover signatures."""
     if isinstance(value, BlocksResponse):
-        return value._replace(blocks=tuple(map(_spoilt, value.blocks)))
+        return value._replace(blocks=tuple(map(_corrupted, value.blocks)))
     if isinstance(value, Block):
-        return replace(value, justify=_spoilt(value.justify))
+        return replace(value, justify=_corrupted(value.justify))
     if isinstance(value, QC):
         return value._replace(signatures=(FORGED,) * len(value.signatures))
     return value._replace(signature=FORGED)
@@ -399,10 +399,10 @@ _SIGNERS: dict[type, str] = {
     Vote: "voter",
 }
 """The signed types, each with the name of the field that identifies the signer."""
-_SPOILING = {BlocksResponse: 2, Block: 8, Operation: 8, QC: 8, Timeout: 8, Vote: 8}
+_CORRUPTION_ODDS = {BlocksResponse: 2, Block: 8, Operation: 8, QC: 8, Timeout: 8, Vote: 8}
 """One in this many mutations of each type corrupts signatures. The rate is highest for synced
 blocks, where a receiver might skip the check because a quorum has certified them."""
-_SAID: dict[type, Callable[[Any], Any]] = {
+_MESSAGE_OF: dict[type, Callable[[Any], Any]] = {
     Block: Proposal,
     Operation: OperationMessage,
     Timeout: TimeoutMessage,

@@ -61,14 +61,14 @@ class Monitors:
         ]
         self.active += [own.InvariantMonitor(context, each) for each in context.invariants]
         recorded = {} if recorder is None else recorder
-        self._believed = _routes(self.active, recorded)
-        self._doubted = _routes([m for m in self.active if not m.honest_only], recorded)
+        self._honest_routes = _routes(self.active, recorded)
+        self._byzantine_routes = _routes([m for m in self.active if not m.honest_only], recorded)
         self._again = _routes([m for m in self.active if m.every_commit], recorded).get(Committed)
         """The handlers for a commit that another validator has already reported."""
         self._shown: dict[int, tuple[Committed, int]] = {}
         """For each height, the first commit reported and the validator that reported it."""
         self._of = [
-            self._believed if context.honest >> node & 1 else self._doubted
+            self._honest_routes if context.honest >> node & 1 else self._byzantine_routes
             for node in range(context.validators)
         ]
 
@@ -78,7 +78,7 @@ class Monitors:
         handlers = routes.get(type(observation))
         if handlers is None and isinstance(observation, Word):
             handlers = routes[type(observation)] = routes.get(Word, ())
-        elif type(observation) is Committed and routes is self._believed:
+        elif type(observation) is Committed and routes is self._honest_routes:
             # Validators that share a ledger report the same object, which most monitors need only
             # once.
             first = self._shown.get(observation.height)
@@ -104,13 +104,13 @@ class Monitors:
 
     def held(self, node: int, now_ns: int, chain: Chain) -> None:
         """Pass on the chain of a restarted validator: its own blocks, or a restored backup."""
-        if self._believes(node):
+        if self._is_honest(node):
             for monitor in self.active:
                 monitor.held(node, now_ns, chain)
 
     def corrupted(self, node: int) -> None:
         """Stop treating a validator as honest, because an adversary has corrupted it."""
-        self._of[node] = self._doubted
+        self._of[node] = self._byzantine_routes
         self._distrust(node)
 
     def released(self, node: int) -> None:
@@ -118,7 +118,7 @@ class Monitors:
 
         Its earlier signatures may still convict it, as after an amnesia crash.
         """
-        self._of[node] = self._believed
+        self._of[node] = self._honest_routes
 
     def _distrust(self, node: int) -> None:
         self.context.accountable &= ~(1 << node)
@@ -137,19 +137,19 @@ class Monitors:
 
     def received(self, node: int, now_ns: int, message: Message) -> None:
         """Pass on a verified message from a Byzantine validator that is about to reach `node`."""
-        if self._believes(node):
+        if self._is_honest(node):
             for monitor in self.active:
                 monitor.received(node, now_ns, message)
 
     def proposed(self, block: Block, now_ns: int) -> None:
         """Pass on a block when its proposer builds it, and again when it is sent."""
-        if self._believes(block.proposer):
+        if self._is_honest(block.proposer):
             for monitor in self.active:
                 monitor.proposed(block, now_ns)
 
     def each_second(self, now_ns: int, chains: Mapping[int, Chain]) -> None:
         """Pass on the honest validators' chains. `chains` is empty for a protocol of `Rules`."""
-        believed = {node: chain for node, chain in chains.items() if self._believes(node)}
+        believed = {node: chain for node, chain in chains.items() if self._is_honest(node)}
         for monitor in self.active:
             monitor.each_second(now_ns, believed)
 
@@ -158,8 +158,8 @@ class Monitors:
         """Bitmap of the validators that are honest and have never lost their state."""
         return self.context.accountable
 
-    def _believes(self, node: int) -> bool:
-        return self._of[node] is self._believed
+    def _is_honest(self, node: int) -> bool:
+        return self._of[node] is self._honest_routes
 
     def finish(self, now_ns: int) -> tuple[Violation, ...]:
         """End the run, and return the first violation of each invariant, earliest first."""

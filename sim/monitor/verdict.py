@@ -181,7 +181,7 @@ def _why_untested(
     check: Any, outcome: str, metrics: Mapping[str, int | None], coverage: Coverage
 ) -> str:
     """Return why the run did not test an expectation, or an empty string if it did."""
-    if outcome == "violated" or _stands(check, outcome, metrics, coverage.shortened):
+    if outcome == "violated" or _is_settled(check, outcome, metrics, coverage.shortened):
         return ""
     if coverage.absent:
         first, *more = coverage.absent
@@ -202,7 +202,9 @@ def _why_untested(
     return ""
 
 
-def _stands(check: Any, outcome: str, metrics: Mapping[str, int | None], shortened: bool) -> bool:
+def _is_settled(
+    check: Any, outcome: str, metrics: Mapping[str, int | None], shortened: bool
+) -> bool:
     """Return whether an outcome would survive the missing faults and the rest of a short run."""
     match check:
         case Safety():

@@ -161,11 +161,11 @@ class VoteSafety(Monitor):
             return False
         if tc is None or justify.view >= block.view:
             return True
-        if (tc.epoch, tc.view) != (block.epoch, block.view - 1) or self._weak(tc):
+        if (tc.epoch, tc.view) != (block.epoch, block.view - 1) or self._lacks_quorum(tc):
             return True
         return any(timeout.high_qc_view > justify.view for timeout in tc.timeouts)
 
-    def _weak(self, tc: TC) -> bool:
+    def _lacks_quorum(self, tc: TC) -> bool:
         """Return whether a TC lacks the quorum of its epoch, counting each signer once."""
         parameters = self._context.agreed_epoch(tc.epoch)
         if parameters is None:

@@ -179,10 +179,10 @@ class Chain:
             return self.tree.final.id == block_id
         self._report(finalized.final, out)
         if finalized.orphaned:
-            self._give_back(finalized.orphaned)
+            self._return_payload(finalized.orphaned)
         return True
 
-    def _give_back(self, orphaned: tuple[VerifiedBlock, ...]) -> None:
+    def _return_payload(self, orphaned: tuple[VerifiedBlock, ...]) -> None:
         """Queue the payload of orphaned blocks for the mempool, if they were certified.
 
         An uncertified block may name batches that do not exist, and a leader that proposed them
@@ -228,7 +228,7 @@ class Chain:
         verdict = self.tree.reconcile(block_id)
         orphaned = tuple(block.id for block in verdict.orphaned)
         out.append(Reconciled(verdict.depth, orphaned, verdict.returned))
-        self._give_back(verdict.orphaned)
+        self._return_payload(verdict.orphaned)
         self._report(verdict.adopted, out)
 
     def _branches(self, fork: Forked) -> tuple[list[Certified], list[Certified]]:

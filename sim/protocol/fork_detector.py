@@ -192,7 +192,7 @@ class BlockTree:
         node = TreeNode(block, _LIVE, parent)
         if parent.state == _DEAD or (parent.state == _FINAL and parent.block is not self.final):
             # The block arrives too late: finality has already moved past its branch.
-            self._bury(node, parent)
+            self._mark_abandoned(node, parent)
         siblings = parent.children
         parent.children = (*siblings, node) if siblings else (node,)
         self._nodes[block.id] = node
@@ -248,7 +248,7 @@ class BlockTree:
             return None
         rival = max(rivals, key=lambda n: n.block.view)
         early, late = (rival, node) if rival.block.view < block.view else (node, rival)
-        kind = "amnesia" if _forgot(early, late.block) else "partition"
+        kind = "amnesia" if _shows_amnesia(early, late.block) else "partition"
         return Forked(kind, parent.block.id, (early.block.id, late.block.id))
 
     # Fork choice and finality
@@ -402,7 +402,7 @@ class BlockTree:
                     dead.state, dead.tail = _DEAD, closed
                     self._unreported.append(dead)
 
-    def _bury(self, node: TreeNode, parent: TreeNode) -> None:
+    def _mark_abandoned(self, node: TreeNode, parent: TreeNode) -> None:
         """Mark a block as abandoned because it extends a branch that finality has passed."""
         node.state = _DEAD
         successor = next((c for c in parent.children if c.state == _FINAL), None)
@@ -447,7 +447,7 @@ def _subtree(node: TreeNode) -> list[TreeNode]:
     return found
 
 
-def _forgot(early: TreeNode, late: VerifiedBlock) -> bool:
+def _shows_amnesia(early: TreeNode, late: VerifiedBlock) -> bool:
     """Return whether the later sibling rests on statements that contradict earlier votes."""
     if vote_rule(late) is not None or late.tc is None:
         return True

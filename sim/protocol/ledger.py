@@ -245,8 +245,8 @@ def _blank(n: int) -> EpochTally:
 def _step(state: LedgerState, block: Block, parameters: LedgerParameters) -> LedgerState:
     """Apply one block that belongs to the current epoch and is not a tail block."""
     tally = state.tally
-    books, offences = _judge(state, block, parameters)
-    books = _operate(books, block.operations, state.epoch, parameters)
+    books, offences = _apply_evidence(state, block, parameters)
+    books = _apply_operations(books, block.operations, state.epoch, parameters)
     next_tx, count, _ = _run_payload(state.next_tx, block.payload)
     recent, expected, attended = _credit(state, block), tally.expected, tally.attended
     if len(recent) > parameters.late_blocks + 1:
@@ -294,7 +294,7 @@ def _credit(state: LedgerState, block: Block) -> tuple[Credit, ...]:
     return (*recent, Credit(block.id, block.view, 0))
 
 
-def _judge(
+def _apply_evidence(
     state: LedgerState, block: Block, parameters: LedgerParameters
 ) -> tuple[LedgerAccounts, tuple[int, ...]]:
     """Slash the offenders that a block's evidence convicts. Repeated or old evidence is ignored."""
@@ -326,7 +326,7 @@ def _check_key(
     return "punished" if key in punished else None
 
 
-def _operate(
+def _apply_operations(
     books: LedgerAccounts, operations: Sequence[Operation], epoch: int, parameters: LedgerParameters
 ) -> LedgerAccounts:
     """Apply the valid stake operations of a block, and ignore the others."""

@@ -24,7 +24,7 @@ LONGEST_TIMER: Final = 4
 """The default maximum of the view timer, as a multiple of its base value."""
 _VIEWS_KEPT = 1024
 _ORDERS_KEPT = 16
-_ROUNDS_OF_AN_ORDER = 2
+_ROTATIONS_PER_ORDER = 2
 """Rotations per leader order. Two contain every three neighbours, including across the wrap."""
 
 
@@ -94,7 +94,7 @@ def leader(parameters: EpochParameters, view: int, kind: str) -> ValidatorId:
         order = _order(parameters, 1)
         return order[view % len(order)]
     if kind == "round_robin":
-        number, place = divmod(view, _ROUNDS_OF_AN_ORDER * len(members(parameters)))
+        number, place = divmod(view, _ROTATIONS_PER_ORDER * len(members(parameters)))
         order = _order(parameters, number)
         return order[place % len(order)]
     sums: tuple[int, ...] | None = parameters.memo.get("cumulative")

@@ -214,11 +214,11 @@ def end_epoch(state: StakeState, epoch: int, parameters: StakeParameters) -> Sta
     recent = tuple(c for c in state.convictions if c.epoch >= oldest)
     state = state._replace(convictions=recent)
     if any(c.epoch == epoch for c in recent):
-        state = _charge_company(state, parameters)
+        state = _charge_correlation_penalty(state, parameters)
     return _release(state, epoch, parameters)
 
 
-def _charge_company(state: StakeState, parameters: StakeParameters) -> StakeState:
+def _charge_correlation_penalty(state: StakeState, parameters: StakeParameters) -> StakeState:
     """Charge the correlation penalty to all recently convicted validators.
 
     Each ends up paying the same share, so the order of the convictions makes no difference.

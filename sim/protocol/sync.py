@@ -20,11 +20,10 @@ ANYTHING = b""
 """As `wanted`, this asks for the peer's highest certified block."""
 ORPHANS = 16
 """Maximum number of proposals that are kept while their parent is fetched."""
-_IN_VAIN = 4
-"""A peer is no longer waited for once it has this many more useless requests than another, plus
-one."""
+_USELESS_REQUESTS = 4
+"""A peer is not waited for once its useless requests exceed another's by more than this."""
 _PULLS = 64
-_PULLS_A_CERTIFICATE = 3
+_PULLS_PER_CERTIFICATE = 3
 
 
 class Sync:
@@ -79,7 +78,9 @@ class Sync:
         """
         awaited = self._asked_ns is not None and now_ns - self._asked_ns < self._retry_ns
         asked = self.in_vain.get(peer, 0)
-        if peer == self._me or (awaited and self.in_vain.get(self._peer, 0) <= asked + _IN_VAIN):
+        if peer == self._me or (
+            awaited and self.in_vain.get(self._peer, 0) <= asked + _USELESS_REQUESTS
+        ):
             return
         self._asked_ns, self._peer, self.in_vain[peer] = now_ns, peer, asked + 1
         floor = self.floor
@@ -105,7 +106,7 @@ class Sync:
         count, since_ns = self._pulls.pop(ref, (0, now_ns))
         if now_ns - since_ns >= self._retry_ns:
             count, since_ns = 0, now_ns
-        if count < _PULLS_A_CERTIFICATE and peer != self._me:
+        if count < _PULLS_PER_CERTIFICATE and peer != self._me:
             out.append(Send(peer, CertificateRequest(ref)))
             count += 1
         self._pulls[ref] = (count, since_ns)

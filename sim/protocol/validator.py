@@ -144,7 +144,7 @@ class Validator:
         self.parameters = parameters
         self.ledger = ledger
         self._now_ns = 0
-        self._forget()
+        self._reset_to_genesis()
 
     def handle(self, event: Event, now_ns: int) -> list[Effect]:
         """Process one event at local time `now_ns` and return the effects, in order.
@@ -162,7 +162,7 @@ class Validator:
             getattr(self, _METHODS[type(event)])(event, out)
         return out
 
-    def _forget(self) -> None:
+    def _reset_to_genesis(self) -> None:
         """Reset all state, including the blocks, to genesis."""
         parameters = self.parameters
         self.chain = Chain(
@@ -170,15 +170,15 @@ class Validator:
             keep=parameters.store_blocks,
             on_safety_violation=parameters.on_safety_violation,
         )
-        self._forget_volatile()
+        self._reset_volatile()
 
-    def _forget_volatile(self) -> None:
+    def _reset_volatile(self) -> None:
         """Reset the state that a crash loses: everything except the chain."""
         parameters = self.parameters
         self.pool = Mempool(refs=parameters.mempool_refs, operations=parameters.mempool_operations)
         self.sync = Sync(self.me, parameters.timer_base_ns)
         self._early: dict[ValidatorId, list[Message]] = {}
-        self._told: dict[ValidatorId, tuple[int, int]] = {}
+        self._last_replies: dict[ValidatorId, tuple[int, int]] = {}
         self._polls = 0
         self._formed: BlockId | None = None
         self._join_epoch()
@@ -197,9 +197,9 @@ class Validator:
 
     def leader(self, view: int) -> ValidatorId:
         """Return the leader of a view of the current epoch."""
-        return self._at(view).leader
+        return self._view_facts(view).leader
 
-    def _at(self, view: int) -> View:
+    def _view_facts(self, view: int) -> View:
         views = self._views
         return views.get(view) or look_at(views, view, self.chain.epoch, self.parameters)
 
@@ -208,8 +208,8 @@ class Validator:
         self._collectors: dict[int, VoteCollector] = {}
         self._proposals: dict[int, Block] = {}
         self._awaiting: dict[int, VerifiedBlock | None] = {}
-        self._broken: dict[BlockId, Block] = {}
-        self._held: dict[ValidatorId, tuple[ValidatorId, Timeout]] = {}
+        self._invalid_blocks: dict[BlockId, Block] = {}
+        self._deferred_timeouts: dict[ValidatorId, tuple[ValidatorId, Timeout]] = {}
         self._last_tc: VerifiedTC | None = None
         self._waiting_tc: tuple[ValidatorId, VerifiedTC] | None = None
         self._seen, self._seen_ns = b"", 0
@@ -219,24 +219,24 @@ class Validator:
 
     def _on_started(self, event: Started, out: list[Effect]) -> None:
         self.chain.announce(out)
-        self._opened(out)
+        self._start_epoch(out)
         self._poll(out)
 
     def _on_restarted(self, event: Restarted, out: list[Effect]) -> None:
         """Restart from the persisted state, or from genesis after an amnesia crash."""
         if event.persisted is None:
-            self._forget()
+            self._reset_to_genesis()
         else:
-            self._forget_volatile()
+            self._reset_volatile()
             self._restored = event.persisted
         self.chain.announce(out)
-        self._opened(out)
+        self._start_epoch(out)
         self._poll(out)
         if self.is_member:
             # The chain may have moved on during the downtime. Non-members asked in `_poll`.
-            self._ask_someone(out)
+            self._sync_from_member(out)
 
-    def _opened(self, out: list[Effect]) -> None:
+    def _start_epoch(self, out: list[Effect]) -> None:
         """Start an epoch in view 1, or in the view that the persisted state records for it."""
         self._pacemaker.open(self.chain.epoch)
         self._safety.open(self.epoch)
@@ -306,7 +306,7 @@ class Validator:
         elif number == self.view:
             # The timer is of the current view. Timers of earlier views are ignored.
             if purpose == "propose":
-                self._lead(out)
+                self._maybe_propose(out)
             elif purpose == "view" and self.is_member:
                 self._time_out(out)
 
@@ -321,20 +321,20 @@ class Validator:
             # A TC named a QC that was unknown. It may be known now.
             sender, tc = self._waiting_tc
             self._waiting_tc = None
-            self._take_tc(sender, tc, out)
-        if self._held:
+            self._process_tc(sender, tc, out)
+        if self._deferred_timeouts:
             # Count the timeouts that were held back until the QC that they name was known.
             known = chain.known_view
-            ready = [s for s, (_, t) in self._held.items() if t.high_qc_view <= known]
+            ready = [s for s, (_, t) in self._deferred_timeouts.items() if t.high_qc_view <= known]
             for signer in ready:
-                self._count_timeout(*self._held.pop(signer), out)
+                self._count_timeout(*self._deferred_timeouts.pop(signer), out)
         if self._last_tc is not None:
             # A leader that entered its view through a TC may have been waiting for this QC's block.
-            self._lead(out)
+            self._maybe_propose(out)
 
     def _enter(self, view: int, reason: str, out: list[Effect]) -> None:
         """Move to `view`, start its timer, and propose if this validator is its leader."""
-        known = self._at(view)
+        known = self._view_facts(view)
         certified = reason == "certificate"
         self.view = view
         self._pacemaker.enter(view, progress=certified or reason == "epoch")
@@ -349,7 +349,7 @@ class Validator:
             else:
                 out.append(SetTimer((self.epoch, view, "view"), self._pacemaker.delay_ns()))
             if known.leader == self.me:
-                self._lead(out)
+                self._maybe_propose(out)
 
     def _forward_late(self, view: int, out: list[Effect]) -> None:
         """Forward votes that missed their certificate to the next leaders; drop old collectors.
@@ -387,7 +387,7 @@ class Validator:
             self._other_epoch(sender, message, block.epoch, out)
             return
         # Ignore a duplicate, and a block that fails the checks that need no certificate.
-        if block.id in tree or not self._sound(sender, block, out):
+        if block.id in tree or not self._check_proposal(sender, block, out):
             return
         verified = self.chain.gate.block(block)
         if isinstance(verified, Refused):
@@ -395,11 +395,11 @@ class Validator:
             return
         # The block's QC may move this validator into the block's view. It may also close the epoch
         # or reveal a conflict, and then the proposal is obsolete.
-        if not self._take_certificate(sender, justification(verified), out):
+        if not self._process_qc(sender, justification(verified), out):
             return
         tc = ticket(verified)
         if tc is not None:
-            self._take_tc(sender, tc, out)
+            self._process_tc(sender, tc, out)
         if block.parent not in tree:
             # The parent was requested when its QC was processed above. `_resume_waiting` processes
             # the proposal again once the parent has arrived.
@@ -410,8 +410,8 @@ class Validator:
             out.append(Rejected(sender, "proposal", reason))
             return
         self._seen, self._seen_ns = block.id, self._now_ns
-        self._consider(verified, out)
-        self._complete(sender, verified, out)
+        self._maybe_vote(verified, out)
+        self._resume_waiting(sender, verified, out)
 
     def _insert(self, block: VerifiedBlock, out: list[Effect]) -> str | None:
         """Store a proposed block if its content is valid, or else return the reason."""
@@ -428,9 +428,9 @@ class Validator:
         out.append(Rejected(sender, refused.what, refused.reason))
         if refused.reason == "not_the_root":
             # The sender started this epoch from another root. Our proof lets it see the fork.
-            self._show_proof(sender, out)
+            self._send_epoch_proof(sender, out)
 
-    def _sound(self, sender: ValidatorId, block: Block, out: list[Effect]) -> bool:
+    def _check_proposal(self, sender: ValidatorId, block: Block, out: list[Effect]) -> bool:
         """Check a block's proposer and the voting rule, and convict a leader that equivocates."""
         view, reason = block.view, None
         if view < 1 or block.proposer != self.leader(view):
@@ -445,14 +445,14 @@ class Validator:
             reason = vote_rule(block)
             if reason is not None:
                 # Keep the invalid block, because any vote for it is evidence against the voter.
-                self._broken[block.id] = block
-                if len(self._broken) > BROKEN_BLOCKS:
-                    del self._broken[next(iter(self._broken))]
+                self._invalid_blocks[block.id] = block
+                if len(self._invalid_blocks) > BROKEN_BLOCKS:
+                    del self._invalid_blocks[next(iter(self._invalid_blocks))]
         if reason is not None:
             out.append(Rejected(sender, "proposal", reason))
         return reason is None
 
-    def _consider(self, block: VerifiedBlock, out: list[Effect]) -> None:
+    def _maybe_vote(self, block: VerifiedBlock, out: list[Effect]) -> None:
         """Vote for a block of the current view if that is safe, once its payload has arrived."""
         if not self.is_member:
             return
@@ -460,8 +460,8 @@ class Validator:
         if reason is not None:
             out.append(NoVote(block.epoch, block.view, block.id, reason))
         elif block.payload:
-            # Vote only after the transactions have arrived. A certificate then proves that a quorum
-            # holds them.
+            # Vote only after the transactions have arrived. A certificate then proves that its
+            # honest signers hold them.
             out.append(RequestPayload(block.payload, self._await(block, out)))
         else:
             self._vote(block, out)
@@ -517,15 +517,15 @@ class Validator:
             qc = result.certificate
             if qc is not None:
                 out.append(Certified(qc, bitmap_weight(qc.signers, self.chain.epoch.weights)))
-                self._judge_certificate(sender, qc, out, formed=True)
+                self._receive_qc(sender, qc, out, formed=True)
         elif type(result) is Conflict:
             # Votes go only to the collector, so no other validator has seen this offence.
             self._accuse(double_vote(result.first, result.second), out, tell=True)
         elif type(result) is RejectedVote and result.reason != "late":
             out.append(Rejected(sender, "vote", result.reason))
-        if self._broken and vote.block in self._broken:
+        if self._invalid_blocks and vote.block in self._invalid_blocks:
             # The vote is for a block that the voting rule forbids.
-            evidence = tc_rule(vote, self._broken[vote.block])
+            evidence = tc_rule(vote, self._invalid_blocks[vote.block])
             if evidence is not None:
                 self._accuse(evidence, out, tell=True)
 
@@ -539,7 +539,7 @@ class Validator:
         if not timeout.high_qc_view and timeout.high_qc_block != self.chain.epoch.root:
             # The sender's epoch has another root. That root yields other leaders, so the sender's
             # proposals are rejected early, and only its timeouts reveal the fork.
-            self._show_proof(sender, out)
+            self._send_epoch_proof(sender, out)
         weights = self.chain.epoch.weights.weights
         if not 0 <= timeout.signer < len(weights) or not weights[timeout.signer]:
             out.append(Rejected(sender, "timeout", "stranger"))
@@ -547,13 +547,13 @@ class Validator:
             # The sender is stuck in a view that has ended here. It cannot collect a quorum for that
             # view any more, so it needs the certificate that ended it.
             if self._pacemaker.tells(self.me, timeout):
-                self._bring_up(sender, timeout.view, out)
+                self._send_catch_up(sender, timeout.view, out)
             out.append(Rejected(sender, "timeout", "late"))
         elif timeout.high_qc_view > self.chain.known_view:
             # The timeout names an unknown QC. Fetch that before counting the timeout: a TC with a
             # false claim in it would demand a QC that no leader can ever present.
             ref = CertificateRef(timeout.epoch, timeout.high_qc_view, timeout.high_qc_block)
-            self._held[timeout.signer] = (sender, timeout)
+            self._deferred_timeouts[timeout.signer] = (sender, timeout)
             self.sync.pull(sender, ref, self._now_ns, out)
         else:
             # The named QC is known but its block is missing. Ask again, because the first request
@@ -570,7 +570,7 @@ class Validator:
         elif type(result) is AcceptedTimeout and result.certificate is not None:
             tc = result.certificate
             out.append(TimeoutCertified(tc, self._pacemaker.weight(tc.view)))
-            self._judge_tc(sender, tc, out)
+            self._receive_tc(sender, tc, out)
         elif self.is_member and self._pacemaker.joins(timeout.view):
             # So much weight has timed out that the rest cannot certify a block. Join in at once,
             # even in a later view, so that the TC does not wait for the slowest timer.
@@ -580,9 +580,9 @@ class Validator:
                     self._enter(timeout.view, "sync", out)
                 self._time_out(out)
 
-    def _bring_up(self, peer: ValidatorId, view: int, out: list[Effect]) -> None:
+    def _send_catch_up(self, peer: ValidatorId, view: int, out: list[Effect]) -> None:
         """Send a lagging peer the TC or QC through which this validator entered its view."""
-        if not self._may_tell(peer, view):
+        if not self._may_reply(peer, view):
             return
         if self._last_tc is not None and self._last_tc.view + 1 == self.view:
             out.append(Send(peer, TimeoutCertificateMessage(self._last_tc)))
@@ -593,16 +593,16 @@ class Validator:
         self, sender: ValidatorId, message: TimeoutCertificateMessage, out: list[Effect]
     ) -> None:
         if message.tc.epoch == self.epoch:
-            self._judge_tc(sender, message.tc, out)
+            self._receive_tc(sender, message.tc, out)
 
-    def _judge_tc(self, sender: ValidatorId, tc: TC, out: list[Effect]) -> None:
+    def _receive_tc(self, sender: ValidatorId, tc: TC, out: list[Effect]) -> None:
         verdict = self.chain.gate.timeout_certificate(tc)
         if isinstance(verdict, Refused):
             self._refuse(sender, verdict, out)
         else:
-            self._take_tc(sender, verdict, out)
+            self._process_tc(sender, verdict, out)
 
-    def _take_tc(self, sender: ValidatorId, tc: VerifiedTC, out: list[Effect]) -> None:
+    def _process_tc(self, sender: ValidatorId, tc: VerifiedTC, out: list[Effect]) -> None:
         """Enter the view after `tc`, unless this validator is already past it."""
         if tc.view < self.view:
             return
@@ -622,12 +622,12 @@ class Validator:
 
     # Leading
 
-    def _lead(self, out: list[Effect]) -> None:
+    def _maybe_propose(self, out: list[Effect]) -> None:
         """Start a proposal if this validator leads the view, can justify it, and is not early."""
         view, chain = self.view, self.chain
         if self.leader(view) != self.me or not self._safety.may_propose(view):
             return
-        if not self.is_member or self._ticket() is False:
+        if not self.is_member or self._proposal_justification() is False:
             return
         if self._seen == chain.high_qc.block:
             # Keep the minimum interval after the parent block.
@@ -640,7 +640,7 @@ class Validator:
             # `_propose`.
             out.append(RequestPayload((), self._await(None, out)))
 
-    def _ticket(self) -> TC | bool | None:
+    def _proposal_justification(self) -> TC | bool | None:
         """Return what justifies a proposal in this view besides the highest QC.
 
         That is None if the QC is of the previous view and suffices, the previous view's TC if the
@@ -656,7 +656,7 @@ class Validator:
 
     def _propose(self, out: list[Effect]) -> None:
         # Check again, because the view may have changed while the payload was requested.
-        view, ticket = self.view, self._ticket()
+        view, ticket = self.view, self._proposal_justification()
         mine = self.leader(view) == self.me and self._safety.may_propose(view)
         if not mine or isinstance(ticket, bool):
             return
@@ -668,16 +668,16 @@ class Validator:
 
     # Certificates and epochs
 
-    def _judge_certificate(
+    def _receive_qc(
         self, sender: ValidatorId, qc: QC, out: list[Effect], *, formed: bool = False
     ) -> None:
         verdict = self.chain.gate.certificate(qc)
         if isinstance(verdict, Refused):
             self._refuse(sender, verdict, out)
         else:
-            self._take_certificate(sender, verdict, out, formed=formed)
+            self._process_qc(sender, verdict, out, formed=formed)
 
-    def _take_certificate(
+    def _process_qc(
         self, sender: ValidatorId, qc: VerifiedQC, out: list[Effect], *, formed: bool = False
     ) -> bool:
         """Process a QC. Return False if the message that carried it is now obsolete.
@@ -697,7 +697,7 @@ class Validator:
         if view and self._by_view.setdefault(view, qc) is not qc:
             # A QC of this view was seen before. If it is for another block, some signers voted
             # twice.
-            self._compare(qc, out)
+            self._convict_double_voters(qc, out)
         if len(self._by_view) > 2 * CERTIFICATES_COMPARED:
             newest = sorted(self._by_view)[-CERTIFICATES_COMPARED:]
             self._by_view = {view: self._by_view[view] for view in newest}
@@ -705,18 +705,18 @@ class Validator:
             # A quorum certified a block that this validator missed.
             self.sync.ask(sender, qc.block, chain, self._now_ns, out)
         if chain.conflict is not None:
-            self._answer_conflict(out)
+            self._convict_conflict(out)
         if chain.epoch is not old:
             # The QC committed the epoch's last block. The rest of the message belongs to the old
             # epoch.
             self._change_epoch(old, out, formed=formed)
             return False
         if chain.returned:
-            self._take_back(out)
+            self._requeue_payload(out)
         self._progressed(out)
         return not chain.halted
 
-    def _take_back(self, out: list[Effect]) -> None:
+    def _requeue_payload(self, out: list[Effect]) -> None:
         """Return the payload of abandoned branches to the mempool."""
         returned, self.chain.returned = self.chain.returned, []
         self.pool.add_refs(returned, self._final_state().next_tx, out)
@@ -743,13 +743,13 @@ class Validator:
             newcomers = (m for m in members(chain.epoch) if not weights[m])
             out.extend(Send(m, message) for m in newcomers if m not in (self.me, first))
         chain.announce(out)
-        self._take_back(out)
+        self._requeue_payload(out)
         # Drop the old epoch's late votes. Views restart, so they would collide with new ones.
         self.pool.votes.clear()
         self._join_epoch()
-        self._told.clear()
+        self._last_replies.clear()
         self.sync = Sync(self.me, self.parameters.timer_base_ns)
-        self._opened(out)
+        self._start_epoch(out)
         self._poll(out)
         # Process the messages of this epoch that arrived before its proof.
         early, self._early = self._early, {}
@@ -761,10 +761,10 @@ class Validator:
         """As a non-member, which receives no broadcasts, ask a member for blocks periodically."""
         if self.is_member:
             return
-        self._ask_someone(out)
+        self._sync_from_member(out)
         out.append(SetTimer((self.epoch, self._polls, "poll"), self.parameters.timer_base_ns))
 
-    def _ask_someone(self, out: list[Effect]) -> None:
+    def _sync_from_member(self, out: list[Effect]) -> None:
         """Request the latest blocks from a member, a different one each time."""
         self._polls += 1
         everyone = [m for m in members(self.chain.epoch) if m != self.me]
@@ -781,7 +781,7 @@ class Validator:
             out.append(Rejected(sender, concerns(message), "wrong_epoch"))
             proof = self.chain.proofs.get(epoch)
             asks = isinstance(message, (Proposal, TimeoutMessage))
-            if proof is not None and asks and self._may_tell(sender, epoch):
+            if proof is not None and asks and self._may_reply(sender, epoch):
                 out.append(Send(sender, EpochProofMessage(proof)))
             return
         following = epoch == self.epoch + 1
@@ -797,24 +797,24 @@ class Validator:
         out.append(Dropped("early", 1, "full" if following else "far_epoch"))
         self.sync.ask(sender, ANYTHING, self.chain, self._now_ns, out)
 
-    def _may_tell(self, peer: ValidatorId, what: int) -> bool:
+    def _may_reply(self, peer: ValidatorId, what: int) -> bool:
         """Limit replies: send a peer the same reply at most once per half `timer_base`.
 
         `what` identifies the reply, and only the last one per peer is remembered. Without the
         limit, a peer could trigger large certificates and proofs by repeating a small message.
         """
-        known, since_ns = self._told.get(peer, (None, 0))
+        known, since_ns = self._last_replies.get(peer, (None, 0))
         if known == what and self._now_ns - since_ns < self.parameters.timer_base_ns // 2:
             return False
-        self._told[peer] = (what, self._now_ns)
+        self._last_replies[peer] = (what, self._now_ns)
         return True
 
     def _on_epoch_proof(
         self, sender: ValidatorId, message: EpochProofMessage, out: list[Effect]
     ) -> None:
-        self._take_proof(sender, message.proof, out)
+        self._process_proof(sender, message.proof, out)
 
-    def _take_proof(self, sender: ValidatorId, proof: EpochProof, out: list[Effect]) -> None:
+    def _process_proof(self, sender: ValidatorId, proof: EpochProof, out: list[Effect]) -> None:
         """Process an epoch proof, which may close the current epoch or contradict a past one."""
         chain = self.chain
         if proof.root.epoch > self.epoch:
@@ -837,7 +837,7 @@ class Validator:
             reason = None
             chain.contradict(verdict, out)
         if chain.conflict is not None:
-            self._answer_conflict(out)
+            self._convict_conflict(out)
         if reason == "unknown_root":
             # The proof is valid, but the blocks that lead to its root are missing.
             self.sync.ask(sender, proof.root.id, chain, self._now_ns, out)
@@ -868,7 +868,7 @@ class Validator:
                 self._refuse(sender, verified, out)
                 if verified.reason == "unconnected" and awaited:
                     # The peer's branch does not connect to any block here, so it forks lower down.
-                    self._look_deeper(sender, response.blocks[-1].id, out)
+                    self._search_fork_point(sender, response.blocks[-1].id, out)
                 return
             if awaited:
                 self.sync.depth, self.sync.floor = 0, verified[-1].height
@@ -876,15 +876,15 @@ class Validator:
                 if self.epoch != epoch:
                     # A block closed the epoch. The remaining ones are its tail, which is discarded.
                     break
-                self._take_synced(sender, block, out)
+                self._store_synced(sender, block, out)
         if self.epoch == epoch and response.certificate is not None:
-            self._judge_certificate(sender, response.certificate, out)
+            self._receive_qc(sender, response.certificate, out)
         if self.epoch == epoch and response.proof is not None:
-            self._take_proof(sender, response.proof, out)
+            self._process_proof(sender, response.proof, out)
         elif awaited and missing and not response.blocks and response.proof is None:
             # The peer had nothing above the requested height, yet a certified block is still
             # missing. It may lie on a branch below the final block.
-            self._look_deeper(sender, missing, out)
+            self._search_fork_point(sender, missing, out)
             return
         # Keep requesting while there may be more: after a change of epoch, while certified blocks
         # are missing, or after a full response.
@@ -897,18 +897,18 @@ class Validator:
         elif awaited:
             self.sync.floor = None
 
-    def _take_synced(self, sender: ValidatorId, block: VerifiedBlock, out: list[Effect]) -> None:
+    def _store_synced(self, sender: ValidatorId, block: VerifiedBlock, out: list[Effect]) -> None:
         """Store a synced block, then resume whatever was waiting for it."""
         if block.id in self.chain.tree:
             return
         if block.justify.view:
-            self._take_certificate(sender, justification(block), out)
+            self._process_qc(sender, justification(block), out)
         known = block.epoch == self.epoch
         if known and self.chain.insert(block, out, certified=True) is None:
             self.sync.in_vain.clear()
-            self._complete(sender, block, out)
+            self._resume_waiting(sender, block, out)
 
-    def _complete(self, sender: ValidatorId, block: VerifiedBlock, out: list[Effect]) -> None:
+    def _resume_waiting(self, sender: ValidatorId, block: VerifiedBlock, out: list[Effect]) -> None:
         """Process the certificate and the proposal that were waiting for `block`."""
         first = self._proposals.get(block.view, block)
         signed = first.signature and block.signature
@@ -918,12 +918,12 @@ class Validator:
             self._accuse(double_proposal(first, block), out, tell=True)
         waiting = self.chain.pending.get(block.id) if self.chain.pending else None
         if waiting is not None:
-            self._take_certificate(sender, waiting, out, formed=waiting.block == self._formed)
+            self._process_qc(sender, waiting, out, formed=waiting.block == self._formed)
         orphan = self.sync.orphans.pop(block.id, None) if self.sync.orphans else None
         if orphan is not None:
             self._receive(*orphan, out)
 
-    def _look_deeper(self, sender: ValidatorId, wanted: BlockId, out: list[Effect]) -> None:
+    def _search_fork_point(self, sender: ValidatorId, wanted: BlockId, out: list[Effect]) -> None:
         """Search further down for the point at which the peer's branch diverges from ours.
 
         The depth doubles until it reaches the epoch's root. If the branches diverge even below
@@ -936,16 +936,16 @@ class Validator:
             self.sync.depth = 2 * self.sync.depth + 1
             self.sync.ask(sender, wanted, chain, self._now_ns, out)
             return
-        self._show_proof(sender, out)
+        self._send_epoch_proof(sender, out)
 
-    def _show_proof(self, peer: ValidatorId, out: list[Effect]) -> None:
+    def _send_epoch_proof(self, peer: ValidatorId, out: list[Effect]) -> None:
         """Send our epoch proof to a peer whose epoch has another root, to reveal the conflict.
 
         If the epoch's quorum needs both sides, neither side forms a certificate, and so nothing
         else would make the peer fetch the other branch.
         """
         proof = self.chain.proofs.get(self.epoch - 1)
-        if proof is not None and self._may_tell(peer, -1):
+        if proof is not None and self._may_reply(peer, -1):
             out.append(Send(peer, EpochProofMessage(proof)))
 
     def _on_certificate_request(
@@ -962,7 +962,7 @@ class Validator:
     ) -> None:
         qc = message.certificate
         if qc.epoch == self.epoch:
-            self._judge_certificate(sender, qc, out)
+            self._receive_qc(sender, qc, out)
         elif qc.epoch > self.epoch:
             self.sync.ask(sender, ANYTHING, self.chain, self._now_ns, out)
 
@@ -982,14 +982,14 @@ class Validator:
             if tell:
                 out.append(Broadcast(EvidenceMessage(evidence)))
 
-    def _compare(self, qc: VerifiedQC, out: list[Effect]) -> None:
+    def _convict_double_voters(self, qc: VerifiedQC, out: list[Effect]) -> None:
         """Convict the double voters if `qc` conflicts with the earlier QC of its view."""
         twin = self._by_view[qc.view]
         if twin.block != qc.block:
             for evidence in accountability.double_votes(twin, qc):
                 self._accuse(evidence, out, tell=False)
 
-    def _answer_conflict(self, out: list[Effect]) -> None:
+    def _convict_conflict(self, out: list[Effect]) -> None:
         """Convict the validators that made two conflicting commits possible."""
         ours, theirs = self.chain.conflict or ((), ())
         self.chain.conflict = None

@@ -145,13 +145,13 @@ def unverified_sync(patch: Patch) -> None:
 
 def forgetful_penalty(patch: Patch) -> None:
     """The correlation penalty spares what was unbonded before the epoch of the conviction."""
-    sound = ledger_module.stakes._charge_company
+    sound = ledger_module.stakes._charge_correlation_penalty
 
     def charge(state: StakeState, parameters: StakeParameters) -> StakeState:
         late = tuple(each._replace(since=each.epoch) for each in state.convictions)
         return sound(state._replace(convictions=late), parameters)
 
-    patch.setattr(ledger_module.stakes, "_charge_company", charge)
+    patch.setattr(ledger_module.stakes, "_charge_correlation_penalty", charge)
 
 
 @dataclass(frozen=True)

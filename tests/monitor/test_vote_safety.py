@@ -309,9 +309,11 @@ def test_a_run_in_which_nobody_asks_for_a_tc(
     assert ran(tmp_path / "sound", **settings).verdict == "met"
     monkeypatch.setattr("sim.protocol.safety.vote_rule", lambda block: None)
     monkeypatch.setattr("sim.protocol.validator.vote_rule", lambda block: None)
-    held = Validator._ticket
+    held = Validator._proposal_justification
     monkeypatch.setattr(
-        Validator, "_ticket", lambda self: None if isinstance(held(self), TC) else held(self)
+        Validator,
+        "_proposal_justification",
+        lambda self: None if isinstance(held(self), TC) else held(self),
     )
     done = ran(tmp_path / "broken", **settings)
     (row,) = done.rows("violations", monitor="vote_safety")

@@ -34,7 +34,7 @@ def test_no_schedule_breaks_an_invariant() -> None:
 
 def test_two_who_lack_one_block_do_not_ask_only_each_other_for_ever(monkeypatch) -> None:
     assert run(draw(1, 95_801)).broken is None
-    monkeypatch.setattr("sim.protocol.sync._IN_VAIN", 10**9)
+    monkeypatch.setattr("sim.protocol.sync._USELESS_REQUESTS", 10**9)
     assert run(draw(1, 95_801)).broken.what == "bound"
 
 

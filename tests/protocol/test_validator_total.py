@@ -149,6 +149,6 @@ def test_any_event_is_answered_within_bounds(event: Event) -> None:
     assert len(core._collectors) <= VIEWS_AHEAD + VIEWS_BEHIND + 2
     assert len(core._pacemaker._collectors) <= VIEWS_AHEAD + 1
     assert len(core._proposals) <= VIEWS_AHEAD + 3 * VIEWS_BEHIND
-    assert len(core._held) <= 4
+    assert len(core._deferred_timeouts) <= 4
     assert len(core.sync.orphans) <= 16
     assert len(core.chain.pending) <= 16

@@ -53,8 +53,8 @@ REPAIR: Final = "(repair)"
 """The timer on which a validator asks its peers for lost messages, if it has not committed
 since."""
 _PACE: Final = "(pace)"
-_RUN_OUT: Final = -1
-_RESTLESS: Final = 100_000
+_EXPIRED: Final = -1
+_MAX_PASSES: Final = 100_000
 """Number of passes over the rules at one instant after which they count as an endless loop."""
 _CONTENTS_KEPT: Final = 512
 _ROOM: Final = 16
@@ -139,14 +139,14 @@ class Replica:
                 ):
                     moved = self.heard.add(said, out)
                 elif isinstance(said, Word) or type(said) is Again:
-                    moved = self._hear(said)
+                    moved = self._receive_words(said)
                 else:
                     moved = self._receive(said)
             if moved:
                 self._apply()
         except Exception as error:
             when = f"validator {self.me} in view {self.view} at {now_ns // 1_000_000:,} ms"
-            raise AuthorError.of(error, f"{when}, upon {_occasion(event)}") from None
+            raise AuthorError.of(error, f"{when}, upon {_describe_event(event)}") from None
         if len(self.heard.slots) > self._room:
             self._forget()
         return out
@@ -191,10 +191,10 @@ class Replica:
             self._passes += 1
             rules.upon()
 
-    def _act(self) -> None:
+    def _request_pass(self) -> None:
         """Schedule another pass. An endless loop raises here, so the traceback shows its rule."""
         self._moved = True
-        if self._passes > _RESTLESS:
+        if self._passes > _MAX_PASSES:
             raise RuntimeError("the rules never come to rest: this one holds again and again")
 
     # Called by rules: messages
@@ -232,7 +232,7 @@ class Replica:
             self._out.append(new_tuple(Send, (to, word)))
         else:
             raise ValueError(f"there is no validator {to}")
-        self._act()
+        self._request_pass()
         return True
 
     def spoke(self, phase: Phase, view: int, height: int = 0) -> bool:
@@ -365,13 +365,13 @@ class Replica:
             self.epoch = height
             reason = "timeout" if timeout else "certificate"
             self._out.append(self.electorate.entered(height, view, reason))
-            self._act()
+            self._request_pass()
 
     def timer(self, name: str, after_ns: int, about: Any) -> bool:
         """Return whether a timer has expired. It restarts whenever `about` changes."""
         known = self.timers.get(name)
         if known is not None and known[0] == about:
-            return bool(known[1] == _RUN_OUT)
+            return bool(known[1] == _EXPIRED)
         if type(after_ns) is not int or after_ns <= 0:
             raise ValueError(f"a timer takes whole nanoseconds above 0, not {after_ns!r}")
         self._arm(name, about, after_ns)
@@ -400,7 +400,7 @@ class Replica:
             return self._reject(message, "not_of_this_protocol")
         return False
 
-    def _hear(self, message: Message) -> bool:
+    def _receive_words(self, message: Message) -> bool:
         """Validate a message and count its parts. Return whether the rules must be applied."""
         heard, known, new = self.heard, self.electorate.contents, False
         contents: Contents | None = known.get(id(message))
@@ -432,7 +432,7 @@ class Replica:
         self._sender, self.rules.now_ns = self.me, self._now_ns
         if isinstance(event, TimerFired):
             name = event.timer_id[2]
-            self.timers[name] = (self.timers[name][0], _RUN_OUT)
+            self.timers[name] = (self.timers[name][0], _EXPIRED)
             if name == REPAIR:
                 self._repair()
         elif isinstance(event, PayloadReady):
@@ -477,7 +477,7 @@ class Replica:
         self.mine = {slot: word for slot, word in self.mine.items() if word.durable}
         self._private = {slot: to for slot, to in self._private.items() if slot in self.mine}
         for name, (about, due_ns) in list(self.timers.items()):
-            if due_ns != _RUN_OUT and name != REPAIR:
+            if due_ns != _EXPIRED and name != REPAIR:
                 self._arm(name, about, max(0, due_ns - self._now_ns))
         self.rules.restart()
         self._stalls += 1
@@ -544,7 +544,7 @@ def _checked_proof(proof: Sequence[Any]) -> tuple[Any, ...]:
     return tuple([without_proofs(each) for each in kept])
 
 
-def _occasion(event: Event) -> str:
+def _describe_event(event: Event) -> str:
     """Describe an event for an error message to a protocol's author."""
     if isinstance(event, MessageReceived):
         word = event.message

@@ -127,7 +127,7 @@ class Coalition:
 
     def _member(self, me: int) -> int:
         if me not in self.cores:
-            raise PermissionError(f"validator {me} is none of {self._named}: its key is its own")
+            raise PermissionError(f"the attack controls only {self._named}, not validator {me}")
         return me
 
 

@@ -40,7 +40,7 @@ class Censor(ValidatorAttack):
 
     def findings(self) -> Iterator[Finding]:
         if self.gateways is None and self.validators is None:
-            yield (), "censors nobody: state `gateways` or `validators`"
+            yield (), "the attack has no victims: set `gateways` or `validators`"
 
     def prepare(self) -> None:
         self._gateways = frozenset(self.coalition.select(self.gateways))

@@ -57,7 +57,7 @@ class Sleeper(ValidatorAttack):
 
     def findings(self) -> Iterator[Finding]:
         if self.until_reputation_ppm is None and self.until_height is None:
-            yield (), "never wakes: state `until_reputation` or `until_height`"
+            yield (), "the attack never starts: set `until_reputation` or `until_height`"
 
     def prepare(self) -> None:
         self.awake = False

@@ -75,7 +75,7 @@ class Withhold(ValidatorAttack):
 
     def findings(self) -> Iterator[Finding]:
         if not self.what:
-            yield ("what",), "withholds nothing"
+            yield ("what",), "the attack withholds nothing: list votes, proposals or timeouts"
 
     def prepare(self) -> None:
         self._victims = frozenset(self.coalition.select(self.victims))

@@ -212,7 +212,7 @@ class Twins(DoubledValidators):
         if self.sides is None:
             return
         if self.turn_ns is not None:
-            yield ("turn",), "sides that are given do not take turns: leave out one of the two"
+            yield ("turn",), "`turn` applies only to random sides: remove `turn` or `sides`"
         first, second = map(to_plain, self.sides)
         common = [name for key in first for name in first[key] if name in second.get(key, ())]
         if common:

@@ -22,7 +22,7 @@ from sim.world.network.links import LinkRule
 if TYPE_CHECKING:
     import numpy as np
 
-FAULT_NAME = Text(40, r"[a-z][a-z0-9_-]*", "a name of small letters, digits, _ and -")
+FAULT_NAME = Text(40, r"[a-z][a-z0-9_-]*", "a name of lower-case letters, digits, _ and -")
 Strikes: TypeAlias = Literal["all", "each", "one"]
 """How a recurring fault picks its targets: `all` together, `each` independently, or a random
 `one`."""

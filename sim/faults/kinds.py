@@ -10,6 +10,7 @@ from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, Annotated, ClassVar, Literal, TypeAlias
 
 from sim.faults.base import (
+    FAULT_NAME,
     AgentTargets,
     Fault,
     Injection,
@@ -26,7 +27,6 @@ from sim.settings.fields import (
     ByKind,
     Count,
     Flag,
-    Text,
     decimal,
     duration,
     probability,
@@ -160,9 +160,9 @@ class ClockSkew(ValidatorFault):
 
     def problems(self) -> Iterator[str]:
         if self.ahead_ns and self.behind_ns:
-            yield "is both `ahead` and `behind`: state one of them"
+            yield "the clock cannot be both `ahead` and `behind`: set only one"
         elif not self.ahead_ns and not self.behind_ns and self.rate_micro == _WHOLE:
-            yield "leaves the clock right: state `ahead`, `behind` or `rate`"
+            yield "the fault does not change the clock: set `ahead`, `behind` or `rate`"
 
     def switch_node(self, system: System, node: int, *, on: bool) -> None:
         system.skew(node, self.ahead_ns - self.behind_ns, self.rate_micro - _WHOLE, on=on)
@@ -269,9 +269,9 @@ class KmsThrottle(ValidatorFault):
 
     def problems(self) -> Iterator[str]:
         if self.quota_nhz is None and not self.delay_ns:
-            yield "limits nothing: state `quota`, `delay` or both"
+            yield "the fault limits nothing: set `quota`, `delay` or both"
         elif self.quota_nhz is None and (self.burst > 1 or self.per != "validator"):
-            yield "has no `quota` that `burst` or `per` could be of"
+            yield "`burst` and `per` need a `quota`: set it, or remove them"
 
     def switch(self, system: System, injection: Injection, *, on: bool) -> None:
         accounts: list[tuple[int, ...]] = [(node,) for node in injection.nodes]
@@ -491,7 +491,7 @@ class Partition(TimedFault):
     quorum continues to commit.
     """
 
-    must_end: ClassVar[str] = "never heals: state `until`, or `lasting`"
+    must_end: ClassVar[str] = "the partition never heals: set `until` or `lasting`"
     kind: Literal["partition"]
     groups: tuple[End, ...]
     """The groups of validators that stay connected internally. Validators that are in no group form
@@ -632,7 +632,7 @@ class MassDisconnect(TimedFault):
     """
 
     part: ClassVar[str] = "agents"
-    must_end: ClassVar[str] = "nobody comes back: state `until`, or `lasting`"
+    must_end: ClassVar[str] = "the agents never reconnect: set `until` or `lasting`"
     kind: Literal["mass_disconnect"]
     within_ns: Annotated[int, duration("0 s", "1 d")] = 0
     """Length of the window over which the agents reconnect, evenly spread. With `0 s`, all
@@ -709,7 +709,7 @@ class ShardLoss(Fault):
 
     part: ClassVar[str] = "registry"
     kind: Literal["shard_loss"]
-    name: Annotated[str, Text(40, r"[a-z][a-z0-9_-]*", "a name of small letters")] | None = None
+    name: Annotated[str, FAULT_NAME] | None = None
     """Name of the fault's random stream. A named fault keeps its random targets when other faults
     are added or removed. Default: the fault's position when sorted by `at`."""
     at_ns: Instant

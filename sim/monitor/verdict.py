@@ -163,7 +163,7 @@ def judge(
             case CountCheck() | DurationCheck() | SizeCheck() | ShareCheck():
                 lines.append(_bounds(check, metrics, complete))
             case _:
-                raise TypeError(f"no way to judge {type(check).__name__}")
+                raise TypeError(f"unknown kind of check: {type(check).__name__}")
     if complete and coverage is not None:
         for index, (check, line) in enumerate(zip(checks, lines, strict=True)):
             if why := _why_untested(check, line.outcome, metrics, coverage):
@@ -191,9 +191,9 @@ def _why_untested(
     signing, quorum = (metrics.get(f"{name}_weight_ppm") or 0 for name in ("signing", "quorum"))
     stopped = metrics.get("stalled_since_ns") is not None or signing < quorum
     waits = {
-        "the last heal": coverage.open_heal_ns,
+        "the last fault ended": coverage.open_heal_ns,
         "the last fault began": coverage.struck_ns if stopped else None,
-        "the bound's start": check.liveness.after_ns or 0,
+        "the bound began to apply": check.liveness.after_ns or 0,
     }
     for what, since_ns in waits.items():
         if since_ns is not None and coverage.end_ns - since_ns < check.liveness.commit_within_ns:
@@ -240,8 +240,8 @@ def _safety(check: Safety, violations: Sequence[Violation], complete: bool) -> V
     if any(violation.monitor == "agreement" for violation in broken):
         return VerdictLine(words, "met", found)
     if broken:
-        return VerdictLine(words, "violated", f"not by two final histories: {found}")
-    return VerdictLine(words, "missed" if complete else "inconclusive", "no two final histories")
+        return VerdictLine(words, "violated", f"no conflicting blocks became final, but {found}")
+    return VerdictLine(words, "missed" if complete else "inconclusive", "no conflicting blocks became final")
 
 
 def _halt(metrics: Mapping[str, int | None]) -> str:
@@ -271,8 +271,8 @@ def _liveness(
     if halt:
         return VerdictLine(words, "violated", halt)
     if complete:
-        return VerdictLine(words, "met", "never longer")
-    return VerdictLine(words, "inconclusive", "never longer so far")
+        return VerdictLine(words, "met", "no gap was longer")
+    return VerdictLine(words, "inconclusive", "no gap was longer so far")
 
 
 def _level(check: Level, levels: Sequence[int], complete: bool) -> VerdictLine:

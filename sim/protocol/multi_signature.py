@@ -162,7 +162,7 @@ _BITS = [[bit for bit in range(8) if octet >> bit & 1] for octet in range(256)]
 def members(bitmap: int) -> tuple[int, ...]:
     """Return the validators in `bitmap`, ascending. Raises ValueError if it is negative."""
     if bitmap < 0:
-        raise ValueError("a bitmap is not negative")
+        raise ValueError("a bitmap must not be negative")
     octets = bitmap.to_bytes((bitmap.bit_length() + 7) // 8, "little")
     return tuple([8 * at + bit for at in range(len(octets)) for bit in _BITS[octets[at]]])
 

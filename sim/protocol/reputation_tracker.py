@@ -49,7 +49,7 @@ class ReputationParameters:
             raise ValueError("half_life_epochs and history_epochs must be at least 1")
         moves = (self.attendance_gain_ppm, self.absence_loss_ppm, self.proposal_gain_ppm)
         if min(moves) < 0 or not 0 <= self.offence_loss_ppm <= PPM:
-            raise ValueError("gains and losses must not be negative, nor a loss above the whole")
+            raise ValueError("gains and losses must not be negative, and no loss may exceed 100 %")
 
 
 class Activity(NamedTuple):

@@ -111,7 +111,7 @@ class AuthorError(Exception):
         said = f"{type(error).__name__}: {error}"
         if isinstance(error, TypeError | AttributeError):
             calls = [each for each in _CALLS if f"self.{each.partition('(')[0]}(" in text]
-            occasion += "".join(f"\n  it is {each}" for each in calls)
+            occasion += "".join(f"\n  the call is {each}" for each in calls)
         return cls(f"{file}:{line}:{column}: {said}\n    {text}\n  {occasion}")
 
 

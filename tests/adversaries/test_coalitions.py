@@ -119,13 +119,13 @@ def test_minds_that_agree_are_let_through(
 @pytest.mark.parametrize(
     ("asked", "path", "words"),
     [
-        (owned("sleeper", 1, then="silent"), "adversaries.0", "never wakes"),
+        (owned("sleeper", 1, then="silent"), "adversaries.0", "never starts"),
         (
             owned("sleeper", 1, then="silent", until_reputation="95 %"),
             "adversaries.0.until_reputation",
             "above the ceiling",
         ),
-        (owned("censor", 1), "adversaries.0", "censors nobody"),
+        (owned("censor", 1), "adversaries.0", "has no victims"),
         (owned("withhold", 1, what=[], victims={"ids": [0]}), "adversaries.0.what", "nothing"),
         (
             owned("level_then_silence", 1, 2, provokers=2),
@@ -140,7 +140,7 @@ def test_minds_that_agree_are_let_through(
         (
             owned("twins", 1, sides=[{"ids": [0]}, {"ids": [2]}], turn="1 s"),
             "adversaries.0.turn",
-            "do not take turns",
+            "only to random sides",
         ),
         (
             owned("silent", 1, when={"heights": {"from": 9, "to": 3}}),
@@ -407,7 +407,7 @@ def test_a_coalition_signs_for_its_members_only(tmp_path: Path) -> None:
     assert node.attacked is not None
     coalition: Coalition = node.attacked._attacks[0].attack.coalition
     vote = Vote(1, 1, digest("x"), VICTIM)
-    with pytest.raises(PermissionError, match="its key is its own"):
+    with pytest.raises(PermissionError, match="the attack controls only"):
         coalition.sign(VICTIM, VoteMessage(vote))
     with pytest.raises(PermissionError):
         coalition.copy(VICTIM)

@@ -78,7 +78,7 @@ def refusals(tmp_path: Path) -> Callable[..., list[str]]:
             "lasting.figure",
             "did you mean `vm_restart`?",
         ),
-        (f"kind: crash, name: 1, {ONE}, {WHEN}", "name", "expected a name of small letters"),
+        (f"kind: crash, name: 1, {ONE}, {WHEN}", "name", "expected a name of lower-case letters"),
         (
             f"kind: crash, nodes: {{region: aws:us-east-1}}, {WHEN}",
             "nodes.region",
@@ -102,7 +102,7 @@ def refusals(tmp_path: Path) -> Callable[..., list[str]]:
         ),
         (f"kind: amnesia_crash, {ONE}, at: 1 s", "", "nothing to forget: state `until`"),
         (f"kind: amnesia_crash, {ONE}, at: 1 s, until: 10 s", "until", "nothing to forget"),
-        ("kind: partition, groups: [{ids: [1]}], at: 1 s", "", "never heals: state `until`"),
+        ("kind: partition, groups: [{ids: [1]}], at: 1 s", "", "never heals: set `until`"),
         (
             "kind: partition, groups: [{ids: [1]}], at: 3 s, until: 2 s",
             "until",
@@ -146,13 +146,13 @@ def refusals(tmp_path: Path) -> Callable[..., list[str]]:
             "is named twice",
         ),
         (f"kind: provider_outage, providers: [gcp], {WHEN}", "providers.0", "runs at `gcp`"),
-        (f"kind: clock_skew, {ONE}, {WHEN}", "", "state `ahead`, `behind` or `rate`"),
+        (f"kind: clock_skew, {ONE}, {WHEN}", "", "set `ahead`, `behind` or `rate`"),
         (
             f"kind: clock_skew, {ONE}, ahead: 1 s, behind: 1 s, {WHEN}",
             "",
             "both `ahead` and `behind`",
         ),
-        (f"kind: kms_throttle, {ONE}, {WHEN}", "", "limits nothing: state `quota`"),
+        (f"kind: kms_throttle, {ONE}, {WHEN}", "", "limits nothing: set `quota`"),
         (f"kind: kms_throttle, {ONE}, delay: 1 s, burst: 2, {WHEN}", "", "has no `quota`"),
         (f"kind: slow_disk, {ONE}, write: 0 s, {WHEN}", "write", "0 s is below the least value"),
         (

@@ -161,7 +161,7 @@ def test_exit_codes(name: str, code: int) -> None:
 
 
 def test_an_unknown_check_is_a_bug() -> None:
-    with pytest.raises(TypeError, match="no way to judge str"):
+    with pytest.raises(TypeError, match="unknown kind of check: str"):
         outcome("safety: held")
 
 

@@ -170,10 +170,10 @@ def test_a_class_that_is_not_there(kind, words):
 @pytest.mark.parametrize(
     ("old", "new", "words"),
     [
-        ("view, block.id)", "view, block)", "say `block.id`"),
+        ("view, block.id)", "view, block)", "pass `block.id`"),
         ("self.parent(block)", "block.mother", "upon Proposal of view 1 from validator"),
-        ("self.timeout_ns, view", "0.5, view", "whole nanoseconds"),
-        ("given_up = self.high(GiveUp)", "return self.enter(view + 1)", "never come to rest"),
+        ("self.timeout_ns, view", "0.5, view", "positive integer of nanoseconds"),
+        ("given_up = self.high(GiveUp)", "return self.enter(view + 1)", "loop for ever"),
     ],
 )
 def test_a_run_fails_at_the_authors_line_and_records_it(old, new, words):
@@ -190,7 +190,7 @@ def test_a_study_ends_with_its_authors_error():
     told = cli("run", SCENARIO, *SETS, "--replicates", 2, "--workers", 1)
     assert (told.exit_code, "resume" in told.output) == (2, False)
     assert f"mine.py:{line}:" in told.output
-    assert "it is parent(block)" in told.output
+    assert "the call is parent(block)" in told.output
 
 
 @pytest.mark.parametrize(

@@ -178,7 +178,7 @@ class Replica:
         ]
         place = f"validator {self.me} is in view {self.view}"
         quorum = f"f is {self.electorate.faults:,} of {self.electorate.total:,}"
-        return f"{place} and has heard {', '.join(heard) or 'nothing'}; {quorum}"
+        return f"{place} and has received {', '.join(heard) or 'nothing'}; {quorum}"
 
     def _apply(self) -> None:
         """Apply the rules repeatedly until a pass sends, enters and commits nothing."""
@@ -195,7 +195,7 @@ class Replica:
         """Schedule another pass. An endless loop raises here, so the traceback shows its rule."""
         self._moved = True
         if self._passes > _MAX_PASSES:
-            raise RuntimeError("the rules never come to rest: this one holds again and again")
+            raise RuntimeError("the rules loop for ever: this one fires on every pass")
 
     # Called by rules: messages
 
@@ -219,7 +219,7 @@ class Replica:
             # Never sign twice in a slot. Old slots have been pruned, so they count as used.
             return False
         if type(view) is not int or type(height) is not int:
-            raise TypeError("view and height are whole numbers: say(Phase, view, value, height)")
+            raise TypeError("view and height must be integers: say(Phase, view, value, height)")
         if type(value) is not phase.holds or type(value) is not bytes:
             value = _checked(phase, value)
         along = _checked_proof(proof) if proof else ()
@@ -373,7 +373,7 @@ class Replica:
         if known is not None and known[0] == about:
             return bool(known[1] == _EXPIRED)
         if type(after_ns) is not int or after_ns <= 0:
-            raise ValueError(f"a timer takes whole nanoseconds above 0, not {after_ns!r}")
+            raise ValueError(f"a timer needs a positive integer of nanoseconds, not {after_ns!r}")
         self._arm(name, about, after_ns)
         return False
 
@@ -531,7 +531,7 @@ def _checked(phase: Phase, value: Any) -> Any:
     """Return a value in the form that is sent. Raises TypeError if it does not fit the phase."""
     if not fits(value, phase.holds):
         holds = phase.holds.__name__ if isinstance(phase.holds, type) else phase.holds
-        hint = "say `block.id`" if isinstance(value, Block) else "state its type as `holds = ...`"
+        hint = "pass `block.id`" if isinstance(value, Block) else "declare its type as `holds = ...`"
         raise TypeError(f"{phase.__name__} holds {holds}, not this {type(value).__name__}: {hint}")
     return without_proofs(value)
 
@@ -539,7 +539,7 @@ def _checked(phase: Phase, value: Any) -> Any:
 def _checked_proof(proof: Sequence[Any]) -> tuple[Any, ...]:
     """Return a proof in the form that is sent. Raises TypeError for an invalid element."""
     if not all(each is None or isinstance(each, (Word, Certificate)) for each in proof):
-        raise TypeError("`proof` is a list of certificates and words")
+        raise TypeError("`proof` must be a list of certificates and words")
     kept = [e for e in proof if isinstance(e, Word) or (e is not None and e.signers)]
     return tuple([without_proofs(each) for each in kept])
 
@@ -549,7 +549,7 @@ def _describe_event(event: Event) -> str:
     if isinstance(event, MessageReceived):
         word = event.message
         if not isinstance(word, Word):
-            return f"what validator {event.sender} has repeated"
+            return f"a retransmission from validator {event.sender}"
         height = f", height {word.height}" if word.height else ""
         return f"{type(word).__name__} of view {word.view}{height} from validator {word.by}"
     if isinstance(event, TimerFired):

@@ -41,18 +41,18 @@ class ConsensusParameters:
     timer_max_ns: int = LONGEST_TIMER * 2_000_000_000
     leader: str = "weighted"
     """The leader schedule: weighted, round_robin or shuffled."""
-    late_vote_leaders: int = 2
+    late_vote_leaders: int = 3
     """Number of upcoming leaders to which late votes are forwarded."""
     min_block_interval_ns: int = 0
     """Minimum time from when a leader first sees the parent block to its own proposal."""
-    max_block_refs: int = 512
-    max_block_transactions: int = 20_000
+    max_block_refs: int = 2_000
+    max_block_transactions: int = 100_000
     max_block_operations: int = 64
     max_block_evidence: int = 16
     max_block_attendance: int = 128
-    mempool_refs: int = 16_384
+    mempool_refs: int = 100_000
     mempool_operations: int = 1_024
-    sync_blocks: int = 16
+    sync_blocks: int = 64
     """Maximum number of blocks in one sync response."""
     store_blocks: int = 1_024
     """Number of final blocks that are kept for lagging peers."""
@@ -61,15 +61,15 @@ class ConsensusParameters:
 
     def __post_init__(self) -> None:
         if self.leader not in ("weighted", "round_robin", "shuffled"):
-            raise ValueError(f"leader is weighted, round_robin or shuffled, not {self.leader!r}")
+            raise ValueError(f"leader must be weighted, round_robin or shuffled, not {self.leader!r}")
         if self.on_safety_violation not in ("halt", "reconcile"):
             raise ValueError(
-                f"on_safety_violation is halt or reconcile, not {self.on_safety_violation!r}"
+                f"on_safety_violation must be halt or reconcile, not {self.on_safety_violation!r}"
             )
         if self.timer_base_ns <= 0 or self.timer_max_ns < self.timer_base_ns:
             raise ValueError("timers need 0 < timer_base_ns <= timer_max_ns")
         if self.timer_backoff_ppm < PPM:
-            raise ValueError(f"timer_backoff_ppm is at least {PPM}: a timer never shrinks")
+            raise ValueError(f"timer_backoff_ppm must be at least {PPM}: a timer never shrinks")
 
 
 def members(parameters: EpochParameters) -> tuple[ValidatorId, ...]:

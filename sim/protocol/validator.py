@@ -162,6 +162,11 @@ class Validator:
             getattr(self, _METHODS[type(event)])(event, out)
         return out
 
+    @property
+    def halted(self) -> bool:
+        """Whether the validator has stopped for good because it saw two conflicting commits."""
+        return self.chain.halted
+
     def _reset_to_genesis(self) -> None:
         """Reset all state, including the blocks, to genesis."""
         parameters = self.parameters

@@ -71,14 +71,24 @@ def sign(signer: int, said: bytes) -> bytes:
 
 
 def settings(**changes: Any) -> ConsensusParameters:
-    chosen: dict[str, Any] = {"timer_base_ns": 500 * MS, "timer_max_ns": 4_000 * MS}
+    """Return parameters with short timers, and with limits that small tests reach."""
+    chosen: dict[str, Any] = {
+        "timer_base_ns": 500 * MS,
+        "timer_max_ns": 4_000 * MS,
+        "late_vote_leaders": 2,
+        "max_block_refs": 512,
+        "max_block_transactions": 20_000,
+        "mempool_refs": 16_384,
+        "sync_blocks": 16,
+    }
     return ConsensusParameters(**(chosen | changes))
 
 
 def rules(**changes: Any) -> LedgerParameters:
     """Short epochs at a quorum that stays: a test that wants the level to move says so."""
     stake = changes.pop("stake", None) or StakeParameters(min_stake=STAKE)
-    return LedgerParameters(stake=stake, **({"epoch_blocks": 10, "quorum": STEADY} | changes))
+    chosen: dict[str, Any] = {"epoch_blocks": 10, "late_blocks": 2, "quorum": STEADY}
+    return LedgerParameters(stake=stake, **(chosen | changes))
 
 
 def accounts(count: int, candidates: int = 0) -> list[GenesisAccount]:

@@ -439,6 +439,7 @@ def _parameters(leader: str, interval_ms: int, sync_blocks: int) -> ConsensusPar
         timer_max_ns=4_000 * MS,
         leader=leader,
         min_block_interval_ns=interval_ms * MS,
+        late_vote_leaders=2,
         sync_blocks=sync_blocks,
     )
 

@@ -1,4 +1,4 @@
-"""Translate a scenario's rules into the parameter values of the protocol."""
+"""Translate a scenario's settings into the parameters of the protocol."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ P = TypeVar("P")
 
 
 def ledger_parameters(scenario: Scenario) -> LedgerParameters:
-    """Return the rules of stake, reputation, weights, levels and epochs."""
+    """Return the rules for stake, reputation, weights, quorum levels and epochs."""
     ledger, quorum = scenario.ledger, scenario.quorum
     return LedgerParameters(
         stake=_filled(StakeParameters, ledger, ledger.slash),
@@ -37,7 +37,7 @@ def consensus_parameters(scenario: Scenario) -> ConsensusParameters:
 
 
 def _filled(kind: type[P], *sections: object, **stated: object) -> P:
-    """Return parameters: `stated` ones, and all others from the section that has their name."""
+    """Build `kind` from the `stated` values and from the sections' fields of the same names."""
     found = {
         item.name: getattr(section, item.name)
         for section in sections

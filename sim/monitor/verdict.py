@@ -241,7 +241,9 @@ def _safety(check: Safety, violations: Sequence[Violation], complete: bool) -> V
         return VerdictLine(words, "met", found)
     if broken:
         return VerdictLine(words, "violated", f"no conflicting blocks became final, but {found}")
-    return VerdictLine(words, "missed" if complete else "inconclusive", "no conflicting blocks became final")
+    return VerdictLine(
+        words, "missed" if complete else "inconclusive", "no conflicting blocks became final"
+    )
 
 
 def _halt(metrics: Mapping[str, int | None]) -> str:

@@ -14,7 +14,7 @@ from typing import Final, NamedTuple, TypeAlias
 from sim.protocol.effects import SetTimer, ViewChanged
 from sim.protocol.multi_signature import AcceptedTimeout, RejectedVote, TimeoutCollector
 from sim.protocol.types import EpochParameters, Timeout, ValidatorId, digest
-from sim.protocol.units import PPM
+from sim.protocol.units import PPM, SECOND_NS
 
 VIEWS_AHEAD: Final = 64
 """Votes and timeouts more than this many views ahead are rejected, which bounds memory."""
@@ -35,10 +35,10 @@ class ConsensusParameters:
     The section `consensus` of a scenario takes its defaults from here.
     """
 
-    timer_base_ns: int = 2_000_000_000
+    timer_base_ns: int = SECOND_NS
     timer_backoff_ppm: int = 1_500_000
     """Factor by which the view timer grows with each consecutive view that times out."""
-    timer_max_ns: int = LONGEST_TIMER * 2_000_000_000
+    timer_max_ns: int = LONGEST_TIMER * SECOND_NS
     leader: str = "weighted"
     """The leader schedule: weighted, round_robin or shuffled."""
     late_vote_leaders: int = 3
@@ -61,7 +61,9 @@ class ConsensusParameters:
 
     def __post_init__(self) -> None:
         if self.leader not in ("weighted", "round_robin", "shuffled"):
-            raise ValueError(f"leader must be weighted, round_robin or shuffled, not {self.leader!r}")
+            raise ValueError(
+                f"leader must be weighted, round_robin or shuffled, not {self.leader!r}"
+            )
         if self.on_safety_violation not in ("halt", "reconcile"):
             raise ValueError(
                 f"on_safety_violation must be halt or reconcile, not {self.on_safety_violation!r}"

@@ -153,7 +153,7 @@ def refusals(tmp_path: Path) -> Callable[..., list[str]]:
             "both `ahead` and `behind`",
         ),
         (f"kind: kms_throttle, {ONE}, {WHEN}", "", "limits nothing: set `quota`"),
-        (f"kind: kms_throttle, {ONE}, delay: 1 s, burst: 2, {WHEN}", "", "has no `quota`"),
+        (f"kind: kms_throttle, {ONE}, delay: 1 s, burst: 2, {WHEN}", "", "need a `quota`"),
         (f"kind: slow_disk, {ONE}, write: 0 s, {WHEN}", "write", "0 s is below the least value"),
         (
             f"{ROLLOUT}, downtime: 1 s, strategy: {{kind: rolling, pause: 1 s}}",

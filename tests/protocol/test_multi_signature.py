@@ -255,5 +255,5 @@ def test_bitmap_members_round_trip(ids: set[int]) -> None:
 
 
 def test_negative_bitmap_is_refused() -> None:
-    with pytest.raises(ValueError, match="not negative"):
+    with pytest.raises(ValueError, match="must not be negative"):
         members(-1)

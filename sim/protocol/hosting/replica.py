@@ -531,7 +531,9 @@ def _checked(phase: Phase, value: Any) -> Any:
     """Return a value in the form that is sent. Raises TypeError if it does not fit the phase."""
     if not fits(value, phase.holds):
         holds = phase.holds.__name__ if isinstance(phase.holds, type) else phase.holds
-        hint = "pass `block.id`" if isinstance(value, Block) else "declare its type as `holds = ...`"
+        hint = (
+            "pass `block.id`" if isinstance(value, Block) else "declare its type as `holds = ...`"
+        )
         raise TypeError(f"{phase.__name__} holds {holds}, not this {type(value).__name__}: {hint}")
     return without_proofs(value)
 

@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any, TypeAlias
 
+from sim.escapes import prometheus_template, promql_any_of
 from sim.settings.alerting import METRIC, AlertRule, dimension_of, threshold_of
 
 GRID_NS = 1_000_000_000
@@ -205,8 +206,7 @@ def promql(rule: AlertRule) -> str:
     metric = METRIC[rule.metric]
     chosen = ""
     if rule.series:
-        values = "|".join(rule.series)
-        chosen = f'{{{metric.label}=~"{values}"}}'
+        chosen = f"{{{metric.label}=~{promql_any_of(rule.series)}}}"
     selected = f"{exported_name(rule.metric)}{chosen}"
     window = f"{rule.window_ns // GRID_NS}s"
     if rule.over == "increase":
@@ -237,5 +237,8 @@ def exported(rule: AlertRule) -> dict[str, Any]:
         "expr": promql(rule),
         "for": f"{rule.for_ns // GRID_NS}s",
         "labels": {"severity": rule.severity},
-        "annotations": {"summary": rule.reason, "runbook": rule.runbook},
+        "annotations": {
+            "summary": prometheus_template(rule.reason),
+            "runbook": prometheus_template(rule.runbook),
+        },
     }

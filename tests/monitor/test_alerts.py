@@ -4,6 +4,7 @@ and says why it is what it is."""
 from __future__ import annotations
 
 import re
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -264,3 +265,10 @@ def test_rules_are_written_as_promql() -> None:
         # Metric names as OpenMetrics has them: base units, `_total` on what only grows.
         assert re.search(r"creto_[a-z0-9_]+", text)
         assert ("_total" in exported_name(rule.metric)) == METRIC[rule.metric].counter
+
+
+def test_a_users_text_stays_text_in_an_exported_rule() -> None:
+    labelled = next(rule for rule in SHIPPED if METRIC[rule.metric].label)
+    entry = exported(replace(labelled, series=('a"b.c',), runbook="{{ x }}"))
+    assert r'=~"a\"b\\.c"' in entry["expr"]
+    assert entry["annotations"]["runbook"] == '{{"{{"}} x }}'

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from typing import NamedTuple, TypeAlias
 
 from sim.protocol.adaptive_quorum import LevelState, QuorumParameters
-from sim.protocol.pacemaker import ConsensusParameters
+from sim.protocol.pacemaker import LATE_VOTE_LEADERS
 from sim.protocol.reputation_tracker import ReputationParameters, ReputationState
 from sim.protocol.stake_manager import StakeParameters, StakeState, supply
 from sim.protocol.types import BlockId, WeightTable, digest
@@ -32,7 +32,7 @@ class LedgerParameters:
 
     stake: StakeParameters
     epoch_blocks: int
-    late_blocks: int = ConsensusParameters().late_vote_leaders
+    late_blocks: int = LATE_VOTE_LEADERS
     uptime_gain_ppm: int = 250_000
     least_members: int = 4
     weights: WeightParameters = field(default_factory=WeightParameters)

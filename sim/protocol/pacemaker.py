@@ -20,6 +20,8 @@ VIEWS_AHEAD: Final = 64
 """Votes and timeouts more than this many views ahead are rejected, which bounds memory."""
 VIEWS_BEHIND: Final = 8
 """Number of views for which a vote collector is kept after its own, to receive late votes."""
+LATE_VOTE_LEADERS: Final = 3
+"""The default number of upcoming leaders that receive a late vote and may credit it."""
 LONGEST_TIMER: Final = 4
 """The default maximum of the view timer, as a multiple of its base value."""
 _VIEWS_KEPT = 1024
@@ -41,7 +43,7 @@ class ConsensusParameters:
     timer_max_ns: int = LONGEST_TIMER * SECOND_NS
     leader: str = "weighted"
     """The leader schedule: weighted, round_robin or shuffled."""
-    late_vote_leaders: int = 3
+    late_vote_leaders: int = LATE_VOTE_LEADERS
     """Number of upcoming leaders to which late votes are forwarded."""
     min_block_interval_ns: int = 0
     """Minimum time from when a leader first sees the parent block to its own proposal."""

@@ -22,7 +22,7 @@ def commands(program: Any) -> str:
     by_group = groupby(program.commands.values(), lambda command: command.rich_help_panel)
     for group, members in by_group:
         heading = group or "Other"
-        sections.append(f"## {heading} commands")
+        sections.append(f"## {heading}")
         for command in members:
             link = f"[{code(command.name)}]({anchor(f'creto-sim {command.name}')})"
             rows.append((heading, link, first_sentence(_unescaped(command.help))))

@@ -7,7 +7,7 @@ if (location.protocol === "file:") {
       this.frame.style.display = "none";
       document.documentElement.append(this.frame);
       this.scope = this.frame.contentWindow;
-      this.scope.postMessage = (data) => this.onmessage?.({ data });
+      this.scope.postMessage = (data) => this.onmessage?.({ data: structuredClone(data) });
       const script = this.scope.document.createElement("script");
       this.loaded = new Promise((resolve) => (script.onload = resolve));
       script.src = new URL(url, location.href);
@@ -15,7 +15,9 @@ if (location.protocol === "file:") {
     }
 
     postMessage(data) {
-      this.loaded.then(() => this.scope.dispatchEvent(new MessageEvent("message", { data })));
+      // Both sides change what they receive, so messages are copied, as those of a real worker are.
+      const message = new MessageEvent("message", { data: this.scope.structuredClone(data) });
+      this.loaded.then(() => this.scope.dispatchEvent(message));
     }
 
     terminate() {

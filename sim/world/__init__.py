@@ -1,1 +1,4 @@
-"""What surrounds the validators, as models without an event loop."""
+"""Models of the validators' environment: agents, network, cryptography, clouds and compliance.
+
+None of these models has an event loop. The engine drives them and passes in the time.
+"""

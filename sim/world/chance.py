@@ -1,8 +1,8 @@
-"""Chance: named streams for bulk draws, a stateless keyed hash for per-message draws.
+"""All random numbers of a run: named streams for bulk draws, and keyed draws for single events.
 
-Owns every random number of a run. A stream is keyed by (seed, replicate, name), so that no part's
-draws move another's; a keyed draw is a function of (seed, replicate, purpose, a, b) alone, so that
-it depends neither on slices nor on order. The replicate seed depends on (seed, replicate) only.
+A stream depends only on (seed, replicate, name), so draws in one component never shift those of
+another. A keyed draw is a stateless hash of (seed, replicate, purpose, a, b), so it does not depend
+on the order in which events are processed.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ I64: TypeAlias = NDArray[np.int64]
 
 @dataclass(frozen=True, slots=True)
 class Chance:
-    """The source of all draws of one replicate."""
+    """The source of all random numbers of one replicate."""
 
     seed: int
     replicate: int
@@ -44,7 +44,7 @@ class Chance:
         return np.random.Generator(np.random.Philox(np.random.SeedSequence(words)))
 
     def poissons(self, names: Sequence[str], means: Sequence[float]) -> list[int]:
-        """Return `stream(name).poisson(mean)` for each pair; of many, in a quarter of the time."""
+        """Return `stream(name).poisson(mean)` for each pair, about four times faster in bulk."""
         words = np.frombuffer(b"".join(map(self._digest, names)), dtype=">u4").reshape(-1, 8)
         philox = np.random.Philox(key=0)
         rng, counts = np.random.Generator(philox), []
@@ -56,7 +56,7 @@ class Chance:
         return counts
 
     def key(self, purpose: str) -> int:
-        """Return the 64-bit key of a keyed draw."""
+        """Return the 64-bit key for the keyed draws of one purpose."""
         text = f"{self.seed}/{self.replicate}/{purpose}".encode()
         return int.from_bytes(hashlib.sha256(text).digest()[:8], "big")
 
@@ -65,9 +65,10 @@ class Chance:
 
 
 def _philox_keys(words: NDArray[np.uint32]) -> list[list[int]]:
-    """Return the key that Philox takes from a `SeedSequence` of each column of eight words.
+    """Return the Philox key that a `SeedSequence` derives from each column of eight words.
 
-    NumPy promises that this never changes, but does it for one seed at a time.
+    This is a vectorised form of NumPy's derivation, which is guaranteed to be stable but handles
+    one seed at a time.
     """
 
     def hasher(factor: int, step: int) -> Callable[[Any], Any]:
@@ -94,7 +95,7 @@ def _philox_keys(words: NDArray[np.uint32]) -> list[list[int]]:
 
 
 def mix(key: int, a: int, b: int = 0) -> int:
-    """Hash (key, a, b) to 64 uniform bits: splitmix64's finaliser over each word in turn.
+    """Hash (key, a, b) to 64 uniform bits by applying the splitmix64 finaliser to each word.
 
     Source: Steele, Lea, Flood, "Fast splittable pseudorandom number generators", OOPSLA 2014.
     """
@@ -108,14 +109,15 @@ def mix(key: int, a: int, b: int = 0) -> int:
 
 
 def as_word(bits: int) -> int:
-    """Return 64 bits as a signed integer."""
+    """Reinterpret an unsigned 64-bit value as a signed integer."""
     return bits - (bits >> 63 << 64)
 
 
 def mix_word(key: i64, a: i64, b: i64) -> i64:
-    """Return an integer whose low 64 bits are those of `mix`; `key` comes from `as_word`.
+    """Return an integer whose low 64 bits equal `mix`; `key` must come from `as_word`.
 
-    Compiled, these are machine words, which wrap; `mix` makes a Python integer at each step.
+    Under mypyc this uses wrapping machine words, whereas `mix` allocates a Python integer at each
+    step.
     """
     golden: i64 = -0x61C8864680B583EB
     return _scrambled_word(_scrambled_word(key ^ ((a + 1) * golden)) + (b + 1) * golden)
@@ -128,7 +130,7 @@ def _scrambled_word(z: i64) -> i64:
 
 
 def begin(key: int, a: int) -> int:
-    """Do the part of `mix` that comes before `b`: who draws again and again remembers it."""
+    """Compute the part of `mix` that does not depend on `b`, for reuse in repeated draws."""
     z = (key ^ ((a + 1) * _GOLDEN)) & MASK
     z = ((z ^ (z >> 30)) * _M1) & MASK
     z = ((z ^ (z >> 27)) * _M2) & MASK
@@ -144,23 +146,23 @@ def proceed(begun: int, b: int) -> int:
 
 
 def begin_array(key: int, a: NDArray[Any]) -> U64:
-    """Elementwise `begin`; `a`: non-negative integers."""
+    """Apply `begin` to each element of `a`, an array of non-negative integers."""
     return _scrambled(np.uint64(key & MASK) ^ ((a.astype(np.uint64) + _ONE) * _STEP))
 
 
 def proceed_array(begun: U64, b: int) -> U64:
-    """Elementwise `proceed`; arrays wrap around of themselves."""
+    """Apply `proceed` to each element. No mask is needed, because uint64 arrays wrap around."""
     return _scrambled(begun + np.uint64((b + 1) * _GOLDEN & MASK))
 
 
 def proceed_from(begun: int, first: int, count: int) -> U64:
-    """Return `proceed` for so many numbers in a row."""
+    """Return `proceed(begun, b)` for `count` consecutive values of `b`, starting at `first`."""
     numbers: U64 = np.arange(first + 1, first + 1 + count, dtype=np.uint64)
     return _scrambled(numbers * _STEP + np.uint64(begun))
 
 
 def mix_array(key: int, a: NDArray[Any], b: NDArray[Any] | int = 0) -> U64:
-    """Hash elementwise; equal to `mix` bit for bit. `a`, `b`: integers, broadcastable."""
+    """Apply `mix` to each element of the broadcastable integer arrays `a` and `b`."""
     with np.errstate(over="ignore"):
         later = (np.asarray(b).astype(np.uint64) + _ONE) * _STEP
         return _scrambled(begin_array(key, np.asarray(a)) + later)
@@ -173,14 +175,14 @@ def _scrambled(z: U64) -> U64:
 
 
 TABLE_BITS: Final = 12
-"""A quantile table has 2**12 + 1 entries: 4,096 equal-probability cells."""
+"""A quantile table has 2**12 + 1 entries, which bound 4,096 intervals of equal probability."""
 _FRACTION_BITS: Final = 16
 
 
 def interpolate(table: list[int], bits: int) -> int:
-    """Read an integer quantile table at 64 uniform bits, linear in between, in integers.
+    """Map 64 uniform bits to a value of a quantile table, by linear interpolation in integers.
 
-    `table`: 2**TABLE_BITS + 1 non-decreasing integers; steps below 2**47.
+    `table` holds 2**TABLE_BITS + 1 non-decreasing integers. Neighbours differ by less than 2**47.
     """
     cell = bits >> (64 - TABLE_BITS)
     fraction = (bits >> (64 - TABLE_BITS - _FRACTION_BITS)) & ((1 << _FRACTION_BITS) - 1)
@@ -189,7 +191,7 @@ def interpolate(table: list[int], bits: int) -> int:
 
 
 def interpolate_array(table: I64, bits: U64) -> I64:
-    """Elementwise `interpolate`; the same integers."""
+    """Apply `interpolate` to each element of `bits`, with identical results."""
     cell = (bits >> np.uint64(64 - TABLE_BITS)).astype(np.int64)
     fraction = (
         (bits >> np.uint64(64 - TABLE_BITS - _FRACTION_BITS)) & np.uint64((1 << _FRACTION_BITS) - 1)

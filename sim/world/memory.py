@@ -1,30 +1,36 @@
-"""Memory of this machine and of this process, on every system.
-
-Owns: how a system is asked. Must not know: what a run needs, where the figures are written.
-"""
+"""Query the memory of this machine and of this process on Linux, macOS and Windows."""
 
 from __future__ import annotations
 
 import ctypes
 import os
+import re
 import sys
+from contextlib import suppress
 from importlib import import_module
+from pathlib import Path
 from typing import Any
+
+from sim.cgroups import within_memory_limit
 
 
 def machine_memory_bytes() -> int:
-    """Return the physical memory of this machine."""
+    """Return the physical memory of this machine, or the limit of its container or job if lower."""
     if sys.platform == "win32":
         psutil: Any = import_module("psutil")
         return int(psutil.virtual_memory().total)
-    return os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES")
+    return within_memory_limit(os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES"))
 
 
 def peak_memory_bytes() -> int:
-    """Return the largest resident set of this process so far; 0 where the system tells none."""
+    """Return the peak resident set size of this process, or 0 if the system does not report it."""
     if sys.platform == "win32":
         psutil: Any = import_module("psutil")
         return int(psutil.Process().memory_info().peak_wset)
+    # On Linux, `ru_maxrss` starts at the size of the parent process; VmHWM is this process's own.
+    with suppress(OSError):
+        if found := re.search(rb"VmHWM:\s*(\d+) kB", Path("/proc/self/status").read_bytes()):
+            return int(found[1]) * 1024
     try:
         import resource
     except ImportError:
@@ -34,9 +40,9 @@ def peak_memory_bytes() -> int:
 
 
 def release_free_memory() -> None:
-    """Hand the pages back that the GNU C library keeps between live blocks; elsewhere nothing.
+    """Return unused heap pages to the system. This has an effect only with the GNU C library.
 
-    Large tables that are made anew leave such holes, 20 MiB at a time in `million_agents`.
+    Reallocating large tables leaves such pages behind, 20 MiB at a time in `million_agents`.
     """
     if sys.platform == "linux" and hasattr(library := ctypes.CDLL(None), "malloc_trim"):
         library.malloc_trim(0)

@@ -1,7 +1,6 @@
-"""What a driver asks of whatever brings agent transactions to the validators.
+"""The interface through which a validator's driver obtains agents' transactions.
 
-Owns the questions and the answer of who has no transactions. Must not know an event loop: the
-driver tells the time with each question.
+Implementations need no event loop, because the driver passes the time with each call.
 """
 
 from __future__ import annotations
@@ -12,27 +11,28 @@ from sim.protocol.types import Block, PayloadRef
 
 
 class Payload(Protocol):
-    """Where transactions come from: the agent plane, a script, or nothing."""
+    """A source of transaction batches: the agent model, a script, or `NoPayload`."""
 
     def new_refs(self, validator: int, now_ns: int) -> tuple[PayloadRef, ...]:
-        """Return references held by `validator` by now and not yet handed to it."""
+        """Return references to batches that `validator` holds and has not yet been given."""
 
     def ready_ns(self, validator: int, refs: tuple[PayloadRef, ...], now_ns: int) -> int:
         """Return the earliest time at which `validator` can hold all of `refs`, or NEVER.
 
-        A time after `now_ns` is no promise: the caller asks again then. Batches that would never
-        come by themselves are pulled.
+        A time after `now_ns` is only a lower bound, so the caller must ask again at that time.
+        Batches whose copies were lost are requested from other validators.
         """
 
     def give_back(self, validator: int, refs: tuple[PayloadRef, ...]) -> None:
-        """Take back references that overflowed the validator's mempool; they are told again."""
+        """Take back references that overflowed the validator's mempool, to offer them again
+        later."""
 
     def commit(self, block: Block, now_ns: int) -> None:
         """Mark the transactions of `block` as final."""
 
 
 class NoPayload:
-    """The payload of a scenario without transactions: none."""
+    """The payload source of a scenario without transactions."""
 
     def new_refs(self, validator: int, now_ns: int) -> tuple[PayloadRef, ...]:
         return ()

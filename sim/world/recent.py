@@ -1,6 +1,7 @@
-"""A set that forgets its oldest key.
+"""Bounded sets that evict their oldest key.
 
-A dictionary alone won't do: to find its first key it walks over all that were deleted before.
+They keep a ring buffer beside the dictionary, because finding the first key of a dictionary means
+scanning past all the entries that were deleted before it.
 """
 
 from __future__ import annotations
@@ -17,13 +18,13 @@ class Recent:
         self._ring: list[object] = []
         self._oldest = 0
         self.forgot = False
-        """Whether a key has ever had to make room."""
+        """Whether any key has ever been evicted."""
 
     def has(self, key: object) -> bool:
         return key in self._keys
 
     def add(self, key: object) -> bool:
-        """Add a key; return whether it is new. A known one keeps its age."""
+        """Add a key and return whether it is new. Adding a known key does not refresh its age."""
         self._keys[key] = None
         if len(self._keys) == len(self._ring):
             return False
@@ -41,7 +42,7 @@ class Recent:
 
 
 class Holders:
-    """Who holds a key."""
+    """The owners whose sets contain one key."""
 
     __slots__ = ("count", "holds", "key")
 
@@ -51,9 +52,9 @@ class Holders:
 
 
 class RecentOfEach:
-    """A `Recent` for each of many owners that add much the same keys, at much the same time.
+    """One `Recent` set per owner, for many owners that add similar keys at similar times.
 
-    One table for all: it stays in a processor's cache, where one for each does not.
+    The owners share one dictionary, which stays in the CPU cache where separate ones would not.
     """
 
     __slots__ = ("_holders", "_most", "_oldest", "_rings")
@@ -63,14 +64,14 @@ class RecentOfEach:
         self._holders: dict[object, Holders] = {}
         self._rings: list[list[Holders]] = [[] for _ in range(owners)]
         self._oldest = [0] * owners
-        """By owner: the place of the oldest key in a full ring."""
+        """For each owner, the index of the oldest key once its ring is full."""
 
     def has(self, owner: int, key: object) -> bool:
         holders = self._holders.get(key)
         return holders is not None and holders.holds[owner]
 
     def add(self, owner: int, key: object) -> None:
-        """Add a key; a known one keeps its age."""
+        """Add a key to an owner's set. Adding a known key does not refresh its age."""
         holders = self._holders.get(key)
         if holders is None:
             holders = self._holders[key] = Holders(key, len(self._rings))

@@ -305,7 +305,7 @@ def drilled(case: Case) -> str:
 @pytest.mark.parametrize(
     ("changed", "words"),
     [
-        ({"gateways": (0, 9)}, "a gateway is no node"),
+        ({"gateways": (0, 9)}, "every gateway must be a validator"),
         ({"gateways": ()}, "needs a gateway"),
         (
             {"ingress": s.Station(servers=1, service_ns=2 * 10**9, service_per_kib_ns=10**9)},
@@ -339,7 +339,7 @@ def test_a_thread_that_is_seconds_ahead_hands_out_each_second_as_it_ended() -> N
 def test_faults_on_what_is_not_there_are_refused() -> None:
     source = plane()
     source.advance(SECOND)
-    with pytest.raises(ValueError, match="none of the 5"):
+    with pytest.raises(ValueError, match="there are 5 nodes"):
         source.apply(changes.NodeDown(5))
     with pytest.raises(ValueError, match="is not after"):
         source.apply(changes.Disconnect(share_ppm=PPM, back_ns=SECOND))

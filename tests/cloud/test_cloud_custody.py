@@ -134,9 +134,9 @@ def test_latencies_have_the_stated_quantiles() -> None:
 def test_defaults_are_the_providers_figures() -> None:
     virginia = held(AZURE)
     assert (virginia.rate_nhz, virginia.burst) == (200 * 10**9, 2_000)
-    assert virginia.quota_text == "200 signatures a second, 2,000 at once"
+    assert virginia.quota_text == "200 signatures per second, 2,000 at once"
     slow = held(WEST, quota_nhz=10**8)
-    assert slow.quota_text == "0.1 signatures a second, 1 at once"
+    assert slow.quota_text == "0.1 signatures per second, 1 at once"
     assert all(offer.source for offer in OFFERS.values())
 
 
@@ -221,7 +221,7 @@ def test_pods_ask_for_their_own_key(planned: CloudDeployment) -> None:
             assert settings["custody"] == "service"
             (policy,) = [i["spec"] for i in listed if i["kind"] == "NetworkPolicy"]
             assert "169.254.170.23/32" in str(policy["egress"])
-            assert settings["key-service-quota"] == "1,000 signatures a second, 1,000 at once"
+            assert settings["key-service-quota"] == "1,000 signatures per second, 1,000 at once"
         else:
             assert settings["custody"] == "local"
             assert "SIGNING_KEY" not in environment

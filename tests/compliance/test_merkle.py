@@ -151,7 +151,7 @@ def test_beyond_the_tree_is_an_error() -> None:
         tree.inclusion_proof(8)
     with pytest.raises(IndexError, match="9 leaves asked for; the tree has 8"):
         tree.root(9)
-    with pytest.raises(IndexError, match="a tree of 6 leaves is no prefix of one of 5"):
+    with pytest.raises(IndexError, match="a tree of 6 leaves is not a prefix of one of 5"):
         tree.consistency_proof(6, 5)
     with pytest.raises(IndexError):
         tree.leaf(-1)

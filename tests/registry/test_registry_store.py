@@ -251,12 +251,12 @@ def test_bad_calls_are_refused_with_what_exists() -> None:
     ("changed", "message"),
     [
         ({"placement": ((0, 4),)}, "two hosts of a shard share a region"),
-        ({"placement": ((0, 1), (1,))}, "unlike many hosts"),
-        ({"placement": ((0, 8),)}, "a shard's host is no node"),
+        ({"placement": ((0, 1), (1,))}, "equally many hosts"),
+        ({"placement": ((0, 8),)}, "every host of a shard must be a node"),
         ({"placement": ()}, "needs a shard"),
         ({"capabilities": 0}, "1 to 65,536 capabilities, has 0"),
-        ({"reads": "all"}, "reads: all; nearest or quorum"),
-        ({"lease_ns": -1}, "times below 0"),
+        ({"reads": "all"}, "reads: all; need nearest or quorum"),
+        ({"lease_ns": -1}, "times must not be negative"),
     ],
 )
 def test_bad_parameters_are_refused(changed: dict[str, Any], message: str) -> None:

@@ -31,12 +31,12 @@ from tests.routing.worlds import HOUR, MS, blank, churned, network, world
         ({"id_bits": 7}, "id_bits 7: need 8 to 64"),
         ({"alpha": 17}, "alpha 17: need 1 to 16"),
         ({"disjoint_paths": 0}, "disjoint_paths 0: need 1 to 8"),
-        ({"kind": 2}, "kind 2: know 0 (kademlia), 1 (hierarchical)"),
-        ({"style": -1}, "style -1: know 0 (recursive), 1 (iterative)"),
+        ({"kind": 2}, "kind 2: need 0 (kademlia) or 1 (hierarchical)"),
+        ({"style": -1}, "style -1: need 0 (recursive) or 1 (iterative)"),
         ({"rpc_timeout_ns": 0}, "rpc_timeout"),
         ({"refresh_ns": 0}, "refresh"),
         ({"deadline_ns": -1}, "deadline"),
-        ({"contact_bytes": 0}, "bytes"),
+        ({"contact_bytes": 0}, "message sizes"),
     ],
 )
 def test_bad_settings_are_refused(settings: dict[str, Any], says: str) -> None:

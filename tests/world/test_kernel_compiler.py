@@ -18,7 +18,7 @@ from sim.world.kernels.compiler import (
     kept,
     patient,
 )
-from sim.world.kernels.shared import compiled, leading_zeros, mix64, passed, prefetch, records
+from sim.world.kernels.shared import compiled, inner, leading_zeros, mix64, prefetch, records
 
 pytestmark = pytest.mark.skipif(is_interpreted(), reason="nothing is compiled here")
 
@@ -35,7 +35,7 @@ class State(NamedTuple):
     rows: Any
 
 
-@passed
+@inner
 def add(state: Any, i: int) -> None:
     prefetch(state.counts.up, i)
     state.counts.up[i] += state.step

@@ -1,8 +1,7 @@
-"""Work on the plane ahead of its clock: cells solved in a thread, arrivals drawn in idle time.
+"""Run the agent model ahead of the validators in a second thread.
 
-The thread and its caller wait for each other several times a simulated second. Whoever would wait
-draws the arrivals of later cells, which depend on nothing that either does.
-Must not know: how cells are drawn or solved.
+The thread and its caller wait for each other several times per simulated second. Instead of idling,
+the one that waits draws the arrivals of later time steps, which depend on neither.
 """
 
 from __future__ import annotations
@@ -19,33 +18,33 @@ from sim.world.chance import I64
 
 T = TypeVar("T")
 Halves: TypeAlias = tuple[Callable[[int, int], I64], Callable[[int, int], None]]
-"""What solves a slice: the part that its caller waits for, and the rest."""
+"""The two functions that simulate a time step: the part that the caller waits for, and the rest."""
 
 _CELLS_KEPT = 12
-"""Cells that are drawn ahead at most: a little more than a second."""
+"""The largest number of time steps that are drawn in advance: a little more than one second."""
 
 
 class WorkAhead:
-    """The arrivals that are drawn and the cells that are being solved, but not asked for yet."""
+    """Arrivals drawn in advance and time steps being simulated, which the caller has yet to use."""
 
     def __init__(self, draw: Callable[[int], Arrivals]) -> None:
         self._draw = draw
         self._drawn: dict[int, Arrivals] = {}
         self._taken = self._next = 0
-        """The first cell that was not handed out, and the first that was not drawn."""
+        """The first time step not yet handed out, and the first not yet drawn."""
         self._drawing = Lock()
         self._thread = ThreadPoolExecutor(1, "agents")
         self._submitted: deque[Future[I64]] = deque()
         self._solving: deque[Future[None]] = deque()
         self._idling: Future[None] | None = None
         self._round = 0
-        """Rises when the thread is to stop drawing."""
+        """Incremented to tell the thread to stop drawing."""
 
     def __reduce__(self) -> tuple[Any, ...]:
         return type(self), (self._draw,)
 
     def arrivals(self, number: int) -> Arrivals:
-        """Return the arrivals of a cell; cells are asked for in order."""
+        """Return the arrivals of a time step. Steps must be requested in order."""
         if number not in self._drawn:
             with self._drawing:
                 if number not in self._drawn:
@@ -54,7 +53,7 @@ class WorkAhead:
         return self._drawn.pop(number)
 
     def forget(self) -> None:
-        """Stop drawing and drop what was drawn: what agents send is about to change."""
+        """Stop drawing and discard what was drawn in advance, because the workload will change."""
         self._round += 1
         if self._idling is not None:
             self._idling.result()
@@ -62,7 +61,7 @@ class WorkAhead:
         self._next = self._taken
 
     def solve(self, halves: Halves, from_ns: int, to_ns: int) -> None:
-        """Begin to solve each cell between two times, in the thread."""
+        """Start simulating the time steps between two times in the thread."""
         self._round += 1
         for t0 in range(from_ns, to_ns, GRID_NS):
             self._submitted.append(Future())
@@ -70,18 +69,18 @@ class WorkAhead:
         self._idling = self._thread.submit(self._idle, self._round)
 
     def submitted(self) -> I64:
-        """Wait for the first half of the next cell; return what that did."""
+        """Wait for the first half of the next time step, and return the batches that it closed."""
         self.wait_for_next()
         return self._submitted.popleft().result()
 
     def wait_for_next(self) -> None:
-        """Wait for the first half of the next cell; raise what went wrong up to there."""
+        """Wait for the first half of the next time step, and raise any error up to that point."""
         self._result(self._submitted[0])
         while self._solving and self._solving[0].done():
             self._solving.popleft().result()
 
     def join(self) -> None:
-        """Wait until all cells are solved."""
+        """Wait until all submitted time steps have been simulated."""
         while self._solving:
             self._result(self._solving.popleft())
 
@@ -95,13 +94,13 @@ class WorkAhead:
             pass
 
     def _draw_next(self) -> bool:
-        """Draw one more cell; return False if none is wanted."""
+        """Draw the arrivals of one more time step. Return False if no more are needed."""
         with self._drawing:
             if not self._taken or len(self._drawn) >= _CELLS_KEPT:
                 return False
             try:
                 self._drawn[self._next] = self._draw(self._next)
-            except ValueError:  # Too many arrivals: an error only if the run comes to this cell.
+            except ValueError:  # Too many arrivals: an error only if the run reaches this step.
                 return False
             self._next += 1
             return True

@@ -1,6 +1,6 @@
-"""What faults do to the agent plane: plain values for `AgentPlane.apply`.
+"""The changes that faults and attacks make to the agent model, as values for `AgentPlane.apply`.
 
-Must not know: timetables; the engine decides when.
+They carry no start time: the engine decides when to apply them.
 """
 
 from __future__ import annotations
@@ -18,16 +18,17 @@ class NodeDown:
 
 @dataclass(frozen=True, slots=True)
 class NodeUp:
-    """A crashed validator is back, with empty stations and cache."""
+    """A crashed validator restarts, with empty queues and an empty cache."""
 
     node: int
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ServiceRate:
-    """Services of a node take `service_ppm` / 10**6 of their work from now on; 10**6 restores.
+    """Throttle a node: service times become `service_ppm` / 10**6 of their normal length.
 
-    `links_ppm` does the same to the time its uplink and downlink take for a byte.
+    `links_ppm` scales the transmission times of its uplink and downlink in the same way. A value of
+    10**6 restores normal speed.
     """
 
     node: int
@@ -37,10 +38,10 @@ class ServiceRate:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LinkRates:
-    """Transmissions of each node take so many ppm of their time at the reserved rate, from now on.
+    """Set each node's transmission times, in ppm of the time at its reserved bandwidth.
 
-    By node, throttles included; below 10**6 a lane has borrowed. A throttle that comes later sets
-    both directions of its node anew.
+    The values include throttles. A value below 10**6 means that the agents' traffic class has
+    borrowed bandwidth. A later `ServiceRate` overwrites both directions of its node.
     """
 
     uplink_ppm: tuple[int, ...]
@@ -49,9 +50,9 @@ class LinkRates:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LinkChange:
-    """Set what links from `sources` to `targets` (nodes) do beyond the network tables.
+    """Block, delay or add loss to the links from the nodes `sources` to the nodes `targets`.
 
-    The last change of a link holds; the defaults restore it.
+    The latest change to a link replaces earlier ones, and the default values restore it.
     """
 
     sources: tuple[int, ...]
@@ -63,11 +64,12 @@ class LinkChange:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Disconnect:
-    """`share_ppm` of the online agents of `region` (None: of all) leave now.
+    """Disconnect `share_ppm` of the online agents, who later return in a reconnect storm.
 
-    Each returns at `back_ns` plus a keyed uniform part of `spread_ns`: a reconnect storm. `homes`:
-    only agents of these gateways; None: of all. With `register_bytes` the registry forgets those
-    who leave, and each sends a registration of that size a grid cell after its return.
+    `region` and `homes` restrict the change to one region or to the agents of some gateways. Each
+    agent returns at `back_ns` plus a uniform random part of `spread_ns`. If `register_bytes` is
+    set, the registry forgets these agents, and each sends a registration of that size one time step
+    after its return.
     """
 
     share_ppm: int
@@ -80,11 +82,12 @@ class Disconnect:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Surge:
-    """Open-loop arrivals of `kinds`, by senders of `regions`, are `factor_ppm` / 10**6 of what the
-    workload says, from the next grid cell on; empty: all kinds, all regions.
+    """Multiply open-loop arrival rates by `factor_ppm` / 10**6, from the next time step on.
 
-    The last change of a `place` holds; 10**6 ends it. Factors are 1 or more: what comes on top is
-    drawn apart, so that the workload's own arrivals stay what they were.
+    `kinds` and `regions` restrict the surge to some kinds of traffic and some senders; empty means
+    all. `place` identifies the surge: a later change with the same `place` replaces it, and a
+    factor of 10**6 ends it. The factor is at least 1. The extra arrivals are drawn separately, so
+    the workload's own arrivals do not change.
     """
 
     factor_ppm: int
@@ -95,10 +98,10 @@ class Surge:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CopiesLost:
-    """Hosts lose their copies of shards now.
+    """Some hosts lose their replicas of some shards.
 
-    What no other copy has is gone: the writes that had not left the host, and, where every host of
-    a shard is struck, all its registrations. Other copies are made anew at once, and billed.
+    Writes that had not yet left those hosts are lost. If every host of a shard is affected, all its
+    registrations are lost. Otherwise the replicas are restored at once, and the bytes are counted.
     """
 
     nodes: tuple[int, ...]
@@ -107,9 +110,9 @@ class CopiesLost:
 
 @dataclass(frozen=True, slots=True)
 class Attack:
-    """Begin or end the assault at `place` of `PlaneParameters.assaults`.
+    """Start or stop the attack at index `place` of `PlaneParameters.assaults`.
 
-    Floods do so with the next grid cell, other assaults now.
+    A flood starts or stops with the next time step, and other attacks immediately.
     """
 
     place: int

@@ -1,8 +1,8 @@
-"""The end of transactions, counted apart: the plane may be seconds ahead of who commits them.
+"""Count committed transactions separately from the rest of the agent model.
 
-A transaction's row does not change while it waits, so the validators' thread reads it and keeps
-sums of its own. The plane's thread only frees the rows, whenever it comes to it.
-Must not know: who holds which batch, how messages are solved.
+The agent model's thread may be seconds ahead of the validators that commit. A transaction's row
+does not change while it waits, so the validators' thread can read it and keep its own sums. The
+agent model's thread only frees the rows later.
 """
 
 from __future__ import annotations
@@ -33,8 +33,8 @@ from sim.world.kernels.events import Pending
 
 
 @by_address
-class Desk(NamedTuple):
-    """What ending a message needs of `PlaneState`, with counts and a block of its own."""
+class CommitState(NamedTuple):
+    """The parts of `PlaneState` needed to complete a message, with its own counts and chunk."""
 
     counts: TrafficCounts
     block: JobBlock
@@ -46,54 +46,55 @@ class Desk(NamedTuple):
 
 
 class Commits:
-    """Rows and totals of committed transactions, and the slots that are still to be freed."""
+    """Table rows and totals of committed transactions, and the slots that remain to be freed."""
 
     def __init__(self, state: PlaneState) -> None:
         counts = empty_counts(0, state.counts.lookups.shape[1], DELIVERED_COLUMN + 1)
-        shared = (getattr(state, name) for name in Desk._fields[2:])
-        self._desk = Desk(counts, empty_block(), *shared)
+        shared = (getattr(state, name) for name in CommitState._fields[2:])
+        self._state = CommitState(counts, empty_block(), *shared)
         self._totals = np.zeros((len(KINDS), DELIVERED_COLUMN + 1), dtype=np.int64)
         self._closed: list[Rows] = []
         self._ended: deque[I64] = deque()
         self._rows = 0
         self.freed = 0
-        """Of the `_rows` that were committed."""
+        """How many of the `_rows` committed rows have been freed."""
         self.second = 0
-        """The first that is not closed."""
+        """The first second that has not been closed."""
 
     def count(self, state: PlaneState, batches: I64, now_ns: int) -> None:
-        """End the transactions of batches; commits come in order of time."""
+        """Count the transactions of `batches` as committed. Calls must come in time order."""
         self.close((now_ns - 1) // SECOND_NS)
         slots = np.empty(int(batches[:, COUNT].sum()), dtype=np.int64)
-        most = self._desk.counts.sampled.item() + len(slots)
-        if (counts := with_samples(self._desk.counts, most)) is not self._desk.counts:
-            self._desk = self._desk._replace(counts=counts)
-        commit_batches(self._desk, state.messages.row, batches, slots, now_ns)
+        most = self._state.counts.sampled.item() + len(slots)
+        if (counts := with_samples(self._state.counts, most)) is not self._state.counts:
+            self._state = self._state._replace(counts=counts)
+        commit_batches(self._state, state.messages.row, batches, slots, now_ns)
         self._rows += len(slots)
         self._ended.append(slots)
 
     def free(self, state: PlaneState) -> None:
-        """Free the rows of committed transactions, and add them to `freed` (plane's thread)."""
+        """Free the rows of committed transactions. Only the agent model's thread calls this."""
         while self._ended:
             slots = self._ended.popleft()
             free_messages(state, slots)
             self.freed += len(slots)
 
     def close(self, before: int) -> None:
-        """Turn the sums into rows if their second is before this one."""
+        """Turn the running sums into table rows if they belong to a second earlier than
+        `before`."""
         if self.second < before:
-            self._closed.append(message_rows(self._desk.counts, self.second, self._totals))
+            self._closed.append(message_rows(self._state.counts, self.second, self._totals))
             self.second = before
 
     def take(self) -> list[Rows]:
-        """Hand out the rows of closed seconds and forget them."""
+        """Remove and return the rows of the closed seconds."""
         taken, self._closed = self._closed, []
         return taken
 
     def added_to(self, plane: Counters, freed: int) -> Counters:
-        """Return the plane's counters, taken when `freed` rows were, with all commits up to now."""
+        """Add all commits so far to the model's counters, read when `freed` rows had been freed."""
         delivered, in_flight = list(plane.delivered), list(plane.in_flight)
-        running = self._desk.counts.traffic["messages"][DELIVERED_COLUMN].sum()
+        running = self._state.counts.traffic["messages"][DELIVERED_COLUMN].sum()
         delivered[TRANSACTION] += int(self._totals[TRANSACTION, DELIVERED_COLUMN] + running)
         in_flight[TRANSACTION] -= self._rows - freed
         return plane._replace(delivered=tuple(delivered), in_flight=tuple(in_flight))

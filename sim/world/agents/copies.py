@@ -1,7 +1,6 @@
-"""The network of transaction batches: its queues, and when each validator holds each batch.
+"""The dissemination of transaction batches: its queues, and when each validator holds each batch.
 
-A batch has a *place*, a row of the tables here, for as long as some validator lacks it.
-Must not know: how batches are filled, which were handed to validators or committed.
+A batch occupies a *place*, a row of the tables here, for as long as some validator lacks it.
 """
 
 from __future__ import annotations
@@ -25,7 +24,7 @@ from sim.world.kernels.events import Order, Pending, empty_pending, orders, wide
 from sim.world.kernels.shared import aligned_rows, records
 
 _FIRST_PLACES = 256
-"""Few enough to stay in the processor's cache."""
+"""The initial number of places, small enough for the tables to stay in the CPU cache."""
 _CLASS_OF_QUEUE = np.array([STATION_CLASSES.index(name) for name in ("uplink", "downlink", "cpu")])
 
 
@@ -35,7 +34,8 @@ class CopyQueues(NamedTuple):
 
     batches: Any
     held: I64
-    """[place, validator]: from when it holds the batch; UNDER_WAY or NEVER while it does not."""
+    """When each validator holds each batch, as [place, validator]; UNDER_WAY or NEVER until
+    then."""
     copies: Any
     unused: I32
     """A stack of the rows of `copies` that are free."""
@@ -44,9 +44,9 @@ class CopyQueues(NamedTuple):
     heap: I32
     cursor: Any
     queues: Any
-    """[queue, validator]."""
+    """Indexed by [queue, validator]."""
     traffic: Any
-    """[column of `TrafficCounts.traffic`, pulled, source region, target region]."""
+    """Indexed by [column of `TrafficCounts.traffic`, pulled, source region, target region]."""
     order: I64
     drawn: I64
     block: JobBlock
@@ -59,7 +59,7 @@ class CopyQueues(NamedTuple):
 
 
 class BatchNetwork:
-    """All copies of transaction batches that are under way."""
+    """All copies of transaction batches that are in transit."""
 
     def __init__(self, parameters: Dissemination, nodes: int, regions: int) -> None:
         queues = aligned_rows(copies.QUEUE_ROW, QUEUES * nodes).reshape(QUEUES, nodes)
@@ -95,7 +95,7 @@ class BatchNetwork:
         return self._net.held
 
     def is_settled(self, places: I32) -> NDArray[np.bool_]:
-        """Return for each place whether no copy of its batch is under way."""
+        """Return for each place whether no copy of its batch is in transit."""
         return np.asarray(self._net.batches["under_way"][places] == 0)
 
     def add_places(self, count: int) -> None:
@@ -115,7 +115,7 @@ class BatchNetwork:
         size = 2 * old + count
         rows, unused = aligned_rows(copies.COPY_ROW, size), np.zeros(size, np.int32)
         rows[:old] = net.copies
-        # The rows that were used last stay on top of the stack: they are in the processor's cache.
+        # Keep the most recently used rows on top of the stack, since they are in the CPU cache.
         unused[: size - old] = np.arange(size - 1, old - 1, -1)
         unused[size - old :][:free] = net.unused[:free]
         net.cursor["free"] = free + size - old
@@ -128,27 +128,28 @@ class BatchNetwork:
         )
 
     def solve(self, plane: PlaneState, closed: I64, places: I32, t0: int, t1: int) -> None:
-        """Solve the slice (t0, t1], in which the batches `closed` take their `places`."""
+        """Simulate the interval (t0, t1], in which the new batches `closed` take `places`."""
         self._make_room(len(closed) * len(self._net.order))
         if len(closed) or self._net.cursor["free"][0] < len(self._net.copies):
             copies.solve(plane, self._net, closed, places, t0, t1)
 
     def pull(self, validator: int, places: I32) -> None:
-        """Request, at the next grid boundary, those batches that are not on their way."""
+        """At the next step boundary, request those batches that are neither held nor in transit."""
         self._make_room(len(places))
         copies.want(self._net, places, validator)
 
     def throttle(self, node: int, service_ppm: int, links_ppm: int) -> None:
-        """Stretch a validator's signature checks and transmissions, from the next start."""
+        """Slow down a validator's signature checks and transmissions, starting with the next
+        job."""
         self._net.queues["factor_ppm"][:, node] = links_ppm, links_ppm, service_ppm
 
     def set_rates(self, uplink_ppm: I64, downlink_ppm: I64) -> None:
-        """Set by node how long transmissions take from the next start, in ppm of their time."""
+        """Set each node's transmission times in ppm of normal, starting with the next job."""
         self._net.queues["factor_ppm"][UPLINK] = uplink_ppm
         self._net.queues["factor_ppm"][DOWNLINK] = downlink_ppm
 
     def crash(self, plane: PlaneState, node: int, now_ns: int) -> None:
-        """Lose the copies in the queues of a validator that goes down."""
+        """Drop the copies in the queues of a validator that crashes."""
         if len(self._net.copies):
             copies.crash(plane, self._net, node, now_ns)
 
@@ -157,7 +158,7 @@ class BatchNetwork:
         return int(self._net.queues["sent_bytes"].sum())
 
     def close_second(self, second: int) -> None:
-        """Turn the running sums into rows of `second`, and start again from zero."""
+        """Turn the running sums into table rows for `second`, and reset them."""
         net = self._net
         if not len(net.copies):
             return
@@ -170,7 +171,7 @@ class BatchNetwork:
         self._closed.append({"copies": taken(sums, second), "copy_stations": stations})
 
     def take(self) -> list[Rows]:
-        """Hand out the rows of closed seconds and forget them."""
+        """Remove and return the rows of the closed seconds."""
         rows, self._closed = self._closed, []
         return rows
 

@@ -1,7 +1,6 @@
-"""The plane's DHT: its nodes, and the pass that takes questions through it.
+"""Route the agent model's directory queries through the DHT.
 
-Owns: when the routing learns who is up, and which thread runs a lookup.
-Must not know: slices, what questions are for.
+This module decides when the DHT learns which nodes are up, and which thread runs each lookup.
 """
 
 from __future__ import annotations
@@ -30,13 +29,13 @@ from sim.world.routing.nodes import (
 )
 
 _NEAR_NS = 4 * SECOND_NS
-"""Time between two looks at all agents for those whose session is about to end."""
+"""The time between two scans of all agents for sessions that are about to start or end."""
 _CHUNK = 1024
-"""Lookups that a thread takes at a time where two share them: about a millisecond of work."""
+"""The number of lookups that a thread takes at a time, about one millisecond of work."""
 
 
 class Router:
-    """Runs the lookups of a slice, on two threads where each lookup is costly.
+    """Runs the lookups of an interval, on two threads if lookups are expensive.
 
     A lookup only reads the tables and writes its own result, so results do not depend on which
     thread runs it. The second thread works only while `route` runs.
@@ -53,7 +52,7 @@ class Router:
         return type(self), ()
 
     def route(self, state: PlaneState, bundle: Bundle, askers: Askers) -> Any:
-        """Return a LOOKUP record for each question of the slice; the next call overwrites them."""
+        """Return a LOOKUP record for each query of the interval. The next call overwrites them."""
         count = int(state.pending.size[ROUTING])
         if count > len(self._requests):
             self._requests = records(np.zeros(2 * count, dtype=REQUEST))
@@ -84,10 +83,10 @@ class Router:
 
 
 class DhtDirectory(DhtNodes):
-    """Nodes and lookups. Who comes and goes is known from the next grid boundary on."""
+    """The DHT's nodes and lookups. A join or departure takes effect at the next step boundary."""
 
     anyone = True
-    """Whether any agent may have come or gone, not only those whose session was about to end."""
+    """Whether any agent may have joined or left, not only those whose session was due to change."""
     _near = np.zeros(0, dtype=np.int64)
     _near_until_ns = 0
 
@@ -96,11 +95,11 @@ class DhtDirectory(DhtNodes):
         return Router()
 
     def look_up(self, state: PlaneState) -> None:
-        """Find the hosts of the questions that this slice raised."""
+        """Find the host for each query raised in this interval, and send the query there."""
         send_questions(state, self.bundle, self._router.route(state, self.bundle, self.askers))
 
     def look(self, state: PlaneState, boundary_ns: int) -> None:
-        """Learn who is up at a grid boundary."""
+        """Update which nodes are up, at a step boundary."""
         if not self.agents:
             self.look_at_hosts(state.down, boundary_ns)
             return

@@ -1,8 +1,4 @@
-"""Who is a node of the plane's DHT, and who of them is up.
-
-Owns: members, the gateways' own nodes, what a grid boundary tells the routing about comings and
-goings, which nodes are whose. Must not know: questions, how lookups are solved.
-"""
+"""The membership of the agent model's DHT: its nodes, which are up, and which are Byzantine."""
 
 from __future__ import annotations
 
@@ -31,16 +27,16 @@ from sim.world.routing.parameters import AIMED, HONEST
 
 
 class Askers(NamedTuple):
-    """Where a gateway's questions begin."""
+    """Where each gateway's lookups start."""
 
     node: NDArray[np.int32]
-    """By validator: its node of the DHT; -1: the asking agent's own."""
+    """The DHT node of each validator, or -1 if lookups start at the asking agent's node."""
     home_region: NDArray[np.int16]
-    """By region of agents: the routing's number of the region that serves them."""
+    """For each agent region, the DHT's number for the region whose gateways serve it."""
 
 
 class DhtNodes:
-    """The plane's nodes: their tables, and who was up at the last grid boundary."""
+    """The DHT's nodes, with their state as of the last step boundary."""
 
     def __init__(
         self,
@@ -81,25 +77,28 @@ class DhtNodes:
         )
 
     def look_at(self, up: NDArray[Any], members: NDArray[Any], boundary_ns: int) -> None:
-        """Note at a grid boundary that `members` are up (1) or not; others are as they were."""
+        """Record at a step boundary whether each of `members` is up (1) or down (0)."""
         change_states(self.bundle, self.bundle.node_of[members], up, boundary_ns)
 
     def cut(self, change: LinkChange) -> None:
-        """Note which hosts reach which; what else happens to a link is its messages' own."""
+        """Record which hosts can reach each other. Extra delay and loss are not recorded here."""
         nodes.cut_off(self.bundle, change.sources, change.targets, blocked=change.blocked)
 
     def attack(self, on: Collection[int]) -> None:
-        """Make the nodes misbehave that are owned by the assaults in `on`; the others stop."""
+        """Make the nodes of the attacks in `on` misbehave, and all other nodes behave honestly."""
         self.bundle = self._assaults.applied(self.bundle, on)
 
     def look_at_hosts(self, down: NDArray[np.uint8], boundary_ns: int) -> None:
-        """Note which nodes' validators are down; for gateways and routers."""
+        """Mark gateway or router nodes as up or down according to the validators that host them."""
         up = (down[self._host] == 0).astype(np.uint8)
         self.look_at(up, np.arange(len(up)), boundary_ns)
 
 
 class Assaults:
-    """What assaults on the DHT own and aim at; `ids`: by member, None where nobody moved any."""
+    """The Byzantine nodes and the victims of each attack on the DHT.
+
+    `ids` holds each member's id if an attack has chosen ids for its nodes, and is None otherwise.
+    """
 
     def __init__(
         self,
@@ -148,12 +147,12 @@ class Assaults:
         chance: Chance,
         place: int,
     ) -> I64:
-        """Return the members that an assault owns."""
+        """Return the members that an attack controls."""
         if who.near is None:
             return who.rows(*where, chance.key(f"agents/assault/{place}"))
         near = np.array([who.near])
         order = np.argsort(ids ^ self._keys(near, ids), kind="stable")
-        # Where agents are nodes, the one that is meant is not its own attacker.
+        # When agents are nodes, the victim must not be chosen as one of its own attackers.
         others = order[order != who.near] if self._agents else order
         return np.sort(others[: who.random])
 
@@ -164,7 +163,7 @@ class Assaults:
         return (mix_array(self._key, agents) >> self._shift) << self._shift
 
     def _moved(self, ids: U64, place: int) -> U64:
-        """Return the ids, with owned members at the free ids next to the victims' keys."""
+        """Return the ids after moving the attackers to the free ids next to the victims' keys."""
         victims = self._victims[place]
         taken = np.sort(ids)
         moved, given = ids.copy(), dict[int, None]()
@@ -185,7 +184,7 @@ class Assaults:
         return moved
 
     def applied(self, bundle: Bundle, on: Collection[int]) -> Bundle:
-        """Return the bundle with the assaults that are on; plain malice goes before aimed."""
+        """Return the bundle with the attacks in `on` active; untargeted ones take precedence."""
         malice = np.zeros(len(bundle.node), dtype=np.uint8)
         planted = np.zeros(len(bundle.node), dtype=np.bool_)
         aims, planted_ppm = [np.zeros(0, dtype=np.uint64)], 0

@@ -1,7 +1,6 @@
-"""The directory of a scenario: how an agent is found, where its registration lies, what limits it.
+"""The `agents.directory` section of a scenario: routing, replication, caching and limits.
 
-Owns: the `agents.directory` section, in integers. Models are those of `sim.world.routing` and
-`sim.world.registry`. Must not know: how lookups are solved.
+The models behind these settings are in `sim.world.routing` and `sim.world.registry`.
 """
 
 from __future__ import annotations
@@ -13,7 +12,7 @@ from sim.settings.fields import ByKind, Count, Flag, duration, rate, settings, s
 from sim.settings.selection import MAX_VALIDATORS
 
 RECORD_BYTES = 7_552
-"""A registration as it was signed: see `Directory.record_size_bytes`."""
+"""The size of a signed registration; see `Directory.record_size_bytes`."""
 
 
 @settings
@@ -25,11 +24,11 @@ class GatewayNodes:
 
 @settings
 class RouterNodes:
-    """Some routers in each region that has a gateway, hosted by its gateways in turn."""
+    """Each region that has a gateway has a fixed number of DHT nodes, spread over its gateways."""
 
     kind: Literal["routers"]
     per_region: Annotated[int, Count(1, 100_000)] = 4
-    """Nodes a region."""
+    """Number of DHT nodes in each region."""
 
 
 @settings
@@ -44,53 +43,58 @@ DhtNodes: TypeAlias = Annotated[GatewayNodes | RouterNodes | AgentNodes, ByKind(
 
 @settings
 class OneHop:
-    """Every gateway knows the hosts of every shard: a question goes straight there."""
+    """Every gateway knows the hosts of every shard, and sends each query directly to one of
+    them."""
 
     kind: Literal["one_hop"] = "one_hop"
 
 
 @settings
 class _Dht:
-    """What every DHT has."""
+    """The settings that both kinds of DHT share."""
 
     nodes: DhtNodes = GatewayNodes()
-    """Who is a node."""
+    """Which machines are the nodes of the DHT: gateways, dedicated routers or agents."""
     k: Annotated[int, Count(1, 64)] = 20
-    """Contacts a bucket (Maymounkov and Mazieres, "Kademlia", 2002, section 2.2)."""
+    """Number of contacts per bucket (Maymounkov and Mazieres, "Kademlia", 2002, section 2.2)."""
     b: Annotated[int, Count(1, 8)] = 1
-    """Bits of an id that a hop resolves; a level of a table has 2^b - 1 buckets."""
+    """Number of id bits that one hop resolves. Each level of a routing table has 2^b - 1
+    buckets."""
     id_bits: Annotated[int, Count(8, 64)] = 64
-    """Length of an id; 2^id_bits must reach 1,000 times the square of the number of nodes, so that
-    fewer than one run in 2,000 would draw two nodes of one id."""
+    """Length of a node id in bits. 2^id_bits must be at least 1,000 times the square of the number
+    of nodes, so that fewer than one run in 2,000 would draw the same id twice."""
     style: Literal["recursive", "iterative"] = "recursive"
-    """Nodes hand a question on, or the asker asks them one after another."""
+    """How a lookup proceeds. `recursive`: each node forwards the query to the next. `iterative`:
+    the asking node contacts each node itself."""
     alpha: Annotated[int, Count(1, 16)] | None = None
-    """Questions that an iterative lookup has in flight; left out, 3. Recursive ones have one."""
+    """Number of parallel requests of an iterative lookup; 3 if omitted. A recursive lookup always
+    has one."""
     disjoint_paths: Annotated[int, Count(1, 8)] = 1
-    """Lookups of one question over paths without a common node; the first answer counts."""
+    """Number of node-disjoint paths over which each query is looked up. The first answer counts."""
     proximity: Annotated[bool, Flag()] = True
-    """Prefer contacts of a node's own region where a bucket has a choice."""
+    """Whether a node prefers contacts in its own region when a bucket has more candidates than it
+    can hold."""
     rpc_timeout_ns: Annotated[int, duration("1 ms", "1 min")] = 500_000_000
-    """Time that a contact which is gone costs."""
+    """How long a lookup waits for a contact that does not respond."""
     rpc_size_bytes: Annotated[int, size("1 B", "64 KiB")] = 96
-    """Length of a question or of an answer's head: IP and UDP headers (48 B with IPv6), a 20-byte
-    target, a transaction id and the sender's contact (28 B)."""
+    """Size of a request, and of the header of a response. The default covers IPv6 and UDP headers
+    (48 B), a 20-byte target, and a transaction id with the sender's contact (28 B)."""
     contact_size_bytes: Annotated[int, size("0 B", "4 KiB")] = 38
-    """Length of one contact in an answer: a 20-byte id, an IPv6 address and a port (BEP 32)."""
+    """Size of one contact in a response: a 20-byte id, an IPv6 address and a port (BEP 32)."""
     refresh_ns: Annotated[int, duration("1 s", "365 d")] = 3_600_000_000_000
-    """Age that a bucket's contacts reach before they are looked up anew (Kademlia: one hour)."""
+    """Time between two refreshes of a node's routing table. Kademlia uses one hour."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Kademlia(_Dht):
-    """One flat ring over all regions."""
+    """A flat Kademlia DHT, with one id space for all regions."""
 
     kind: Literal["kademlia"]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Hierarchical(_Dht):
-    """Rings within rings: zone, region, world (Ganesan et al., "Canon in G Major", 2004)."""
+    """A DHT of nested rings: zone, region and world (Ganesan et al., "Canon in G Major", 2004)."""
 
     kind: Literal["hierarchical"]
 
@@ -100,75 +104,84 @@ Routing: TypeAlias = Annotated[OneHop | Kademlia | Hierarchical, ByKind()]
 
 @settings
 class RegistrationLimits:
-    """Token buckets for registrations; a rate that is left out does not limit."""
+    """Token buckets that limit registrations. If a rate is omitted, that limit does not apply."""
 
     gateway_rate_nhz: Annotated[int, rate("0.001 /s", "1000000 /s")] | None = None
-    """Registrations that one gateway passes on."""
+    """Sustained rate of registrations that one gateway accepts; unlimited if omitted."""
     gateway_burst: Annotated[int, Count(1, 10_000_000)] | None = None
-    """Registrations that it passes on at once after a calm; left out, 100."""
+    """Number of registrations that one gateway accepts at once after an idle period; 100 if
+    omitted."""
     rate_nhz: Annotated[int, rate("0.001 /s", "10000000 /s")] | None = None
-    """Registrations that all gateways together pass on."""
+    """Sustained rate of registrations that all gateways together accept; unlimited if omitted."""
     burst: Annotated[int, Count(1, 100_000_000)] | None = None
-    """Registrations that they pass on at once after a calm; left out, 1,000."""
+    """Number of registrations that all gateways together accept at once after an idle period; 1,000
+    if omitted."""
 
 
 @settings
 class Directory:
-    """Where gateways learn what they do not know: shards at gateways, replicas, caches."""
+    """The directory that maps agents to gateways: its shards, their replicas, and the caches."""
 
     routing: Routing = OneHop()
-    """How a question finds the host of its answer."""
+    """How a query reaches the host of the record: in one hop, or through a DHT."""
     shards: Annotated[int, Count(1, MAX_VALIDATORS)] | None = None
-    """Gateways that host a shard, taken from each region in turn; left out, all of them. For
-    `one_hop`: in a DHT every host of a node holds what lies nearest to its ids."""
+    """Number of shards. Their first hosts are gateways, taken from each region in turn. If omitted,
+    every gateway hosts one. This applies to `one_hop`; in a DHT, each node holds the keys nearest
+    to its id."""
     servers: Annotated[int, Count(1, 1_024)] = 2
-    """Servers of a shard."""
+    """Number of queries that a directory host serves in parallel."""
     service_ns: Annotated[int, duration("1 ns", "10 s")] = 20_000
-    """Time that a server takes for one query, whatever its length."""
+    """Fixed service time of one query."""
     service_per_kib_ns: Annotated[int, duration("0 s", "1 s")] = 0
-    """Further time for each KiB of a query."""
+    """Additional service time per KiB of a query."""
     queue: Annotated[int, Count(1, 10_000_000)] = 50_000
-    """Queries that may wait at a shard; more are refused."""
+    """Number of queries that may wait at a directory host. Further queries are refused."""
     query_bytes: Annotated[int, size("0 B", "64 KiB")] = 64
-    """Length of a gateway's own query."""
+    """Size of a query that a gateway sends to the directory."""
     replicas: Annotated[int, Count(1, 16)] = 1
-    """Copies of each record, in as many regions."""
+    """Number of replicas of each record. Each replica is in a different region."""
     reads: Literal["nearest", "quorum"] = "nearest"
-    """The nearest replica answers alone, or after most replicas have confirmed."""
+    """How reads are answered. `nearest`: by the nearest replica alone. `quorum`: with the newest
+    version among a majority of the replicas."""
     writes: Literal["one", "quorum"] = "one"
-    """A write is acknowledged by one replica, or after most of them have it."""
+    """When a write is acknowledged. `one`: when one replica has it. `quorum`: when a majority of
+    the replicas have it."""
     replication_lag_ns: Annotated[int, duration("0 s", "1 h")] = 0
-    """How long a copy of an acknowledged write waits before it leaves for the other replicas."""
+    """Delay before an acknowledged write is sent to the other replicas."""
     record_size_bytes: Annotated[int, size("1 B", "1 MiB")] | None = None
-    """Length of a record that moves to another host; left out, 7,552 B: a registration as it was
-    signed, of an ML-DSA-87 public key (2,592 B), a signature (4,627 B) and 333 B of entry."""
+    """Size of a record when it is transferred to another host. If omitted, it is 7,552 B, the size
+    of a signed registration: an ML-DSA-87 public key (2,592 B), a signature (4,627 B) and a 333 B
+    entry."""
     registration_limits: RegistrationLimits | None = None
-    """Limits on registrations; left out, none."""
+    """Rate limits on registrations; none if omitted."""
     re_home: Annotated[bool, Flag()] = False
-    """Agents whose gateway is known to be down move to their secondary one, for good."""
+    """Whether an agent whose home gateway is known to be down moves permanently to its secondary
+    gateway."""
     cache_slots: Annotated[int, Count(0, 10_000_000)] = 8_192
-    """Locations that a gateway remembers; 0: none."""
+    """Number of entries in each gateway's cache of directory answers. 0 disables the cache."""
     cache_ttl_ns: Annotated[int, duration("0 s", "1 d")] = 30_000_000_000
-    """How long a gateway trusts a location, from the start of its lookup."""
+    """How long a cached answer stays valid, counted from the start of its lookup."""
     timeout_ns: Annotated[int, duration("100 ms", "10 min")] = 1_000_000_000
-    """How long a gateway waits for an answer; who is down for longer is known to be."""
+    """How long a gateway waits for the directory's answer. A host that has been down for this long
+    is known to be down, and is avoided."""
     lease_ns: Annotated[int, duration("0 s", "365 d")] = 0
-    """Life of a registration that is not renewed; `0 s`: for ever. Leases start with a residual
-    life uniform up to this, so some run out before their first renewal; who may come back then is
-    said at `workload.registrations`."""
+    """Lifetime of a registration that is not renewed. `0 s` means that registrations never expire.
+    At the start of a run, remaining lifetimes are uniform up to this value, so some leases expire
+    before their first renewal. See `workload.registrations` for which agents can then register
+    again."""
     registered_ppm: Annotated[int, share()] = 1_000_000
     """Share of the agents that are registered at the start."""
 
     @property
     def recorded(self) -> bool:
-        """Whether a record has versions: copies that lag, or homes that move."""
+        """Whether records need versions, because replicas can lag or agents can change gateway."""
         return self.replicas > 1 or self.re_home
 
     @property
     def record_bytes(self) -> int:
-        """Length of a record that moves to another host."""
+        """The size of a record when it is transferred to another host."""
         return RECORD_BYTES if self.record_size_bytes is None else self.record_size_bytes
 
 
 DEFAULT_DIRECTORY = Directory()
-"""What a scenario has that says nothing of its directory."""
+"""The directory of a scenario that does not configure one."""

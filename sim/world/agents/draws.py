@@ -1,7 +1,6 @@
-"""Keyed draws of the agent plane: one key a purpose, scalar forms of what kernels inline.
+"""The agent model's keyed random draws, and its quantile tables of session and think times.
 
-Owns: the list of purposes, session and think-time tables.
-Must not know: slices, stages.
+The scalar functions here compute the same values as their inlined counterparts in the kernels.
 """
 
 from __future__ import annotations
@@ -20,11 +19,11 @@ PURPOSES = (
     *("transit_delay", "transit_loss", "entry", "relay_delay", "relay_loss"),
     *("copy_delay", "copy_loss", "copy_order", "pull_holder", "pull_delay"),
 )
-"""What keys are for; `PlaneState.draw` has a field for each."""
+"""The purposes of keyed draws. `PlaneState.draw` holds one key for each."""
 
 _CELLS = 1 << TABLE_BITS
 _TABLE_UNIT_NS = 1_000
-"""Durations are tabled in microseconds: steps of heavy tails in ns exceed 2**47."""
+"""Duration tables are in microseconds: in nanoseconds, the steps of a heavy tail exceed 2**47."""
 _LONGEST_UNITS = 1 << 46
 
 Table = tuple[int, ...]
@@ -37,7 +36,7 @@ def keys_of(chance: Chance) -> dict[str, int]:
 
 
 def below(bits: int, ppb: int) -> bool:
-    """Return whether an event of probability `ppb` / 10**9 happens at 64 uniform bits."""
+    """Return whether 64 uniform bits trigger an event of probability `ppb` / 10**9."""
     return (bits >> 32) * PPB >> 32 < ppb
 
 
@@ -47,12 +46,12 @@ def scaled(bits: int, bound: int) -> int:
 
 
 def jittered(median_ns: int, spread_ns: int, shape: list[int], bits: int) -> int:
-    """One-way delay: median plus the spread times the jitter's quantile. At least 1 ns."""
+    """Return a one-way delay: the median plus the spread times a jitter quantile, at least 1 ns."""
     return max(1, median_ns + (spread_ns * interpolate(shape, bits) >> 20))
 
 
 def duration_ns(table: list[int], bits: int) -> int:
-    """Read a duration table (microseconds) at 64 uniform bits. At least one grid cell."""
+    """Map 64 uniform bits to a duration of at least one time step. `table` is in microseconds."""
     return max(GRID_NS, interpolate(table, bits) * _TABLE_UNIT_NS)
 
 
@@ -62,9 +61,10 @@ def think_ns(table: list[int], key: int, agent: int, number: int) -> int:
 
 
 def weibull_table(shape: float, scale_ns: float) -> Table:
-    """Quantiles of a Weibull, in microseconds; the last cell keeps the mean of its tail.
+    """Return the quantile table of a Weibull distribution, in microseconds.
 
-    Raises ValueError where the tail exceeds 2**46 microseconds (two years).
+    The last interval preserves the mean of the tail. Raises ValueError if the tail exceeds 2**46
+    microseconds (two years).
     """
     low = -np.log1p(-np.arange(_CELLS) / _CELLS)
     quantiles = scale_ns * low ** (1.0 / shape)
@@ -74,9 +74,9 @@ def weibull_table(shape: float, scale_ns: float) -> Table:
 
 
 def weibull_residual_table(shape: float, scale_ns: float) -> Table:
-    """Quantiles of a Weibull's residual life in equilibrium, in microseconds.
+    """Return the quantile table of a Weibull's equilibrium residual life, in microseconds.
 
-    Density (1 - F(t)) / mean: Cox, "Renewal Theory", 1962, section 5.1.
+    The density is (1 - F(t)) / mean; see Cox, "Renewal Theory", 1962, section 5.1.
     """
     points = np.exp(np.linspace(math.log(1e-14), math.log(800.0), 400_001))
     density = np.exp(-points) * points ** (1.0 / shape)
@@ -93,7 +93,7 @@ def weibull_residual_table(shape: float, scale_ns: float) -> Table:
 
 
 def exponential_table(mean_ns: int) -> Table:
-    """Quantiles of an exponential, in microseconds."""
+    """Return the quantile table of an exponential distribution, in microseconds."""
     return weibull_table(1.0, float(mean_ns))
 
 
@@ -107,5 +107,5 @@ def _table(quantiles: np.ndarray[tuple[int], np.dtype[np.float64]], tail_mean: f
 
 
 def weibull_mean_ns(shape: float, scale_ns: float) -> float:
-    """Mean of a Weibull."""
+    """Return the mean of a Weibull distribution."""
     return scale_ns * math.gamma(1.0 + 1.0 / shape)

@@ -1,7 +1,4 @@
-"""Who hosts which shard now: what a grid boundary finds out about nodes that are down.
-
-Owns: the placement in force and the bill of its changes. Must not know: messages, questions.
-"""
+"""Track which nodes host each directory shard, replace failed hosts, and count the data moved."""
 
 from __future__ import annotations
 
@@ -25,16 +22,16 @@ class Hosts:
         self._record_bytes = parameters.directory.record_bytes
         self._down_since_ns = np.zeros(len(parameters.node_region), dtype=np.int64)
         self._troubled = False
-        """Whether a node may be down, or known to be."""
+        """Whether any node may be down or still be recorded as down."""
 
     def crashed(self, state: PlaneState, node: int, now_ns: int) -> None:
-        """Note since when a node is down; call it before the node counts as down."""
+        """Record when a node crashed. Call this before the node is marked as down."""
         self._troubled = True
         if not state.down[node]:
             self._down_since_ns[node] = now_ns
 
     def look(self, state: PlaneState, boundary_ns: int) -> None:
-        """Update at a grid boundary who is known to be down, and replace those hosts."""
+        """At a step boundary, update which nodes are known to be down, and replace those hosts."""
         known = state.registry.known_down
         self._troubled = self._troubled and bool(state.down.any() or known.any())
         if not self._troubled:
@@ -50,7 +47,7 @@ class Hosts:
             self._rebalance(state, boundary_ns)
 
     def lose(self, state: PlaneState, change: CopiesLost, now_ns: int) -> None:
-        """Delete copies of hosts. Those that others hold are made anew, and their bytes counted."""
+        """Delete some hosts' replicas. Restore those that another host has, and count the bytes."""
         hosts = state.registry.hosts
         struck = np.zeros(len(hosts), dtype=np.uint8)
         nodes = np.zeros(len(self._p.node_region), dtype=np.uint8)
@@ -85,7 +82,7 @@ class Hosts:
         self._current = after
 
     def _records(self, state: PlaneState, now_ns: int) -> I64:
-        """Count the records of each shard: agents that are registered."""
+        """Return the number of registered agents in each shard."""
         agents = np.flatnonzero(state.people["lease_until_ns"] > now_ns)
         bits = mix_array(int(state.draw["shard"][0]), agents)
         shards = len(self._current)

@@ -1,21 +1,22 @@
-"""Kinds of traffic and reasons of loss: the codes that columns hold and the names tables show."""
+"""The codes and names of kinds of traffic, reasons for loss, and stations."""
 
 from __future__ import annotations
 
 GRID_NS = 100_000_000
-"""The workload grid. Every feedback takes at least this long."""
+"""The length of a time step. Every feedback in the agent model takes at least this long."""
 NEVER = 1 << 62
-"""A time that does not come."""
+"""A time later than any in a run."""
 UNDER_WAY = NEVER - 1
-"""Stands for the time at which a copy of a batch is held, while that copy is still on its way."""
+"""The placeholder for the time at which a validator holds a batch, while its copy is in transit."""
 
 MESSAGE, LOOKUP_ID, LOOKUP_CAPABILITY, TRANSACTION, REGISTRATION, RENEWAL = range(6)
 KINDS = ("message", "lookup_id", "lookup_capability", "transaction", "registration", "renewal")
 
 RE_HOME = len(KINDS)
-"""A gateway's own question, that an agent moves to it. No message, so none of `KINDS`."""
+"""The query by which a gateway becomes an agent's new home. It is not one of `KINDS`, because no
+agent sends it."""
 QUESTIONS = (*KINDS, "re_home")
-"""What the directory is asked for, by code; transactions ask nothing."""
+"""The kinds of directory query, by code. Transactions raise no query."""
 WRITING = (REGISTRATION, RENEWAL, RE_HOME)
 
 REASONS = (
@@ -65,29 +66,30 @@ REASONS = (
     RELAY_FULL,
 ) = range(1, len(REASONS) + 1)
 DELIVERED = 0
-"""How a message ended: by this code, or by that of a reason. Rows hold it as `reason`; the recorder
-takes it as it is."""
+"""The outcome code of a delivered message. Any other outcome is the code of a reason for loss.
+Table rows store the code unchanged in `reason`."""
 
 FINAL_REASONS = frozenset(
     {NOT_REGISTERED, UNKNOWN_TARGET, STORE_FULL, EXPIRED, SENDER_OFFLINE, REQUESTER_OFFLINE}
 )
-"""Losses that no retry can mend."""
+"""The reasons for loss after which a message is not retried."""
 
 STATIONS = (
     *("ingress", "shard", "uplink", "downlink", "egress"),
     *("relay", "relay_uplink", "relay_downlink"),
 )
 STATION_CLASSES = (*STATIONS, "cpu")
-"""By code in tables: the stations of messages, then the signature checks of transaction batches."""
+"""Station names by their code in tables. `cpu` is the signature check of transaction batches."""
 
 LOOP_ID_BIT = 1 << 61
 RETURN_ID_BIT = 1 << 60
-"""Ids: (cell << 24 | index) for drawn messages; these bits and (agent << 24 | number) for those
-that follow a commit and those that follow an agent's return."""
+"""An open-loop message has the id (time step << 24 | index). A closed-loop transaction has
+LOOP_ID_BIT, and a renewal after an agent's return RETURN_ID_BIT, each with (agent << 24 |
+number)."""
 RECONNECT_ID_BIT = 1 << 58
-"""Marks the registration that follows a mass disconnect; then (agent << 24 | number)."""
+"""Marks the id (agent << 24 | number) of a registration that follows a mass disconnect."""
 RE_HOME_ID_BIT = 1 << 59
-"""Marks the question that a message's arrival at another gateway than its sender's home raised."""
+"""Marks the id of the `re_home` query that a message raises at its sender's secondary gateway."""
 ID_INDEX_BITS = 24
 
 PPB = 1_000_000_000

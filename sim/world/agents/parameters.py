@@ -1,8 +1,8 @@
-"""What the agent plane is built from: its settings, and what the engine resolved of the scenario.
+"""The parameters from which the agent model is built.
 
-Owns: `PlaneParameters` and its checks. Parts that a scenario states are its own classes, from
-`settings` and `directory_settings`; what stands here depends on validators, regions or attacks.
-Must not know: YAML, how slices are solved.
+Settings that a scenario states directly keep their classes from `settings` and
+`directory_settings`. The classes here hold what the engine derives from validators, regions and
+attacks.
 """
 
 from __future__ import annotations
@@ -44,9 +44,10 @@ _ANYBODY = Uniform()
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Traffic:
-    """One kind of workload. Sizes are uniform in [size_bytes, size_bytes + size_spread_bytes].
+    """One kind of workload.
 
-    `signature_bytes` of a message do not compress; the rest is sent at `ratio_ppm` of its length.
+    Sizes are uniform in [size_bytes, size_bytes + size_spread_bytes]. The `signature_bytes` of a
+    message are not compressed, and the rest is compressed to `ratio_ppm` of its size.
     """
 
     kind: int
@@ -60,7 +61,7 @@ class Traffic:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Link:
-    """One direction of a gateway's agents lane for messages between gateways."""
+    """One direction of the bandwidth that a gateway has for agents' messages to other gateways."""
 
     bits_per_s: int
     queue: int = 1_000_000
@@ -68,7 +69,7 @@ class Link:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RelayParameters:
-    """What a gateway keeps for messages that it passes on inside its region: workers, lanes."""
+    """The workers and bandwidth that a gateway reserves for forwarding within its region."""
 
     station: Workers
     uplink: Link
@@ -76,32 +77,33 @@ class RelayParameters:
 
 
 def work_ns(station: Workers, size_bytes: int) -> int:
-    """Return how long an unthrottled server takes for a request of this length."""
+    """Return the service time of a request of this size on an unthrottled server."""
     return station.service_ns + station.service_per_kib_ns * size_bytes // 1024
 
 
 DHT_GATEWAYS, DHT_ROUTERS, DHT_AGENTS = range(3)
-"""Who is a node of the DHT."""
+"""Which machines are the nodes of the DHT."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Dht:
-    """A DHT in place of one hop; `routing.deadline_ns` is the lookup timeout."""
+    """A DHT that replaces one-hop routing. `routing.deadline_ns` is the lookup timeout."""
 
     routing: RoutingParameters
     nodes: int = DHT_GATEWAYS
     per_region: int = 0
-    """Routers a region."""
+    """The number of routers per region."""
     zones: tuple[int, ...] = ()
-    """Zone of each node, numbered over all regions; empty: none."""
+    """The zone of each validator, numbered across all regions; empty if there are no zones."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Dissemination:
     """How closed transaction batches reach all validators.
 
-    `uplink_bps`, `downlink_bps`: the lane of dissemination at every validator. `fanout` 0: star,
-    else a relay tree. `verify_ns` for each signature, all `workers` on one batch.
+    `uplink_bps` and `downlink_bps` are each validator's bandwidth for batches. With `fanout` 0 the
+    gateway sends to every validator, and otherwise along a relay tree. Checking one signature takes
+    `verify_ns`, and all `workers` work on the same batch.
     """
 
     batch: Batch
@@ -112,29 +114,29 @@ class Dissemination:
     header_bytes: int = 64
     fanout: int = 0
     retain_ns: int = 60_000_000_000
-    """Committed batches older than this leave memory, and then count as held by everyone."""
+    """Batches committed longer ago than this are dropped from memory and count as held by all."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Chosen:
-    """Which agents, or which nodes of a DHT: by one of the first five, drawn by a keyed hash.
+    """A selection of agents or DHT nodes, given by one of the first five fields.
 
-    A larger share contains the smaller ones. For agents `hosts` are home gateways, for nodes those
-    who serve them.
+    Random selections use a keyed hash, so a larger share contains every smaller one. `hosts` are
+    home gateways for agents, and hosting validators for DHT nodes.
     """
 
     numbers: tuple[int, ...] | None = None
-    """Rows of agents; members of a DHT."""
+    """Explicit agent numbers or DHT member numbers."""
     random: int | None = None
     share_ppm: int | None = None
     region: int | None = None
     hosts: tuple[int, ...] | None = None
     near: int | None = None
-    """Only with `random`, for nodes: so many that are nearest to this agent's key. `rows` does not
-    look at it: who asks ranks rows by distance itself."""
+    """For DHT nodes, with `random`: select that many nodes nearest to this agent's key. `rows`
+    ignores this field, so the caller must rank the nodes by distance."""
 
     def rows(self, region: NDArray[Any], host: NDArray[Any], key: int) -> I64:
-        """Return the rows that are meant, ascending; `region`, `host`: by row."""
+        """Return the selected rows in ascending order, given each row's region and host."""
         count = len(region)
         if self.numbers is not None:
             return np.unique(np.array(self.numbers, dtype=np.int64))
@@ -149,43 +151,43 @@ class Chosen:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Flood:
-    """Owned agents send at a rate of their own while the attack is on."""
+    """An attack in which Byzantine agents send additional traffic at their own rate."""
 
     who: Chosen
     kind: int
     rate_nhz: int
-    """Messages in 10**9 seconds an owned agent that is online."""
+    """The rate per online attacker, in messages per 10**9 seconds."""
     size_bytes: int
     to: Chosen | None = None
-    """To whom, or about whom; None: to anybody."""
+    """The agents that are addressed or looked up; None means any agent."""
     shard: int | None = None
-    """Only those of the chosen whose record lies in this shard."""
+    """If set, only those selected agents attack whose record is in this shard."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Malice:
-    """Owned nodes of the DHT misbehave while the attack is on.
+    """An attack in which Byzantine DHT nodes drop or poison lookups.
 
-    `malice`: of `sim.world.routing.parameters`.
+    `malice` is one of the codes in `sim.world.routing.parameters`.
     """
 
     who: Chosen
     malice: int
     victims: Chosen | None = None
-    """Agents; then owned nodes lie about their keys only."""
+    """If set, the attackers misbehave only for the keys of these agents."""
     adjacent: bool = False
-    """Owned nodes have the ids next to the victims' keys from the start."""
+    """Whether the attackers hold the ids next to the victims' keys from the start of the run."""
     planted_ppm: int = 0
-    """Share of all nodes' contacts that owned nodes replace."""
+    """The share of all routing-table contacts that attackers replace."""
 
 
 STALE_LIE, DENY = 1, 2
-"""How a host of the registry lies: with the version before the newest, or that there is none."""
+"""How a Byzantine registry host answers: with the previous version, or that there is no record."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Lies:
-    """Hosts of the registry answer falsely while the attack is on."""
+    """An attack in which registry hosts give false answers."""
 
     nodes: tuple[int, ...]
     lie: int
@@ -196,21 +198,21 @@ Assault: TypeAlias = Flood | Malice | Lies
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PlaneParameters:
-    """Everything the plane is, apart from the network tables and chance.
+    """Everything that defines the agent model, except the network tables and the random seed.
 
-    Nodes are validators; a gateway is a node that serves agents, and `PayloadRef.gateway` is its
+    Nodes are validators. A gateway is a node that serves agents, and `PayloadRef.gateway` is its
     node index. Regions are rows of the network tables.
     """
 
     placement: tuple[int, ...]
-    """Agents by region; their sum is the population."""
+    """The number of agents in each region."""
     node_region: tuple[int, ...]
     """Region of each validator."""
     gateways: tuple[int, ...]
     """Nodes that serve agents, ascending. A region without one is served by the nearest region
     that has one."""
     traffic: tuple[Traffic, ...]
-    """At most one for each kind."""
+    """The workloads, at most one for each kind of traffic."""
     access: tuple[AccessClass, ...]
     ingress: Station
     egress: Station
@@ -218,32 +220,32 @@ class PlaneParameters:
     downlink: Link
     directory: Directory
     shards: tuple[int, ...]
-    """Node that first hosts each shard; an agent's shard is a keyed hash of it."""
+    """The initial host of each shard. An agent's shard is a keyed hash of its number."""
     dht: Dht | None = None
-    """How a question finds its host; None: the gateway knows the shard's."""
+    """The DHT that routes queries, or None if gateways know the host of every shard."""
     batch: Batch
     dissemination: Dissemination
     retries: Retries
     store: Store
     admission: Admission
     sessions: WeibullSessions | None = None
-    """None: always online."""
+    """The session model, or None if agents are always online."""
     capabilities: int = 64
     batch_header_bytes: int = 64
     relay: RelayParameters | None = None
-    """How messages go on from the gateway at which they enter another region; None: they go
-    straight to their receiver's."""
+    """The resources of entry gateways, or None if messages go directly to the receiver's
+    gateway."""
     sample_ppm: int = 0
     """Share of messages whose exact times are kept as rows."""
     metered: bool = False
-    """Whether bits on links are booked by grid cell, for lanes that lend each other capacity."""
+    """Whether link usage is recorded per time step, so that traffic classes can lend bandwidth."""
     assaults: tuple[Assault, ...] = ()
-    """What adversaries can do; `changes.Attack` turns each on and off."""
+    """The attacks of the scenario. `changes.Attack` starts and stops each of them."""
     longitudes_udeg: tuple[int, ...] = ()
-    """By region, for arrivals by the local clock."""
+    """The longitude of each region in microdegrees, for arrival rates that follow local time."""
 
     def expires_at(self, now_ns: int) -> bool:
-        """Return whether stores drop what has expired now: they do every 16th of their `ttl`."""
+        """Return whether expired stored messages are swept now, which happens every `ttl` / 16."""
         ttl_ns = self.store.ttl_ns
         return 0 < ttl_ns < now_ns and now_ns % (-(-ttl_ns // (16 * GRID_NS)) * GRID_NS) == 0
 
@@ -253,13 +255,15 @@ class PlaneParameters:
 
     @property
     def onward(self) -> RelayParameters:
-        """What relays have; where there are none, as many stations stand idle for ever."""
+        """The relay parameters or, without relays, placeholders for stations that stay idle."""
         idle = RelayParameters(station=self.ingress, uplink=self.uplink, downlink=self.downlink)
         return self.relay or idle
 
     def lies(self, on: Collection[int]) -> list[int]:
-        """Return by node how its registry lies while the assaults in `on` are on, 0 where it does
-        not: the first decides."""
+        """Return each node's kind of false answer while the attacks in `on` are active.
+
+        The value is 0 for an honest node. If several attacks control a node, the first one decides.
+        """
         lies = [0] * len(self.node_region)
         for place, assault in enumerate(self.assaults):
             if place in on and isinstance(assault, Lies):
@@ -268,19 +272,21 @@ class PlaneParameters:
         return lies
 
     def __post_init__(self) -> None:
-        """Refuse what no range of one setting forbids; those are checked with the scenario."""
+        """Check constraints between settings. The scenario loader checks each setting's range."""
         stations: list[Workers] = [self.ingress, self.egress, self.directory]
         if self.relay is not None:
             stations.append(self.relay.station)
         largest = max((t.size_bytes + t.size_spread_bytes for t in self.traffic), default=0)
         demands = {
-            "needs a gateway": bool(self.gateways),
-            "a gateway is no node": all(0 <= g < len(self.node_region) for g in self.gateways),
-            "at most 255 regions": len(self.placement) < 256,
-            "work of one request must stay below 2**31 ns": all(
+            "it needs a gateway": bool(self.gateways),
+            "every gateway must be a validator": all(
+                0 <= g < len(self.node_region) for g in self.gateways
+            ),
+            "there may be at most 255 regions": len(self.placement) < 256,
+            "the service time of one request must stay below 2**31 ns (2.1 s)": all(
                 work_ns(station, largest + 1024) < 1 << 31 for station in stations
             ),
         }
         problems = [text for text, holds in demands.items() if not holds]
         if problems:
-            raise ValueError("agent plane: " + "; ".join(problems))
+            raise ValueError("agent model: " + "; ".join(problems))

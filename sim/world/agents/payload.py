@@ -1,7 +1,4 @@
-"""The book of transaction batches: who holds which since when, what was handed out, committed.
-
-Owns: one row a closed batch. Must not know: how transactions came into it, blocks.
-"""
+"""Track closed transaction batches: who holds each, who was given it, and when it was committed."""
 
 from __future__ import annotations
 
@@ -33,16 +30,16 @@ from sim.world.chance import I64
 from sim.world.kernels.compiler import by_address
 
 _FIRST_ROWS = 1 << 16
-"""Rows that are reserved: those that nobody uses take no memory."""
+"""The number of rows reserved at first. Unused rows take no memory."""
 _FEW_ROWS = 1024
-"""Up to here nothing is forgotten: it would not pay."""
+"""Tables of up to this many rows are not pruned, because it would not be worth the time."""
 _COLUMNS = ("batch", "handed", "committed", "before", "place")
 _as_ref = partial(new_tuple, PayloadRef)
 
 
 @by_address
 class OpenBatches(NamedTuple):
-    """Each node's open batch, and what closes it."""
+    """Each node's open batch, and the limits at which a batch closes."""
 
     opened_ns: I64
     items: I64
@@ -58,23 +55,23 @@ class OpenBatches(NamedTuple):
 
 @by_address
 class Book(NamedTuple):
-    """The columns of the closed batches: up to `place` they have one row per batch."""
+    """The closed batches. The columns up to `place` have one row per batch."""
 
     batch: I64
     handed: NDArray[np.bool_]
     committed: I64
     before: I64
-    """Number of the same gateway's batch before, -1: none."""
+    """The number of the same gateway's previous batch, or -1."""
     place: I32
-    """The batch's place in the `BatchNetwork`; -1 once all validators have held it for a while."""
+    """The batch's row in the `BatchNetwork`, or -1 once all validators have held it for a while."""
     newest: I64
-    """By gateway: the number of its newest batch, or -1."""
+    """The number of each gateway's newest batch, or -1."""
     ends: I64
-    """By gateway: the number after the last transaction of its closed batches."""
+    """For each gateway, the number that follows the last transaction in its closed batches."""
 
 
 class PayloadBook:
-    """All closed batches that somebody may still ask for."""
+    """All closed batches that a validator may still ask for."""
 
     def __init__(self, parameters: Dissemination, nodes: int, regions: int) -> None:
         def zeros() -> I64:
@@ -98,29 +95,31 @@ class PayloadBook:
             ends=zeros(),
         )
         self._free = np.arange(len(self.network.held), dtype=np.int32)
-        """Places that tell of no row."""
+        """The places in the `BatchNetwork` that no batch occupies."""
         self.closed = np.zeros((2, _FEW_ROWS, len(COLUMNS)), dtype=np.int64)
-        """Room for the batches that close in a slice."""
+        """A buffer for the batches that close in one interval."""
         self._numbers: dict[PayloadRef, int] = {}
         self._refs: dict[int, PayloadRef] = {}
-        """Both ways between references and numbers, of batches that wait for their commit."""
+        """`_numbers` and `_refs` map between references and numbers of uncommitted batches."""
         self._index: dict[tuple[int, ...], int] = {}
-        """Rows by reference, made only once somebody asks for a committed batch: few ever do."""
+        """The row of each reference. It is built only when a committed batch is asked for, which is
+        rare."""
         self._done = [0] * nodes
-        """No batch with a number below this is left to hand to the validator."""
+        """For each validator, the batch number below which nothing remains to be given to it."""
         self.awaiting = 0
-        """Transactions in the batches that were collected, and not committed."""
+        """The number of transactions in closed batches that are not yet committed."""
 
-    # -- slices -------------------------------------------------------------------------------
+    # -- simulation --------------------------------------------------------------------------------
 
     def fit(self, transactions: int) -> None:
-        """Make room in `closed` for what so many transactions may close in a slice."""
+        """Grow `closed` to hold the batches that this many transactions can close in one
+        interval."""
         room = transactions + self._nodes
         if self.closed.shape[1] < room:
             self.closed = np.zeros((2, room * 3 // 2, len(COLUMNS)), dtype=np.int64)
 
     def solve(self, state: PlaneState, closed: I64, t0: int, t1: int) -> None:
-        """Enter the batches that closed in the slice (t0, t1], and move all copies through it."""
+        """Record the batches that closed in (t0, t1], and advance all copies to `t1`."""
         count = len(closed)
         self._make_room(count, t1)
         places, self._free = self._free[:count], self._free[count:]
@@ -156,28 +155,32 @@ class PayloadBook:
             self._book = self._book._replace(**{name: fresh})
 
     def _release(self, before_ns: int) -> None:
-        """Free the places of batches that all validators hold since `before_ns`, earlier than which
-        nobody asks any more: the times say nothing new."""
+        """Free the places of batches that every validator has held since `before_ns`.
+
+        No later call asks about an earlier time, so the exact times are no longer needed.
+        """
         held = self.network.held
         freed = np.empty(len(held) - len(self._free), dtype=np.int32)
         count = release_places(self._book, held, self._size, before_ns, freed)
         self._free = np.concatenate((self._free, freed[:count]))
 
     def crash(self, state: PlaneState, node: int, now_ns: int) -> None:
-        """Lose a gateway's open batch, and the copies in its queues.
+        """Drop a crashed gateway's open batch and the copies in its queues.
 
-        Its validator has lost what it was handed: that is handed to it again.
+        The validator also loses its mempool, so its batches will be given to it again.
         """
         self._book.handed[: self._size, node] = False
         self._done[node] = self._base
         lose_open(state, self.open, node, now_ns)
         self.network.crash(state, node, now_ns)
 
-    # -- validators ask -----------------------------------------------------------------------
+    # -- calls from validators ---------------------------------------------------------------------
 
     def new_refs(self, validator: int, now_ns: int) -> tuple[PayloadRef, ...]:
-        """Return what the validator holds by `now_ns` and was not handed, gateways' ranges in
-        order and without gaps; batches committed meanwhile are left out."""
+        """Return the uncommitted batches that the validator holds and has not yet been given.
+
+        Each gateway's batches are returned in order and without gaps.
+        """
         start = max(0, self._done[validator] - self._base)
         end = self._size
         if start == end:
@@ -189,15 +192,16 @@ class PayloadBook:
         return tuple(map(self._refs.__getitem__, (rows[:count] + self._base).tolist()))
 
     def held_by_all(self, refs: tuple[PayloadRef, ...]) -> I64:
-        """Return for each validator from when it holds all of `refs`.
+        """Return for each validator the time from which it holds all of `refs`.
 
-        NEVER where one must be pulled, else UNDER_WAY where one has not arrived yet. A batch that
-        has left memory was committed long ago, and counts as held.
+        The time is NEVER if a batch must be pulled, and otherwise UNDER_WAY if one is still in
+        transit. A batch that was dropped from memory was committed long ago, and counts as held.
         """
         return np.asarray(self.network.held[self._places(refs)].max(axis=0, initial=0), np.int64)
 
     def pull(self, validator: int, refs: tuple[PayloadRef, ...]) -> None:
-        """Request, at the next grid boundary, those of `refs` that are not held or on their way."""
+        """At the next step boundary, request those of `refs` that are neither held nor in
+        transit."""
         self.network.pull(validator, self._places(refs))
 
     def _places(self, refs: tuple[PayloadRef, ...]) -> I32:
@@ -205,13 +209,13 @@ class PayloadBook:
         return np.asarray(places[places >= 0])
 
     def commit(self, refs: tuple[PayloadRef, ...], now_ns: int) -> I64:
-        """Mark `refs` as committed and return their batches, whose transactions end with that.
+        """Mark `refs` as committed and return their batches.
 
-        Raise ValueError on a second commit, changing nothing.
+        Raises ValueError, without changing anything, if one of them was already committed.
         """
         rows = self._rows(refs)
         if len(set(rows.tolist())) < len(refs) or self._book.committed[rows].min() != NEVER:
-            raise ValueError(f"{self._second(refs)} was committed before")
+            raise ValueError(f"{self._first_duplicate(refs)} was committed before")
         self._book.committed[rows] = now_ns
         for ref in refs:
             del self._refs[self._numbers.pop(ref)]
@@ -221,8 +225,8 @@ class PayloadBook:
             self._forget(now_ns - self._retain_ns)
         return batches
 
-    def _second(self, refs: tuple[PayloadRef, ...]) -> PayloadRef:
-        """Return the first reference that was committed before, or stands twice."""
+    def _first_duplicate(self, refs: tuple[PayloadRef, ...]) -> PayloadRef:
+        """Return the first reference that was already committed or that occurs twice."""
         found = [self._row(ref) for ref in refs]
         for place, (ref, row) in enumerate(zip(refs, found, strict=True)):
             if row is None or self._book.committed[row] != NEVER or row in found[:place]:
@@ -230,10 +234,10 @@ class PayloadBook:
         raise AssertionError("none of them")
 
     def _forget(self, before_ns: int) -> None:
-        """Drop the batches that were committed before `before_ns`, once they are every second one.
+        """Drop batches committed before `before_ns`, once they make up half of the table.
 
-        One that never commits (its gateway is gone for good), or of which a copy is still under
-        way, stays and holds up no other.
+        A batch that is never committed, or of which a copy is still in transit, is kept. It does
+        not prevent later batches from being dropped.
         """
         stays = self._book.committed[: self._size] >= before_ns
         if 2 * np.count_nonzero(stays) > self._size:
@@ -268,7 +272,7 @@ class PayloadBook:
         self._base = base
 
     def made(self, refs: tuple[PayloadRef, ...]) -> tuple[PayloadRef, ...]:
-        """Return those of `refs` that are batches of this run."""
+        """Return those of `refs` that name batches which a gateway really closed."""
         if all(map(self._numbers.__contains__, refs)):
             return refs
         return tuple(filter(self._is_made, refs))
@@ -281,14 +285,16 @@ class PayloadBook:
         return True
 
     def _rows(self, refs: tuple[PayloadRef, ...]) -> I64:
-        """Return the rows of those batches that have not left memory; raises as `_row`."""
+        """Return the rows of those batches that are still in memory. Raises ValueError as `_row`
+        does."""
         try:
             return np.fromiter(map(self._numbers.__getitem__, refs), np.int64) - self._base
         except KeyError:
             return np.array([row for row in map(self._row, refs) if row is not None], np.int64)
 
     def _row(self, ref: PayloadRef) -> int | None:
-        """Return the row of a batch, None if it has left memory; ValueError if it never was."""
+        """Return a batch's row, or None if it was dropped. Raises ValueError if it never
+        existed."""
         number = self._numbers.get(ref)
         if number is not None:
             return number - self._base

@@ -1,9 +1,6 @@
-"""The agents as columns: who they are, where they live, whether they are online.
+"""The agents' attributes (region, gateways, session, lease) and how they are drawn at the start.
 
-Owns: one row an agent, structure of arrays, and how rows are drawn at the start.
-Must not know: messages, stations, slices.
-
-Rows are ordered by region, inside a region by home gateway.
+There is one row per agent. Rows are ordered by region, and within a region by home gateway.
 """
 
 from __future__ import annotations
@@ -26,11 +23,13 @@ from sim.world.kernels.shared import aligned_rows, line_dtype
 from sim.world.network.tables import NetworkTables
 
 ALWAYS_NS = 1 << 61
-"""Next toggle of an agent that never leaves."""
+"""The time of the next session change of an agent that is always online."""
 FIRST_TOGGLE = 2
-"""Draws 0 and 1 of an agent's session key gave its state and residual life."""
+"""The number of the first session draw. Draws 0 and 1 give the initial state and its remaining
+time."""
 _DRAWN_AT_ONCE = 1 << 14
-"""Agents whose draws fit a processor's cache: fresh memory for all costs several times more."""
+"""The number of agents drawn at a time. Temporaries of this size fit the CPU cache, which is
+several times faster than allocating them for all agents."""
 
 
 AGENT_ROW = np.dtype(
@@ -46,7 +45,7 @@ AGENT_ROW = np.dtype(
     ],
     align=True,
 )
-"""What few messages need of an agent; the most needed first, in the cache line of its start."""
+"""The attributes of an agent that few messages need, with the most frequently used ones first."""
 
 CONTACT_ROW = line_dtype(
     ("home", np.uint16),
@@ -57,25 +56,31 @@ CONTACT_ROW = line_dtype(
     ("known", np.uint8),
     itemsize=8,
 )
-"""What every message needs of both its ends, at random: eight agents a cache line, for at a million
-agents a miss costs as much as a stage. `known`: what its marks say of it as a receiver: the access
-class of one who is online and has a lease, AWAY for one who is offline and has one, else
-UNKNOWN."""
+"""The attributes that every message needs of its sender and its receiver.
+
+They are accessed at random, and with a million agents a cache miss costs as much as a whole stage,
+so eight agents share a cache line. `known` summarises the marks for a receiver that has a lease:
+its access class if it is online, and AWAY if it is offline. Otherwise it is UNKNOWN.
+"""
 UNKNOWN, AWAY = 254, 255
 
 ONLINE, UNSURE, LEASED, WRITTEN = 1, 2, 4, 8
-"""Marks. UNSURE: the session toggles before the horizon, so only the agent's row knows; else ONLINE
-tells. LEASED: the lease lasts beyond the horizon; else only the row knows. WRITTEN: replicas may
-differ about the agent; else all have the newest version of its record."""
+"""Marks are flags that summarise an agent's row until the next scan of all agents (the horizon).
+
+- UNSURE: the session changes before the horizon, so the agent's row must be read.
+- ONLINE: the agent is online. This is valid only without UNSURE.
+- LEASED: the lease lasts beyond the horizon. Without this mark the row must be read.
+- WRITTEN: replicas may disagree about the agent. Without it, all have the newest version.
+"""
 
 
 class Population(NamedTuple):
-    """Columns of N agents, views of the rows. `session` is next_toggle_ns << 1 | online."""
+    """The agents' rows, and views of their columns. `session` is next_change_ns << 1 | online."""
 
     row: NDArray[Any]
-    """AGENT_ROW[N]."""
+    """One AGENT_ROW per agent."""
     contacts: NDArray[Any]
-    """CONTACT_ROW[N]; marks are set at the horizon."""
+    """One CONTACT_ROW per agent. The marks are refreshed at each horizon."""
     ident: U64
     region: NDArray[np.uint8]
     home: NDArray[np.uint16]
@@ -86,16 +91,16 @@ class Population(NamedTuple):
     toggles: NDArray[np.int32]
     """Number of the next session draw."""
     lease_until_ns: I64
-    """0: not registered; NEVER: no lease to renew."""
+    """When the lease ends: 0 if the agent is not registered, NEVER if it does not expire."""
     sequence: NDArray[np.int32]
     """Number of the agent's next closed-loop transaction."""
     stored_head: NDArray[np.int32]
-    """Newest message stored for the agent, by slot; -1: none."""
+    """The slot of the newest message stored for the agent, or -1."""
     stored: NDArray[np.int32]
 
 
 class SessionTables(NamedTuple):
-    """Duration tables by whether the agent is online: [0] absence, [1] session."""
+    """Quantile tables of durations, indexed by state: 0 for offline, 1 for online."""
 
     whole: I64
     residual: I64
@@ -119,7 +124,7 @@ class Affine(NamedTuple):
 
 
 def affine(key: int, purpose: int, modulus: int) -> Affine:
-    """Draw a permutation; the factor is the coprime next above a keyed place."""
+    """Draw a permutation. Its factor is the first coprime of `modulus` from a random start."""
     factor = 1 + mix(key, purpose, 0) % modulus
     while math.gcd(factor, modulus) != 1:
         factor += 1
@@ -130,9 +135,9 @@ def affine(key: int, purpose: int, modulus: int) -> Affine:
 
 @lru_cache(maxsize=16)
 def session_tables(sessions: WeibullSessions) -> SessionTables:
-    """Tabulate lengths and residual lives; the chance of being online is a ratio of means.
+    """Tabulate session lengths and residual lives, and the probability of being online.
 
-    A plane asks several times, and each takes a tenth of a second.
+    The result is cached, because it is needed several times and takes a tenth of a second.
     """
     on = (sessions.on_shape_micro / PPM, float(sessions.on_scale_ns))
     off = (sessions.off_shape_micro / PPM, float(sessions.off_scale_ns))
@@ -147,7 +152,7 @@ def session_tables(sessions: WeibullSessions) -> SessionTables:
 def draw_population(
     parameters: PlaneParameters, network: NetworkTables, keys: dict[str, int]
 ) -> Population:
-    """Draw all rows. Same parameters and keys, same columns."""
+    """Draw all agents. The result depends only on the arguments."""
     count = parameters.agents
     row, contacts = aligned_rows(AGENT_ROW, count), aligned_rows(CONTACT_ROW, count)
     _place(contacts, parameters, network)
@@ -165,7 +170,7 @@ def draw_population(
 def _draw(
     row: NDArray[Any], contacts: NDArray[Any], index: I64, p: PlaneParameters, keys: dict[str, int]
 ) -> None:
-    """Fill in what chance decides about the agents `index`."""
+    """Fill in the random attributes of the agents in `index`."""
     key, lease_ns = keys["population"], p.directory.lease_ns
     shares = np.cumsum([c.share_ppm for c in p.access])
     contacts["access"] = shares.searchsorted(_below(mix_array(key, index, 1), PPM), side="right")
@@ -181,9 +186,10 @@ def _draw(
 
 
 class Neighbours:
-    """Which gateway an agent falls back on: the others of its region in turn, then nearer regions'.
+    """The order in which an agent falls back on other gateways.
 
-    `median_ns`: by region pair.
+    The other gateways of its region come first, in rotation, then those of other regions by
+    distance. `median_ns` holds the median delay of each pair of regions.
     """
 
     def __init__(self, parameters: PlaneParameters, median_ns: Sequence[Sequence[int]]) -> None:
@@ -196,13 +202,17 @@ class Neighbours:
             for here in regions
         ]
         self.served_by = [order[0] for order in near]
-        """By region: the region of its gateways."""
+        """For each region, the region whose gateways serve it."""
         self.own = [len(by_region[order[0]]) for order in near]
         self.order = [[g for r in order for g in by_region[r]] for order in near]
-        """By region: all gateways, the `own` first ones in turn."""
+        """For each region, all gateways in fallback order. The first `own` of them serve the
+        region."""
 
     def after(self, region: int, gateway: int, left: int, known_down: Sequence[bool]) -> int:
-        """Return the secondary of an agent that moved to `gateway`; `left` where there is none."""
+        """Return the new secondary of an agent that moved from `left` to `gateway`.
+
+        If no other gateway is available, this is `left`.
+        """
         order, own = self.order[region], self.own[region]
         place = order.index(gateway)
         turn = order[place + 1 : own] + order[: min(place, own)] + order[own:]
@@ -248,7 +258,7 @@ def _sessions(sessions: WeibullSessions | None, key: int, index: I64) -> I64:
     online = draw.astype(np.int64) < tables.online_ppb
     bits = mix_array(key, index, 1)
     lives = [interpolate_array(table, bits) for table in tables.residual]
-    # A residual life may be shorter than the grid: it is the end of a session that is not.
+    # Only a residual life may be shorter than a time step, since it is part of a session.
     until = np.maximum(np.where(online, lives[1], lives[0]) * 1_000, 1)
     return np.asarray((until << 1) | online, dtype=np.int64)
 
@@ -256,10 +266,11 @@ def _sessions(sessions: WeibullSessions | None, key: int, index: I64) -> I64:
 def past_sessions(
     sessions: WeibullSessions, keys: dict[str, int], online: NDArray[Any]
 ) -> tuple[I64, I64]:
-    """Draw when each agent's state at the start began, and when the state before that did.
+    """Draw when each agent's initial state began, and when the state before it began.
 
-    Ages have the distribution of residual lives (Cox, "Renewal Theory", 1962, section 5.2), drawn
-    apart from what is left: the pair's dependence is lost. Negative times.
+    Both times are negative. Ages have the same distribution as residual lives (Cox, "Renewal
+    Theory", 1962, section 5.2). They are drawn independently of the residual life, so the
+    correlation between the two is not modelled.
     """
     tables, key = session_tables(sessions), keys["session_past"]
     index = np.arange(len(online), dtype=np.int64)

@@ -1,7 +1,4 @@
-"""Room in the plane's tables, which grow between slices: a kernel can't make any.
-
-Must not know: what stages do with the rows.
-"""
+"""Grow the agent model's tables between intervals, because kernels cannot allocate memory."""
 
 from __future__ import annotations
 
@@ -11,33 +8,33 @@ import numpy as np
 
 from sim.world.agents.state import SOON, PlaneState, TrafficCounts
 from sim.world.kernels.events import orders, widened
-from sim.world.kernels.shared import brief, inlined, sparse_zeros
+from sim.world.kernels.shared import holds_gil, inlined, sparse_zeros
 from sim.world.kernels.slots import USED, WORD, grown
 
 
 class Needs(NamedTuple):
-    """How many rows each table has to have."""
+    """The number of rows that each table must have."""
 
     messages: int
     shelf: int
     queries: int
     batches: int
     events: int
-    """In any list of events or keys."""
+    """The capacity of every list of events or keys."""
     samples: int
 
 
 @inlined
 def needs(plane: Any, fresh: int, idle: int, released: int) -> Needs:
-    """Return what a slice needs that adds `fresh` messages and releases `released` stored ones.
+    """Return the table sizes for an interval with `fresh` new and `released` stored messages.
 
-    At least `idle` ones wait for their commit and nothing else.
-    Each message in flight may need a query, a batch, a sample and an event in any list. Loops
-    without branches write a few places beyond what they keep.
+    At least `idle` messages only wait for their commit. Every other message in flight may need a
+    query, a batch, a sample and an event in any list. Branch-free loops write a few entries past
+    those that they keep.
     """
     constants, used = plane.constants[0], plane.messages.marks[USED]
     flight, messages = used - idle + fresh, used + fresh + released
-    # A message may raise the question that its sender moves, besides its own.
+    # Besides its own query, a message may raise a `re_home` query for its sender.
     queries = plane.queries.marks[USED] + flight * (2 if constants["re_home"] else 1)
     batches = plane.batches.marks[USED] + flight
     return Needs(
@@ -50,9 +47,9 @@ def needs(plane: Any, fresh: int, idle: int, released: int) -> Needs:
     )
 
 
-@brief
+@holds_gil
 def slice_adds(plane: Any, arrivals: int, idle: int, t1: int) -> tuple[bool, int, int]:
-    """Return whether there is room for a slice to `t1`, and its `fresh` and `released`."""
+    """Return whether the tables suffice until `t1`, and the `fresh` and `released` counts."""
     fresh, released, sessions = arrivals + plane.thinkers.size[0], 0, plane.sessions
     for event in sessions.due[SOON, : sessions.size[SOON]]:
         if event.time_ns <= t1:
@@ -71,7 +68,7 @@ def slice_adds(plane: Any, arrivals: int, idle: int, t1: int) -> tuple[bool, int
 
 
 def fitted(state: PlaneState, fresh: int, idle: int, released: int) -> PlaneState:
-    """Return the state with what it `needs`."""
+    """Return the state with its tables grown to the sizes that `needs` gives."""
     need = Needs._make(map(int, needs(state, fresh, idle, released)))
     for name in ("messages", "shelf", "queries", "batches"):
         table = getattr(state, name)
@@ -91,7 +88,7 @@ def fitted(state: PlaneState, fresh: int, idle: int, released: int) -> PlaneStat
 
 
 def with_samples(counts: TrafficCounts, rows: int) -> TrafficCounts:
-    """Return the counts with room for so many samples in all."""
+    """Return `counts` with room for `rows` samples in total."""
     if len(counts.samples) >= rows:
         return counts
     sampled = counts.sampled.item()

@@ -1,8 +1,4 @@
-"""The agents of a scenario: who they are, what they send, and the stages it flows through.
-
-Owns: the `agents` section, in integers. Stages are those of `sim.world.agents`.
-Must not know: how the plane solves them.
-"""
+"""The `agents` section of a scenario: the population, its workload and the gateways' stages."""
 
 from __future__ import annotations
 
@@ -31,31 +27,34 @@ PayloadSpread: TypeAlias = Annotated[int, size("0 B", "1 MiB")]
 
 @settings
 class AlwaysOn:
-    """Agents never leave."""
+    """All agents are online for the whole run."""
 
     kind: Literal["always_on"] = "always_on"
 
 
 @settings
 class WeibullSessions:
-    """Sessions and absences of Weibull lengths, with residual lives at the start of the run.
+    """Agents alternate between online and offline periods whose lengths are Weibull-distributed.
 
-    Defaults: Kad, later crawls (Steiner et al. 2007, Eurecom RR-07-205).
+    The run starts in equilibrium, with each agent partway through a period. The defaults are from
+    the later crawls of the Kad network in Steiner et al. 2007 (Eurecom RR-07-205).
     """
 
     kind: Literal["weibull"]
     on_shape_micro: Annotated[int, decimal("0.2", "10")] = 615_110
-    """Shape of session lengths."""
+    """Weibull shape parameter of the length of an online session."""
     on_scale_ns: Annotated[int, duration("1 s", "365 d")] = 10_172_310_000_000
-    """Scale of session lengths."""
+    """Weibull scale parameter of the length of an online session."""
     off_shape_micro: Annotated[int, decimal("0.2", "10")] = 476_480
-    """Shape of the times between two sessions."""
+    """Weibull shape parameter of the offline time between two sessions."""
     off_scale_ns: Annotated[int, duration("1 s", "365 d")] = 24_820_590_000_000
-    """Scale of the times between two sessions."""
+    """Weibull scale parameter of the offline time between two sessions."""
     renew_within_ns: Annotated[int, duration("0 s", "1 d")] = 0
-    """A returning agent renews its lease at a random time within this; `0 s`: it does not."""
+    """An agent that comes back online renews its lease at a random time within this period. With `0
+    s` it does not renew on return."""
     renew_size_bytes: PayloadSize = 4_691
-    """Length of that renewal: an ML-DSA-87 signature (4,627 B) and 64 B of entry."""
+    """Size of the renewal that a returning agent sends. The default is an ML-DSA-87 signature
+    (4,627 B) plus a 64 B entry."""
 
 
 Sessions: TypeAlias = Annotated[AlwaysOn | WeibullSessions, ByKind()]
@@ -63,22 +62,24 @@ Sessions: TypeAlias = Annotated[AlwaysOn | WeibullSessions, ByKind()]
 
 @settings
 class Uniform:
-    """Every agent is an equally likely destination, but for what `locality` keeps near."""
+    """All agents are equally likely destinations, apart from the share that `locality` keeps
+    local."""
 
     kind: Literal["uniform"] = "uniform"
     locality_ppm: Annotated[int, share()] = 0
-    """Share of the messages that are drawn from the sender's own region."""
+    """Share of the messages whose destination is drawn from the sender's own region."""
 
 
 @settings
 class Zipf:
-    """Destinations by popularity rank r with probability proportional to 1/r**exponent."""
+    """The agent of popularity rank r is chosen with a probability proportional to 1/r**exponent."""
 
     kind: Literal["zipf"]
     exponent_micro: Annotated[int, decimal("0", "4")] = 1_000_000
-    """0 is uniform; word and web popularity lie near 1."""
+    """Exponent of the Zipf distribution. 0 is uniform; the popularity of words and web pages is
+    near 1."""
     locality_ppm: Annotated[int, share()] = 0
-    """Share of the messages that are drawn from the sender's own region."""
+    """Share of the messages whose destination is drawn uniformly from the sender's own region."""
 
 
 @settings
@@ -87,13 +88,13 @@ class Community:
 
     kind: Literal["community"]
     members: Annotated[int, Count(2, 1_000_000)] = 100
-    """Agents a community."""
+    """Number of agents per community."""
     locality_ppm: Annotated[int, share()] = 0
-    """Share of the messages that are drawn from the sender's own region."""
+    """Share of the messages whose destination is drawn uniformly from the sender's own region."""
     inside_ppm: Annotated[int, share()] = 800_000
-    """Share of the others that are drawn from the sender's community."""
+    """Share of the remaining messages whose destination is drawn from the sender's community."""
     exponent_micro: Annotated[int, decimal("0", "4")] = 0
-    """Popularity (as for `zipf`) of those who get the rest."""
+    """Zipf exponent for the destinations of all other messages. 0 is uniform."""
 
 
 Destinations: TypeAlias = Annotated[Uniform | Zipf | Community, ByKind()]
@@ -101,56 +102,60 @@ Destinations: TypeAlias = Annotated[Uniform | Zipf | Community, ByKind()]
 
 @settings
 class Poisson:
-    """Arrivals without memory, at one rate."""
+    """Poisson arrivals at a constant rate."""
 
     kind: Literal["poisson"]
     rate_nhz: AgentRate
-    """Arrivals an online agent."""
+    """Mean arrival rate per online agent."""
 
 
 @settings
 class Bursts:
-    """Calm and burst take turns for all agents at once (a two-state MMPP)."""
+    """All agents alternate together between a calm rate and a burst rate.
+
+    This is a Markov-modulated Poisson process with two states.
+    """
 
     kind: Literal["bursts"]
     rate_nhz: AgentRate
-    """Arrivals an online agent while it is calm."""
+    """Mean arrival rate per online agent during a calm period."""
     burst_rate_nhz: AgentRate
-    """Arrivals an online agent during a burst."""
+    """Mean arrival rate per online agent during a burst."""
     calm_ns: Annotated[int, duration("100 ms", "1 d")]
-    """Mean length of a calm."""
+    """Mean length of a calm period. Lengths are exponentially distributed."""
     burst_ns: Annotated[int, duration("100 ms", "1 d")]
-    """Mean length of a burst."""
+    """Mean length of a burst. Lengths are exponentially distributed."""
 
 
 @settings
 class Diurnal:
-    """A sine over the period: rate x (1 + amplitude x cos(2 pi (t - peak) / period))."""
+    """Poisson arrivals at the rate: rate x (1 + amplitude x cos(2 pi (t - peak) / period))."""
 
     kind: Literal["diurnal"]
     rate_nhz: AgentRate
-    """Mean arrivals an online agent."""
+    """Arrival rate per online agent, averaged over one period."""
     amplitude_ppm: Annotated[int, share()] = 500_000
-    """How far the rate swings about its mean."""
+    """Largest deviation of the rate from its mean, as a share of the mean."""
     period_ns: Annotated[int, duration("1 s", "7 d")] = 86_400_000_000_000
-    """Length of one swing."""
+    """Length of one cycle."""
     peak_ns: Annotated[int, duration("0 s", "7 d")] = 0
-    """When the rate is highest, after the start of the run."""
+    """Time of the highest rate, counted from the start of the run."""
     clock: Literal["local"] | None = None
-    """`local`: `peak` is the solar time in the sender's region, and the run starts at midnight UTC:
-    15 degrees further west, the peak comes a 24th of the period later. Left out, all peak at
-    once."""
+    """With `local`, `peak` is the solar time in the sender's region and the run starts at midnight
+    UTC, so the peak comes 1/24 of the period later for every 15 degrees west. If omitted, all
+    regions peak at the same time."""
 
 
 @settings
 class ClosedLoop:
-    """Each agent waits for the commit of its transaction, thinks, and sends the next."""
+    """Each agent waits until its transaction is committed or dropped, thinks, and sends the
+    next."""
 
     kind: Literal["closed_loop"]
     think_ns: Annotated[int, duration("100 ms", "1 d")]
-    """Mean of the exponential think time."""
+    """Mean think time between two transactions. Think times are exponentially distributed."""
     share_ppm: Annotated[int, share("0.0001 %", "100 %")] = 1_000_000
-    """Share of the agents that do so; the others submit nothing."""
+    """Share of the agents that submit transactions. The others submit none."""
 
 
 Arrivals: TypeAlias = Annotated[Poisson | Bursts | Diurnal, ByKind()]
@@ -161,15 +166,16 @@ class Messages:
     """Direct messages from agent to agent."""
 
     arrivals: Arrivals
-    """When agents send."""
+    """The arrival process of messages."""
     size_bytes: PayloadSize = 512
-    """Least length of a message before compression."""
+    """Minimum size of a message before compression."""
     size_spread_bytes: PayloadSpread = 0
-    """Lengths are uniform from `size` to `size` plus this."""
+    """Message sizes are uniform between `size` and `size` plus this value."""
     signature_bytes: PayloadSpread = 0
-    """What of the length is a signature, which does not compress (ML-DSA-87: 4627 B)."""
+    """The part of a message's size that is a signature and cannot be compressed. An ML-DSA-87
+    signature has 4,627 B."""
     destinations: Destinations = Uniform()
-    """To whom they send."""
+    """How the receiver of each message is chosen."""
 
 
 @settings
@@ -177,59 +183,61 @@ class Transactions:
     """Signed transactions, batched by gateways and committed by consensus."""
 
     arrivals: Annotated[Poisson | Bursts | Diurnal | ClosedLoop, ByKind()]
-    """When agents submit."""
+    """The arrival process of transactions."""
     size_bytes: Annotated[int, size("4627 B", "1 MiB")] = 5_120
-    """Least length of a transaction, its 4,627-byte ML-DSA-87 signature included."""
+    """Minimum size of a transaction, including its 4,627-byte ML-DSA-87 signature."""
     size_spread_bytes: PayloadSpread = 0
-    """Lengths are uniform from `size` to `size` plus this."""
+    """Transaction sizes are uniform between `size` and `size` plus this value."""
 
 
 @settings
 class IdLookups:
-    """Questions where an agent is, by its identity, apart from those that messages need."""
+    """Lookups of an agent's location by its id, in addition to the lookups that messages cause."""
 
     arrivals: Arrivals
-    """When agents ask."""
+    """The arrival process of lookups by id."""
     size_bytes: PayloadSize = 64
-    """Length of a question."""
+    """Size of a lookup request."""
     destinations: Destinations = Uniform()
-    """About whom they ask."""
+    """How the agent that is looked up is chosen."""
 
 
 @settings
 class CapabilityLookups:
-    """Questions for an agent that has a capability."""
+    """Lookups of an agent that has a given capability."""
 
     arrivals: Arrivals
-    """When agents ask."""
+    """The arrival process of lookups by capability."""
     size_bytes: PayloadSize = 64
-    """Length of a question."""
+    """Size of a lookup request."""
 
 
 @settings
 class Lookups:
-    """Questions to the directory."""
+    """Lookups that agents send to the directory."""
 
     by_id: IdLookups | None = None
-    """Where is this agent?"""
+    """Lookups of an agent's location by its id; none if omitted."""
     by_capability: CapabilityLookups | None = None
-    """Who can do this?"""
+    """Lookups of an agent that has a given capability; none if omitted."""
 
 
 @settings
 class Registrations:
-    """Agents enter the directory.
+    """Agents register with the directory.
 
-    Where `directory.registered` is below 100 %, only agents that start unregistered do; at 100 %
-    any agent does, anew. Arrivals are drawn without a look at the directory. So an agent that
-    starts registered and lets its lease run out comes back at 100 % only, when it happens to be
-    drawn; below 100 % it stays out for good, for its renewals are refused as `not_registered`.
+    If `directory.registered` is below 100 %, only agents that start unregistered send
+    registrations. At 100 %, any agent may register again. Arrivals do not depend on the state of
+    the directory. So an agent that starts registered and lets its lease expire can return only at
+    100 %, when it happens to be drawn. Below 100 % it stays unregistered, because its renewals are
+    refused as `not_registered`.
     """
 
     arrivals: Arrivals
-    """When agents register."""
+    """The arrival process of registrations."""
     size_bytes: PayloadSize = 7_552
-    """Length: an ML-DSA-87 public key (2,592 B), a signature (4,627 B) and 333 B of entry."""
+    """Size of a registration. The default is an ML-DSA-87 public key (2,592 B), a signature (4,627
+    B) and a 333 B entry."""
 
 
 @settings
@@ -237,101 +245,106 @@ class Renewals:
     """Agents renew their lease in the directory."""
 
     arrivals: Arrivals
-    """When agents renew."""
+    """The arrival process of lease renewals."""
     size_bytes: PayloadSize = 4_691
-    """Length: an ML-DSA-87 signature (4,627 B) and 64 B of entry."""
+    """Size of a renewal. The default is an ML-DSA-87 signature (4,627 B) plus a 64 B entry."""
 
 
 @settings
 class Workload:
-    """What agents do. What is left out does not happen."""
+    """The traffic that agents generate. A kind of traffic that is omitted does not occur."""
 
     messages: Messages | None = None
-    """Direct messages."""
+    """Direct messages from agent to agent; none if omitted."""
     transactions: Transactions | None = None
-    """Transactions."""
+    """Signed transactions that the validators commit; none if omitted."""
     lookups: Lookups = Lookups()
-    """Lookups."""
+    """Directory lookups that agents make, by id or by capability."""
     registrations: Registrations | None = None
-    """Registrations."""
+    """Registrations of agents with the directory; none if omitted."""
     renewals: Renewals | None = None
-    """Renewals."""
+    """Renewals of agents' leases in the directory; none if omitted."""
 
 
 @settings
 class AccessClass:
-    """The last mile between gateways and a share of the agents."""
+    """One class of access link (last mile) between agents and their gateways."""
 
     share_ppm: Annotated[int, share("0.0001 %", "100 %")] = 1_000_000
-    """Share of the agents."""
+    """Share of the agents that have this class of access link."""
     delay_ns: Annotated[int, duration("0 s", "10 s")] = 10_000_000
-    """Median one-way delay."""
+    """Median one-way delay of the access link."""
     spread_ns: Annotated[int, duration("0 s", "10 s")] = 20_000_000
     """How far the 99th percentile of the delay lies above the median."""
     loss_ppb: Annotated[int, probability("0 %", "50 %")] = 0
-    """Probability that a message is lost on the way."""
+    """Probability that a message is lost on the access link, in each direction."""
 
 
 @settings
 class Admission:
-    """Token bucket of each gateway."""
+    """The token bucket with which each gateway limits incoming requests."""
 
     rate_nhz: Annotated[int, rate("1 /s", "1000000 /s")] = 20_000_000_000_000
-    """Requests that a gateway admits."""
+    """Sustained rate of requests that one gateway admits. The excess is refused as
+    `rate_limited`."""
     burst: Annotated[int, Count(1, 10_000_000)] = 20_000
-    """Requests that it admits at once after a calm."""
+    """Number of requests that one gateway admits at once after an idle period."""
 
 
 @settings
 class Station:
-    """First come, first served, by so many servers."""
+    """A first-come, first-served queue with several servers, at each gateway."""
 
     servers: Annotated[int, Count(1, 1_024)]
-    """Servers a gateway."""
+    """Number of requests that one gateway serves in parallel at this stage."""
     service_ns: Annotated[int, duration("1 ns", "10 s")]
-    """Time that a server takes for one request, whatever its length."""
+    """Fixed service time of one request."""
     service_per_kib_ns: Annotated[int, duration("0 s", "1 s")] = 0
-    """Further time for each KiB of its length."""
+    """Additional service time per KiB of a request."""
     queue: Annotated[int, Count(1, 10_000_000)] = 50_000
-    """Requests that may wait; more are refused, with that reason."""
+    """Number of requests that may wait. Further ones are refused as `ingress_full` or
+    `egress_full`."""
 
 
 @settings
 class Batch:
-    """What a gateway collects before it sends: the first limit that is reached closes it."""
+    """The limits of a batch. A gateway closes and sends the batch when it reaches any of them."""
 
     count: Annotated[int, Count(1, 1_000_000)] = 1_000
-    """Items."""
+    """Number of messages or transactions at which a batch closes."""
     size_bytes: Annotated[int, size("1 KiB", "64 MiB")] = 65_536
-    """Length on the wire."""
+    """Size on the wire, after compression, at which a batch closes."""
     age_ns: Annotated[int, duration("1 ms", "10 s")] = 20_000_000
-    """Time since its first item."""
+    """Time after its first message or transaction at which a batch closes."""
 
 
 @settings
 class Direct:
-    """Straight to the gateway of the receiver."""
+    """Batches go directly to the receiver's gateway."""
 
     kind: Literal["direct"] = "direct"
 
 
 @settings
 class EntryGateway:
-    """What goes to another region enters it at one of its gateways (for each gateway outside, one
-    drawn by key), which unpacks it and sends it on in batches inside the region."""
+    """Messages for another region go to one entry gateway there, which forwards them in new
+    batches.
+
+    Each sending gateway has its own randomly chosen entry gateway in each other region.
+    """
 
     kind: Literal["entry_gateway"]
     servers: Annotated[int, Count(1, 1_024)] = 4
-    """Workers a gateway that do nothing else than unpack and sort."""
+    """Number of workers per gateway that are dedicated to unpacking and forwarding."""
     service_ns: Annotated[int, duration("1 ns", "10 s")] = 5_000
-    """Time that a worker takes for one message (assumption: a quarter of ingress, for neither
-    sender nor admission is looked at)."""
+    """Fixed service time of one forwarded message. The default is an assumption: a quarter of the
+    ingress time, because the sender and the rate limit are not checked again."""
     service_per_kib_ns: Annotated[int, duration("0 s", "1 s")] = 0
-    """Further time for each KiB of its length."""
+    """Additional service time per KiB of a forwarded message."""
     queue: Annotated[int, Count(1, 10_000_000)] = 50_000
-    """Messages that may wait; more are refused, with that reason."""
+    """Number of messages that may wait for a worker. Further ones are refused as `relay_full`."""
     link_share_ppm: Annotated[int, share("1 %", "90 %")] = 250_000
-    """Share of the messages' part of each link that is kept for what is sent on."""
+    """Share of each link's bandwidth for messages that is reserved for forwarded messages."""
 
 
 NextHop: TypeAlias = Annotated[Direct | EntryGateway, ByKind()]
@@ -339,41 +352,43 @@ NextHop: TypeAlias = Annotated[Direct | EntryGateway, ByKind()]
 
 @settings
 class Compression:
-    """Length after compression as a share of the length before; signatures do not compress."""
+    """Size after compression as a share of the original size. Signatures are not compressed."""
 
     messages_ppm: Annotated[int, share("1 %", "100 %")] = 1_000_000
-    """Of direct messages, but for their signatures."""
+    """Compressed size of a direct message as a share of its original size, excluding signatures."""
     transactions_ppm: Annotated[int, share("1 %", "100 %")] = 1_000_000
-    """Of transactions, but for their signatures."""
+    """Compressed size of a transaction as a share of its original size, excluding signatures."""
 
 
 @settings
 class Retries:
-    """What an agent does when no answer comes."""
+    """How an agent retries a request that was lost or refused."""
 
     timeout_ns: Annotated[int, duration("100 ms", "10 min")] = 2_000_000_000
-    """Wait before the first retry, which goes to the secondary gateway."""
+    """Time from sending to the first retry. Retries alternate between the agent's secondary gateway
+    and its home gateway."""
     backoff_micro: Annotated[int, decimal("1", "10")] = 2_000_000
-    """Factor on the wait at each further retry."""
+    """Factor by which the wait grows with each further retry."""
     max_ns: Annotated[int, duration("100 ms", "1 h")] = 60_000_000_000
-    """Longest wait."""
+    """Upper limit of the wait before a retry, not counting jitter."""
     jitter_ns: Annotated[int, duration("0 s", "10 min")] = 0
-    """A random time up to this is added to each wait."""
+    """Upper limit of a uniform random time that is added to each wait."""
     limit: Annotated[int, Count(0, 16)] = 3
-    """Retries; then the message is lost, with the last reason."""
+    """Number of retries. After the last one fails, the message is dropped with the reason of that
+    failure."""
 
 
 @settings
 class Store:
-    """What a gateway keeps for agents that are offline."""
+    """The offline store, in which gateways keep messages for agents that are offline."""
 
     messages_per_agent: Annotated[int, Count(0, 1_000_000)] = 100
-    """Messages an agent; more are dropped, with that reason."""
+    """Number of messages stored per agent. Further ones are dropped as `store_full`."""
     ttl_ns: Annotated[int, duration("0 s", "365 d")] = 300_000_000_000
-    """How long a message is kept for its agent; then it is dropped as `expired`. `0 s`: for ever,
-    and memory grows until all stores are full."""
+    """How long a message is stored before it is dropped as `expired`. With `0 s` messages never
+    expire, and memory grows until all stores are full. The default is an assumption."""
     release_delay_ns: Annotated[int, duration("100 ms", "10 min")] = 100_000_000
-    """Time between an agent's return and the release of what was kept."""
+    """Time between an agent's return and the release of its stored messages."""
 
 
 @settings
@@ -381,40 +396,42 @@ class Agents:
     """The population, its workload and the stages between sender and receiver."""
 
     count: Annotated[int, Count(2, 100_000_000)]
-    """How many agents."""
+    """Number of agents."""
     placement: Annotated[Placement, Placed(share("0 %", "100 %"))]
-    """Share of the agents a region, or a list of regions to spread evenly over."""
+    """Where the agents are: a share for each region, or a list of regions to spread them evenly
+    over."""
     gateways: Selection | None = None
-    """Validators that serve agents; left out, all genesis validators. A region without one is
-    served by the nearest region that has one."""
+    """The validators that serve agents; all genesis validators if omitted. A region without a
+    gateway is served by the nearest region that has one."""
     capabilities: Annotated[int, Count(1, 65_536)] = 64
-    """Kinds of capability; each agent has one."""
+    """Number of distinct capabilities. Each agent has one of them."""
     sessions: Sessions = AlwaysOn()
-    """When agents are online."""
+    """When agents are online: always, or in sessions of random length."""
     workload: Workload
-    """What they do."""
+    """The traffic that agents generate."""
     access: tuple[AccessClass, ...] = (AccessClass(),)
-    """Classes of last mile; their shares add up to 100 %."""
+    """The classes of access link between agents and gateways. Their shares must add up to 100 %."""
     admission: Admission = Admission()
-    """Limits of a gateway."""
+    """The rate limit that each gateway applies to incoming requests."""
     ingress: Station = Station(servers=4, service_ns=20_000)
-    """Gateway, requests in."""
+    """The queue and servers with which each gateway processes requests from agents."""
     egress: Station = Station(servers=4, service_ns=10_000)
-    """Gateway, messages out to its agents."""
+    """The queue and servers with which each gateway processes messages to its agents."""
     directory: Directory = DEFAULT_DIRECTORY
-    """Locations."""
+    """The directory that maps agents to gateways: routing, replication, caching and leases."""
     batch: Batch = Batch()
-    """Messages from gateway to gateway."""
+    """When a gateway closes a batch of messages for another gateway."""
     next_hop: NextHop = Direct()
-    """Where those batches go."""
+    """Whether message batches go directly to the receiver's gateway or through an entry gateway of
+    its region."""
     transaction_batch: Batch = Batch(count=2_000, size_bytes=1_048_576, age_ns=250_000_000)
-    """Transactions from a gateway to all validators."""
+    """When a gateway closes a batch of transactions and sends it to all validators."""
     transaction_fanout: Annotated[int, Count(2, 1_000)] | None = None
-    """Children of a validator in the relay tree of transaction batches; left out, the gateway
-    sends to everyone."""
+    """Number of children per validator in the relay tree for transaction batches. If omitted, the
+    gateway sends each batch to every validator itself."""
     compression: Compression = Compression()
-    """Of what gateways send one another."""
+    """Compression of the batches that gateways send to each other."""
     retries: Retries = Retries()
-    """When a request fails."""
+    """How agents retry requests that were lost or refused."""
     store: Store = Store()
-    """For agents that are offline."""
+    """How gateways store messages for agents that are offline."""

@@ -1,8 +1,4 @@
-"""The tables that the plane hands out, all integers.
-
-Owns: column names and order, outcome codes, latency buckets.
-Must not know: how rows are counted, where they are stored.
-"""
+"""The columns and codes of the tables that the agent model produces. All values are integers."""
 
 from __future__ import annotations
 
@@ -16,30 +12,36 @@ OFFERED, DELIVERED, STORED, RETRIED, DROPPED, RELEASED = range(len(OUTCOMES))
 
 REGIONS = ("source_region", "destination_region")
 TRAFFIC = ("second", "kind", *REGIONS, "outcome", "reason", "messages", "bytes")
-"""`reason` 0 where there is none; `bytes`: payload sizes."""
+"""`reason` is 0 if there is none, and `bytes` sums the payload sizes."""
 LATENCY = ("second", "kind", *REGIONS, "bucket", "count")
 STATION = ("second", "class", "station", "served", "busy_ns", "waited_ns", "queue_max", "dropped")
-"""By the second in which a service starts, or a queue is met, or a job is lost. `station`: its
-node. `busy_ns`: service given, all servers. `dropped`: refused by a full queue or a node that is
-down, or lost in a crash."""
+"""The load of each station, by the second in which a service starts or a job arrives or is lost.
+
+`station` is the node. `busy_ns` sums the service time of all servers. `dropped` counts jobs that
+were refused by a full queue or a crashed node, or lost in a crash.
+"""
 SAMPLES = (
     *("message", "kind", "source", "destination", *REGIONS),
     *("created_ns", "finished_ns", "reason", "attempts", "size_bytes"),
 )
-"""`reason`: `kinds.DELIVERED` or why it was dropped; `destination` -1 where there is none."""
+"""`reason` is `kinds.DELIVERED` or the reason for the drop. `destination` is -1 if there is
+none."""
 
 LOOKUP_SUMS = (
     *("lookups", "depth", "rounds", "rpcs", "messages", "bytes", "crossings", "timeouts"),
 )
 LOOKUPS = ("second", "kind", *REGIONS, "outcome", *LOOKUP_SUMS)
-"""Questions to the directory by the second in which they were asked. `kind`: of `kinds.QUESTIONS`;
-regions of the asking gateway and of the host that was found (the asker's own where none was)."""
+"""Directory queries, by the second in which they were made.
+
+`kind` indexes `kinds.QUESTIONS`. The regions are those of the asking gateway and of the host that
+was found. If no host was found, both are the gateway's region.
+"""
 LOOKUP_OUTCOMES = ("found", "not_found", "timed_out", "poisoned")
 ROUTE_FOUND, ROUTE_NOT_FOUND, ROUTE_TIMED_OUT, ROUTE_POISONED = range(len(LOOKUP_OUTCOMES))
 LOOKUP_LATENCY = LATENCY
-"""From the question to its answer at the gateway, by the second in which the answer left."""
+"""The time from a query to its answer's arrival at the gateway, by the second the answer left."""
 REGISTRY = ("second", "node", "event", "count", "bytes")
-"""What happened at a host of the registry, or at the gateway that asked it."""
+"""Events at a registry host, or at the gateway that queried it."""
 REGISTRY_EVENTS = (
     "read",
     "write",
@@ -51,26 +53,32 @@ REGISTRY_EVENTS = (
     "taken_over",
     "moved_in",
 )
-"""`read`, `write`: served by the node. `stale`: reads that it answered without the newest version.
-`no_quorum`: questions that too few replicas could confirm. `limited`: registrations that the node,
-a gateway, did not pass on. `lost_write`: acknowledged writes that went down with the node.
-`re_homed`: agents that moved to the node. `taken_over`: shards that it took over or got back.
-`moved_in`: records that it was sent for that, with their bytes."""
+"""The events that are counted for each node.
+
+- `read`, `write`: queries that the node served.
+- `stale`: reads that it answered without the newest version.
+- `no_quorum`: queries that too few replicas could confirm.
+- `limited`: registrations that the node refused as a gateway.
+- `lost_write`: acknowledged writes that were lost with the node.
+- `re_homed`: agents that moved to the node.
+- `taken_over`: shards that it took over or got back.
+- `moved_in`: records that it received for those shards, with their bytes.
+"""
 (READ, WRITE, STALE, FAILED_QUORUM, LIMITED, LOST_WRITE, RE_HOMED, TAKEN_OVER, MOVED_IN) = range(
     len(REGISTRY_EVENTS)
 )
 
 BATCHES = ("second", "leg", *REGIONS, "batches", "messages", "bytes")
-"""Batches between gateways by the second in which they left. `leg`: 0, or 1 for those that go on
-from where messages entered a region; `bytes`: on the wire."""
+"""Batches between gateways, by the second in which they left. `leg` is 1 for batches that an entry
+gateway forwards, and otherwise 0. `bytes` is the size on the wire."""
 
 RECORDS = ("second", *REGIONS, "records")
-"""Records of the directory that went from node to node: written, copied or handed over."""
+"""Directory records sent between nodes for a write, for replication or for a handover."""
 
 COPY_KINDS = ("transaction_batch", "pulled_batch")
 COPIES = TRAFFIC
-"""Copies of transaction batches; `kind`: of `COPY_KINDS`. They are offered when they have left
-their sender's uplink, and delivered when they are through their receiver's downlink."""
+"""Copies of transaction batches; `kind` indexes `COPY_KINDS`. A copy is offered when it has left
+its sender's uplink, and delivered when it has passed its receiver's downlink."""
 COPY_STATIONS = STATION
 """The uplinks, downlinks and signature checks of those copies; `queue_max` is `NOT_MEASURED`."""
 NOT_MEASURED = -1
@@ -79,14 +87,14 @@ COLUMNS = (
     *(TRAFFIC, LATENCY, STATION, SAMPLES, LOOKUPS, LOOKUP_LATENCY, REGISTRY, BATCHES),
     *(RECORDS, COPIES, COPY_STATIONS),
 )
-"""By table, as in `Drained`: named as the recorder names them."""
+"""The columns of each table in the order of `Drained`, under the names that the recorder uses."""
 
 BUCKETS = (45 - SUB_BITS + 1) << SUB_BITS
-"""32 an octave (HdrHistogram's layout); latencies above 2**45 ns (ten hours) share the last."""
+"""There are 32 buckets per power of two. Latencies above 2**45 ns (ten hours) share the last."""
 
 
 class Drained(NamedTuple):
-    """Columns by table; each array int64[rows], names as in the constants of this module."""
+    """The tables, each a mapping from the column names in this module to int64 arrays."""
 
     traffic: dict[str, I64]
     latency: dict[str, I64]
@@ -102,7 +110,7 @@ class Drained(NamedTuple):
 
 
 class Counters(NamedTuple):
-    """Messages by kind, since the start."""
+    """The number of messages of each kind since the start."""
 
     offered: tuple[int, ...]
     delivered: tuple[int, ...]
@@ -119,5 +127,5 @@ class Counters(NamedTuple):
 
 
 def capped_bucket(value_ns: int) -> int:
-    """Return the latency bucket of a value >= 0."""
+    """Return the bucket of a non-negative latency, capped at the last bucket."""
     return min(bucket_of(value_ns), BUCKETS - 1)

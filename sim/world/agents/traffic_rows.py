@@ -1,7 +1,5 @@
-"""The plane's accounts: sums of the running second, rows of the seconds that are over.
-
-Owns: how sums become rows and totals. Must not know: how messages are solved.
-"""
+"""Turn the agent model's running sums into table rows at the end of each second, and keep
+totals."""
 
 from __future__ import annotations
 
@@ -39,16 +37,19 @@ _REASONS = np.arange(1, len(REASONS) + 1)
 _COLUMNS = ("offered", "delivered", "stored", "released", "retried", "dropped")
 _OUTCOME = np.repeat([*map(tables.OUTCOMES.index, _COLUMNS)], [1] * 4 + [len(REASONS)] * 2)
 _REASON = np.concatenate(([0, 0, 0, 0], _REASONS, _REASONS))
-"""By column of `TrafficCounts.traffic`."""
+"""`_OUTCOME` and `_REASON` give the codes for each column of `TrafficCounts.traffic`."""
 
 
 Rows: TypeAlias = dict[str, I64]
-"""Of one second, by table: int64[columns, rows]. Traffic has a column of its sums in place of
-outcome and reason."""
+"""One second's rows by table, each as int64[columns, rows]. Traffic rows still hold the column
+index of `TrafficCounts.traffic` in place of outcome and reason."""
 
 
 class TrafficRows:
-    """Rows not yet handed out, and totals since the start. One thread may close, another take."""
+    """Rows that have not been collected yet, and totals since the start.
+
+    One thread may close seconds while another takes their rows.
+    """
 
     def __init__(self, state: PlaneState) -> None:
         self._dht = bool(state.constants[0]["dht"])
@@ -58,7 +59,7 @@ class TrafficRows:
         self._closed: deque[tuple[int, Rows]] = deque()
 
     def close_second(self, state: PlaneState, second: int) -> None:
-        """Turn the sums of `second` into rows and start again from zero."""
+        """Turn the running sums into table rows for `second`, and reset them."""
         if second < 0:
             return
         counts, regions = state.counts, state.counts.lookups.shape[1]
@@ -69,7 +70,7 @@ class TrafficRows:
             stations[-1][1] = place
         rows["stations"] = np.concatenate(stations, axis=1)
         self._lost_writes += counts.registry[:, tables.LOST_WRITE, 0]
-        rows["lookup_latency"] = _met(counts.answers, regions, second)
+        rows["lookup_latency"] = _latency_rows(counts.answers, regions, second)
         rows["registry"] = taken(counts.registry, second)
         rows["batches"] = taken(counts.batches, second)
         rows["records"] = taken(counts.records, second)
@@ -79,7 +80,7 @@ class TrafficRows:
         self._closed.append((second, rows))
 
     def take(self, before: int) -> list[Rows]:
-        """Hand out the rows of the closed seconds before one, and forget them."""
+        """Remove and return the rows of the closed seconds earlier than `before`."""
         seconds = []
         while self._closed and self._closed[0][0] < before:
             _, rows = self._closed.popleft()
@@ -93,7 +94,7 @@ class TrafficRows:
         return np.asarray(self._lost_writes + state.counts.registry[:, tables.LOST_WRITE, 0])
 
     def counters(self, state: PlaneState) -> Counters:
-        """Return the sums since the start; what has a row is in flight."""
+        """Return the totals since the start. Every message that has a row counts as in flight."""
         sums, in_flight = self._totals.copy(), np.zeros(len(KINDS), dtype=np.int64)
         count_running(state, sums, in_flight)
         return Counters(
@@ -111,7 +112,7 @@ class TrafficRows:
 
 
 def message_rows(counts: TrafficCounts, second: int, totals: I64) -> Rows:
-    """Take traffic, latencies and samples out of `counts`; add to `totals`, by kind and column."""
+    """Move traffic, latencies and samples from `counts` into rows, and add to `totals`."""
     regions = counts.lookups.shape[1]
     traffic = taken(_by_flow(counts.traffic, regions), second)
     np.add.at(totals, (traffic[2], traffic[1]), traffic[5])
@@ -119,13 +120,13 @@ def message_rows(counts: TrafficCounts, second: int, totals: I64) -> Rows:
     counts.sampled[0] = 0
     return {
         "traffic": traffic,
-        "latency": _met(counts.latency, regions, second),
+        "latency": _latency_rows(counts.latency, regions, second),
         "samples": samples,
     }
 
 
 def drained(seconds: list[Rows]) -> Drained:
-    """Return rows as tables."""
+    """Combine the rows of several seconds into tables."""
     parts = {name: [rows[name] for rows in seconds if name in rows] for name in Drained._fields}
     for name in ("traffic", "copies"):
         parts[name] = [
@@ -135,8 +136,8 @@ def drained(seconds: list[Rows]) -> Drained:
     return Drained(*map(_table, tables.COLUMNS, parts.values()))
 
 
-def _met(histogram: Histogram, regions: int, second: int) -> I64:
-    """Take the latencies of a second out of a histogram."""
+def _latency_rows(histogram: Histogram, regions: int, second: int) -> I64:
+    """Return the non-empty buckets of a histogram as rows for `second`, and reset them."""
     places = np.empty(len(histogram.met), dtype=np.int32)
     places = places[: list_octaves(histogram, places)]
     rows = np.empty((len(tables.LATENCY), len(places) * SUBS), dtype=np.int64)
@@ -144,8 +145,10 @@ def _met(histogram: Histogram, regions: int, second: int) -> I64:
 
 
 def _as_lookups(asked: I64, query_bytes: int) -> I64:
-    """Return what was asked without a DHT: a hop, a round, a call and a message for each question,
-    but none where a gateway's own host answers."""
+    """Convert one-hop query counts into rows of the `lookups` table.
+
+    Each query counts as one hop, round, RPC and message, unless the gateway answers it itself.
+    """
     second, kind, source, target, questions, own = asked
     sent, none = questions - own, np.zeros_like(own)
     sums = dict.fromkeys(("depth", "rounds", "rpcs", "messages"), sent) | {
@@ -159,14 +162,15 @@ def _as_lookups(asked: I64, query_bytes: int) -> I64:
 
 
 def _by_flow(sums: NDArray[Any], regions: int) -> I64:
-    """Return a view of rows of two sums, int64[.., kind, source region, target region, sum]."""
+    """View pairs of sums as int64[..., kind, source region, target region, sum]."""
     return np.asarray(sums).view(np.int64).reshape(*sums.shape[:-1], -1, regions, regions, 2)
 
 
 def taken(table: I64, second: int, columns: range | None = None) -> I64:
-    """Take what is not zero out of a table of sums, int64[.., sums], as (second, indices, sums).
+    """Return the non-zero entries of int64[..., sums] as (second, indices, sums), and reset them.
 
-    `columns`: those that are sums; if not given all are, and the first tells whether any is set.
+    `columns` says which columns are sums. By default all are, and an entry counts as non-zero if
+    its first sum is.
     """
     words, shape = table.reshape(-1, table.shape[-1]), np.array(table.shape[:-1])
     first, count = (columns.start, len(columns)) if columns else (0, words.shape[1])

@@ -1,9 +1,9 @@
-"""What agents send: all open-loop arrivals of one grid cell at a time.
+"""Draw the open-loop arrivals of the agents' workload, one time step at a time.
 
-Owns: arrival processes, destinations, sizes; what surges and owned agents add. A cell's draws
-depend on (kind, cell) only: its number of arrivals comes from a stream of that name, the rest is
-keyed by place in the cell. What is added comes after and moves none of them.
-Must not know: who is online (the plane thins by that), gateways, slices.
+The draws depend only on the kind of traffic and the step. The number of arrivals comes from a
+stream named after both, and everything else is keyed by the arrival's index in the step. Surges and
+floods are appended, so they do not change these draws. Arrivals are drawn for all agents; the
+kernels later discard those of offline agents.
 """
 
 from __future__ import annotations
@@ -47,14 +47,14 @@ from sim.world.chance import I64, Chance, mix_array
 from sim.world.kernels.shared import BLOCK, zeros
 
 _NHZ_NS = 1e18
-"""Nanohertz times nanoseconds in one event."""
+"""The product of a rate in nanohertz and a time in nanoseconds that equals one event."""
 _CELLS_AT_A_TIME = 64
 
 
 class Arrivals(NamedTuple):
-    """Columns of arrivals, those of a grid cell by kind, with times in (start, end].
+    """The arrivals of one time step as columns, grouped by kind, with times in (start, end].
 
-    `target`: an agent, or a capability for lookups of one; -1 without one.
+    `target` is an agent, a capability for lookups by capability, or -1 if there is no target.
     """
 
     time_ns: I64
@@ -65,7 +65,7 @@ class Arrivals(NamedTuple):
 
 
 def room_for(count: int) -> Arrivals:
-    """Return columns to draw `count` arrivals into."""
+    """Allocate columns for `count` arrivals."""
     time_ns, kind = np.empty(count, dtype=np.int64), np.empty(count, dtype=np.uint8)
     return Arrivals(time_ns, kind, *(np.empty(count, dtype=np.int32) for _ in range(3)))
 
@@ -76,29 +76,29 @@ def part(columns: Arrivals, first: int, last: int) -> Arrivals:
 
 
 class Senders(NamedTuple):
-    """Who takes part in a flood."""
+    """The attackers and the targets of a flood."""
 
     flood: Flood
     key: np.uint64
     owned: I64
     to: I64
-    """Empty: anybody."""
+    """The target agents; empty means any agent."""
 
 
 class Draft(NamedTuple):
-    """Arrivals of a kind to be drawn, of which some may not stay."""
+    """A stream of candidate arrivals of one kind, which thinning may reduce."""
 
     traffic: Traffic
     name: str
-    """Of its draws."""
+    """The name that keys the stream's random draws."""
     factor_ppm: int = PPM
-    """Of the kind's rate."""
+    """The stream's rate as a share of the rate of `traffic`."""
     regions: tuple[int, ...] = ()
-    """Only senders of these; empty: all."""
+    """The regions whose senders are kept; empty means all."""
 
 
 class WorkloadDraws:
-    """Draw cells in ascending order."""
+    """Draws the arrivals of time steps, which must be requested in ascending order."""
 
     def __init__(
         self,
@@ -130,15 +130,17 @@ class WorkloadDraws:
         }
 
     def surge(self, change: Surge) -> None:
-        """Begin or end a surge with the next cell that is drawn."""
+        """Start or stop a surge with the next time step that is drawn."""
         self._surges.pop(change.place, None)
         if change.factor_ppm > PPM:
             self._surges[change.place] = change
         self._redraft()
 
     def _redraft(self) -> None:
-        """List what is drawn: each kind, and what surges add, which is drawn for everybody, and of
-        which some regions' are kept."""
+        """List the streams to draw: one for each kind of traffic, and those that surges add.
+
+        A surge is drawn for all agents, and then restricted to its regions.
+        """
         self._drafts = [Draft(traffic, KINDS[traffic.kind]) for traffic in self._open]
         for place, surge in sorted(self._surges.items()):
             self._drafts += [
@@ -153,16 +155,16 @@ class WorkloadDraws:
             if len(plan) and plan[THINNED] != ALL_STAY
         ]
         self._counted, self._counts = -1, np.zeros(0, np.int64)
-        """A block of cells, and how many arrivals each of them has: [cell, draft]."""
+        """The current group of time steps, and its numbers of arrivals by [step, draft]."""
 
     def attack(self, place: int, on: bool) -> None:
-        """Begin or end a flood with the next cell that is drawn; ignore other assaults."""
+        """Start or stop a flood with the next time step that is drawn. Ignore other attacks."""
         self._attacks.pop(place, None)
         if on and place in self._floods:
             self._attacks[place] = self._floods[place]
 
     def cell(self, number: int) -> Arrivals:
-        """Draw the arrivals of cell `number`; their ids begin at number << ID_INDEX_BITS."""
+        """Draw the arrivals of time step `number`. Their ids start at number << ID_INDEX_BITS."""
         block, place = divmod(number, _CELLS_AT_A_TIME)
         if block != self._counted:
             self._counted, self._counts = block, self._count(block * _CELLS_AT_A_TIME)
@@ -173,7 +175,9 @@ class WorkloadDraws:
         ]
         room = sum(most.tolist() + [count for count, _ in floods])
         if room >= 1 << kinds.ID_INDEX_BITS:
-            raise ValueError(f"{room} arrivals in one cell of {GRID_NS} ns: too many")
+            raise ValueError(
+                f"{room} arrivals in one 100 ms time step are too many: lower the rates"
+            )
         columns = room_for(room)
         stays = self._thin(most, number, room)
         size = draw_cell(self._crowd, self._arrays, most, stays, number, columns)
@@ -183,7 +187,7 @@ class WorkloadDraws:
         return columns if size == room else part(columns, 0, size)
 
     def _count(self, first: int) -> I64:
-        """Draw how many arrivals there are at each draft's highest rate, for a block of cells."""
+        """Draw the number of candidates, at each draft's peak rate, for a group of time steps."""
         cells = range(first, first + _CELLS_AT_A_TIME)
         names, means = [], []
         for traffic, name, factor_ppm, _ in self._drafts:
@@ -194,7 +198,10 @@ class WorkloadDraws:
         return counts.reshape(-1, len(cells)).T.copy()
 
     def _senders(self, traffic: Traffic) -> tuple[int, int]:
-        """Return the first of those who send a kind, and how many they are: who registers late."""
+        """Return the first rank, in registration order, and the number of a kind's senders.
+
+        If some agents start unregistered, only those send registrations.
+        """
         late = (
             registered_count(self._parameters)
             if traffic.kind == kinds.REGISTRATION
@@ -208,7 +215,7 @@ class WorkloadDraws:
         return int(rng.poisson(mean))
 
     def _flood(self, senders: Senders, number: int, columns: Arrivals) -> None:
-        """Draw what owned agents send in a cell: Poisson, senders and receivers uniform."""
+        """Draw a flood's arrivals in one time step, with uniform senders and receivers."""
         flood, key, owned, to = senders
         time_ns, kind, source, target, size_bytes = columns
         draw_times(key, number, time_ns)
@@ -224,7 +231,7 @@ class WorkloadDraws:
         size_bytes[:], kind[:] = flood.size_bytes, flood.kind
 
     def _arrays_for(self, drafts: list[Draft]) -> Drafts:
-        """Return what is the same of the drafts in each cell."""
+        """Return the properties of the drafts that are the same in every time step."""
         regions = range(len(self._parameters.placement))
         sending = [[not d.regions or region in d.regions for region in regions] for d in drafts]
         return Drafts(
@@ -237,7 +244,8 @@ class WorkloadDraws:
         )
 
     def _thin(self, most: I64, number: int, room: int) -> NDArray[np.bool_]:
-        """Enter the regions' rates in a cell; return which arrivals stay where time decides it."""
+        """Set the regions' rates for a step, and return which candidates survive thinning by
+        time."""
         stays = np.empty(room, np.bool_)
         for row in self._thinned:
             arrivals = self._drafts[row].traffic.arrivals
@@ -251,14 +259,13 @@ class WorkloadDraws:
         return stays
 
     def _highest_nhz(self, traffic: Traffic, first: int) -> NDArray[np.float64]:
-        """Return the rates at which a block's cells are drawn: by the local clock, quiet hours
-        draw less."""
+        """Return the candidate rate of each step in a group. By local time it varies by step."""
         if isinstance(traffic.arrivals, Diurnal) and traffic.arrivals.clock:
             return np.asarray(self._local_rates(traffic.arrivals, first)[:, -1])
         return np.full(_CELLS_AT_A_TIME, _peak_nhz(traffic))
 
     def _local_rates(self, arrivals: Diurnal, number: int) -> Any:
-        """Return the regions' rates (nHz) in the middle of each cell of this one's block."""
+        """Return the regions' rates (nHz) at the middle of each step in the group of `number`."""
         return _local_rates(arrivals, self._longitudes_udeg, number // _CELLS_AT_A_TIME)
 
     def _stays(self, row: int, most: int, number: int) -> NDArray[np.bool_]:
@@ -278,7 +285,7 @@ class WorkloadDraws:
 
 
 def _exponent_micro(traffic: Traffic) -> int:
-    """Return the exponent of the receivers' popularity; 0 if all are equal, or there are none."""
+    """Return the Zipf exponent of the destinations, or 0 if they are uniform or absent."""
     to, addressed = traffic.destinations, traffic.kind in (MESSAGE, kinds.LOOKUP_ID)
     return to.exponent_micro if addressed and not isinstance(to, Uniform) else 0
 
@@ -316,7 +323,7 @@ def _plan(traffic: Traffic, first: int, exponents: list[int]) -> tuple[int, ...]
 
 @lru_cache(maxsize=2 * len(KINDS))
 def _local_rates(arrivals: Diurnal, longitudes_udeg: tuple[int, ...], block: int) -> Any:
-    """Return the rates of a block of cells, [cell, region], and in a last column the highest."""
+    """Return the rates of a group of steps by [step, region], with the maximum as last column."""
     numbers = block * _CELLS_AT_A_TIME + np.arange(_CELLS_AT_A_TIME)[:, None]
     ahead_ns = np.array(longitudes_udeg) / 360e6 * arrivals.period_ns
     rates = _daily(arrivals, (numbers + 0.5) * GRID_NS + ahead_ns)
@@ -324,7 +331,7 @@ def _local_rates(arrivals: Diurnal, longitudes_udeg: tuple[int, ...], block: int
 
 
 def _daily(arrivals: Diurnal, time_ns: NDArray[Any]) -> NDArray[np.float64]:
-    """Return the rate (nHz) at some times."""
+    """Return the diurnal rate (nHz) at the given times."""
     since_peak = (time_ns - arrivals.peak_ns) % arrivals.period_ns
     angle = since_peak * (2.0 * math.pi / arrivals.period_ns)
     swing = 1.0 + arrivals.amplitude_ppm / PPM * np.cos(angle)
@@ -332,7 +339,7 @@ def _daily(arrivals: Diurnal, time_ns: NDArray[Any]) -> NDArray[np.float64]:
 
 
 def _peak_nhz(traffic: Traffic) -> float:
-    """Return the highest rate of a kind's arrivals, by which thinned ones are drawn."""
+    """Return a kind's peak arrival rate, at which candidates are drawn before thinning."""
     arrivals = traffic.arrivals
     assert not isinstance(arrivals, ClosedLoop)
     if isinstance(arrivals, Bursts):
@@ -345,7 +352,7 @@ def _peak_nhz(traffic: Traffic) -> float:
 def _senders(
     p: PlaneParameters, people: Population, shard_key: int, chance: Chance, place: int, flood: Flood
 ) -> Senders:
-    """Resolve who sends to whom in the flood at `place` of the assaults."""
+    """Select the attackers and the targets of the flood at index `place` of the attacks."""
     key = chance.key(f"agents/assault/{place}")
     owned = flood.who.rows(people.region, people.home, key)
     if flood.shard is not None:
@@ -364,7 +371,7 @@ def _words(permutation: Affine) -> I64:
 
 
 class BurstTimeline:
-    """The switching times of a two-state MMPP, drawn as far as they are asked for."""
+    """The switching times of a two-state Markov-modulated Poisson process, drawn on demand."""
 
     def __init__(self, bursts: Bursts, chance: Chance, name: str) -> None:
         self._rng = chance.stream(f"agents/bursts/{name}")

@@ -1,1 +1,1 @@
-"""Government and commercial clouds: what a deployment consists of, and the plans that make it."""
+"""Models of government and commercial clouds: deployments, key services and disaster recovery."""

@@ -1,7 +1,7 @@
-"""Key services of the clouds: what one grants an account in a region, and how late it answers.
+"""The quota and latency of the cloud providers' key services, per account and region.
 
-Owns: the providers' figures, and one region's service as a frozen value. Must not know: scenarios,
-who signs, the event loop.
+All validators of a region share one account's quota. Requests beyond it wait in a queue; the
+refusals and retries of real clients are not modelled.
 """
 
 from __future__ import annotations
@@ -15,13 +15,16 @@ from sim.world.crypto.key_service import KeyService, LatencySpread
 
 _NHZ: Final = 10**9
 KEY_SPEC: Final = "ML_DSA_87"
-"""What AWS KMS calls keys of the suite that validators sign with."""
+"""The AWS KMS key spec of the scheme with which validators sign."""
 
 
 @dataclass(frozen=True, slots=True)
 class Offer:
-    """What a provider grants by default. `quota_per_s` of one account in one region, counted over
-    `window_s`; `signs`: whether its keys sign with the validators' suite."""
+    """A provider's default key service.
+
+    `quota_per_s` applies to one account in one region, and is counted over `window_s`. `signs` says
+    whether the service supports the validators' signature scheme.
+    """
 
     service: str
     quota_per_s: int
@@ -36,27 +39,27 @@ OFFERS: Mapping[str, Offer] = {
         1_000,
         1,
         True,
-        "AWS KMS developer guide, Request quotas: 1,000 a second, shared, for ML-DSA keys",
+        "AWS KMS developer guide, Request quotas: 1,000 per second, shared, for ML-DSA keys",
     ),
     "az": Offer(
         "Azure Key Vault",
         200,
         10,
         False,
-        "Azure Key Vault service limits: 2,000 in 10 s, a vault and region, for HSM-protected "
+        "Azure Key Vault service limits: 2,000 in 10 s per vault and region, for HSM-protected "
         "elliptic-curve keys; it has no ML-DSA keys",
     ),
 }
-"""By provider."""
+"""The default key service of each provider."""
 
 
 @dataclass(frozen=True, slots=True)
 class Custody:
-    """The key service of one region, shared by all its validators. Latencies: p50, p99."""
+    """The key service of one region, shared by all its validators. `latency_ns` is the median."""
 
     region: str
     offer: Offer
-    """What its provider grants by default."""
+    """The defaults of the region's provider."""
     rate_nhz: int
     burst: int
     latency_ns: int
@@ -64,22 +67,22 @@ class Custody:
 
     @property
     def quota_text(self) -> str:
-        """The quota in words, exact."""
+        """The exact quota as text."""
         whole, rest = divmod(self.rate_nhz, _NHZ)
         tail = f".{rest:09d}".rstrip("0") if rest else ""
-        return f"{whole:,}{tail} signatures a second, {self.burst:,} at once"
+        return f"{whole:,}{tail} signatures per second, {self.burst:,} at once"
 
     def service(self, key: int) -> KeyService:
-        """Open the service; `key`: of the draws of its latencies."""
+        """Return a model of the service, whose latencies are drawn with `key`."""
         tail = LatencySpread(key, self.latency_p99_ns - self.latency_ns)
         return KeyService(self.rate_nhz, self.burst, self.latency_ns, tail)
 
 
 def custody_of(clouds: Clouds | None, region: str) -> Custody | None:
-    """Return the key service of a region; None where validators hold their keys themselves.
+    """Return the key service of a region, or None if its validators hold their own keys.
 
-    Where no quota is stated it has its provider's. A burst that is not stated is what the quota
-    grants over the provider's window, at least 1.
+    The quota defaults to the provider's. The burst defaults to the quota over the provider's
+    window, and is at least 1.
     """
     keys = None if clouds is None else entry_at(clouds.custody, region)
     if not isinstance(keys, ServiceKeys):

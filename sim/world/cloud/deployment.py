@@ -1,7 +1,6 @@
-"""A deployment as frozen values: sites, addresses, allowed traffic, retention periods.
+"""A provider-independent description of a deployment: sites, addresses, traffic and retention.
 
-Owns: what both providers' plans have in common, with subnets by zone and the links between regions.
-Must not know: templates, scenarios, runs.
+The exported deployment plans of both providers are generated from it.
 """
 
 from __future__ import annotations
@@ -18,7 +17,8 @@ PROVIDERS = ("aws", "az")
 """Providers that plans are written for."""
 PAIRED = "the region that Azure has paired with it"
 RESERVED_ADDRESSES = 5
-"""Of each subnet (AWS: VPC user guide, "Subnet CIDR blocks"; Azure: "Virtual network FAQ")."""
+"""Addresses reserved per subnet (AWS VPC user guide, "Subnet CIDR blocks"; Azure "Virtual network
+FAQ")."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,10 +32,11 @@ class Subnet:
 
 @dataclass(frozen=True, slots=True)
 class Site:
-    """One region of a provider. `zones`: how many it has; `replica`: where its trail is copied;
-    `custody`: the key service that signs votes, None where validators do.
+    """The deployment in one region of a provider.
 
-    Azure copies to the region that it has paired with a region, which is not for a plan to choose.
+    `zones` is the region's number of zones. `replica` is where its audit trail is copied; on Azure
+    that is always the paired region. `custody` is the key service that signs votes, or None if
+    validators sign themselves.
     """
 
     region: str
@@ -56,11 +57,12 @@ class Site:
 
     @property
     def partition(self) -> str:
-        """The separate cloud that a region belongs to: accounts and keys end at its border."""
+        """The cloud partition of the region. Accounts and keys do not cross partitions."""
         return partition_of(self.region)
 
     def subnets(self) -> tuple[Subnet, ...]:
-        """Return one subnet a zone, with validators spread evenly, first zones first."""
+        """Return one subnet per zone. Validators are spread evenly, with extras in the first
+        zones."""
         bits = max(0, (self.zones - 1).bit_length())
         blocks = list(ipaddress.IPv4Network(self.block).subnets(prefixlen_diff=bits))
         each, rest = divmod(self.validators, self.zones)
@@ -71,7 +73,7 @@ class Site:
 
 @dataclass(frozen=True, slots=True)
 class CloudDeployment:
-    """What both providers' plans are made from. Address blocks are CIDR text."""
+    """The input of both providers' deployment plans. Address blocks are in CIDR notation."""
 
     name: str
     sites: tuple[Site, ...]
@@ -81,9 +83,9 @@ class CloudDeployment:
     backup_hours: int
     backup_keep_days: int
     workers: int
-    """Processor workers of a validator, all lanes."""
+    """The number of CPU workers of a validator, for all traffic classes together."""
     settings: Mapping[str, str]
-    """What validators are configured with."""
+    """The configuration values of the validators."""
 
     def peers(self, site: Site) -> tuple[Site, ...]:
         """Return the sites whose validators may send to those of `site`, its own first."""
@@ -110,7 +112,8 @@ class CloudDeployment:
         return list(dict.fromkeys(found))
 
     def visitors(self) -> list[tuple[str, str, int]]:
-        """Return (who, network, port) of everybody but validators who may come in."""
+        """Return (kind of client, network, port) for all allowed inbound traffic but
+        validators'."""
         ports = self.clouds.ports
         doors = {
             "agents": ports.agents,
@@ -122,7 +125,8 @@ class CloudDeployment:
     def linked_by_partition(self, site: Site) -> tuple[list[Site], dict[str, list[Site]]]:
         """Return the other sites that exchange messages with `site`.
 
-        First those of its own partition, then the others by partition.
+        The first result lists those in its own partition, and the second groups the rest by
+        partition.
         """
         near: list[Site] = []
         far: dict[str, list[Site]] = {}
@@ -135,7 +139,7 @@ class CloudDeployment:
 
 
 def partition_of(region: str) -> str:
-    """Return the separate cloud of a region: aws-us-gov, aws, AzureUSGovernment, AzureCloud."""
+    """Return a region's cloud partition: aws-us-gov, aws, AzureUSGovernment or AzureCloud."""
     provider, _, name = region.partition(":")
     if provider == "aws":
         return "aws-us-gov" if name.startswith("us-gov-") else "aws"
@@ -149,7 +153,7 @@ def default_blocks(regions: Iterable[str]) -> dict[str, str]:
 
 
 def default_replica(region: str, regions: Sequence[str]) -> str | None:
-    """Return the next region of the same separate cloud, or None if it is the only one."""
+    """Return the next region in the same partition, None if there is none, or PAIRED on Azure."""
     if region.startswith("az:"):
         return PAIRED
     same = [each for each in regions if partition_of(each) == partition_of(region)]

@@ -1,11 +1,9 @@
-"""Disaster recovery by stages: from the loss of a place to the next commit, and what is gone.
+"""Estimate disaster recovery by drawing its stages, from a loss of validators to the next commit.
 
-Owns: the stages, which of them a loss leads to, how long they take. Must not know: scenarios, the
-event loop; weights are integers as certificates count them.
-
-While the weight that is left makes a quorum, consensus recovers by itself: views of dead leaders
-time out until two blocks are certified in consecutive views. Else the chain stands until people or
-automation have put validators elsewhere, or the incident is over, whichever comes first.
+If the remaining weight is a quorum, consensus recovers by itself: the views of lost leaders time
+out until two blocks are certified in consecutive views. Otherwise the chain stalls until the
+validators run elsewhere or the incident ends, whichever comes first. Drawing stages instead of
+simulating whole runs lets thousands of losses be sampled in seconds.
 """
 
 from __future__ import annotations
@@ -22,7 +20,7 @@ if TYPE_CHECKING:
     import numpy as np
 
 BY_ITSELF, BY_STANDBY, BY_ITS_END = "consensus", "standby", "end of the incident"
-"""How the chain came back."""
+"""The ways in which the chain can recover."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,7 +30,7 @@ class Stages:
     recovery: Recovery
     backup_every_ns: int
     restart: Distribution
-    """Of machines whose region is back."""
+    """The restart time of machines after their region is back."""
     timer_base_ns: int
     timer_backoff_ppm: int
     timer_max_ns: int
@@ -48,11 +46,11 @@ class Stages:
 
 @dataclass(frozen=True, slots=True)
 class Episode:
-    """One loss and its recovery. Stages that did not happen took 0 ns.
+    """One loss and its recovery. Stages that did not happen take 0 ns.
 
-    `chain_lost_ns`: age of the newest commit of which no copy need be left; 0 where every quorum
-    that ever was has a member that is left. `records_lost_ns`: age of the newest record outside the
-    chain (audit, personal data) that the standby had; -1 without one.
+    `chain_lost_ns` is how much recent chain history may have no surviving copy. It is 0 if every
+    past quorum has a surviving member. `records_lost_ns` is the age of the standby's newest
+    off-chain record (audit or personal data), or -1 if there is no standby copy.
     """
 
     how: str
@@ -77,9 +75,8 @@ def episode(
 ) -> Episode:
     """Draw one recovery from the loss of the validators in `lost`.
 
-    `quorum`: least weight of a certificate. `incident_ns`: how long the place is gone.
-    `uncopied`: those of the lost whose copy is lost with them, or who had none: nobody can bring
-    them up elsewhere.
+    `quorum` is the minimum weight of a certificate, and `incident_ns` the length of the outage.
+    `uncopied` are the lost validators without a surviving copy, which cannot be started elsewhere.
     """
     recovery = stages.recovery
     left = sum(weight for i, weight in enumerate(weights) if i not in lost)
@@ -91,7 +88,7 @@ def episode(
         waited = views_ns(stages, share, stream)
         if waited <= incident_ns:
             return Episode(BY_ITSELF, 0, 0, 0, 0, waited, waited, 0, records)
-    # Two certificates overlap in 2 Q - W; one certificate and the rest in Q + left - W.
+    # A certificate overlaps the surviving validators by a weight of at least Q + left - W.
     safe = quorum + left > whole
     back_ns = incident_ns + stages.restart.draw_ns(stream)
     # The first check that fails comes within one interval of the loss.
@@ -100,7 +97,7 @@ def episode(
     decision = recovery.decision.draw_ns(stream)
     promotion = recovery.promotion.draw_ns(stream) + stages.restore_ns
     routing = int(stream.integers(recovery.routing_ttl_ns + 1))
-    # Those who are left repeat their timeouts once a timer; with a quorum of them views pass again.
+    # Survivors repeat their timeouts once per timer period, so views resume within one period.
     consensus = int(stream.integers(stages.timer_base_ns))
     total = detection + decision + promotion + routing
     reachable = whole - sum(weights[node] for node in uncopied)
@@ -121,21 +118,21 @@ def episode(
 
 
 def _records_lost_ns(stages: Stages, stream: np.random.Generator) -> int:
-    """Draw the age of the newest record that is kept elsewhere."""
+    """Draw the age of the newest record at the standby, or return -1 if there is no standby."""
     lag = stages.recovery.lag.draw_ns(stream)
     since_backup = int(stream.integers(stages.backup_every_ns))
     if stages.recovery.standby == "warm":
         return lag
-    # A backup is of use once it has been copied.
+    # A backup is usable only after it has been copied to the standby.
     return since_backup + lag if stages.recovery.standby == "backup" else -1
 
 
 def views_ns(stages: Stages, lost_share: float, stream: np.random.Generator) -> int:
-    """Draw how long views time out until a block commits, a share of the weight being gone.
+    """Draw the time spent in timeouts until the next commit, with `lost_share` of the weight lost.
 
-    Leaders are drawn by weight. A view passes if its leader and the next, who collects its votes,
-    are there; a commit takes two views that pass in a row. Each other view costs its timer, which
-    grows until a view passes. Views that pass are counted as taking no time.
+    Leaders are drawn by weight. A view succeeds if both its leader and the next, who collects its
+    votes, are up. A commit needs two successful views in a row. Each failed view costs its timer,
+    which grows until a view succeeds. Successful views are counted as taking no time.
     """
     waited, timer, passed = 0, stages.timer_base_ns, 0
     leader_there = bool(stream.random() >= lost_share)

@@ -1,10 +1,7 @@
-"""One region's records on their way to the site where its validators would come up.
+"""The replication stream from a region to its standby site, tracked as sizes and times.
 
-Owns: what is written, waits, is under way and has arrived, in bytes and times; the age of what the
-site has. Must not know: links, nodes, the event loop; what a record holds beyond its marks.
-
-Records are counted, not kept: one stands for a block, for what else was written in a second, or for
-a whole backup.
+Record contents are not kept. One record stands for a block, for one second's other data, or for a
+whole backup.
 """
 
 from __future__ import annotations
@@ -18,7 +15,8 @@ Marks = TypeVar("Marks")
 
 @dataclass(frozen=True, slots=True)
 class ReplicatedRecord(Generic[Marks]):
-    """Something written at `written_ns`; `marks`: what a site that has it knows of the region."""
+    """Data written at `written_ns`. `marks` is what a standby that has it knows about the
+    region."""
 
     written_ns: int
     size_bytes: int
@@ -26,10 +24,11 @@ class ReplicatedRecord(Generic[Marks]):
 
 
 class Stream(Generic[Marks]):
-    """The records of one region in the order written, each sent whole before the next.
+    """The records of one region, sent one after another in the order in which they were written.
 
-    `copy` is the newest that has arrived: from the start, nothing written before the run is missing
-    there. Pieces leave one at a time (`take`, then `left`); they arrive in that order (`arrived`).
+    `copy` is the newest record that has arrived. The standby starts with everything written before
+    the run. Records are sent in pieces: call `take` and then `left` for each piece, and `arrived`
+    in the same order.
     """
 
     __slots__ = (
@@ -51,29 +50,30 @@ class Stream(Generic[Marks]):
         self._under_way: deque[ReplicatedRecord[Marks]] = deque()
         self.copy = first
         self.newest_ns = first.written_ns
-        """When something was last written, in a record already or not."""
+        """When data was last written, whether or not it is part of a record yet."""
         self.steady = False
-        """Whether something is written all the time."""
+        """Whether data is being written continuously."""
         self.waiting: deque[tuple[ReplicatedRecord[Marks], int]] = deque()
-        """Records that have not left in full, and how many bytes of each have not."""
+        """The records that have not been sent completely, each with its remaining bytes."""
         self.waiting_bytes = 0
         """Bytes that have not arrived."""
         self.written_bytes = self.arrived_bytes = 0
-        """Since the last `drain`."""
+        """The bytes written and the bytes arrived since the last `drain`."""
 
     def write(self, record: ReplicatedRecord[Marks]) -> None:
-        """Put a record in, of at least 1 byte, not older than the one before."""
+        """Append a record, which must have at least 1 byte and not be older than the previous
+        one."""
         self.waiting.append((record, record.size_bytes))
         self.waiting_bytes += record.size_bytes
         self.written_bytes += record.size_bytes
         self.newest_ns = record.written_ns
 
     def take(self) -> int:
-        """Return the size of the next piece, which stays until it has `left`; 0: nothing waits."""
+        """Return the size of the next piece without removing it, or 0 if nothing is waiting."""
         return min(self._piece_bytes, self.waiting[0][1]) if self.waiting else 0
 
     def left(self, size_bytes: int) -> bool:
-        """Note that a piece is under way; return whether it is the last of its record."""
+        """Record that a piece has been sent, and return whether it is the last of its record."""
         record, rest = self.waiting[0]
         if rest > size_bytes:
             self.waiting[0] = (record, rest - size_bytes)
@@ -83,16 +83,16 @@ class Stream(Generic[Marks]):
         return True
 
     def arrived(self, size_bytes: int, *, last: bool) -> None:
-        """Note that a piece has arrived; with its `last` the site has the record."""
+        """Record that a piece has arrived. If it is the `last`, the standby now has its record."""
         self.waiting_bytes -= size_bytes
         self.arrived_bytes += size_bytes
         if last:
             self.copy = self._under_way.popleft()
 
     def restart(self, copy: ReplicatedRecord[Marks]) -> None:
-        """Begin anew with a site that has everything: nothing waits, nothing is under way.
+        """Reset the stream to a standby that is up to date with `copy`.
 
-        Only where nothing can still arrive.
+        Call this only if no earlier piece can still arrive.
         """
         self.waiting.clear()
         self._under_way.clear()
@@ -101,7 +101,7 @@ class Stream(Generic[Marks]):
         self.newest_ns = copy.written_ns
 
     def age_ns(self, now_ns: int) -> int:
-        """Return the age of the newest record at the site; 0 where nothing newer was written."""
+        """Return the age of the standby's newest record, or 0 if nothing newer has been written."""
         newer = self.steady or self.newest_ns > self.copy.written_ns
         return now_ns - self.copy.written_ns if newer else 0
 

@@ -1,7 +1,6 @@
-"""The `clouds` section: networks, allowed traffic, keys, audit trails, backups, recovery.
+"""The `clouds` section of a scenario: networks, traffic, keys, audit trails, backups and recovery.
 
-Owns: its fields. Runs and deployment plans (`creto-sim export`) read them as they are. Must not
-know: templates, providers' names for things.
+Runs and deployment plans (`creto-sim export`) read the same settings.
 """
 
 from __future__ import annotations
@@ -32,7 +31,7 @@ _DECISION = Lognormal(kind="lognormal", median_ns=10 * _MINUTE_NS, sigma_micro=7
 _RESTART = Known(kind="known", figure="vm_restart")
 _LAG = Lognormal(kind="lognormal", median_ns=_MINUTE_NS // 2, sigma_micro=1_000_000)
 TUNNEL_BITS_PER_S = 1_250_000_000
-"""AWS Site-to-Site VPN quotas: 1.25 Gbit/s a tunnel."""
+"""The AWS Site-to-Site VPN quota of 1.25 Gbit/s per tunnel."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,7 +44,7 @@ class Addresses(Marker):
         try:
             return str(ipaddress.IPv4Network(value))
         except ValueError as error:
-            raise QuantityError(f"`{value}` is no block of IPv4 addresses: {error}") from None
+            raise QuantityError(f"`{value}` is not a block of IPv4 addresses: {error}") from None
 
     def plain(self, value: str) -> str:
         return value
@@ -65,9 +64,9 @@ class ValidatorTraffic:
 
     kind: Literal["validators"]
     source: tuple[PlaceName, ...] = ()
-    """Regions or providers of the senders; left out, all."""
+    """Regions or providers of the senders; all if omitted."""
     target: tuple[PlaceName, ...] = ()
-    """Regions or providers of the receivers; left out, all."""
+    """Regions or providers of the receivers; all if omitted."""
 
     def allows(self, source: str, target: str) -> bool:
         """Return whether a message from region `source` to region `target` may pass."""
@@ -83,7 +82,7 @@ class AgentTraffic:
 
     kind: Literal["agents"]
     networks: tuple[Block, ...] = (ANYWHERE,)
-    """Networks of the agents."""
+    """Address blocks from which agents may connect."""
 
 
 @settings
@@ -92,7 +91,7 @@ class OperatorTraffic:
 
     kind: Literal["operators"]
     networks: tuple[Block, ...]
-    """Networks of the operators; never the whole internet."""
+    """Address blocks from which operators may connect. The whole internet is not allowed."""
 
 
 @settings
@@ -101,7 +100,7 @@ class MetricsTraffic:
 
     kind: Literal["metrics"]
     networks: tuple[Block, ...]
-    """Networks of the monitoring; never the whole internet."""
+    """Address blocks from which metrics may be read. The whole internet is not allowed."""
 
 
 Allowance: TypeAlias = Annotated[
@@ -111,16 +110,16 @@ Allowance: TypeAlias = Annotated[
 
 @settings
 class Ports:
-    """TCP ports that validators listen at."""
+    """The TCP ports on which validators listen."""
 
     validators: Port = 7_000
-    """Consensus messages, and batches between gateways."""
+    """Port for consensus messages and for batches between gateways."""
     agents: Port = 443
-    """Agents' traffic."""
+    """Port for agents' traffic."""
     metrics: Port = 9_464
-    """OpenMetrics (the OpenTelemetry exporters' usual one)."""
+    """Port for OpenMetrics. The default is the usual one of OpenTelemetry exporters."""
     administration: Port = 22
-    """Secure shell."""
+    """Port for administration over SSH."""
 
 
 @settings
@@ -128,7 +127,7 @@ class Keys:
     """Encryption keys of disks, backups and audit trails; each cloud has its own."""
 
     rotation_ns: Annotated[int, duration("90 d", "2560 d")] = 365 * _DAY_NS
-    """Time between two rotations (AWS KMS: 90 to 2,560 days, 365 by default)."""
+    """Time between two key rotations (AWS KMS allows 90 to 2,560 days, and 365 by default)."""
 
 
 @settings
@@ -144,15 +143,16 @@ class ServiceKeys:
 
     kind: Literal["service"]
     quota_nhz: Annotated[int, rate("1 /h", "1000000 /s")] | None = None
-    """Signatures a second for all validators of the region together, an account's quota; further
-    requests wait. Left out, the provider's own: 1,000 /s at AWS, 200 /s at Azure."""
+    """Signing rate that all validators of the region share, as the quota of one account. Further
+    requests wait. If omitted, the provider's default applies: 1,000 /s at AWS and 200 /s at
+    Azure."""
     burst: Annotated[int, Count(1, 1_000_000)] | None = None
-    """Signatures granted at once after idle time; left out, those of the provider's quota window: 1
-    s at AWS, 10 s at Azure."""
+    """Number of signatures granted at once after an idle period. If omitted, it is the quota over
+    the provider's window, which is 1 s at AWS and 10 s at Azure."""
     latency_ns: Annotated[int, duration("0 s", "1 min")] = 50_000_000
-    """Median latency of a signature (reports of AWS KMS: 50 to 200 ms)."""
+    """Median latency of a signing request (50 to 200 ms has been reported for AWS KMS)."""
     latency_p99_ns: Annotated[int, duration("0 s", "10 min")] = 200_000_000
-    """Its 99th percentile."""
+    """99th percentile of the latency of a signing request."""
 
 
 Custody: TypeAlias = Annotated[LocalKeys | ServiceKeys, ByKind()]
@@ -160,14 +160,14 @@ Custody: TypeAlias = Annotated[LocalKeys | ServiceKeys, ByKind()]
 
 @settings
 class AuditTrail:
-    """The clouds' own records of operations on the deployment."""
+    """The cloud providers' own audit logs of operations on the deployment."""
 
     retention_ns: Annotated[int, duration("1 d", "3650 d")] = 365 * _DAY_NS
-    """How long records can't be changed or deleted."""
+    """How long audit records are protected from change and deletion."""
     delivery: dict[str, Distribution] = field(default_factory=dict)
-    """Time until a record can be read outside its region, by region or provider (a region's entry
-    takes precedence), such as `{kind: known, figure: cloudtrail_delivery}`; left out, runs don't
-    simulate the trail there."""
+    """Time until an audit record can be read outside its region, such as `{kind: known, figure:
+    cloudtrail_delivery}`. Keys are regions or providers, and a region's entry takes precedence.
+    Runs do not simulate the trail of a region without an entry."""
 
 
 @settings
@@ -182,56 +182,58 @@ class DiskBackups:
 
 @settings
 class RecordRate:
-    """Data that a region writes beside the chain, such as audit records and personal data."""
+    """The rate at which a region writes off-chain data, such as audit records and personal data."""
 
     at_ns: Instant
-    """When this rate begins."""
+    """Time from which this rate applies."""
     rate_bits_per_s: Annotated[int, bandwidth("1 bit/s", "1 Tbit/s")]
-    """Amount of data written."""
+    """Rate at which each region writes the data."""
 
 
 @settings
 class Recovery:
-    """Disaster recovery after losing so much weight that the rest is no quorum.
+    """Disaster recovery after a loss that leaves the remaining validators without a quorum.
 
-    While the rest is a quorum, consensus continues by itself and none of this happens.
+    While they still have a quorum, consensus continues by itself and none of these stages occurs.
     """
 
     checks_every_ns: Annotated[int, duration("1 s", "1 h")] = 30 * 10**9
-    """Time between two health checks (Amazon Route 53: 30 s; 10 s costs more)."""
+    """Time between two health checks (Amazon Route 53 uses 30 s, or 10 s at a higher price)."""
     checks_failed: Annotated[int, Count(1, 100)] = 3
-    """Consecutive failed checks that raise the alarm (Amazon Route 53: 3)."""
+    """Number of consecutive failed health checks that raise the alarm (3 in Amazon Route 53)."""
     decision: Distribution = _DECISION
-    """Time from the alarm to the decision to fail over: made by people, unless it is `fixed` and
-    short (assumption)."""
+    """Time from the alarm to the decision to fail over. The default assumes that people decide; use
+    a short `fixed` time for automatic failover."""
     standby: Literal["none", "warm", "backup"] = "none"
-    """Where lost validators run again. `none`: on their own machines only; `warm`: on machines
-    elsewhere that receive their state as a stream; `backup`: on machines elsewhere that are
+    """Where lost validators run again. `none`: only on their own machines. `warm`: on machines
+    elsewhere that receive their state as a stream. `backup`: on machines elsewhere that are
     restored from the last backup."""
     promotion: Distribution = _RESTART
-    """Time from the decision until the validators run, with their state in place."""
+    """Time from the decision until the standby validators run, not counting the restore of a
+    backup."""
     state_bytes: Annotated[int, size("1 MB", "100000 GB")] = 100 * 1024**3
-    """State of a validator that is restored from a backup (assumption)."""
+    """Size of a validator's state that is restored from a backup. The default is an assumption."""
     restore_bits_per_s: Annotated[int, bandwidth("1 Mbit/s", "1 Tbit/s")] = 10**9
-    """Restore rate of a validator (assumption)."""
+    """Rate at which a validator's state is restored. The default is an assumption."""
     routing_ttl_ns: Annotated[int, duration("0 s", "1 d")] = 60 * 10**9
-    """Time to live of DNS names, for which old addresses stay in use."""
+    """Time to live of DNS records, during which the old addresses may stay in use."""
     lag: Distribution = _LAG
-    """Age of the newest record that has reached the standby (assumption)."""
+    """Replication lag: the age of the newest record that has reached the standby. The default is an
+    assumption."""
     sites: dict[str, PlaceName] = field(default_factory=dict)
-    """Standby region of each region. A run then replicates its records there, promotes its
-    validators there when it is lost, and fails back. Left out, recovery is only estimated in
-    stages."""
+    """The standby region of each region. A run replicates the region's records there, promotes its
+    validators there when the region is lost, and can fail back. If omitted, recovery is only
+    estimated from its stages."""
     survives: Literal["region", "provider"] = "region"
     """The largest failure that the standby regions must survive."""
     stream_bits_per_s: Annotated[int, bandwidth("1 kbit/s", "1 Tbit/s")] = TUNNEL_BITS_PER_S
     """Bandwidth of one region's stream to its standby region (AWS Site-to-Site VPN: 1.25
     Gbit/s)."""
     records: tuple[RecordRate, ...] = ()
-    """Data that each region with a standby writes beside the chain; left out, none."""
+    """Rates at which each region with a standby writes off-chain data; none if omitted."""
     fail_back: Distribution | None = None
-    """Time from the return of a lost region to the decision to fail back; left out, validators stay
-    at the standby."""
+    """Time from the return of a lost region to the decision to fail back. If omitted, validators
+    stay at the standby."""
 
 
 @settings
@@ -239,28 +241,29 @@ class Clouds:
     """The cloud environment of the validators."""
 
     networks: dict[str, Block] = field(default_factory=dict)
-    """Address block of each region's machines; left out, 10.16.0.0/16 and the blocks after it."""
+    """The address block of each region's machines. If omitted, 10.16.0.0/16 and the following
+    blocks are used."""
     allow: tuple[Allowance, ...] = (
         ValidatorTraffic(kind="validators"),
         AgentTraffic(kind="agents"),
     )
-    """Allowed traffic; everything else is refused."""
+    """The kinds of network traffic that are allowed. All other traffic is refused."""
     ports: Ports = Ports()
-    """Ports of the validators."""
+    """The TCP ports on which validators listen."""
     keys: Keys = Keys()
-    """Encryption keys at rest."""
+    """The keys that encrypt data at rest."""
     custody: dict[str, Custody] = field(default_factory=dict)
-    """Where consensus keys are held, by region or provider (a region's entry takes precedence);
-    left out, by the validators."""
+    """Where consensus keys are held. Keys are regions or providers, and a region's entry takes
+    precedence. Without an entry, validators hold their own keys."""
     audit: AuditTrail = AuditTrail()
-    """Audit trails."""
+    """Retention and delivery of the cloud providers' audit trails."""
     backups: DiskBackups = DiskBackups()
-    """Backups of disks."""
+    """Frequency and retention of the backups of validators' disks."""
     recovery: Recovery = Recovery()
     """Disaster recovery when the quorum is lost."""
     replicas: dict[str, PlaceName] = field(default_factory=dict)
-    """Region to which an AWS region's audit trail is copied; left out, the next region of the same
-    partition, if there is one. Azure copies to its paired region."""
+    """The region to which each AWS region's audit trail is copied. If omitted, it is the next
+    region of the same partition, if there is one. Azure always copies to the paired region."""
 
     def connects(self, source: str, target: str) -> bool:
         """Return whether validators of region `source` may send to those of region `target`."""
@@ -271,5 +274,5 @@ class Clouds:
 
 
 def entry_at(entries: Mapping[str, T], region: str) -> T | None:
-    """Return the entry of a region, else that of its provider."""
+    """Return the entry of a region or, if it has none, that of its provider."""
     return entries.get(region, entries.get(region.partition(":")[0]))

@@ -1,6 +1,6 @@
-"""Compliance as mechanisms under attack.
+"""Compliance mechanisms that can be run and attacked: audit log, access control, personal data.
 
-`audit_logger` keeps records in the tree of `merkle`; `tree_heads` makes it tamper-evident;
-`tampering` is what an insider can do to it. `access_controller` decides who may act,
-`data_manager` keeps what is known of persons; both say so in the log.
+`audit_logger` keeps records in the Merkle tree of `merkle`, `tree_heads` makes the log
+tamper-evident, and `tampering` implements an insider's attacks on it. `access_controller` decides
+who may act, and `data_manager` stores personal data. Both write to the audit log.
 """

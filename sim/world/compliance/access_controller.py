@@ -1,10 +1,8 @@
-"""The access controller: sessions, roles and Cedar policies decide; the audit log remembers.
+"""Access control by sessions, roles and Cedar policies, with decisions written to the audit log.
 
-Owns principals, their roles, sessions, lock-out, the decision cache and its bounded staleness. Must
-not know: what the acts do, the event loop. Policies and schema are files, checked against each
-other when they are loaded.
-
-Source: NIST SP 800-171 rev. 2 section 3.1; policies in the language of cedarpolicy.com.
+The controller also locks out principals after failed log-ons, and caches routine decisions for a
+bounded time. Policies are validated against their schema when they are loaded. Sources: NIST SP
+800-171 rev. 2, section 3.1; the Cedar policy language (cedarpolicy.com).
 """
 
 from __future__ import annotations
@@ -29,8 +27,8 @@ CONFLICTS = (
     ("data_officer", "legal"),
     ("security_officer", "deployer"),
 )
-"""Roles that nobody holds together: who acts does not audit, who audits does not delete records,
-who erases does not lift holds, who slashes does not deploy (separation of duties)."""
+"""Pairs of roles that one principal may not hold together (separation of duties). For example, an
+operator may not audit, an auditor may not delete records, and a data officer may not lift holds."""
 
 
 def read_policies(policies: str | None, schema: str | None) -> dict[str, str]:
@@ -42,11 +40,12 @@ def read_policies(policies: str | None, schema: str | None) -> dict[str, str]:
 
 
 class PolicyError(ValueError):
-    """Policies or schema that cannot be used; says what is wrong and in which policy."""
+    """The policies or their schema are invalid. The message names the problem and the policy."""
 
 
 class Decision(NamedTuple):
-    """`policies`: ids of those that decided, empty where nothing permitted. `cached`: from when."""
+    """An access decision. `policies` has the ids of the deciding policies, and is empty if none
+    matched."""
 
     allowed: bool
     policies: tuple[str, ...]
@@ -56,15 +55,15 @@ class Decision(NamedTuple):
 
 @dataclass(slots=True)
 class Principal:
-    """Who acts. `kind` is a type of the schema."""
+    """A person, service or class of agents that acts. `kind` is an entity type of the schema."""
 
     kind: str
     name: str
     attributes: Mapping[str, Any]
     roles: dict[str, int] = field(default_factory=dict)
-    """Role -> when it was granted."""
+    """When each role was granted."""
     used: dict[tuple[str, str], int] = field(default_factory=dict)
-    """(role, action) -> when it was last needed; for the least-privilege report."""
+    """When each (role, action) was last used, for the least-privilege report."""
     failures: list[int] = field(default_factory=list)
     locked_until_ns: int = 0
     session_start_ns: int = -1
@@ -72,10 +71,10 @@ class Principal:
 
 
 class AccessController:
-    """Decide who may do what; every denial and every privileged act is in `audit`.
+    """Decides who may do what, and logs every denial and privileged action in `audit`.
 
-    `acting(...)` is the whole of a request; `decide(...)` its policy part. PolicyError: the
-    policies do not parse, or do not fit the schema.
+    `acting` handles a logged-on principal's request, and `routine` handles frequent actions through
+    the cache. Raises PolicyError if the policies do not parse or do not fit the schema.
     """
 
     def __init__(self, settings: Access, audit: AuditLogger) -> None:
@@ -85,13 +84,14 @@ class AccessController:
         self.principals: dict[str, Principal] = {}
         self._cache: dict[tuple[str, str, str], Decision] = {}
         self.stale_allows = 0
-        """Cached allows that the policies would have denied when they were used."""
+        """The number of actions allowed from the cache that the policies would have denied by
+        then."""
         self._revoked_ns: dict[str, int] = {}
 
     # Principals, roles, sessions
 
     def enroll(self, kind: str, name: str, **attributes: Any) -> Principal:
-        """Make a principal known. ValueError: its name is taken."""
+        """Add a principal. Raises ValueError if its name is taken."""
         if name in self.principals:
             raise ValueError(f"principal {name!r} exists")
         principal = Principal(kind, name, attributes)
@@ -99,9 +99,9 @@ class AccessController:
         return principal
 
     def grant(self, name: str, role: str, now_ns: int) -> str:
-        """Grant a role; return why not, if separation of duties forbids it.
+        """Grant a role and return "", or return why separation of duties forbids it.
 
-        Whether the one who gives it may do so is a decision of its own (`acting`, grant_role).
+        Whether the granter may do so is a separate decision: `acting` with the action `grant_role`.
         """
         principal = self.principals[name]
         for one, other in CONFLICTS:
@@ -113,18 +113,18 @@ class AccessController:
         return ""
 
     def revoke(self, name: str, role: str, now_ns: int) -> None:
-        """Take a role away. Cached allows of this principal live on for up to `cache_ns`."""
+        """Revoke a role. The principal's cached decisions stay valid for up to `cache_ns`."""
         if self.principals[name].roles.pop(role, None) is not None:
             self._revoked_ns[name] = now_ns
 
     def suspend(self, name: str, now_ns: int) -> None:
-        """Take all roles of a principal away and end its session (containment)."""
+        """Contain a principal by revoking all its roles and ending its session."""
         for role in list(self.principals[name].roles):
             self.revoke(name, role, now_ns)
         self.principals[name].session_start_ns = -1
 
     def log_on(self, name: str, *, proven: bool, now_ns: int) -> str:
-        """Open a session; return why not. Failed proofs lock out."""
+        """Open a session and return "", or the reason for refusal. Repeated failures lock out."""
         settings, principal = self.settings, self.principals.get(name)
         if principal is None:
             reason = "unknown"
@@ -146,11 +146,11 @@ class AccessController:
         return reason
 
     def revoked_ns(self, name: str) -> int:
-        """Return when a right of a principal was last taken away; -1 never."""
+        """Return when a role of a principal was last revoked, or -1 if none ever was."""
         return self._revoked_ns.get(name, -1)
 
     def lapsed(self, name: str, now_ns: int) -> str:
-        """Return why the session of a principal does not hold (any more); empty while it does."""
+        """Return why a principal has no valid session, or "" if it has one."""
         principal = self.principals.get(name)
         return "unknown" if principal is None else self._session(principal, now_ns)
 
@@ -176,10 +176,11 @@ class AccessController:
         mfa: bool = False,
         approver: str = "",
     ) -> Decision:
-        """Decide a request of a logged-on principal and record it, before the act happens.
+        """Decide and log the request of a logged-on principal, before the action is carried out.
 
-        `approver`: who else agreed; counts only while logged on itself.
-        LogUnwritable: it could not be recorded and the log fails closed, so it must not happen.
+        `approver` is a second person who agreed, and counts only while logged on. Raises
+        LogUnwritable if the log fails closed and cannot be written; the action must then not be
+        carried out.
         """
         principal, lapsed = self.principals.get(name), self.lapsed(name, now_ns)
         target = f"{resource[0]}/{resource[1]}"
@@ -210,12 +211,12 @@ class AccessController:
         count: int = 1,
         acted_ns: int | None = None,
     ) -> bool:
-        """Decide `count` like acts of an agents' class or a service, from the cache if fresh.
+        """Decide `count` identical actions of a class of agents or a service, using the cache.
 
-        `acted_ns`: in which second they are counted, where that is not the present one.
-
-        Allows are added up, denials recorded one by one. A revoked right may be used for up to
-        `cache_ns` after its revocation and no longer; such uses are counted in `stale_allows`.
+        `acted_ns` selects the second in which they are counted, if that is not the current one.
+        Allowed actions are aggregated in the log, and each denied call gets its own record. A
+        revoked right can be used for at most `cache_ns` after its revocation; `stale_allows` counts
+        such uses.
         """
         key = (name, action, gateway[1])
         known = self._cache.get(key)
@@ -251,9 +252,10 @@ class AccessController:
                 principal.used[role, action] = now_ns
 
     def unused(self) -> list[tuple[str, str, str]]:
-        """Return what was granted and never used: (principal, role, action), in order.
+        """Return the permissions that were granted but never used, as sorted (principal, role,
+        action).
 
-        An action of "*": no action of that role was ever used, so the role could go.
+        The action "*" means that no action of the role was used, so the role could be removed.
         """
         found: list[tuple[str, str, str]] = []
         for name in sorted(self.principals):
@@ -268,7 +270,7 @@ class AccessController:
 
 
 class Engine:
-    """Cedar, with policies and schema parsed once. The only place that knows `cedarpy`."""
+    """The Cedar policy engine, with policies and schema parsed once. Only this uses `cedarpy`."""
 
     def __init__(self, policies: str, schema: str) -> None:
         try:
@@ -314,7 +316,7 @@ class Engine:
         attributes: Mapping[str, Any],
         context: Mapping[str, Any] | None,
     ) -> tuple[bool, tuple[str, ...]]:
-        """Return whether it is allowed, and the ids of the policies that decided."""
+        """Return whether a request is allowed, and the ids of the policies that decided."""
         kind, identity = resource
         entities: list[dict[str, Any]] = [
             {

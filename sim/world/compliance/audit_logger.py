@@ -1,11 +1,8 @@
-"""The audit log: who did what to what, when, with which outcome, in a Merkle tree.
+"""The audit log: who did what to which object, when, and with which outcome.
 
-Owns records (columns and their tree), queries over them, capacity and retention, and what happens
-when a record cannot be written. Must not know: who signs tree heads and who watches them
-(`tree_heads`), how a decision was made, the event loop.
-
-Every record is one leaf. Names are stored once: the leaf of the record that uses a name first
-carries it, so the leaves alone are the whole log.
+Every record is one leaf of a Merkle tree. Strings (names) are stored once, in the leaf of the first
+record that uses them, so the leaves alone contain the whole log. `tree_heads` signs and witnesses
+the tree.
 """
 
 from __future__ import annotations
@@ -35,9 +32,9 @@ _COLUMNS = {
     "policy": "I",
     "detail": "I",
 }
-"""Type of each column; texts are numbers of names."""
+"""The array type code of each column. String columns hold indices into the table of names."""
 RECORD_BYTES = _LEAF.size
-"""What a record takes of the log's capacity, beside the names that it introduces."""
+"""The capacity that a record uses, not counting the names that it introduces."""
 
 
 class Outcome(IntEnum):
@@ -50,7 +47,8 @@ class Outcome(IntEnum):
 
 
 class AuditRecord(NamedTuple):
-    """One entry. `acts`: how many like it it stands for (cached allows are added up)."""
+    """One log entry. `acts` is the number of actions that it represents, since some are
+    aggregated."""
 
     sequence: int
     time_ns: int
@@ -64,7 +62,7 @@ class AuditRecord(NamedTuple):
 
 
 class Criteria(TypedDict, total=False):
-    """What records must match, all of it; since <= time < until."""
+    """Filters that a record must all match. The time range is since_ns <= time < until_ns."""
 
     actor: str
     action: str
@@ -75,16 +73,16 @@ class Criteria(TypedDict, total=False):
 
 
 class LogUnwritable(Exception):
-    """A record could not be written; what it would have recorded must not happen."""
+    """A record could not be written, so the action that it describes must not be carried out."""
 
 
 class AuditLogger:
-    """An append-only log. Times never go back; a record's place is its sequence number.
+    """An append-only log, in time order, in which a record's index is its sequence number.
 
-    `capacity_bytes`: what the store holds (records are `RECORD_BYTES` and their new names); 0 is
-    no limit. `fail_closed`: whether an act that cannot be recorded is refused (`append` raises
-    LogUnwritable), or happens and is counted: as soon as the log can be written again, a record
-    says how many are missing and since when. NIST SP 800-53 AU-5 asks for either choice to be made.
+    `capacity_bytes` limits the store, and 0 means no limit. A record uses `RECORD_BYTES` plus its
+    new names. With `fail_closed`, an action that cannot be recorded is refused: `append` raises
+    LogUnwritable. Otherwise the action is counted, and once the log is writable again, a record
+    says how many are missing and since when. NIST SP 800-53 AU-5 requires choosing one of the two.
     """
 
     def __init__(self, *, capacity_bytes: int = 0, fail_closed: bool = True) -> None:
@@ -95,21 +93,21 @@ class AuditLogger:
         self.fail_closed = fail_closed
         self.used_bytes = 0
         self.broken = ""
-        """Why the store cannot be written just now; empty while it can."""
+        """Why the store cannot be written at present; empty if it can."""
         self.missing = 0
-        """Acts that went unrecorded and that no record speaks of yet."""
+        """The number of unrecorded actions that no gap record has reported yet."""
         self._missing_since_ns = 0
         self.first = 0
-        """Sequence of the oldest record whose content is kept."""
+        """The sequence number of the oldest record whose content is retained."""
         self._columns = {name: array(kind) for name, kind in _COLUMNS.items()}
         self._codes: dict[str, int] = {"": 0}
         self._names = [""]
         self._introduced: dict[int, list[int]] = {}
-        """By sequence: the names that this record's leaf carries."""
+        """For each sequence number, the names that this record's leaf introduces."""
         self._tallies: dict[tuple[int, str, str, str], int] = {}
 
     def __len__(self) -> int:
-        """Count all records ever written, forgotten ones included."""
+        """Return the number of records ever written, including those whose content was dropped."""
         return len(self.tree)
 
     # Writing
@@ -126,10 +124,10 @@ class AuditLogger:
         policy: str = "",
         detail: str = "",
     ) -> int:
-        """Write one record; return its sequence number, or -1 if it went unrecorded.
+        """Write one record, and return its sequence number, or -1 if it could not be recorded.
 
-        LogUnwritable: the store is broken or full, and the log fails closed. ValueError: time went
-        back.
+        Raises LogUnwritable if the store is broken or full and the log fails closed. Raises
+        ValueError if the time is before that of the last record.
         """
         times = self._columns["time_ns"]
         if times and time_ns < times[-1]:
@@ -143,7 +141,7 @@ class AuditLogger:
         )
 
     def write_unchecked(self, row: tuple[int, str, str, str, Outcome, int, str, str]) -> int:
-        """Write one record, whatever its time: `append`, or an insider (`tampering`)."""
+        """Write one record without checking its time. `append` and `tampering` use this."""
         time_ns, actor, action, object_, outcome, count, policy, detail = row
         known = self._codes
         new: list[str] = []
@@ -183,7 +181,7 @@ class AuditLogger:
         return -1
 
     def _report_missing(self, time_ns: int) -> str:
-        """Record how many records are missing; return why not, if the store is still full."""
+        """Write a record of how many are missing. Return the reason if that fails, else ""."""
         missing, since = self.missing, self._missing_since_ns
         self.missing = 0
         detail = f"since {since} ns"
@@ -202,7 +200,8 @@ class AuditLogger:
         *,
         count: int = 1,
     ) -> None:
-        """Count cached allows; `flush` writes one record a class, action and second."""
+        """Count actions allowed from the cache. `flush` writes one record per class, action and
+        second."""
         key = (time_ns // SECOND_NS, principal_class, action, policy)
         self._tallies[key] = self._tallies.get(key, 0) + count
 
@@ -227,7 +226,7 @@ class AuditLogger:
     # Reading
 
     def __getitem__(self, sequence: int) -> AuditRecord:
-        """Return a record. IndexError: there is none; KeyError: its content was forgotten."""
+        """Return a record. Raises IndexError if there is none, and KeyError if it was dropped."""
         if not 0 <= sequence < len(self):
             raise IndexError(f"record {sequence}: the log has {len(self)}")
         if sequence < self.first:
@@ -260,7 +259,7 @@ class AuditLogger:
         return [self._record(place) for place in chosen.tolist()]
 
     def count(self, **wanted: Unpack[Criteria]) -> int:
-        """Count the acts that match: a record that stands for many counts as many."""
+        """Count the matching actions. An aggregated record counts for all that it represents."""
         return int(_view(self._columns["acts"])[self._matching(wanted)].sum())
 
     def _matching(self, wanted: Mapping[str, Any]) -> NDArray[np.int64]:
@@ -278,7 +277,7 @@ class AuditLogger:
         return np.flatnonzero(found) + start
 
     def to_frame(self, since: int = 0) -> pl.DataFrame:
-        """Return the records that are kept from sequence `since` on; integers and names."""
+        """Return the retained records from sequence number `since` on, as a Polars frame."""
         start = max(0, since - self.first)
         texts = dict.fromkeys(
             ("actor", "action", "object", "policy", "detail"), np.array(self._names, dtype=object)
@@ -295,7 +294,7 @@ class AuditLogger:
         return _view(self._columns["time_ns"]).copy()
 
     def leaves(self, since: int = 0) -> Iterator[tuple[int, bytes]]:
-        """Yield (sequence, leaf) of the records kept from `since` on, made from their columns."""
+        """Yield (sequence, leaf) for retained records from `since` on, rebuilt from the columns."""
         start = max(since, self.first)
         columns = [column[start - self.first :] for column in self._columns.values()]
         for sequence, row in enumerate(zip(*columns, strict=True), start):
@@ -304,9 +303,9 @@ class AuditLogger:
     # Retention
 
     def forget(self, before_ns: int) -> int:
-        """Drop the contents of records older than `before_ns`; return how many.
+        """Drop the contents of records older than `before_ns`, and return how many were dropped.
 
-        Their leaf hashes stay, so that every later proof holds; their space is free again.
+        This frees their capacity. Their leaf hashes are kept, so all proofs remain valid.
         """
         return self._drop(int(np.searchsorted(_view(self._columns["time_ns"]), before_ns)))
 
@@ -328,5 +327,5 @@ class AuditLogger:
 
 
 def _view(column: array[int]) -> NDArray[Any]:
-    # The view must not outlive the call: an array that is looked at cannot grow.
+    # The view must be short-lived, because an array cannot grow while its buffer is exported.
     return np.frombuffer(column or b"", dtype=column.typecode)

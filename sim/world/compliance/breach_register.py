@@ -1,9 +1,6 @@
-"""The breach register: what got out, who knows of it since when, and the clocks that run.
+"""The register of personal data breaches, with their notifications and deadlines.
 
-Owns: every breach (article 33(5)) and the two notifications. Must not know: whose data it was
-beyond tokens, who tells whom (the caller says when), the event loop.
-
-Source: Regulation (EU) 2016/679, articles 33 and 34.
+Source: Regulation (EU) 2016/679 (GDPR), articles 33 and 34. Article 33(5) requires the register.
 """
 
 from __future__ import annotations
@@ -13,12 +10,13 @@ from dataclasses import dataclass
 from sim.world.compliance.audit_logger import AuditLogger, Outcome
 
 NOTIFY_WITHIN_NS = 72 * 3_600_000_000_000
-"""Article 33(1): from when the controller is aware, not from when it happened."""
+"""The deadline of article 33(1). It runs from the controller's awareness, not from the breach."""
 
 
 @dataclass(slots=True)
 class RegisteredBreach:
-    """`aware_ns` starts the clock. `high_risk`: the subjects must be told too (article 34)."""
+    """One breach. Its deadline runs from `aware_ns`; if `high_risk`, subjects must be notified
+    too."""
 
     number: int
     occurred_ns: int
@@ -35,7 +33,8 @@ class RegisteredBreach:
 
 
 class BreachRegister:
-    """All breaches in the order of awareness; every entry and notification is in `audit`."""
+    """All breaches in order of awareness. Every entry and notification is also logged in
+    `audit`."""
 
     def __init__(self, audit: AuditLogger) -> None:
         self.audit = audit
@@ -54,7 +53,7 @@ class BreachRegister:
         return made
 
     def notify(self, number: int, whom: str, now_ns: int) -> None:
-        """Note that the authority, or the subjects, were told."""
+        """Record that the authority or the subjects were notified."""
         if whom not in ("authority", "subjects"):
             raise ValueError(f"whom {whom!r}: need authority or subjects")
         breach = self.entries[number]

@@ -1,14 +1,12 @@
-"""Personal data: subjects, consent by purpose, erasure with proof, holds, export, breaches.
+"""Personal data: subjects, consent by purpose, encrypted replicas, erasure, holds and export.
 
-Owns keys (one a subject), what replicas store (ciphertext only), consents, requests and their
-clocks. Must not know: how messages reach replicas (the caller says when each has acted), who may
-ask (`access_controller` decides), the event loop.
+Each subject has its own key, and replicas store only ciphertext. An erasure destroys the key and
+deletes the subject's rows on every replica. It is complete when all replicas have confirmed and the
+last backup that holds the key has expired, because until then that backup can decrypt old copies of
+the rows. These guarantees hold within the simulated system only.
 
-An erasure destroys the subject's key and deletes its rows on every replica. It is complete when all
-replicas have confirmed and the last backup that holds the key has expired: until then whoever has
-that backup can read old copies of the rows. All of it is claimed within the simulated system only.
-
-Source: Regulation (EU) 2016/679, articles 7, 12, 17, 20.
+The caller says when each replica acts, and `access_controller` decides who may make requests.
+Source: Regulation (EU) 2016/679 (GDPR), articles 7, 12, 17 and 20.
 """
 
 from __future__ import annotations
@@ -36,11 +34,11 @@ _TAG_BYTES = 16
 
 
 class RequestRefused(Exception):
-    """A request that must not be carried out; says why, without the data."""
+    """A request was refused. The message gives the reason without revealing the data."""
 
 
 class Consent(NamedTuple):
-    """One statement of a subject about one purpose. `version`: of the text that it was shown."""
+    """A subject's consent or withdrawal for one purpose, and the `version` of the text shown."""
 
     purpose: str
     given: bool
@@ -50,10 +48,10 @@ class Consent(NamedTuple):
 
 @dataclass(slots=True)
 class Subject:
-    """A person, from enrolment to erasure. `held`: cases that forbid erasure.
+    """A data subject, from enrolment to erasure. `held` lists legal cases that forbid erasure.
 
-    `token` stands for the person wherever something is stored or logged; without the name, which
-    goes with the erasure, it leads to nobody.
+    `token` is the pseudonym used in all storage and logs. It cannot be linked to the person once an
+    erasure has removed the name.
     """
 
     token: str
@@ -65,7 +63,7 @@ class Subject:
 
 
 Known = tuple[str, Sequence[str], Sequence[tuple[str, Mapping[str, str]]]]
-"""A subject as it is taken over: name, purposes consented to, (purpose, data) of its rows."""
+"""A subject to import: its name, the purposes consented to, and its rows as (purpose, data)."""
 
 
 class StoredDatum(NamedTuple):
@@ -80,12 +78,12 @@ class StoredDatum(NamedTuple):
 
 @dataclass(slots=True)
 class Erasure:
-    """A request under article 17. `waiting`: replicas that have not confirmed, in order."""
+    """An erasure request under article 17. `waiting` lists the replicas that have not confirmed."""
 
     number: int
     token: str
     rows: int
-    """Numbers of rows that the subject ever had: each was below this."""
+    """The number of rows that the subject ever had. Every row number is below it."""
     asked_ns: int
     key_digest: str
     waiting: list[str]
@@ -93,7 +91,7 @@ class Erasure:
     confirmed: dict[str, int] = field(default_factory=dict)
 
     def complete_ns(self) -> int | None:
-        """Return when nobody could read the data any more; None while replicas are waited for."""
+        """Return when the data became unreadable, or None while a replica has not confirmed."""
         if self.waiting:
             return None
         return max(self.backups_until_ns, self.asked_ns, *self.confirmed.values())
@@ -104,11 +102,11 @@ class Erasure:
 
 
 class DataManager:
-    """The data of all subjects on all `replicas` (names, in order).
+    """The data of all subjects on the named `replicas`.
 
-    Everything that is asked and done is in `audit`, which holds tokens and hashes of ciphertext,
-    never names or data. Keys follow from `seed`, so that a run can be repeated: their destruction
-    is a fact of the simulated system, not of the machine that simulates it.
+    Every request and action is logged in `audit`, with tokens and hashes of ciphertext but never
+    names or data. Keys are derived from `seed` so that runs are repeatable. Their destruction is
+    therefore a fact of the simulated system, not of the machine that runs the simulation.
     """
 
     def __init__(
@@ -126,36 +124,37 @@ class DataManager:
         self._seed = seed
         self.backups = KeyBackups(settings.backups.kept_ns) if settings.backups else None
         self.hidden: dict[str, list[StoredDatum]] = {}
-        """By replica: rows that its keeper put where nobody inspects."""
+        """For each replica, the rows that its operator has hidden from inspection."""
         self.stolen: dict[str, bytes] = {}
-        """Keys by token that somebody took a copy of."""
+        """The keys that an insider has copied, by token."""
         self._enrolled = 0
         self._sealed = 0
         self._by_token: dict[str, Subject] = {}
         self._counts: dict[str, int] = {}
-        """By token, of the erased too: how many rows it ever had."""
+        """The number of rows that each token ever had, including erased subjects."""
 
     # Subjects and consent
 
     def enroll(self, name: str, now_ns: int) -> Subject:
-        """Make a subject known, with a key of its own. Refused: the name is taken.
+        """Enrol a subject and give it its own key. Raises RequestRefused if the name is taken.
 
-        Who was erased may come back, as somebody new.
+        A subject that was erased may enrol again, and gets a new token and key.
         """
         subject = self._new(name, now_ns)
-        self._say(now_ns, "subject", "enroll", subject)
+        self._log(now_ns, "subject", "enroll", subject)
         return subject
 
     def take_over(self, population: Iterable[Known], now_ns: int) -> int:
-        """Take subjects over with consents and data, on every replica; return how many.
+        """Import subjects with their consents and data into every replica, and return how many.
 
-        One record stands for all. Refused: a name is taken, a purpose unknown.
+        One audit record covers them all. Raises RequestRefused if a name is taken or a purpose
+        unknown.
         """
         count = 0
         for name, consents, rows in population:
             subject = self._new(name, now_ns)
             for purpose in consents:
-                self._known(purpose)
+                self._check_purpose(purpose)
                 subject.consents.append(Consent(purpose, True, now_ns, 1))
             for purpose, data in rows:
                 self._put(subject, purpose, data, now_ns)
@@ -174,24 +173,24 @@ class DataManager:
         return subject
 
     def consent(self, name: str, purpose: str, *, given: bool, version: int, now_ns: int) -> None:
-        """Take a subject's word on a purpose; withdrawing is the same act (article 7(3))."""
+        """Record that a subject gives or withdraws consent for a purpose (article 7(3))."""
         subject = self._subject(name)
-        self._known(purpose)
-        self._say(now_ns, "subject", "consent" if given else "withdraw", subject, purpose)
+        self._check_purpose(purpose)
+        self._log(now_ns, "subject", "consent" if given else "withdraw", subject, purpose)
         subject.consents.append(Consent(purpose, given, now_ns, version))
 
     def consent_at(self, name: str, purpose: str, time_ns: int) -> Consent | None:
         """Return the statement in force at a time, to demonstrate consent (article 7(1))."""
-        self._known(purpose)
+        self._check_purpose(purpose)
         said = [c for c in self._subject(name).consents if c.purpose == purpose]
         before = [c for c in said if c.time_ns <= time_ns]
         return before[-1] if before else None
 
     def may_process(self, name: str, purpose: str, now_ns: int) -> bool:
-        """Return whether a processor may process: it learns of consents `propagation_ns` later.
+        """Return whether a processor may process the data, as far as it knows at `now_ns`.
 
-        Consent holds for a processor once it has heard of it; a withdrawal may be heard of late,
-        so processing goes on for at most `propagation_ns`.
+        A processor learns of consents and withdrawals `propagation_ns` late, so processing can
+        continue for that long after a withdrawal.
         """
         heard = self.consent_at(name, purpose, now_ns - self.settings.propagation_ns)
         return heard is not None and heard.given
@@ -199,14 +198,14 @@ class DataManager:
     # Data
 
     def store(self, name: str, purpose: str, data: Mapping[str, str], now_ns: int) -> int:
-        """Seal data and put it on every replica; return its number. Refused: no consent."""
+        """Encrypt data, store it on every replica, and return its row number. Requires consent."""
         subject = self._subject(name)
         now = self.consent_at(name, purpose, now_ns)
         if now is None or not now.given:
-            self._say(now_ns, "processor", "store", subject, purpose, Outcome.DENIED)
+            self._log(now_ns, "processor", "store", subject, purpose, Outcome.DENIED)
             raise RequestRefused(f"subject {name!r} has not consented to {purpose!r}")
         row = self._put(subject, purpose, data, now_ns)
-        self._say(now_ns, "processor", "store", subject, sha256(row.sealed).hexdigest())
+        self._log(now_ns, "processor", "store", subject, sha256(row.sealed).hexdigest())
         return row.number
 
     def _put(
@@ -221,7 +220,7 @@ class DataManager:
         return row
 
     def row(self, name: str, number: int, replica: str) -> StoredDatum:
-        """Return a row as a replica stores it. Refused: it is not there."""
+        """Return a row as a replica stores it. Raises RequestRefused if it does not exist."""
         row = self.replicas[replica].get((self._subject(name).token, number))
         if row is None:
             raise RequestRefused(f"subject {name!r} has no row {number}")
@@ -230,9 +229,10 @@ class DataManager:
     def read(
         self, name: str, number: int, replica: str, now_ns: int, *, as_of_ns: int | None = None
     ) -> dict[str, str]:
-        """Open one row. Refused: it is not there, or its purpose is not consented to.
+        """Decrypt one row. Raises RequestRefused if it is missing or its purpose lacks consent.
 
-        `as_of_ns`: up to when the reader has heard of consents; left out, `may_process` decides.
+        `as_of_ns` is the time up to which the reader knows of consents. If it is omitted,
+        `may_process` decides.
         """
         row, subject = self.row(name, number, replica), self._subject(name)
         if as_of_ns is None:
@@ -241,12 +241,12 @@ class DataManager:
             heard = self.consent_at(name, row.purpose, as_of_ns)
             may = heard is not None and heard.given
         if not may:
-            self._say(now_ns, "processor", "read", subject, row.purpose, Outcome.DENIED)
+            self._log(now_ns, "processor", "read", subject, row.purpose, Outcome.DENIED)
             raise RequestRefused(f"subject {name!r} has not consented to {row.purpose!r}")
         return self._open(subject.key, row)
 
     def export(self, name: str, now_ns: int, *, replica: str) -> str:
-        """Return all that is held of a subject, as JSON (article 20)."""
+        """Return all data held about a subject, as JSON (article 20)."""
         subject = self._subject(name)
         stored = self.replicas[replica]
         keys = ((subject.token, number) for number in range(subject.rows))
@@ -265,7 +265,7 @@ class DataManager:
                 for row in rows
             ],
         }
-        self._say(now_ns, "subject", "export", subject, f"{len(rows)} rows")
+        self._log(now_ns, "subject", "export", subject, f"{len(rows)} rows")
         return json.dumps(whole, indent=2, sort_keys=True)
 
     # Erasure, holds, retention
@@ -273,27 +273,27 @@ class DataManager:
     def hold(self, name: str, case: str, now_ns: int) -> None:
         """Forbid a subject's erasure while a case is open (article 17(3)(e))."""
         subject = self._subject(name)
-        self._say(now_ns, "legal", "hold", subject, case)
+        self._log(now_ns, "legal", "hold", subject, case)
         subject.held[case] = now_ns
 
     def lift(self, name: str, case: str, now_ns: int) -> None:
-        """End a hold. Refused: there is none for this case."""
+        """End a legal hold. Raises RequestRefused if there is none for this case."""
         subject = self._subject(name)
         if case not in subject.held:
             raise RequestRefused(f"subject {name!r} is not held for {case!r}")
-        self._say(now_ns, "legal", "lift", subject, case)
+        self._log(now_ns, "legal", "lift", subject, case)
         del subject.held[case]
 
     def erase(self, name: str, now_ns: int) -> Erasure:
-        """Destroy a subject's key and ask all replicas to delete its rows.
+        """Destroy a subject's key, and ask all replicas to delete its rows.
 
-        Refused: a hold is on, or nobody of that name is known (any more). What replicas and
-        backups still hold is in the answer; `confirm` says when a replica has acted.
+        The result says which replicas and backups still hold data; call `confirm` when a replica
+        has acted. Raises RequestRefused if the subject is under a legal hold or is unknown.
         """
         subject = self._subject(name)
         if subject.held:
             cases = ", ".join(subject.held)
-            self._say(now_ns, "subject", "erase", subject, cases, Outcome.DENIED)
+            self._log(now_ns, "subject", "erase", subject, cases, Outcome.DENIED)
             raise RequestRefused(f"subject {name!r} is held for {cases}")
         digest = sha256(subject.key).hexdigest()
         until = self.backups.until_ns(subject.token, now_ns) if self.backups else now_ns
@@ -301,15 +301,16 @@ class DataManager:
         request = Erasure(
             number, subject.token, subject.rows, now_ns, digest, list(self.replicas), until
         )
-        self._say(now_ns, "subject", "erase", subject, digest)
+        self._log(now_ns, "subject", "erase", subject, digest)
         self.erasures.append(request)
         del self.subjects[name], self._by_token[subject.token]
         return request
 
     def confirm(self, erasure: int, replica: str, now_ns: int, *, evasion: str = "") -> int:
-        """Delete an erased subject's rows on one replica; return how many it says it deleted.
+        """Delete an erased subject's rows on one replica, and return how many it reports deleted.
 
-        `evasion`: what its keeper does instead: `kept` (nothing) or `hidden` (moves them away).
+        `evasion` makes the replica's operator cheat: `kept` leaves the rows, and `hidden` moves
+        them out of sight.
         """
         request = self.erasures[erasure]
         if replica not in request.waiting:
@@ -327,7 +328,8 @@ class DataManager:
         return len(there)
 
     def expire(self, replica: str, now_ns: int) -> int:
-        """Delete what is older than the retention on one replica; return how many rows."""
+        """Delete one replica's rows that are past retention and not on hold; return their
+        number."""
         limit = self.settings.retention_ns
         if not limit:
             return 0
@@ -345,7 +347,7 @@ class DataManager:
             self.audit.append(now_ns, replica, "expire_rows", "*", Outcome.DONE, detail=said)
         return len(old)
 
-    # What is left
+    # Backups and residual data
 
     def back_up(self, now_ns: int) -> None:
         """Expire old backups of the keys and make one, if there are backups."""
@@ -354,7 +356,7 @@ class DataManager:
             self.backups.make({s.token: s.key for s in self.subjects.values()}, now_ns)
 
     def orphans(self, replica: str) -> dict[str, int]:
-        """Count rows by token on a replica that it confirmed to have deleted, or of nobody."""
+        """Count by token a replica's rows that have no subject and await no pending deletion."""
         found: dict[str, int] = {}
         waiting = dict.fromkeys(e.token for e in self.erasures if replica in e.waiting)
         for token, _ in self.replicas[replica]:
@@ -370,9 +372,9 @@ class DataManager:
         return sum(gone.values())
 
     def recoverable(self, token: str, now_ns: int) -> int:
-        """Count the rows of a token that opened with any key that is left anywhere.
+        """Count a token's rows that can still be decrypted with any remaining key.
 
-        Tries them: keys of the living, of backups that have not expired, and stolen ones.
+        This tries the current subject's key, the keys in unexpired backups, and stolen keys.
         """
         if self.backups is not None:
             self.backups.expire(now_ns)
@@ -394,7 +396,7 @@ class DataManager:
         except ValueError:
             return False
 
-    # Parts
+    # Helpers
 
     def _subject(self, name: str) -> Subject:
         subject = self.subjects.get(name)
@@ -402,12 +404,12 @@ class DataManager:
             raise RequestRefused(f"subject {name!r} is not known")
         return subject
 
-    def _known(self, purpose: str) -> None:
+    def _check_purpose(self, purpose: str) -> None:
         if purpose not in self.settings.purposes:
             known = ", ".join(self.settings.purposes)
             raise RequestRefused(f"purpose {purpose!r} is not one of {known}")
 
-    def _say(
+    def _log(
         self,
         now_ns: int,
         actor: str,
@@ -445,5 +447,5 @@ def as_csv(exported: str) -> str:
 
 
 def rows_of(exported: str) -> list[tuple[str, dict[str, str]]]:
-    """Read an export back: (purpose, data) by number, as `store` takes them."""
+    """Parse an export into (purpose, data) pairs in row order, as `store` takes them."""
     return [(row["purpose"], row["data"]) for row in json.loads(exported)["rows"]]

@@ -1,8 +1,7 @@
-"""Keys with which validators sign heads of the audit log, by generation.
+"""The keys with which validators sign the audit log's tree heads, and their rotation.
 
-Owns: who can sign what, and which generation is current. Must not know: what is signed, who
-believes it, the event loop. With a real signer generation 0 is the validator's consensus key; a
-rotation makes a new one. Modelled signatures are keyed hashes: nobody without the key can make one.
+With a real signer, generation 0 is the validator's consensus key, and each rotation creates a new
+key. Modelled signatures are keyed hashes, which cannot be made without the key either.
 """
 
 from __future__ import annotations
@@ -17,7 +16,7 @@ _GENERATION_BYTES = 4
 
 
 class HeadKeys:
-    """Sign and verify for the keeper and the witnesses. `signer`: None where it is modelled."""
+    """Signs and verifies for the log's keeper and witnesses. `signer` is None in modelled mode."""
 
     def __init__(self, signer: RealSigner | None, seed: int) -> None:
         self._signer = signer
@@ -25,18 +24,18 @@ class HeadKeys:
         self._generations: dict[int, int] = {}
         self._made: dict[tuple[int, int], KeyPair] = {}
         self._known: dict[tuple[int, bytes, bytes], bool] = {}
-        """What was verified already: auditors look at the same heads again and again."""
+        """Cached verification results, because auditors check the same heads repeatedly."""
 
     def generation(self, validator: int) -> int:
         """Return how often a validator's key was rotated."""
         return self._generations.get(validator, 0)
 
     def rotate(self, validator: int) -> None:
-        """Put a new key in force: what the old one signs from now on is refused as new."""
+        """Switch to a new key. Signatures by the old one still verify, but are not `in_force`."""
         self._generations[validator] = self.generation(validator) + 1
 
     def sign(self, validator: int, message: bytes, generation: int | None = None) -> bytes:
-        """Sign with the key in force, or with an older one that somebody kept."""
+        """Sign with the current key, or with the key of an older `generation` that was retained."""
         used = self.generation(validator) if generation is None else generation
         prefix = used.to_bytes(_GENERATION_BYTES, "big")
         message = prefix + message

@@ -1,7 +1,4 @@
-"""Backups of data keys: what an erased subject's data can still be opened with, and until when.
-
-Owns: snapshots of keys by token, and their expiry. Must not know: rows, requests, the event loop.
-"""
+"""Backups of subjects' keys, which can decrypt an erased subject's data until they expire."""
 
 from __future__ import annotations
 
@@ -10,7 +7,7 @@ from typing import NamedTuple
 
 
 class Snapshot(NamedTuple):
-    """Keys by token, as they were when it was made."""
+    """The subjects' keys by token at the time of one backup."""
 
     made_ns: int
     expires_ns: int
@@ -31,20 +28,21 @@ class KeyBackups:
         self.snapshots.append(Snapshot(now_ns, now_ns + self.kept_ns, dict(keys)))
 
     def expire(self, now_ns: int) -> int:
-        """Destroy what is older than it may be; return how many snapshots."""
+        """Delete the snapshots that have expired, and return their number."""
         kept = [snapshot for snapshot in self.snapshots if snapshot.expires_ns > now_ns]
         gone = len(self.snapshots) - len(kept)
         self.snapshots = kept
         return gone
 
     def key(self, token: str) -> bytes | None:
-        """Return a subject's key from any snapshot; None where none has it."""
+        """Return a subject's key from any snapshot, or None if no snapshot has it."""
         for snapshot in self.snapshots:
             if token in snapshot.keys:
                 return snapshot.keys[token]
         return None
 
     def until_ns(self, token: str, now_ns: int) -> int:
-        """Return when the last snapshot that holds a key expires; `now_ns` where none does."""
+        """Return when the last snapshot with a subject's key expires, or `now_ns` if none has
+        it."""
         ends = [s.expires_ns for s in self.snapshots if token in s.keys]
         return max([now_ns, *ends])

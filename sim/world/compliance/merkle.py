@@ -1,9 +1,9 @@
-"""A Merkle tree over an append-only list: roots, inclusion and consistency proofs.
+"""A Merkle tree over an append-only list, with inclusion and consistency proofs.
 
-Owns the hashes, of every complete subtree. Must not know: what the leaves say, who signs roots.
-
-Source: RFC 6962 section 2.1 (hashes and proofs); verification as in RFC 9162 section 2.1.3.2 and
-2.1.4.2. Leaves and nodes are hashed with different prefixes, so that neither passes for the other.
+Hashes and proofs follow RFC 6962, section 2.1, and verification follows RFC 9162, sections 2.1.3.2
+and 2.1.4.2. Leaves and inner nodes are hashed with different prefixes, so that one cannot be passed
+off as the other. The project has its own implementation because pymerkle is GPL-licensed and
+slower. The tests check it against the RFC's recursive definition and published roots.
 """
 
 from __future__ import annotations
@@ -26,17 +26,17 @@ def node_hash(left: bytes, right: bytes) -> bytes:
 
 
 class MerkleTree:
-    """The tree of a log. Sizes and indices count leaves from 0; 64 bytes of memory a leaf.
+    """The Merkle tree of a log. Leaves are indexed from 0, and each takes 64 bytes of memory.
 
-    Every method that takes a `size` answers for the tree as it was with so many leaves; the whole
-    tree where it is left out. IndexError: an index or a size beyond the tree.
+    A method that takes `size` answers for the tree as it was with that many leaves, by default the
+    whole tree. An index or size beyond the tree raises IndexError.
     """
 
     __slots__ = ("_levels",)
 
     def __init__(self) -> None:
         self._levels: list[bytearray] = [bytearray()]
-        """By height: hashes of complete subtrees of 2**height leaves, one after another."""
+        """For each height, the concatenated hashes of the complete subtrees of 2**height leaves."""
 
     def __len__(self) -> int:
         return len(self._levels[0]) // HASH_BYTES
@@ -89,12 +89,13 @@ class MerkleTree:
         return self._node(0, index)
 
     def root(self, size: int | None = None) -> bytes:
-        """Return the root; that of no leaves is the hash of nothing."""
+        """Return the root hash. The root of an empty tree is the hash of the empty string."""
         size = self._size(size)
         return self._subtree(0, size) if size else EMPTY_ROOT
 
     def inclusion_proof(self, index: int, size: int | None = None) -> list[bytes]:
-        """Return what proves that the leaf at `index` is in the tree, from the leaf upwards."""
+        """Return the proof that the leaf at `index` is in the tree, ordered from the leaf
+        upwards."""
         size = self._size(size)
         if not 0 <= index < size:
             raise IndexError(f"leaf {index} is not in a tree of {size}")
@@ -112,10 +113,11 @@ class MerkleTree:
         return proof
 
     def consistency_proof(self, old: int, size: int | None = None) -> list[bytes]:
-        """Return what proves that the tree of `old` leaves is a prefix of that of `size`."""
+        """Return the proof that the tree of `old` leaves is a prefix of the tree of `size`
+        leaves."""
         size = self._size(size)
         if not 0 <= old <= size:
-            raise IndexError(f"a tree of {old} leaves is no prefix of one of {size}")
+            raise IndexError(f"a tree of {old} leaves is not a prefix of one of {size}")
         if old in (0, size):
             return []
         proof: list[bytes] = []
@@ -148,7 +150,7 @@ class MerkleTree:
         return bytes(self._levels[height][at : at + HASH_BYTES])
 
     def _subtree(self, start: int, end: int) -> bytes:
-        """Hash the leaves [start, end): complete subtrees are known, the right edge is computed."""
+        """Return the hash of the leaves [start, end), combined from stored complete subtrees."""
         parts = []
         while start < end:
             length = 1 << (end - start).bit_length() - 1

@@ -1,8 +1,4 @@
-"""The `compliance` section: who audits, who may act, whose data is kept, and what goes wrong.
-
-Owns: its fields, those of its events and insiders included. The mechanisms of this package read
-them as they are. Must not know: how any of it is carried out.
-"""
+"""The `compliance` section of a scenario: audit log, access control, personal data and insiders."""
 
 from __future__ import annotations
 
@@ -40,22 +36,22 @@ class Audit:
     keeper: ValidatorIndex = 0
     """The validator that signs the log's head at each epoch."""
     witnesses: Selection = THREE
-    """Validators that co-sign each head which extends the log they know. The keeper is never one of
-    them."""
+    """The validators that co-sign each tree head if it extends the log that they know. The keeper
+    is never a witness."""
     gossip: Annotated[bool, Flag()] = True
-    """Whether witnesses exchange the heads that they co-signed, which proves a split view."""
+    """Whether witnesses exchange the heads that they co-signed, which can expose a split view."""
     inspect_every_ns: Pause = 10_000_000_000
     """How often an auditor checks the log against the heads that witnesses keep (assumption)."""
     capacity_bytes: Annotated[int, size("1 KiB", "1000 GB")] | None = None
-    """Capacity of the log's store; left out, unlimited."""
+    """Capacity of the log's store; unlimited if omitted."""
     on_failure: Literal["stop", "degrade"] = "stop"
-    """`stop` refuses an act that cannot be recorded; `degrade` allows it and counts it as missing
-    (NIST SP 800-53 AU-5 asks for the choice)."""
+    """What happens to an action that cannot be recorded. `stop` refuses it. `degrade` allows it and
+    counts it as missing. NIST SP 800-53 AU-5 requires this choice."""
     rotate_at_ppm: Annotated[int, share("1 %", "100 %")] | None = None
     """Fill level at which the records officer archives the records that a co-signed head covers."""
     retention_ns: Pause | None = None
-    """Contents older than this are deleted and their hashes kept; left out, contents are kept
-    forever."""
+    """Age at which the contents of records are deleted; their hashes are kept. If omitted, contents
+    are kept forever."""
 
 
 @settings
@@ -63,11 +59,12 @@ class Access:
     """Limits of the access controller (assumptions, within the bounds of common baselines)."""
 
     policies: Annotated[str, Text(200, what="a path of a Cedar file")] | None = None
-    """Path of the scenario's own policies, from the working folder; left out, the built-in ones."""
+    """Path of a file of Cedar policies, relative to the working folder. If omitted, the built-in
+    policies apply."""
     schema_file: Annotated[str, Text(200, what="a path of a Cedar schema")] | None = None
-    """Path of the schema that they fit; left out, the built-in one."""
+    """Path of the Cedar schema of those policies. If omitted, the built-in schema applies."""
     cache_ns: Annotated[int, duration("0 s", "1 h")] = 2_000_000_000
-    """How long a cached allow is used, which bounds how long a revocation takes to apply."""
+    """How long a decision to allow is cached, which bounds how long a revocation takes to apply."""
     session_ns: Pause = 28_800_000_000_000
     """Longest duration of a session."""
     idle_ns: Pause = 900_000_000_000
@@ -75,29 +72,29 @@ class Access:
     failures: Annotated[int, Count(1, 100)] = 3
     """Number of failed log-ons within `failure_window` that lock a principal out."""
     failure_window_ns: Pause = 300_000_000_000
-    """How long a failed log-on counts."""
+    """Length of the window in which failed log-ons are counted."""
     lock_out_ns: Pause = 1_800_000_000_000
     """How long a lock-out lasts."""
 
 
 @settings
 class Person:
-    """Somebody who acts through the access controller."""
+    """A person who acts through the access controller."""
 
     name: Name
     """Unique name, used in the audit log."""
     roles: tuple[Role, ...]
-    """Roles of the person. Some exclude others (separation of duties)."""
+    """Roles of the person. Some roles exclude others (separation of duties)."""
     region: RegionName | None = None
-    """Region whose validators it may act on; left out, all."""
+    """Region whose validators the person may act on; all regions if omitted."""
     clearance: Annotated[int, Count(0, 3)] = 2
-    """Clearance level. Production needs 2."""
+    """Clearance level of the person. Acting on production requires at least 2."""
     rate_nhz: Rate = 0
-    """Routine acts a second: operators inspect validators and rotate keys, auditors read the
-    log."""
+    """Rate of the person's routine actions: operators inspect validators and rotate keys, and
+    auditors read the log."""
     mistakes_ppm: Annotated[int, share()] = 0
-    """Share of routine acts that go wrong: a failed log-on, a missing second factor, an act that
-    belongs to another role."""
+    """Share of routine actions that go wrong through a failed log-on, a missing second factor, or
+    an action that belongs to another role."""
 
 
 @settings
@@ -109,23 +106,24 @@ class Service:
     purpose: Name
     """Purpose of the processing: one of `data.purposes`."""
     region: RegionName
-    """Region where it runs. It reads the replica there."""
+    """Region in which the service runs. It reads the replica of that region."""
     rate_nhz: Rate
-    """Reads a second, each of one row of a subject."""
+    """Rate at which the service reads. Each read fetches one row of one subject."""
 
 
 @settings
 class Requests:
-    """Requests of data subjects, in requests a second of all subjects together."""
+    """The rates of data subjects' requests, for all subjects together. Articles refer to the
+    GDPR."""
 
     access_nhz: Rate = 0
-    """Requests to see the stored data (article 15)."""
+    """Rate of requests to see the stored data (GDPR article 15)."""
     export_nhz: Rate = 0
-    """Requests for a portable copy (article 20)."""
+    """Rate of requests for a portable copy (GDPR article 20)."""
     erasure_nhz: Rate = 0
-    """Requests for erasure (article 17)."""
+    """Rate of requests for erasure (GDPR article 17)."""
     withdrawal_nhz: Rate = 0
-    """Withdrawals of the consent to one purpose (article 7(3))."""
+    """Rate of withdrawals of the consent to one purpose (GDPR article 7(3))."""
 
 
 @settings
@@ -148,12 +146,12 @@ class Data:
     purposes: tuple[Name, ...]
     """Purposes for which data may be processed."""
     regions: tuple[RegionName, ...]
-    """Regions with a replica; the first is the controller's. Validators of the region host the
-    replica, so each region needs some."""
+    """Regions that have a replica; the first is the controller's. Each needs a validator to host
+    its replica."""
     consenting_ppm: Annotated[int, share()] = 1_000_000
     """Share of the subjects that consent at the start, drawn for each purpose."""
     rows: Annotated[int, Count(1, 1_000)] = 1
-    """Rows stored for each subject and purpose that it consents to."""
+    """Number of rows stored per subject for each purpose that it consents to."""
     row_size_bytes: Annotated[int, size("16 B", "64 KiB")] = 256
     """Size of a row before encryption."""
     requests: Requests = Requests()
@@ -161,46 +159,51 @@ class Data:
     handling_ns: Annotated[int, duration("0 s", "60 d")] = 10_000_000
     """Time that a data officer spends on one request; requests are handled first in, first out."""
     propagation_ns: Pause = 2_000_000_000
-    """A replica that has received no consents for this long stops processing."""
+    """A replica stops processing if it has received no update of the consents for this long."""
     retry_ns: Pause = 500_000_000
     """Time between two attempts to reach a replica."""
     inspect_every_ns: Pause = 5_000_000_000
     """How often an auditor searches every replica for rows of erased subjects."""
     backups: Backups | None = None
-    """Backups of the subjects' keys; left out, none."""
+    """Backups of the subjects' keys; none if omitted."""
     retention_ns: Pause | None = None
-    """Rows older than this are deleted; left out, rows are kept forever."""
+    """Age at which rows are deleted. If omitted, rows are kept forever."""
 
 
 @settings
 class Transit:
-    """What encryption in transit costs the processors at both ends. It is modelled: ML-KEM and
-    AES-GCM are not run. Assumptions, of the order of TLS 1.3 on one server core."""
+    """The CPU cost of encryption in transit, at both ends of a connection.
+
+    ML-KEM and AES-GCM are not actually run. The defaults are assumptions, of the order of TLS 1.3
+    on one server core.
+    """
 
     handshake_ns: Annotated[int, duration("0 s", "1 s")] = 1_000_000
-    """Cost of a new connection: at each log-on, and at each retry to a replica."""
+    """CPU time of a new connection, which is opened at each log-on and at each retry to a
+    replica."""
     per_kib_ns: Annotated[int, duration("0 s", "1 ms")] = 500
-    """Cost of encrypting or decrypting a KiB, at each end."""
+    """CPU time to encrypt or decrypt one KiB, at each end."""
 
 
 @settings
 class Response:
-    """How fast people respond to an incident (assumptions; exercises measure your own)."""
+    """How fast people respond to an incident. The defaults are assumptions; use your own
+    exercises."""
 
     react_ns: Pause = 2_000_000_000
-    """Time from the detection to the first step."""
+    """Time from the detection of an incident to the first step of the response."""
     step_ns: Pause = 1_000_000_000
-    """Time from one step to the next."""
+    """Time between two steps of the response."""
     denials: Annotated[int, Count(1, 10_000)] = 5
     """Number of denials of one principal within `window` that opens an incident."""
     window_ns: Pause = 60_000_000_000
-    """How long a denial counts."""
+    """Length of the window in which denials are counted."""
 
 
 DEFAULT_PEOPLE: tuple[Person, ...] = tuple(
     Person(name=role.replace("_", "-"), roles=(role,)) for role in get_args(Role)
 )
-"""One person a role, who act when there is reason to."""
+"""One person per role, each of whom acts only when an event requires it."""
 
 
 @settings
@@ -208,9 +211,9 @@ class DataRequest:
     """Several subjects make the same request at once."""
 
     kind: Literal["access", "export", "erasure"]
-    """What they request."""
+    """The kind of request: to see the data, to get a portable copy, or to erase it."""
     at_ns: Instant
-    """When they request it."""
+    """When the subjects make the request."""
     first: SubjectIndex = 0
     """Index of the first subject."""
     subjects: SubjectCount = 1
@@ -223,7 +226,7 @@ class Withdrawal:
 
     kind: Literal["withdrawal"]
     at_ns: Instant
-    """When they withdraw it."""
+    """When the subjects withdraw their consent."""
     purpose: Name
     """The purpose: one of `data.purposes`."""
     first: SubjectIndex = 0
@@ -244,7 +247,7 @@ class Hold:
     at_ns: Instant
     """When the hold begins."""
     until_ns: Instant | None = None
-    """When the hold ends; left out, it never ends."""
+    """When the hold ends. If omitted, it never ends."""
 
 
 @settings
@@ -282,18 +285,16 @@ class Breach:
     subjects: SubjectCount = 1
     """Number of subjects concerned."""
     high_risk: Annotated[bool, Flag()] = False
-    """Whether the subjects must be notified (article 34)."""
+    """Whether the breach is high-risk, so that the subjects must be notified (GDPR article 34)."""
     processor_after_ns: Span = 0
     """Time from the breach until the processor is aware of it."""
     controller_after_ns: Span = 0
-    """Time from then until the processor notifies the controller, who is then aware (article
-    33(2))."""
+    """Time from the processor's awareness until it notifies the controller, who is then aware (GDPR
+    article 33(2))."""
     authority_after_ns: Span | None = None
-    """Time from the controller's awareness until the authority is notified; left out, it never
-    is."""
+    """Time from the controller's awareness until the authority is notified; never if omitted."""
     subjects_after_ns: Span | None = None
-    """Time from the controller's awareness until the subjects are notified; left out, they never
-    are."""
+    """Time from the controller's awareness until the subjects are notified; never if omitted."""
 
 
 @settings
@@ -314,20 +315,20 @@ Event: TypeAlias = Annotated[
 
 @settings
 class Tampering:
-    """Somebody with full access to the log's store changes it.
+    """An insider with full access to the audit log's store tampers with it.
 
-    `edit` changes a record and leaves the hash tree; `rewrite` changes it and rebuilds the tree;
-    `delete` removes a record; `truncate` removes the last ones; `insert` adds one in the middle;
-    `back_date` adds one at the end with an earlier time.
+    `edit` changes a record but not the hash tree. `rewrite` changes a record and rebuilds the tree.
+    `delete` removes a record, and `truncate` removes the last ones. `insert` adds a record in the
+    middle, and `back_date` adds one at the end with an earlier time.
     """
 
     kind: Literal["edit", "rewrite", "delete", "truncate", "insert", "back_date"]
-    """What is changed."""
+    """The kind of tampering."""
     at_ns: Instant
     """When the log is changed."""
     reach: Literal["witnessed", "newest"] = "witnessed"
-    """`witnessed` changes records that a co-signed head covers; `newest` changes only those after
-    it."""
+    """Which records are changed. `witnessed`: records that a co-signed head covers. `newest`: only
+    records after the last such head."""
     back_ns: Annotated[int, duration("1 ms", "365 d")] = 5_000_000_000
     """How far back a back-dated record is dated."""
 
@@ -338,22 +339,23 @@ class SplitView:
 
     kind: Literal["split_view"]
     at_ns: Instant
-    """When the second view begins."""
+    """When the keeper starts to show the second log."""
     shown_to: Annotated[int, Count(1, 1_000)] = 1
     """Number of witnesses, the first ones, that are shown the other log."""
 
 
 @settings
 class PrivilegeEscalation:
-    """A person repeatedly attempts what its roles do not permit, until it is contained."""
+    """A person repeatedly attempts an action that their roles do not permit, until contained."""
 
     kind: Literal["privilege_escalation"]
     person: Name = "operator"
     """Name of the person: one of `people`."""
     action: Literal["slash", "deploy", "grant_role", "set_retention"] = "slash"
-    """The action that it attempts."""
+    """The action that the person attempts."""
     stolen: Name | None = None
-    """Person whose session it uses, second factor included; left out, its own."""
+    """Name of a person whose stolen session is used, including the second factor. If omitted, the
+    attacker uses their own."""
     at_ns: Instant
     """When the first attempt is made."""
     every_ns: Annotated[int, duration("1 ms", "1 d")] = 1_000_000_000
@@ -362,13 +364,13 @@ class PrivilegeEscalation:
 
 @settings
 class ErasureEvasion:
-    """The keeper of a replica confirms deletions but keeps the rows."""
+    """The operator of a replica confirms deletions but keeps the rows."""
 
     kind: Literal["erasure_evasion"]
     region: RegionName
     """Region of the replica."""
     at_ns: Instant
-    """From when deletions are evaded."""
+    """Time from which the operator evades deletions."""
     keys: Annotated[bool, Flag()] = False
     """Whether the insider copied the subjects' keys at `at`, and so can still read the rows."""
     hidden: Annotated[bool, Flag()] = False
@@ -385,20 +387,21 @@ class Compliance:
     """Audit log, access control and personal data, with their users and attackers."""
 
     audit: Audit = Audit()
-    """The audit log."""
+    """Signing, witnessing, capacity and retention of the audit log."""
     access: Access = Access()
-    """The access controller."""
+    """Policies, caching, sessions and lock-outs of the access controller."""
     people: tuple[Person, ...] = DEFAULT_PEOPLE
-    """People who act; left out, one person a role."""
+    """The people who act through the access controller; one per role if omitted."""
     services: tuple[Service, ...] = ()
     """Services that process personal data."""
     data: Data | None = None
-    """Personal data; left out, none."""
+    """The personal data that the system holds; none if omitted."""
     transit: Transit = Transit()
     """Cost of encryption in transit."""
     response: Response | None = None
-    """Incident response; left out, incidents are recorded and nobody acts on them."""
+    """How people respond to incidents. If omitted, incidents are recorded but not acted on."""
     events: tuple[Event, ...] = ()
-    """Events at given times."""
+    """Scheduled events: requests, withdrawals, legal holds, revocations, deployments, breaches and
+    log faults."""
     insiders: tuple[Insider, ...] = ()
     """Attacks by insiders."""

@@ -1,8 +1,8 @@
-"""What an insider with full access to the store can do to an audit log.
+"""The ways in which an insider with full access to the store can tamper with an audit log.
 
-Each act leaves a store that is consistent in itself: the insider rebuilds the tree. What it cannot
-do is sign for others or take back heads that it has shown. See `tree_heads.audit` for what of it is
-found, and why cutting off an end that no head covers is not.
+Except for `edit`, the insider rebuilds the tree, so the store stays self-consistent. The insider
+cannot sign for others or retract heads that witnesses have seen. `tree_heads.audit` says which
+tampering is detected.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ ACTS = ("edit", "rewrite", "delete", "truncate", "insert", "back_date")
 
 
 def edit(log: AuditLogger, sequence: int, **changes: Any) -> None:
-    """Change a record's content and forget about the tree: the clumsy insider."""
+    """Change a record's content without updating the tree, as a careless insider would."""
     tree = log.tree
     rewrite(log, sequence, **changes)
     log.tree = tree
@@ -31,7 +31,7 @@ def rewrite(log: AuditLogger, sequence: int, **changes: Any) -> None:
 
 
 def delete(log: AuditLogger, sequence: int) -> None:
-    """Take a record out; those after it move up."""
+    """Remove a record and renumber those after it."""
     records = _all(log)
     del records[sequence]
     _rebuild(log, records)
@@ -43,7 +43,7 @@ def truncate(log: AuditLogger, size: int) -> None:
 
 
 def insert(log: AuditLogger, record: AuditRecord) -> None:
-    """Put a record among those of its time, as if it had always been there."""
+    """Insert a record at the position that matches its time, as if it had always been there."""
     records = _all(log)
     place = sum(known.time_ns <= record.time_ns for known in records)
     _rebuild(log, [*records[:place], record, *records[place:]])
@@ -55,7 +55,7 @@ def back_date(log: AuditLogger, record: AuditRecord) -> None:
 
 
 def twin(log: AuditLogger) -> AuditLogger:
-    """Return a second log with the same past, to show to others (a split view)."""
+    """Return a second log with the same history, to show to some witnesses in a split view."""
     other = AuditLogger(capacity_bytes=log.capacity_bytes, fail_closed=log.fail_closed)
     _rebuild(other, _all(log))
     return other
@@ -73,6 +73,6 @@ def _rebuild(log: AuditLogger, records: list[AuditRecord]) -> None:
         _, time_ns, actor, action, object_, outcome, acts, policy, detail = record
         row = (time_ns, actor, action, object_, Outcome(outcome), acts, policy, detail)
         fresh.write_unchecked(row)
-    # What is not in the store is as it was: counts that are not due yet, acts gone unrecorded.
+    # Keep the state that is not in the store: pending tallies and counts of unrecorded actions.
     kept = {name: log.__dict__[name] for name in _BESIDE}
     log.__dict__.update(fresh.__dict__ | kept)

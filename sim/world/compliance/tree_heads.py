@@ -1,11 +1,10 @@
-"""Signed tree heads, witnesses that co-sign them, and the audit that holds a log against them.
+"""Signed tree heads, the witnesses that co-sign them, and the audit of a log against them.
 
-Owns what makes the log tamper-evident: nothing in the store itself can, since who may rewrite the
-store may rewrite its tree as well. Must not know: how signatures are made (they are handed in),
-the event loop.
+Heads that are kept outside the store make the log tamper-evident. Nothing inside the store could,
+because anyone who can rewrite the records can also rewrite the tree.
 
-Source: RFC 6962 section 3.5 (heads), RFC 9162 section 2.1.4 (consistency); co-signing witnesses as
-in Syta et al., "Keeping authorities honest or bust", IEEE S&P 2016.
+Sources: RFC 6962, section 3.5 (heads); RFC 9162, section 2.1.4 (consistency); Syta et al., "Keeping
+authorities honest or bust", IEEE S&P 2016 (witness co-signing).
 """
 
 from __future__ import annotations
@@ -19,11 +18,11 @@ from sim.world.compliance.audit_logger import AuditLogger
 from sim.world.compliance.merkle import leaf_hash, verify_consistency
 
 Verify = Callable[[int, bytes, bytes], bool]
-"""(signer, signed bytes, signature) -> whether it holds."""
+"""Maps (signer, signed bytes, signature) to whether the signature is valid."""
 
 
 class TreeHead(NamedTuple):
-    """What the log's keeper says of it at the end of an epoch."""
+    """The size and root of the log, as its keeper states them at the end of an epoch."""
 
     keeper: int
     epoch: int
@@ -38,7 +37,7 @@ class TreeHead(NamedTuple):
 
 
 class SignedHead(NamedTuple):
-    """A tree head with its keeper's signature and those of (witness, signature)."""
+    """A tree head with its keeper's signature, and co-signatures as (witness, signature)."""
 
     head: TreeHead
     signature: bytes
@@ -46,13 +45,13 @@ class SignedHead(NamedTuple):
 
 
 class SplitViewProof(NamedTuple):
-    """Two heads of one size, signed by one keeper, with different roots: proof of its guilt."""
+    """Two heads of equal size but different roots, signed by one keeper: proof of equivocation."""
 
     first: SignedHead
     second: SignedHead
 
     def holds(self, verify: Verify) -> bool:
-        """Return whether this proves the keeper's guilt to anyone who can verify signatures."""
+        """Return whether the two heads conflict and both signatures are valid."""
         one, two = self.first.head, self.second.head
         return (
             one.keeper == two.keeper
@@ -66,7 +65,7 @@ class SplitViewProof(NamedTuple):
 
 
 class Witness:
-    """Another validator that follows a log by its heads, and co-signs only what extends them."""
+    """A validator that follows a log's heads, and co-signs only those that extend the last one."""
 
     def __init__(self, verify: Verify) -> None:
         self._verify = verify
@@ -74,10 +73,10 @@ class Witness:
         self.split: SplitViewProof | None = None
 
     def consider(self, shown: SignedHead, proof: Sequence[bytes]) -> str:
-        """Return why `shown` is not co-signed; empty: it is, and is the latest head from now on.
+        """Accept `shown` as the latest head and return "", or return the reason for refusing it.
 
-        `proof`: consistency from the latest head's size to the shown one's. A refused head does
-        not move the witness; where the refusal convicts the keeper, `split` keeps the proof.
+        `proof` is the consistency proof from the latest head to the shown one. If the refusal
+        proves that the keeper equivocated, the proof is stored in `split`.
         """
         head = shown.head
         if not self._verify(head.keeper, head.signed_bytes(), shown.signature):
@@ -99,7 +98,8 @@ class Witness:
         return ""
 
     def compare(self, other: SignedHead) -> SplitViewProof | None:
-        """Hold a head that another witness was shown against the own one (gossip)."""
+        """Compare another witness's head with this one's, and return proof of a split view, if
+        any."""
         mine = self.latest
         if mine is None or mine.head.size != other.head.size or mine.head.root == other.head.root:
             return None
@@ -108,7 +108,7 @@ class Witness:
 
 
 class Finding(NamedTuple):
-    """What an audit found wrong. `sequence`: the first record concerned, -1: none in particular."""
+    """A problem found by an audit. `sequence` is the first record affected, or -1 for none."""
 
     kind: str
     sequence: int
@@ -116,13 +116,17 @@ class Finding(NamedTuple):
 
 
 def audit(log: AuditLogger, heads: Sequence[SignedHead], verify: Verify) -> list[Finding]:
-    """Hold a log against heads that were kept outside of it; return all that is wrong.
+    """Check a log against heads that were kept outside it, and return all problems found.
 
-    Finds: records whose content does not hash to their leaf (`content`), a past that a head
-    contradicts (`rewritten`), fewer records than a head covers (`truncated`), records that claim to
-    be older than a head that did not cover them (`back_dated`), and heads that do not verify
-    (`signature`). What no head outside covers cannot be audited: `unwitnessed` says from where on;
-    cutting off or rewriting that end is undetectable by anybody.
+    The kinds of finding are:
+
+    - `content`: a record's content does not hash to its leaf.
+    - `rewritten`: the log's history contradicts a head.
+    - `truncated`: the log has fewer records than a head covers.
+    - `back_dated`: a record claims to be older than a head that does not cover it.
+    - `signature`: a head's signature is invalid.
+    - `unwitnessed`: no head covers the records from here on. Truncating or rewriting them cannot be
+      detected.
     """
     found: list[Finding] = []
     good = []
@@ -174,5 +178,5 @@ def head_of(log: AuditLogger, keeper: int, epoch: int, time_ns: int) -> TreeHead
 
 
 def sign(head: TreeHead, by: Callable[[int, bytes], bytes]) -> SignedHead:
-    """Return a head with its keeper's signature; `by` is (signer, bytes) -> signature."""
+    """Return a head signed by its keeper. `by` maps (signer, bytes) to a signature."""
     return SignedHead(head, by(head.keeper, head.signed_bytes()))

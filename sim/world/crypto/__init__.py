@@ -1,1 +1,4 @@
-"""ML-DSA-87: suites that really sign, their checks, and what signing costs. No event loop."""
+"""Signatures: real ML-DSA-87 implementations, their checks, and models of size and cost.
+
+See `sim/docs/model/signatures.md`.
+"""

@@ -1,9 +1,7 @@
-"""What a signature suite must pass before a run trusts it: known answers and cross-verification.
+"""The known-answer and cross-verification checks that a signature suite must pass before use.
 
-Owns: the committed vectors and the order of the checks. Must not know: who signs what.
-
-Vectors are figures of NIST's ACVP server (key generation, verification) and of Wycheproof
-(verification of malformed and borderline signatures); the file names the commits.
+The test vectors come from NIST's ACVP server (key generation and verification) and from Wycheproof
+(malformed and borderline signatures). The vector file names the exact revisions.
 """
 
 from __future__ import annotations
@@ -54,7 +52,7 @@ class VerifyVector(NamedTuple):
 
 @cache
 def vectors() -> tuple[tuple[KeygenVector, ...], tuple[VerifyVector, ...]]:
-    """Read the committed vectors: (key generation, verification)."""
+    """Read the shipped test vectors for key generation and for verification."""
     path = resources.files("sim.world.crypto") / "data" / "mldsa87_vectors.json"
     whole = json.loads(path.read_text(encoding="utf-8"))
     keys = {name: base64.b64decode(text) for name, text in whole["public_keys"].items()}
@@ -82,11 +80,12 @@ def vectors() -> tuple[tuple[KeygenVector, ...], tuple[VerifyVector, ...]]:
 
 
 def self_check(suites: Iterable[SignatureSuite] | None = None) -> tuple[str, ...]:
-    """Check each suite (default: all installed); return one line of evidence each.
+    """Check each suite (by default, all installed ones), and return one summary line for each.
 
-    Key-generation vectors where the suite takes a seed, verification vectors, sizes, refusal of
-    altered messages and signatures, then every suite verifies what every other one signed, with
-    its own keys and with the other's. About 80 ms with both suites. Raises SuiteFailure.
+    The checks are the key-generation vectors (if the suite takes a seed), the verification vectors,
+    the sizes, and the rejection of altered messages and signatures. Then every suite must verify
+    every suite's signatures under every suite's keys. With both suites this takes about 80 ms.
+    Raises SuiteFailure on a wrong answer.
     """
     chosen = list(available_suites().values()) if suites is None else list(suites)
     keys = {suite.name: _check_alone(suite) for suite in chosen}

@@ -1,10 +1,8 @@
-"""What computing costs a simulated validator: signing, verifying, hashing, decoding.
+"""The CPU cost of signing, verifying, hashing and decoding, and its measurement on this machine.
 
-Owns: the cost model, the committed figures, the rejection count of signing, and the measurement of
-the machine at hand. Must not know: validators, stations, simulated time.
-
-Signing ML-DSA repeats until a candidate passes: the number of attempts is geometric. A signature
-costs `sign_fixed_ns` (key expansion, hashing the message) and `sign_attempt_ns` an attempt.
+ML-DSA signing repeats until a candidate is accepted, so the number of attempts is geometric. A
+signature costs `sign_fixed_ns` (key expansion and hashing the message), plus `sign_attempt_ns` per
+attempt.
 """
 
 from __future__ import annotations
@@ -56,13 +54,13 @@ def attempt_thresholds() -> tuple[int, ...]:
 
 
 def signing_attempts(bits: int) -> int:
-    """Draw the number of attempts of one signature at 64 uniform bits; at least 1."""
+    """Map 64 uniform bits to the number of attempts of one signature, which is at least 1."""
     return bisect_right(attempt_thresholds(), bits) + 1
 
 
 @dataclass(frozen=True, slots=True)
 class CostModel:
-    """CPU time of one core for one suite. `source` says where the figures come from."""
+    """The CPU times of one suite on one core. `source` says where the values come from."""
 
     suite: str
     keygen_ns: int
@@ -70,9 +68,9 @@ class CostModel:
     sign_attempt_ns: int
     verify_ns: int
     hash_ns_per_kib: int
-    """SHA-256, for block ids and digests."""
+    """The cost of SHA-256, which is used for block ids and digests."""
     decode_ns_per_kib: int
-    """Cutting a received certificate into its signatures."""
+    """The cost of splitting a received certificate into its signatures."""
     source: str
 
     def __post_init__(self) -> None:
@@ -82,11 +80,14 @@ class CostModel:
                 raise ValueError(f"costs of {self.suite}: {item.name} is {value}; need 0 or more")
 
     def sign_ns(self, bits: int) -> int:
-        """Draw the cost of one signature at 64 uniform bits of a keyed hash."""
+        """Map 64 uniform bits of a keyed hash to the cost of one signature."""
         return self.sign_fixed_ns + self.sign_attempt_ns * signing_attempts(bits)
 
     def scaled(self, sign_ns: int | None, verify_ns: int | None) -> CostModel:
-        """Return the model with another mean time to sign, as widely spread, and to verify."""
+        """Return the model with a new mean signing time and a new verification time.
+
+        Signing keeps its relative spread. An argument of None leaves that cost unchanged.
+        """
         costs = self if verify_ns is None else replace(self, verify_ns=verify_ns)
         if sign_ns is None:
             return costs
@@ -106,16 +107,16 @@ class CostModel:
 
 @cache
 def known_costs() -> Mapping[str, CostModel]:
-    """Return the committed cost models by suite name."""
+    """Return the shipped cost models by suite name."""
     path = resources.files("sim.world.crypto") / "data" / "costs.json"
     suites = json.loads(path.read_bytes())["suites"]
     return {suite: CostModel(suite=suite, **entry) for suite, entry in suites.items()}
 
 
 def load_costs(costs: str, suite: str | None = None) -> CostModel:
-    """Return a cost model by suite name, or from a calibration file by path.
+    """Return a shipped cost model by name, or one from a calibration file by path.
 
-    `suite` picks the model of a file that holds several. Raises ValueError saying what is known.
+    `suite` selects the model if the file has several. Raises ValueError with the available names.
     """
     known = known_costs()
     if costs in known:
@@ -187,11 +188,11 @@ def costs_text(models: Mapping[str, CostModel]) -> str:
 def calibrate(
     suites: Iterable[SignatureSuite] | None = None, *, samples: int = 200
 ) -> dict[str, CostModel]:
-    """Measure this machine, in CPU time of this process, for each suite (default: all installed).
+    """Measure each suite (by default, all installed ones) in CPU time of this process.
 
-    Signing: the p10 and p90 of `samples` signatures are those of 1 and 8 attempts, which gives the
-    cost of an attempt and the fixed part; outliers of a busy machine don't reach them. Verifying,
-    key generation, hashing, decoding: medians. About 6 s with both suites at 200 samples.
+    The p10 and p90 of `samples` signing times correspond to 1 and 8 attempts, which gives the fixed
+    cost and the cost per attempt without being affected by outliers on a busy machine. The other
+    costs are medians. With both suites and 200 samples this takes about 6 s.
     """
     if samples < 20:
         raise ValueError(f"samples: {samples}; need at least 20 for a p10 and a p90")
@@ -247,7 +248,7 @@ def _hash_ns_per_kib() -> int:
 
 
 def _decode_ns_per_kib() -> int:
-    """Time the cutting of a 101-signature certificate into its parts."""
+    """Measure the cost per KiB of splitting a certificate of 101 signatures."""
     count = 101
     wire = bytes(count * SIGNATURE_BYTES)
 

@@ -1,4 +1,4 @@
-"""Ed25519 as a suite, for real processes. A simulation needs only its sizes and costs."""
+"""An Ed25519 suite for validators in real processes. Simulations use only sizes and costs."""
 
 from __future__ import annotations
 

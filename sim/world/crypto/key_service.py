@@ -1,9 +1,4 @@
-"""A key service: how long a signature takes that is asked for elsewhere.
-
-Owns: the quota, as a station in front of a validator's computer, and the delay of an answer.
-Must not know: validators, what is signed, outages, the event loop. Calls come in non-decreasing
-time.
-"""
+"""The time that a remote key service takes to sign: waiting for its quota, plus its latency."""
 
 from __future__ import annotations
 
@@ -14,7 +9,7 @@ from sim.world.chance import interpolate, mix
 from sim.world.network.jitter import FIXED_POINT_BITS, shape_table
 
 _NS_PER_NHZ: Final = 10**18
-"""A rate of r nHz is one in 10**18 / r ns."""
+"""At a rate of r nHz, one event occurs every 10**18 / r ns."""
 
 
 @cache
@@ -23,24 +18,24 @@ def _shape() -> list[int]:
 
 
 class LatencySpread(NamedTuple):
-    """How answers spread: the shape of the network's jitter, `spread_ns` from p50 to p99."""
+    """Variation of the latency, with the network's jitter shape and `spread_ns` from p50 to p99."""
 
     key: int
-    """Of the draws: one a request, whoever asks."""
+    """The key of the random draws. There is one draw per request, from any validator."""
     spread_ns: int
 
     def beyond_ns(self, number: int) -> int:
-        """Return how much later than the median answer `number` comes; earlier is negative."""
+        """Return the latency of request `number` minus the median, which may be negative."""
         drawn = interpolate(_shape(), mix(self.key, number))
         return self.spread_ns * drawn >> FIXED_POINT_BITS
 
 
 class KeyService:
-    """Grants `rate_nhz` signatures in 10**9 s, `burst` of them at once after a rest.
+    """A service that grants `rate_nhz` signatures per 10**9 s, and up to `burst` at once when idle.
 
-    A token bucket with a queue, exact in integers (the generic cell rate algorithm, ITU-T I.371):
-    requests beyond the quota wait, first in, first out. `rate_nhz` 0: no limit. `delay_ns`: of each
-    answer; with a `tail` their median.
+    The quota is a token bucket with a queue (the generic cell rate algorithm, ITU-T I.371), so
+    excess requests wait in FIFO order. A `rate_nhz` of 0 means no limit. `delay_ns` is the latency
+    of each answer or, with a `tail`, its median. Calls must come in time order.
     """
 
     __slots__ = ("_due_ns", "_gap_ns", "_tail", "_tolerance_ns", "asked", "delay_ns")
@@ -61,7 +56,7 @@ class KeyService:
         self.asked = 0
 
     def sign(self, now_ns: int) -> int:
-        """Return when a signature that is requested at `now_ns` is there."""
+        """Return when a signature that is requested at `now_ns` arrives."""
         due = max(self._due_ns, now_ns)
         granted = max(now_ns, due - self._tolerance_ns)
         self._due_ns = due + self._gap_ns

@@ -1,7 +1,8 @@
-"""Signature schemes between validators, as sizes and costs: a scenario's `signatures`.
+"""The sizes and costs of the signature schemes that a scenario's `signatures` can select.
 
-Defaults are medians of 300 calls from Python on one core of an AMD EPYC: PyNaCl 1.6.2 for Ed25519,
-blspy 2.0.3 for BLS12-381 (proofs of possession; an aggregate of 101 took 2.39 ms).
+The defaults are medians of 300 calls from Python on one core of an AMD EPYC, with PyNaCl 1.6.2 for
+Ed25519 and blspy 2.0.3 for BLS12-381. BLS uses proofs of possession, and verifying an aggregate of
+101 signatures took 2.39 ms.
 """
 
 from __future__ import annotations
@@ -19,25 +20,26 @@ Cost: TypeAlias = Annotated[int, duration("0 s", "10 s")]
 
 @settings
 class NamedScheme:
-    """A known scheme. ML-DSA-87 has the costs that `crypto.costs` names; `bls` aggregates."""
+    """A built-in scheme. ML-DSA-87 takes its costs from `crypto.costs`; `bls` aggregates
+    signatures."""
 
     kind: Literal["ml-dsa-87", "ed25519", "bls"]
 
 
 @settings
 class CustomScheme:
-    """Sizes and costs of your own."""
+    """A scheme with user-defined sizes and costs."""
 
     kind: Literal["custom"] = "custom"
     size_bytes: Annotated[int, size("0 B", "1 MiB")]
     """Size of one signature."""
     sign_ns: Cost
-    """Time to sign, on one core."""
+    """Time to create one signature on one core."""
     verify_ns: Cost
-    """Time to verify one signature."""
+    """Time to verify one signature on one core."""
     aggregate_ns: Cost | None = None
-    """If stated, a certificate is one signature, and takes so much longer to verify for each
-    signer. Default: a certificate holds the signatures of all its signers."""
+    """If given, a certificate is one aggregate signature, and each signer adds this much to its
+    verification time. If omitted, a certificate contains the signatures of all its signers."""
 
 
 Scheme: TypeAlias = Annotated[NamedScheme | CustomScheme, ByKind()]
@@ -49,12 +51,12 @@ _KNOWN = {
 
 
 def figures_of(scheme: Scheme | None) -> CustomScheme | None:
-    """Return the sizes and costs of a scheme; None for ML-DSA-87."""
+    """Return the sizes and costs of a scheme, or None for ML-DSA-87."""
     return _KNOWN.get(scheme.kind) if isinstance(scheme, NamedScheme) else scheme
 
 
 def applied(scheme: Scheme | None, costs: CostModel) -> tuple[Sizes, CostModel, int | None]:
-    """Return sizes and costs under a scheme, and what each signer of an aggregate adds."""
+    """Return a scheme's sizes, its costs, and the verification time per signer of an aggregate."""
     own = figures_of(scheme)
     if own is None:
         return Sizes(SIGNATURE_BYTES), costs, None

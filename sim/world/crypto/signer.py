@@ -1,8 +1,7 @@
-"""Who signs and verifies for the validators: `modelled` (sizes and costs only) or `real`.
+"""The validators' keys and signature operations, either `modelled` or `real`.
 
-Owns: validators' keys, and which signatures were verified already.
-Must not know: what the signed bytes say, simulated time, costs (the driver charges those at each
-receiver whether or not a verification was cached here).
+Nothing here advances simulated time. The driver charges the cost of verification at every receiver,
+whether or not the result was cached here.
 """
 
 from __future__ import annotations
@@ -15,21 +14,22 @@ from typing import Protocol, TypeAlias
 from sim.world.crypto.suites import SEED_BYTES, KeyPair, SignatureSuite, available_suites
 
 Statement: TypeAlias = tuple[int, bytes, bytes]
-"""(signer, signed bytes, signature)."""
+"""A signed statement as (signer, signed bytes, signature)."""
 
 FORGED = b"forged"
-"""What an adversary puts where it has no key to sign: invalid to every signer, in both modes."""
+"""What an attacker uses as a signature when it lacks the key. It is invalid in both modes."""
 
 REMEMBERED = 20_000
-"""Verified statements kept: about 100 MB of signatures, 130 views of 150 votes."""
+"""The number of verification results cached: about 100 MB, or 130 views of 150 votes."""
 
 
 class PassedOnUnverified(RuntimeError):
-    """A validator that nobody owns sends what does not verify: an error in the protocol's code."""
+    """An honest validator sent an invalid signature, which indicates a bug in the protocol's
+    code."""
 
 
 class Signer(Protocol):
-    """What a driver needs. Neither mode's answers depend on signature bytes being equal."""
+    """The signature operations that a driver needs. Equal messages may get different signatures."""
 
     def sign(self, signer: int, message: bytes) -> bytes:
         """Sign as a validator."""
@@ -38,14 +38,14 @@ class Signer(Protocol):
         """Return whether the signature is the validator's over the message."""
 
     def verify_all(self, statements: Sequence[Statement]) -> bool:
-        """Return whether all are valid."""
+        """Return whether the signatures of all statements are valid."""
 
 
 class ModelledSigner:
-    """Signatures as sizes and costs: an honest one is the empty string, anything else is invalid.
+    """A signer without cryptography: the empty string is valid, and anything else is invalid.
 
-    Sound because adversaries act on effects of cores and own no other validator's signature: what
-    they forge is FORGED.
+    This is sound because attacks only edit the effects of protocol cores and cannot sign for other
+    validators. Whatever they forge carries the signature FORGED.
     """
 
     __slots__ = ()
@@ -61,13 +61,15 @@ class ModelledSigner:
 
 
 class RealSigner:
-    """ML-DSA-87 over the canonical bytes; each distinct statement is verified once in wall time.
+    """Signs and verifies with ML-DSA-87, computing each distinct verification only once.
 
-    Keys follow from (seed, validator) where any installed suite derives keys from seeds: the
-    encodings are the standard's, so another suite signs with them; else they are random. Nothing
-    in a run depends on their bytes. Forgetting (beyond `remembered` statements, oldest first)
-    costs wall time only. `threads` > 1 verifies certificates in parallel where the suite releases
-    the GIL, and is refused where it doesn't.
+    Keys are derived from (seed, validator) if any installed suite can do so, and are random
+    otherwise. They use the standard encoding, so any suite can sign with them. No result of a run
+    depends on their bytes.
+
+    The last `remembered` verification results are cached, and evicting one costs only wall time.
+    With `threads` above 1, certificates are verified in parallel. That raises ValueError for a
+    suite that holds the GIL.
     """
 
     def __init__(
@@ -107,7 +109,8 @@ class RealSigner:
         return self._remember(statement, self._check(statement))
 
     def verify_all(self, statements: Sequence[Statement]) -> bool:
-        """Return whether all are valid. Every new one is verified, so that each is known later."""
+        """Return whether all statements are valid. All are verified and cached, even after a
+        failure."""
         if self._pool is not None:
             return self._verify_threaded(self._pool, statements)
         answers = [self.verify(*statement) for statement in statements]
@@ -122,9 +125,9 @@ class RealSigner:
     def _verify_threaded(self, pool: ThreadPoolExecutor, statements: Sequence[Statement]) -> bool:
         # Dict keys, not a set: statements are verified in the order given.
         fresh = list(dict.fromkeys(s for s in statements if s not in self._known))
-        # Read before remembering: what is remembered now may push these out.
+        # Read the cache first, because adding the new results may evict these entries.
         valid = all(self._known.get(s, True) for s in statements)
-        # One task a thread: a task each would cost a tenth of the verification in hand-overs.
+        # Submit one task per thread. One per signature would add a tenth in scheduling overhead.
         parts = [fresh[i :: self._threads] for i in range(self._threads)]
         answers = [False] * len(fresh)
         for i, part in enumerate(pool.map(self._check_part, parts)):

@@ -1,1 +1,1 @@
-"""How kernels are compiled and kept, and what they share."""
+"""Compilation and caching of kernels (functions compiled by Numba), and helpers that they share."""

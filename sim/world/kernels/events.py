@@ -1,6 +1,10 @@
-"""Events to come, by stage, and the order in which stations serve those of a slice.
+"""Lists of pending events, and the sorting of due events into service order.
 
-Must not know: agents, kinds of messages, what the stages are.
+Each stage of a model has one unordered list. An event names a time, a station (a queue with
+servers) and a slot (a row of some table). When an interval (t0, t1] is simulated, its events are
+packed into 64-bit keys and sorted per station. Events are sorted when they are due, not bucketed
+when they are created, because a fifth of them outlive their interval and any one station may
+receive them all.
 """
 
 from __future__ import annotations
@@ -13,21 +17,21 @@ from numpy.typing import NDArray
 from sim.world.chance import I64
 from sim.world.kernels.shared import (
     NEAR,
-    apart,
     choose,
+    cold,
     inlined,
+    noinline,
     peek,
     prefetch,
     prefetch_near,
     records,
-    seldom,
     sparse_zeros,
 )
 
 SLOT = (1 << 32) - 1
-"""The part of a key that is a slot."""
+"""The mask that extracts the slot from a key."""
 NOTE_SHIFT, TIME_SHIFT = 32, 36
-"""A key is (time - start of the slice) << 36 | note << 32 | slot; slices are below 2**27 ns."""
+"""A key is (time - t0) << 36 | note << 32 | slot. An interval is shorter than 2**27 ns."""
 NOTES = (1 << (TIME_SHIFT - NOTE_SHIFT)) - 1
 DUE = np.dtype(
     {
@@ -37,50 +41,50 @@ DUE = np.dtype(
         "itemsize": 16,
     }
 )
-"""What happens when to which slot at which station. `note`: 0 to `NOTES`. `what`: the other three
-in one word, whose low end is that of a key."""
+"""One pending event. `note` is a small value from 0 to `NOTES` that the stage interprets. `what`
+overlays `slot`, `note` and `station` as one word, whose low 36 bits equal those of the key."""
 KEY_END = (1 << 36) - 1
 
 _TURNS = 4
-"""So many exchanges put as many neighbours in order: few cells have more."""
+"""Rounds of odd-even exchange. They sort as many neighbours, and few sort buckets hold more."""
 _AT_ONCE = 4
-"""Events whose cells are all read before any is counted: a tenth faster than one by one. What
-fills up the last four goes behind all keys."""
+"""The number of events whose buckets are read before any is counted, which is 10 % faster than one
+at a time. The padding of the last group is placed behind all keys."""
 AHEAD = 64
-"""How many turns of a loop ahead memory is asked for a row."""
+"""The prefetch distance for rows, in loop iterations."""
 FAR = 256
-"""The same where it comes from another station's keys, and may have to wait for that station."""
+"""The prefetch distance for rows of a later station, which are needed only when its turn comes."""
 
 
 class Pending(NamedTuple):
-    """Events to come, by stage: `due[stage, i]` for i below `size[stage]`, in no order."""
+    """Pending events by stage: `due[stage, i]` for i below `size[stage]`, unordered."""
 
     due: Any
     size: I64
 
 
 class Order(NamedTuple):
-    """What is due in a slice, station by station, in order of service."""
+    """The events that are due in an interval, grouped by station and sorted into service order."""
 
     keys: I64
-    """With room for `FAR` more than there can be."""
+    """The keys, with `FAR` spare entries so that prefetching can read past the end."""
     first: I64
-    """By station: its first key; one more than stations."""
+    """The index of each station's first key, followed by the total number of keys."""
     places: NDArray[np.int32]
-    """Room to count in."""
+    """Scratch space for the counters of the counting sort."""
     cells: NDArray[np.int32]
     loose: I64
-    """Room for the cell and the key of each event."""
+    """Scratch space: `cells` holds each event's sort bucket, and `loose` its key."""
 
 
 def empty_pending(count: int, capacity: int) -> Pending:
-    """Return lists without events for `count` stages."""
+    """Return empty event lists for `count` stages."""
     due = records(sparse_zeros((count, capacity), DUE))
     return Pending(due, np.zeros(count, dtype=np.int64))
 
 
 def widened(pending: Pending, capacity: int) -> Pending:
-    """Return the events with room for `capacity` a stage."""
+    """Return `pending` with room for at least `capacity` events per stage."""
     if pending.due.shape[1] >= capacity:
         return pending
     due = records(sparse_zeros((len(pending.size), capacity), DUE))
@@ -90,7 +94,7 @@ def widened(pending: Pending, capacity: int) -> Pending:
 
 
 def orders(stations: int, capacity: int, count: int) -> list[Order]:
-    """Return room to order `capacity` events of each of `count` stages, by at most `stations`."""
+    """Allocate `count` orders that share scratch space, each for `capacity` events."""
     places = sparse_zeros(capacity + stations + 2, np.int32)
     cells, loose = (sparse_zeros(capacity + _AT_ONCE, kind) for kind in (np.int32, np.int64))
     firsts = np.zeros((count, stations + 1), dtype=np.int64)
@@ -100,32 +104,34 @@ def orders(stations: int, capacity: int, count: int) -> list[Order]:
 
 @inlined
 def ask_ahead(row: Any, keys: Any, i: int, count: int) -> None:
-    """In a loop over `keys`, prefetch the row that is `AHEAD` turns away, or the last."""
+    """In a loop over `keys`, prefetch the row of the key `AHEAD` iterations later, or the last."""
     prefetch(row, keys[min(i + AHEAD, count - 1)] & SLOT)
 
 
 @inlined
 def ask_near(row: Any, keys: Any, i: int) -> None:
-    """The same `NEAR` turns away, for rows that were asked for before. Lists of keys have room to
-    spare behind their ends."""
+    """Prefetch into the L1 cache the row of the key `NEAR` iterations later.
+
+    Use it for rows that were already prefetched into L2. Key arrays have spare room at the end.
+    """
     prefetch_near(row, peek(keys, i + NEAR) & SLOT)
 
 
 @inlined
 def ask_far(row: Any, order: Any, place: int) -> None:
-    """In a loop that has come to a place of an order, prefetch the row of a later station."""
+    """Prefetch the row of the key `FAR` positions after `place`, usually a later station's."""
     prefetch(row, peek(order.keys, place + FAR) & SLOT)
 
 
 @inlined
 def due_at(order: Any, station: int) -> Any:
-    """Return where a station's keys lie in an order."""
+    """Return the slice of `order.keys` that belongs to a station."""
     return slice(order.first[station], order.first[station + 1])
 
 
 @inlined
 def copy_due(order: Any, station: int, keys: Any) -> int:
-    """Begin `keys` with those of a station in an order; return how many."""
+    """Copy a station's keys from `order` to the start of `keys`, and return their number."""
     first = order.first[station]
     for i in range(first, order.first[station + 1]):
         keys[i - first] = order.keys[i]
@@ -134,22 +140,22 @@ def copy_due(order: Any, station: int, keys: Any) -> int:
 
 @inlined
 def write_event(event: Any, time_ns: Any, slot: Any, station: Any, note: Any) -> None:
-    """Fill in a row of `DUE`: a loop that alone adds to a stage keeps the stage's size itself."""
+    """Fill in a `DUE` row. The caller updates the size of the stage's list."""
     event.time_ns = time_ns
     event.what = np.int64(station) << 48 | np.int64(note) << 32 | np.int64(slot)
 
 
 @inlined
 def schedule(pending: Any, stage: Any, time_ns: Any, slot: Any, station: Any, note: Any) -> None:
-    """Append an event to a stage; the caller has made room."""
+    """Append an event to a stage's list, which must have room for it."""
     n = pending.size[stage]
     write_event(pending.due[stage, n], time_ns, slot, station, note)
     pending.size[stage] = n + 1
 
 
-@apart
+@noinline
 def take_due(pending: Any, stage: int, t0: int, t1: int, keys: Any) -> int:
-    """Move what happens in (t0, t1] to `keys`, in no order; return how many."""
+    """Move the stage's events in (t0, t1] to `keys`, unordered, and return their number."""
     due = 0
     kept = 0
     row = pending.due[stage]
@@ -168,16 +174,17 @@ def take_due(pending: Any, stage: int, t0: int, t1: int, keys: Any) -> int:
 
 @inlined
 def copy_entry(row: Any, source: int, target: int) -> None:
-    """Move an event of a stage."""
+    """Copy an event from one index of a stage's list to another."""
     row[target].time_ns = row[source].time_ns
     row[target].what = row[source].what
 
 
 @inlined
 def precedes(row: Any, a: Any, b: Any) -> Any:
-    """Return whether key `a` is served before key `b`: by (time, ident, attempt) of their rows.
+    """Return whether key `a` is served before key `b`.
 
-    Where `row` is None, by time and slot.
+    Keys are ordered by time, then by the `ident` and `attempt` of their rows. If `row` is None,
+    they are ordered by time and slot.
     """
     if row is None:
         return a < b
@@ -189,11 +196,12 @@ def precedes(row: Any, a: Any, b: Any) -> Any:
     return one.attempt < other.attempt
 
 
-@apart
+@noinline
 def order_keys(keys: Any, low: int, high: int, row: Any) -> None:
-    """Sort keys [low, high) into service order, in place: few, or nearly in order.
+    """Sort `keys[low:high]` into service order, in place.
 
-    By insertion; where that moves much, by heap.
+    This is an insertion sort for short or nearly sorted input. It falls back on heapsort after too
+    many moves.
     """
     moves, wrong = 16 * (high - low), 0
     for i in range(low + 1, high):
@@ -208,9 +216,9 @@ def order_keys(keys: Any, low: int, high: int, row: Any) -> None:
                 return
 
 
-@apart
+@noinline
 def sink(keys: Any, low: int, i: int, row: Any) -> int:
-    """Insert key `i` into those before it, which are in order from `low` on; return the steps."""
+    """Insert `keys[i]` into the sorted range `keys[low:i]`, and return the number of steps."""
     key = keys[i]
     j = i - 1
     while j >= low and precedes(row, key, keys[j]):
@@ -220,9 +228,9 @@ def sink(keys: Any, low: int, i: int, row: Any) -> int:
     return i - j
 
 
-@seldom
+@cold
 def heap_order(keys: Any, low: int, high: int, row: Any) -> None:
-    """Sort keys [low, high) into service order, in place, whatever their order was.
+    """Sort `keys[low:high]` into service order, in place, by heapsort.
 
     Source: R. W. Floyd, Algorithm 245, "Treesort 3", Communications of the ACM 7(12), 1964.
     """
@@ -247,13 +255,13 @@ def heap_order(keys: Any, low: int, high: int, row: Any) -> None:
         keys[low + root] = key
 
 
-@apart
+@noinline
 def take_by_station(
     pending: Any, stage: int, row: Any, t0: int, t1: int, stations: int, order: Any
 ) -> int:
-    """Put what is due in (t0, t1] into `order`, station by station; return how much.
+    """Move the stage's events in (t0, t1] into `order`, sorted per station; return their number.
 
-    `order` has room for `stations` and for as many events as the stage has.
+    `order` must have room for `stations` stations and for all events of the stage.
     """
     count = take_by_cell(pending, stage, t0, t1, stations, order)
     for station in range(stations):
@@ -262,12 +270,13 @@ def take_by_station(
     return int(count)
 
 
-@apart
+@noinline
 def take_by_cell(pending: Any, stage: int, t0: int, t1: int, stations: int, order: Any) -> int:
-    """Do as `take_by_station`, but order only cells of (station, time), about one a key.
+    """Move due events into `order`, roughly sorted by a counting sort; return their number.
 
-    What is due later has a cell of its own behind the others: a choice between two numbers costs a
-    processor less than a branch that it can't foresee.
+    A bucket (`cell`) is a station and a range of time, and there is about one bucket per event.
+    Events that are due later go to one extra bucket at the end, because selecting between two
+    numbers is cheaper than an unpredictable branch.
     """
     due, keys, places, own = pending.due[stage], order.keys, order.places, order.cells
     size, loose = pending.size[stage], order.loose
@@ -309,17 +318,17 @@ def take_by_cell(pending: Any, stage: int, t0: int, t1: int, stations: int, orde
 
 @inlined
 def advance(places: Any, cell: int) -> int:
-    """Return the next place of a cell, and move it on."""
+    """Return a bucket's counter and increment it."""
     place = places[cell]
     places[cell] = place + 1
     return int(place)
 
 
-@apart
+@noinline
 def order_nearly(keys: Any, row: Any) -> None:
-    """Do as `order_keys`, where many keys are a few places off.
+    """Sort keys into service order when many of them are a few positions out of place.
 
-    First neighbours are exchanged, odd and even ones in turn: no branch, and many at a time.
+    A few rounds of odd-even exchange, which are branch-free and vectorise, precede `order_keys`.
     """
     for turn in range(_TURNS):
         pairs = keys[turn & 1 :]

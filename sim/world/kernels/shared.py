@@ -1,8 +1,7 @@
-"""Compiled kernels that several models share: keyed draws, hints to the processor, rows.
+"""Decorators and primitives for all kernels: keyed draws, prefetching and row allocation.
 
-Owns: what arrays cannot say and every stage needs. Each function also runs as plain Python;
-unsigned arithmetic stays in uint64 throughout.
-Must not know: agents, kinds of messages, reasons.
+Every function here also runs as plain Python with the same result. For that to hold, unsigned
+arithmetic must stay in uint64 throughout.
 """
 
 from __future__ import annotations
@@ -14,7 +13,8 @@ import numpy as np
 from numba.core.typing import templates as _templates
 from numpy.typing import NDArray
 
-from sim.world.kernels.compiler import cgutils, extending, inner, is_interpreted, kept, types
+from sim.world.kernels.compiler import cgutils, extending, is_interpreted, kept, types
+from sim.world.kernels.compiler import inner as inner_kernel
 from sim.world.kernels.compiler import llvm as ir
 from sim.world.latency_buckets import leading_zeros as leading_zeros
 from sim.world.pages import fresh_bytes
@@ -31,36 +31,42 @@ _ONE = np.uint64(1)
 _PPB = np.uint64(1_000_000_000)
 
 compiled = kept(_nrt=False, nogil=True)
-"""Compile what Python calls, without Numba's run time: kernels own no memory, and counting
-references to the arrays that they pass to one another took four fifths of their time."""
+"""Decorator for a kernel that Python calls. It releases the GIL and is cached on disk.
 
-brief = kept(_nrt=False)
-"""The same for what is over in microseconds: it keeps its thread's turn to run Python."""
+Numba's runtime is switched off: kernels allocate no memory, and counting references to the arrays
+that they pass to each other would take four fifths of their time.
+"""
 
-passed = inner(_nrt=False)
-"""The same for what only kernels call."""
+holds_gil = kept(_nrt=False)
+"""Like `compiled`, but keeps the GIL. Use it for kernels that return within microseconds."""
 
-inlined = inner(_nrt=False, forceinline=True)
-"""The same, always inlined: for steps taken once a message that need much of the state."""
+inner = inner_kernel(_nrt=False)
+"""Decorator for a function that only kernels call. LLVM decides whether to inline it."""
+
+inlined = inner_kernel(_nrt=False, forceinline=True)
+"""Like `inner`, but always inlined. Use it for per-message steps that need much of the state."""
 
 # Without `forceinline=False`, Numba would hand that option down from an `inlined` caller.
-apart = inner("noinline", _nrt=False, forceinline=False)
-"""The same, never inlined: for a loop, which then has the processor's registers to itself."""
+noinline = inner_kernel("noinline", _nrt=False, forceinline=False)
+"""Like `inner`, but never inlined. Use it for a hot loop, which then has all registers to
+itself."""
 
-seldom = inner("noinline", "cold", _nrt=False, forceinline=False)
-"""The same for what few messages need: its callers are laid out as if it never happened."""
+cold = inner_kernel("noinline", "cold", _nrt=False, forceinline=False)
+"""Like `noinline`, for a rarely taken path. Callers are optimised for the case without the call."""
 
 
 @inlined
 def spread64(value: Any) -> Any:
-    """Return what `mix_spread` takes of a non-negative integer below 2**63. Several draws of one
-    message share it."""
+    """Prepare a non-negative integer below 2**63 as an argument of `mix_spread`.
+
+    Several draws for one message can share the result.
+    """
     return (np.uint64(value) + _ONE) * _GOLDEN
 
 
 @inlined
 def mix_spread(key: Any, a: Any, b: Any) -> Any:
-    """`chance.mix` on uint64 `key` and two words that `spread64` gave."""
+    """Compute `chance.mix` from a uint64 key and two results of `spread64`."""
     z = key ^ a
     z = (z ^ (z >> _30)) * _M1
     z = (z ^ (z >> _27)) * _M2
@@ -72,38 +78,38 @@ def mix_spread(key: Any, a: Any, b: Any) -> Any:
 
 @inlined
 def mix64(key: Any, a: Any, b: Any) -> Any:
-    """`chance.mix` on uint64 `key` and non-negative integers below 2**63."""
+    """Compute `chance.mix` from a uint64 key and two non-negative integers below 2**63."""
     return mix_spread(key, spread64(a), spread64(b))
 
 
 @inlined
 def place_of(bits: Any) -> tuple[Any, Any]:
-    """Return where a draw lies in a table of quantiles: its cell, and 16 bits within that."""
+    """Split 64 random bits into an index of a quantile table and a 16-bit fraction."""
     return np.int64(bits >> _52), np.int64((bits >> _36) & _FRACTION)
 
 
 @inlined
 def between(low: Any, high: Any, fraction: Any) -> Any:
-    """Return the quantile at such a place, from the two entries of its cell."""
+    """Interpolate between two neighbouring entries of a quantile table by a 16-bit fraction."""
     return low + (((high - low) * fraction) >> 16)
 
 
 @inlined
 def interpolate64(table: Any, bits: Any) -> Any:
-    """`chance.interpolate` on an int64 table of 4,097 entries."""
+    """Compute `chance.interpolate` on an int64 table of 4,097 entries."""
     cell, fraction = place_of(bits)
     return between(table[cell], table[cell + 1], fraction)
 
 
 @inlined
 def delay_at(median_ns: Any, spread_ns: Any, quantile: Any) -> Any:
-    """One-way delay: max(1, median + (spread x quantile >> 20))."""
+    """Return the one-way delay max(1, median + (spread x quantile >> 20))."""
     return max(1, median_ns + ((spread_ns * quantile) >> 20))
 
 
 @inlined
 def jittered64(median_ns: Any, spread_ns: Any, shape: Any, bits: Any) -> Any:
-    """Return that delay for a draw."""
+    """Return the one-way delay for 64 random bits, with jitter from the quantile table `shape`."""
     return delay_at(median_ns, spread_ns, interpolate64(shape, bits))
 
 
@@ -120,14 +126,14 @@ def scaled64(bits: Any, bound: Any) -> Any:
 
 
 def prefetch(array: Any, index: Any) -> None:
-    """Ask for the cache line of array[index], long before it is needed; never waits, never fails.
+    """Prefetch the cache line of `array[index]` into L2, long before it is needed.
 
-    It comes to the second level, which takes requests in bursts. Interpreted: nothing.
+    The hint never blocks or faults, and L2 accepts bursts of them. Interpreted, it does nothing.
     """
 
 
 def prefetch_near(array: Any, index: Any) -> None:
-    """The same for the first level, a few turns of a loop ahead. Of a burst most are dropped."""
+    """Prefetch `array[index]` into L1, a few iterations ahead. The CPU drops most of a burst."""
 
 
 def _place(context: Any, builder: Any, call: Any, arguments: Any) -> Any:
@@ -142,7 +148,7 @@ def _lower_prefetch(locality: int, context: Any, builder: Any, call: Any, argume
     byte, word = ir.IntType(8).as_pointer(), ir.IntType(32)
     shape = ir.FunctionType(ir.VoidType(), [byte, word, word, word])
     function = cgutils.get_or_insert_function(builder.module, shape, "llvm.prefetch.p0")
-    # For reading, how near, data.
+    # The arguments after the address mean: read access, cache level, data cache.
     builder.call(function, [builder.bitcast(place, byte), word(0), word(locality), word(1)])
     return context.get_dummy_value()
 
@@ -157,7 +163,7 @@ for _hint, _locality in ((prefetch, 2), (prefetch_near, 3)):
 
 
 def trailing_zeros(bits: Any) -> int:
-    """Return the place of the lowest bit that is set in a uint64, which is not 0."""
+    """Return the index of the lowest set bit of a non-zero uint64."""
     return (int(bits) & -int(bits)).bit_length() - 1
 
 
@@ -180,7 +186,10 @@ def _lower_trailing_zeros(context: Any, builder: Any, call: Any, arguments: Any)
 
 
 def peek(array: Any, index: Any) -> int:
-    """Read an item only to prefetch by it; it may lie behind a view's end, in the same array."""
+    """Read an item whose only use is as a prefetch index. Interpreted, return 0.
+
+    The index may lie past the end of a view, as long as it is within the underlying array.
+    """
     return 0
 
 
@@ -195,13 +204,13 @@ def _lower_peek(context: Any, builder: Any, call: Any, arguments: Any) -> Any:
 
 
 LANES = 8
-"""Words that a processor takes in one step, at most."""
+"""The largest number of 64-bit words in one SIMD instruction."""
 
 
 def padded(count: int) -> int:
-    """Return `count` for a loop that may as well do more: compiled, the next multiple of `LANES`.
+    """Round a loop count up to a multiple of `LANES` when compiled, to avoid a scalar remainder.
 
-    The few turns that are left over would be taken one by one.
+    Use it only for loops in which extra iterations are harmless.
     """
     return count
 
@@ -218,7 +227,7 @@ def _lower_padded(context: Any, builder: Any, call: Any, arguments: Any) -> Any:
 
 
 def choose(condition: Any, yes: Any, no: Any) -> Any:
-    """Return one of two int64 without a branch, where a processor can't foresee which."""
+    """Select one of two int64 values without a branch, for conditions that are unpredictable."""
     return yes if condition else no
 
 
@@ -236,35 +245,35 @@ def _lower_choose(context: Any, builder: Any, call: Any, arguments: Any) -> Any:
 
 
 NEAR = 8
-"""How many turns of a loop ahead `prefetch_near` is asked."""
+"""The prefetch distance for `prefetch_near`, in loop iterations."""
 BLOCK = 256
-"""How many draws are made at a time, before anything depends on them: the processor then makes
-several at once."""
+"""The number of jobs in a chunk. A chunk's random numbers are all drawn before any is used, so that
+the CPU can compute several at once."""
 
 
 @inlined
 def modulo64(bits: Any, modulus: Any) -> Any:
-    """Remainder of 64 bits, as an int64."""
+    """Return the remainder of an unsigned 64-bit value as an int64."""
     return np.int64(bits % np.uint64(modulus))
 
 
 LINE_BYTES = 64
-"""A cache line."""
+"""The size of a cache line."""
 
 
 def records(array: NDArray[Any]) -> NDArray[Any]:
-    """Return structured rows in the form that kernels take.
+    """Return a structured array in the form that kernels need.
 
-    Compiled ones read fields of plain structured arrays as attributes; interpreted ones need record
-    arrays for that.
+    Compiled kernels read the fields of plain structured arrays as attributes. Interpreted kernels
+    need record arrays for that.
     """
     return array.view(np.recarray) if is_interpreted() else array
 
 
 def line_dtype(*fields: tuple[str, Any], itemsize: int = LINE_BYTES) -> np.dtype[Any]:
-    """Return the record of `fields`, padded to `itemsize`: by default a cache line.
+    """Return a structured dtype of `fields`, padded to `itemsize` (by default one cache line).
 
-    Raises ValueError if longer.
+    Raises ValueError if the fields do not fit.
     """
     packed = np.dtype(list(fields), align=True)
     if packed.itemsize > itemsize:
@@ -280,17 +289,17 @@ def line_dtype(*fields: tuple[str, Any], itemsize: int = LINE_BYTES) -> np.dtype
 
 
 def zeros(shape: Any, dtype: Any, large: bool = True) -> NDArray[Any]:
-    """Return what `np.zeros` does, by default on large pages."""
+    """Return an array of zeros like `np.zeros`, by default backed by huge pages."""
     kind = np.dtype(dtype)
     return fresh_bytes(int(np.prod(shape)) * kind.itemsize, large).view(kind).reshape(shape)
 
 
 sparse_zeros = partial(zeros, large=False)
-"""The same on small pages, for room of which little is used: the rest takes no memory."""
+"""Like `zeros`, on normal pages, for arrays that stay mostly unused and so take little memory."""
 
 
 def aligned_rows(dtype: np.dtype[Any], count: int) -> NDArray[Any]:
-    """Return `count` zero rows that start at a cache line, so that few of them straddle two."""
+    """Return `count` zeroed rows aligned to a cache line, so that few rows span two lines."""
     size = dtype.itemsize
     raw = fresh_bytes(count * size + LINE_BYTES)
     start = -raw.ctypes.data % LINE_BYTES

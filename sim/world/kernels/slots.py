@@ -1,8 +1,7 @@
-"""Tables whose rows are taken and given back, lowest slot first.
+"""Tables whose rows are allocated and freed, lowest slot (row index) first.
 
-Rows that are taken one after the other then lie one after the other, where memory is five times as
-fast as at random. No result may depend on which slot a row has.
-Must not know: what rows hold.
+Rows that are allocated in sequence are then adjacent in memory, where access is five times as fast
+as at random. No result may depend on which slot a row has.
 """
 
 from __future__ import annotations
@@ -14,33 +13,34 @@ from numpy.typing import NDArray
 
 from sim.world.chance import I64, U64
 from sim.world.kernels.events import SLOT
-from sim.world.kernels.shared import aligned_rows, apart, inlined, prefetch, trailing_zeros
+from sim.world.kernels.shared import aligned_rows, inlined, noinline, prefetch, trailing_zeros
 
 CURSOR, USED, REACH = range(3)
-"""Of `Table.marks`: the word where the search for a free slot begins, how many rows are taken, and
-how many words ever had one: nothing has touched the memory of the rows beyond."""
+"""Indices of `Table.marks`: the bitmap word at which the search for a free slot starts, the number
+of rows in use, and the number of bitmap words ever used. Rows beyond those are untouched memory."""
 WORD = 64
 _ONE, _FULL = np.uint64(1), np.uint64((1 << WORD) - 1)
 
 
 class Table(NamedTuple):
-    """Rows in use and free."""
+    """Rows, with a bitmap of those that are in use."""
 
     row: Any
     taken: U64
-    """A bit a row."""
+    """One bit per row, set while the row is in use."""
     marks: I64
 
     def __reduce__(self) -> tuple[Any, ...]:
-        """Leave out the rows that were never used."""
+        """Pickle the table without the rows that were never used."""
         return _resized, (_reached(self), len(self.row) - 1)
 
 
 def empty_table(dtype: np.dtype[Any], capacity: int, touched: int = 0) -> Table:
-    """Return a table none of whose rows was ever used.
+    """Return a table in which all rows are free.
 
-    The first `touched` are written to, so that their memory is found now: what building a world
-    gave back is still at hand, and later a page costs up to twenty times as much.
+    The first `touched` rows are written to, so that their pages are mapped now. Memory freed during
+    setup is still cheap to get, whereas a later page fault can cost twenty times as much on a
+    virtual machine.
     """
     words = capacity // WORD + 1
     row = aligned_rows(dtype, words * WORD)
@@ -49,7 +49,7 @@ def empty_table(dtype: np.dtype[Any], capacity: int, touched: int = 0) -> Table:
 
 
 def in_use(table: Table) -> NDArray[np.bool_]:
-    """Return for each row up to the last that was ever taken, and a few more, whether it is."""
+    """Return a mask of the rows in use. It ends shortly after the last row that was ever used."""
     words = table.taken[: table.marks[REACH]].astype("<u8", copy=False)
     return np.unpackbits(words.view(np.uint8), bitorder="little").view(np.bool_)
 
@@ -75,13 +75,13 @@ def _resized(reached: tuple[Any, U64, I64], capacity: int) -> Table:
 
 @inlined
 def rewind(table: Any) -> None:
-    """Take the lowest free slots next: else the rows in use wander through the whole table."""
+    """Restart the search for free slots at 0, so that the rows in use stay close together."""
     table.marks[CURSOR] = 0
 
 
-@apart
+@noinline
 def take_free(table: Any) -> int:
-    """Take a free slot; the caller has made room."""
+    """Allocate a slot and return it. The table must have a free one."""
     word = table.marks[CURSOR]
     while table.taken[word] == _FULL:
         word = word + 1 if word + 1 < len(table.taken) else 0
@@ -91,11 +91,12 @@ def take_free(table: Any) -> int:
     return int(slot)
 
 
-@apart
+@noinline
 def list_free(table: Any, count: int, slots: Any) -> None:
-    """Begin `slots` with the next `count` free ones, and up to `WORD` more; prefetch their rows.
+    """Write the next `count` free slots, and up to `WORD` more, to `slots`; prefetch their rows.
 
-    The caller has made room, and neither takes nor gives back any before `take_listed`.
+    The table must have enough free slots. The caller must not allocate or free any slot before it
+    calls `take_listed`.
     """
     word, n = table.marks[CURSOR], 0
     while n < count:
@@ -112,7 +113,7 @@ def list_free(table: Any, count: int, slots: Any) -> None:
 
 @inlined
 def take_listed(table: Any, last: int, count: int) -> None:
-    """Take the first `count` slots of `list_free`, of which `last` is the last; none if 0."""
+    """Allocate the first `count` slots that `list_free` listed; `last` is the last of them."""
     if count > 0:
         word = last >> 6
         table.taken[table.marks[CURSOR] : word] = _FULL
@@ -123,14 +124,14 @@ def take_listed(table: Any, last: int, count: int) -> None:
 
 @inlined
 def give_back(table: Any, slot: int) -> None:
-    """Free a slot. Its row stays as it is until it is taken again."""
+    """Free a slot. Its row keeps its contents until the slot is allocated again."""
     table.taken[slot >> 6] ^= _ONE << np.uint64(slot & (WORD - 1))
     table.marks[USED] -= 1
 
 
 @inlined
 def give_back_all(table: Any, keys: Any) -> None:
-    """Do so for some slots, or the slots of some keys."""
+    """Free several slots, given as slot numbers or as event keys."""
     for i in range(len(keys)):
         table.taken[(keys[i] & SLOT) >> 6] ^= _ONE << np.uint64(keys[i] & (WORD - 1))
     table.marks[USED] -= len(keys)

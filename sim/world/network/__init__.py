@@ -1,1 +1,4 @@
-"""Regions, latency, loss, links and how messages spread. No event loop, no chance of its own."""
+"""Regions, latency, loss, links and broadcast patterns; see `sim/docs/model/network.md`.
+
+Callers pass in the time and the random bits.
+"""

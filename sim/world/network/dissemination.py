@@ -1,11 +1,8 @@
-"""How one message reaches many: star, tree or gossip, as pure functions of (key, message).
+"""Broadcast patterns (star, tree and gossip), as pure functions of a key and a message number.
 
-Owns: in which order a sender serves its receivers, who relays to whom.
-Must not know: bandwidth, delays, faults, what is sent.
-
-The order matters: copies leave an uplink one after another, so whoever comes first always makes
-the quorum. Every order here is a keyed permutation that changes with the message, so that no index
-is favoured. A call costs about 16 us at 150 members, and as much again for new ones.
+Copies leave an uplink one after another, so with a fixed order the same receivers would always make
+the quorum. Every order here is therefore a keyed permutation that changes with the message. A call
+takes about 16 us with 150 members, and twice that for a set of members not seen before.
 """
 
 from __future__ import annotations
@@ -19,10 +16,9 @@ from sim.world.chance import I64, U64, begin_array, mix, proceed_array
 
 
 def star_order(receivers: Sequence[int], key: int, message: int) -> list[int]:
-    """Return the receivers in the order in which the sender serves them.
+    """Return the receivers, which must be distinct, in the order in which the sender serves them.
 
-    A permutation keyed by (key, message), whatever order `receivers` come in; they must be
-    distinct.
+    The order depends on (key, message), but not on the order of `receivers`.
     """
     ids, begun = _begun(key, tuple(receivers))
     ranks = proceed_array(begun, message)
@@ -32,7 +28,8 @@ def star_order(receivers: Sequence[int], key: int, message: int) -> list[int]:
 
 @lru_cache(maxsize=1024)
 def _begun(key: int, receivers: tuple[int, ...]) -> tuple[I64, U64]:
-    """Return the receivers ascending, and what their draws have in common for all messages."""
+    """Return the sorted receivers, and the part of their draws that is the same for all
+    messages."""
     ids = np.sort(np.asarray(receivers, np.int64))
     return ids, begin_array(key, ids)
 
@@ -40,11 +37,10 @@ def _begun(key: int, receivers: tuple[int, ...]) -> tuple[I64, U64]:
 def tree(
     members: Sequence[int], root: int, fanout: int, key: int, message: int
 ) -> dict[int, list[int]]:
-    """Return each member's children in a tree of `fanout` rooted at the sender.
+    """Return each member's children in a tree of `fanout` rooted at the sender. Leaves are omitted.
 
-    The members other than `root` are laid out in star order, filling one level after another: each
-    is reached exactly once, in at most ceil(log_fanout(n)) relays, and inner places (which pay for
-    the relaying) fall to other members with each message. Leaves have no entry.
+    The other members fill the levels in star order. Each is reached exactly once, in at most
+    ceil(log_fanout(n)) hops, and the cost of relaying falls on different members for each message.
     """
     _check_fanout(fanout)
     order = [root, *star_order([m for m in members if m != root], key, message)]
@@ -58,12 +54,12 @@ def tree(
 def gossip_peers(
     members: Sequence[int], node: int, fanout: int, key: int, message: int
 ) -> list[int]:
-    """Return the `fanout` distinct peers to whom `node` pushes a message when it first has it.
+    """Return the `fanout` distinct peers to which `node` pushes a message on first receiving it.
 
-    Every other member is as likely as any other, independently of what other nodes choose. Push
-    gossip promises no full coverage: with n members the expected share that is missed is the root
-    of r = exp(-fanout (1 - r)), and fanout above ln n is needed to reach all with high probability
-    (Kermarrec, Massoulie, Ganesh, IEEE TPDS 14(3), 2003). Who missed a block pulls it.
+    Peers are chosen uniformly, and independently of other nodes' choices. Push gossip does not
+    guarantee full coverage: the expected share of members missed is the root of r = exp(-fanout (1
+    - r)), and reaching all n with high probability needs a fanout above ln n (Kermarrec, Massoulie,
+    Ganesh, IEEE TPDS 14(3), 2003). A validator that missed a block pulls it.
     """
     _check_fanout(fanout)
     others = [member for member in members if member != node]

@@ -1,8 +1,7 @@
-"""The shapes of delay jitter: one committed integer quantile table for every pair of regions.
+"""The distribution of delay jitter, as integer quantile tables shipped in `data/`.
 
-Owns: the standardised shifted lognormal, its sigma, the standard normal of models without
-geography, the committed tables and how to regenerate them.
-Must not know: which regions exist, what their medians are.
+All pairs of regions share one standardised shifted lognormal. Networks without geography use a
+standard normal. The functions here read these tables and can regenerate them.
 """
 
 from __future__ import annotations
@@ -19,13 +18,12 @@ FIXED_POINT_BITS = 20
 """Shape values are in units of spread (p99 - p50) times 2**20: 0 at the median, 2**20 at p99."""
 
 SIGMA_PERMILLE = 400
-"""Sigma of the lognormal, in thousandths.
+"""The sigma of the lognormal, in thousandths.
 
-Shifted lognormals fitted to 420 AWS region pairs (April 2024) have sigma 0.126 / 0.269 / 1.00 at
-p10 / p50 / p90 over pairs. The table serves all pairs at once, so sigma is the one whose standard
-quantiles come nearest, by least squares, to the pooled quantile ratios of the median pair
-(p10 0.988, p25 0.993, p75 1.011, p90 1.025, p99 1.051 over p50): 0.40, between the median and the
-p90 of the fits, and a test repeats that fit.
+Shifted lognormals fitted to 420 AWS region pairs (April 2024) have a sigma of 0.126, 0.269 and 1.00
+at the 10th, 50th and 90th percentile of the pairs. One table serves all pairs, so sigma is the
+least-squares fit to the pooled quantile ratios of the median pair (p10 0.988, p25 0.993, p75 1.011,
+p90 1.025 and p99 1.051 times p50). That gives 0.40, and a test repeats the fit.
 """
 
 _NORMAL = NormalDist()
@@ -42,11 +40,11 @@ def standard_quantile(p: float, sigma: float) -> float:
 
 
 def regenerate() -> list[int]:
-    """Compute the quantile table that is committed as `data/jitter_shape.csv`.
+    """Compute the quantile table that is shipped as `data/jitter_shape.csv`.
 
-    2**12 + 1 integers in fixed point 2**20. The quantile at 1 is infinite and the one at 0 is never
-    met; the two ends are set so that linear interpolation keeps the mean of the first and of the
-    last cell, hence of the whole distribution to within the curvature of the inner cells.
+    It has 2**12 + 1 integers, scaled by 2**20. The quantile at 1 is infinite and that at 0 is never
+    reached, so the two ends are set such that linear interpolation preserves the means of the first
+    and last intervals. This preserves the overall mean, up to the curvature within inner intervals.
     """
     cells = 1 << TABLE_BITS
     sigma = SIGMA_PERMILLE / 1000
@@ -62,10 +60,11 @@ def regenerate() -> list[int]:
 
 
 def regenerate_normal() -> list[int]:
-    """Compute the standard normal's table, `data/normal_shape.csv`: 2**20 is one deviation.
+    """Compute the standard normal's table, `data/normal_shape.csv`; 2**20 is one standard
+    deviation.
 
-    Its ends keep the mean of the first and of the last cell, as above: density at the cell's edge,
-    over the cell's probability.
+    The ends preserve the means of the first and last intervals. Each such mean is the density at
+    the interval's edge divided by its probability.
     """
     cells = 1 << TABLE_BITS
     inner = [_NORMAL.inv_cdf(i / cells) for i in range(1, cells)]
@@ -75,10 +74,7 @@ def regenerate_normal() -> list[int]:
 
 @cache
 def shape_table(name: str = "jitter") -> tuple[int, ...]:
-    """Read a committed table: 2**12 + 1 non-decreasing integers, fixed point 2**20.
-
-    `name`: jitter, or normal.
-    """
+    """Read the table `jitter` or `normal`: 2**12 + 1 non-decreasing integers, scaled by 2**20."""
     path = resources.files("sim.world.network") / "data" / f"{name}_shape.csv"
     lines = path.read_text(encoding="utf-8").splitlines()
     return tuple(int(row["spread_q20"]) for row in csv.DictReader(lines))

@@ -1,12 +1,12 @@
-"""Link rules: what happens to a message between two nodes, as data with verdicts.
+"""Link rules, which drop, delay, duplicate or corrupt messages between nodes.
 
-Owns: rules, whom they concern, when they hold, and how their effects combine.
-Must not know: message contents, delays without rules, the event loop.
+A rule applies to a message if the sender, the receiver, the time of sending and the rule's own
+random draw all match. Every rule that applies takes effect: any of them can drop or corrupt the
+message, delays add up, and each duplication adds a copy. Order matters only among rules with the
+same cause, where a rule may shield a message from later ones.
 
-A rule concerns a message if its sender, its receiver, the time of sending and the rule's own draw
-all match. Every rule that concerns a message acts on it: any of them can drop or corrupt it, delays
-add up, and each duplication adds a copy. Order matters only among the rules of one cause, where a
-rule may shield a message from those after it.
+Rules are plain data with times, so that validators and agents can share them. They cannot depend on
+the state of the run.
 """
 
 from __future__ import annotations
@@ -32,9 +32,9 @@ VERDICTS = (PASS, DELAY, DROP, DUPLICATE, CORRUPT)
 
 @dataclass(frozen=True, slots=True)
 class NodeGroup:
-    """Some nodes: by index, by region or by zone ("region/zone"); all of them if nothing is given.
+    """A set of nodes, given by index, region or zone ("region/zone"); all nodes if none is given.
 
-    `outside` turns it round: everyone but those.
+    `outside` selects the complement.
     """
 
     nodes: tuple[int, ...] = ()
@@ -42,9 +42,9 @@ class NodeGroup:
     outside: bool = False
 
     def members(self, sites: Sequence[str]) -> tuple[bool, ...]:
-        """Return for each node whether it belongs. `sites`: each node's region or zone.
+        """Return for each node whether it is in the group, given each node's region or zone.
 
-        Raises ValueError for a node or a region that the network doesn't have.
+        Raises ValueError for a node or a region that the network does not have.
         """
         for node in self.nodes:
             if not 0 <= node < len(sites):
@@ -68,15 +68,19 @@ EVERYONE = NodeGroup()
 
 @dataclass(frozen=True, slots=True)
 class LinkRule:
-    """One rule. Holds from `start_ns` to before `end_ns`, judged at the time of sending.
+    """A rule for messages that are sent from `start_ns` until just before `end_ns`.
 
-    `delay`: `delay_ns` more, plus a uniform draw below `jitter_ns` (which reorders). `duplicate`: a
-    second copy, that much later. `corrupt`: arrives unreadable, its cost is charged. `pass`:
-    does nothing but shield. With `period_ns` the rule flaps: it holds in the first `active_ns` of
-    each period from `start_ns` on.
+    The `verdict` is one of:
 
-    `cause` names where the rule comes from, such as one occurrence of a fault, and keys its draws.
-    With `shields`, a message that the rule concerns is spared the later rules of the same cause.
+    - `drop`: the message is lost.
+    - `delay`: it takes `delay_ns` longer, plus a uniform draw below `jitter_ns`, which can reorder.
+    - `duplicate`: a second copy arrives that much later.
+    - `corrupt`: it arrives unreadable, but still costs bandwidth and processing.
+    - `pass`: it is only shielded from later rules.
+
+    With `period_ns` the rule flaps: it holds for the first `active_ns` of each period. `cause`
+    names the rule's origin, such as one occurrence of a fault, and keys its random draws. With
+    `shields`, a message to which the rule applies skips the later rules of the same cause.
     """
 
     verdict: str
@@ -110,7 +114,7 @@ class LinkRule:
                 f"link rule: active {self.active_ns} ns of a period of {self.period_ns} ns"
             )
         if self.active_ns and not self.period_ns:
-            raise ValueError(f"link rule: active {self.active_ns} ns of no period")
+            raise ValueError(f"link rule: active {self.active_ns} ns needs a period")
 
     @property
     def is_final(self) -> bool:
@@ -147,9 +151,9 @@ def partition(
     period_ns: int = 0,
     active_ns: int = 0,
 ) -> tuple[LinkRule, ...]:
-    """Return rules that cut every group from every other; one group is cut from everyone else.
+    """Return rules that partition the groups from each other, or a single group from all others.
 
-    `one_way`: only what an earlier group sends to a later one is lost.
+    With `one_way`, only messages from an earlier group to a later one are lost.
     """
     if not groups:
         raise ValueError("partition: no groups")
@@ -173,9 +177,10 @@ def partition(
 
 
 class Delivery(NamedTuple):
-    """What all rules together do to a message.
+    """The combined effect of all rules on a message.
 
-    `extra_ns`: the added delay. `copies_ns`: how long after the message each duplicate arrives.
+    `extra_ns` is the added delay. `copies_ns` says how long after the message each duplicate
+    arrives.
     """
 
     dropped: bool = False
@@ -188,12 +193,12 @@ DROPPED: Final = Delivery(True)
 
 
 def stopped(verdict: Delivery | None) -> bool:
-    """Return whether a message does not get through, or not as it was."""
+    """Return whether a message is dropped or corrupted."""
     return verdict is not None and (verdict.dropped or verdict.corrupted)
 
 
 def added_ns(verdict: Delivery | None) -> int:
-    """Return how much later than without rules a message comes."""
+    """Return the delay that rules add to a message."""
     return 0 if verdict is None else verdict.extra_ns
 
 
@@ -215,10 +220,10 @@ def _cause_of(rule: LinkRule) -> str:
 
 
 class _PreparedRule:
-    """A rule with all that can be worked out before the first message.
+    """A rule with everything precomputed that does not depend on the message.
 
-    `rank`: its place among the rules of its cause. `after`: the place of the first rule of the next
-    cause.
+    `rank` is its index among the rules of its cause. `after` is the index of the next cause's first
+    rule.
     """
 
     __slots__ = ("effect", "key", "matches", "place", "resume", "rule")
@@ -229,21 +234,21 @@ class _PreparedRule:
         self.rule = rule
         self.place = place
         self.resume = after if rule.is_final else place + 1
-        """The place of the next rule that sees a message which this one concerns."""
+        """The index of the next rule to consider after this one has applied to a message."""
         self.key = crc32(rule.cause.encode()) << 20 | rank
         self.effect = _effect(rule.verdict, rule.delay_ns)
         ends = list(zip(rule.sources.members(sites), rule.destinations.members(sites), strict=True))
         both = rule.both_ways
         self.matches = [[(a and y) or (both and b and x) for b, y in ends] for a, x in ends]
-        """By sender and receiver: whether the rule concerns what goes between them."""
+        """Whether the rule covers each pair, indexed by [sender][receiver]."""
 
 
 class LinkRules:
-    """Rules compiled for a set of nodes.
+    """A set of rules, prepared for a set of nodes.
 
-    While no rule is in force, `judge` costs one comparison of times; with none at all, a driver
-    need not call it (`idle`). Verdicts are drawn from 64 uniform bits of the message, each rule
-    from its own hash of them, which does not depend on the rules of other causes.
+    While no rule is in force, `judge` only compares times. If there are no rules at all (`idle`), a
+    driver need not call it. Each rule draws from its own hash of the message's 64 random bits, so
+    its draws do not depend on the rules of other causes.
     """
 
     __slots__ = ("_from_ns", "_in_force", "_like", "_prepared", "_suspended", "_until_ns", "rules")
@@ -295,12 +300,12 @@ class LinkRules:
         return [each.rule for each in self._in_force]
 
     def suspend(self, cause: str, *, on: bool) -> None:
-        """Take the rules of a cause out of force whatever their times say, or put them back."""
+        """Suspend the rules of a cause regardless of their times, or reinstate them."""
         self._suspended[cause] = on
         self._until_ns = self._from_ns
 
     def stand_in(self, node: int, other: int) -> None:
-        """Judge what `node` sends and receives from now on as if it were `other`; or as itself."""
+        """From now on, apply the rules for `other` to `node`. Passing `node` twice undoes this."""
         self._like[node] = other
 
     def _enter(self, now_ns: int) -> None:

@@ -1,7 +1,7 @@
 """Flooding over a fixed graph of peers: when the first copy of a message reaches each node.
 
-Owns the graph and the quickest paths through it. Single hops are not events: with 175 nodes of 50
-peers, one block of Tendermint would be three million. Must not know: queues, what is sent.
+Arrival times are computed as shortest paths. Single hops are not simulated as events, because with
+175 nodes of 50 peers each, one Tendermint block would need three million of them.
 """
 
 from __future__ import annotations
@@ -36,10 +36,10 @@ class PeerGraph:
     def hops_ns(
         self, tables: NetworkTables, regions: I64, message: int, copy_ns: I64, flow_ns: int
     ) -> I64:
-        """Return what a message would take over each hop: pauses, transmission and delay.
+        """Return the time that a message takes over each edge: pauses, transmission and delay.
 
-        `copy_ns`: one copy on each node's uplink, which all its peers share. `flow_ns`: one copy at
-        the limit of a connection.
+        `copy_ns` is the time to send one copy on each node's uplink, which all its peers share.
+        `flow_ns` is the time to send one copy at the rate limit of a connection.
         """
         wire, *pauses = (proceed_array(begun, message) for begun in self._draws)
         taken = tables.delay_array(regions[self._from], regions[self._to], wire)
@@ -49,7 +49,8 @@ class PeerGraph:
         return taken
 
     def arrivals_ns(self, origin: int, hops_ns: I64, up: Sequence[bool]) -> list[int]:
-        """Return how long the quickest path to each node takes; UNREACHED if none is `up`."""
+        """Return the time of the fastest path to each node through nodes that are up, or
+        UNREACHED."""
         hops_ns = np.where(np.array(up)[self._from], hops_ns, UNREACHED)
         best = np.full(len(up), UNREACHED, np.int64)
         best[origin] = 0

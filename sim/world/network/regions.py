@@ -1,13 +1,15 @@
-"""Cloud regions, where they are, and the round-trip times between them.
+"""Cloud regions, their locations, and the round-trip times (RTT) between them.
 
-Owns: the known regions, the 16-region RTT table, zone figures, the coordinate fit for other pairs,
-and the graph that joins them, each edge with the kind and source of its figures.
-Must not know: validators, agents, time.
+A *site* is a region ("aws:us-east-1") or one of its zones ("aws:us-east-1/2", counted from 1). RTTs
+come from a table of 16 regions, from a table of zones, or from a fit to geographic distance. Each
+value has a source and one of these kinds:
 
-A *site* is what a node of the graph is: a region ("aws:us-east-1", zones unspecified) or one zone
-of it ("aws:us-east-1/2", zones counted from 1). Kinds of figures: measured; proxy (a government
-region stands in by a commercial one: there are no public measurements of the government regions);
-estimated; assumption; intra_region_assumption; fitted (coordinates); given (by a scenario).
+- `measured`: from published measurements.
+- `proxy`: measured elsewhere. For example, a commercial region stands in for a government one, of
+  which there are no public measurements.
+- `estimated`, `assumption`, `intra_region_assumption`: not measured; see the source.
+- `fitted`: computed from coordinates.
+- `given`: stated by a scenario.
 """
 
 from __future__ import annotations
@@ -33,9 +35,9 @@ EARTH_RADIUS_KM = 6371.0088
 FIBRE_KM_PER_MS = 299.792458 * 2 / 3
 """Light in fibre: two thirds of c."""
 CUSTOM = "custom"
-"""Provider and area of a region that a scenario adds."""
+"""The provider and the area of a region that a scenario defines."""
 CUSTOM_ZONES = 3
-"""Its zones, where nothing else is said: what most regions have."""
+"""The default number of zones of such a region, which is what most real regions have."""
 FIT_AREAS = ("US", "CA", "EU")
 """Areas whose pairs use the tighter of the two coordinate fits; Europe includes the UK."""
 
@@ -56,7 +58,7 @@ class Region:
 
 @dataclass(frozen=True, slots=True)
 class RoundTrip:
-    """RTT between two sites. `error_ns`: median error of the estimate, 0 where none is stated."""
+    """The RTT between two sites. `error_ns` is the estimate's median error, or 0 if unknown."""
 
     rtt_p50_ns: int
     rtt_p99_ns: int
@@ -87,7 +89,7 @@ WORLD_FIT = CoordinateFit(18_300, 15_790, 76, 19_000, "coordinate-fit-world")
 
 
 def _rows(name: str) -> list[dict[str, Any]]:
-    """Read a table of `data`; whole numbers are integers."""
+    """Read a CSV file from `data/`, converting whole numbers to integers."""
     path = resources.files("sim.world.network") / "data" / name
     rows = csv.DictReader(path.read_text(encoding="utf-8").splitlines())
     return [
@@ -122,7 +124,7 @@ def sources() -> Mapping[str, str]:
 
 @cache
 def path_figure(name: str) -> int:
-    """Return a bandwidth, loss or ratio figure of `data/path_figures.csv` in the file's unit."""
+    """Return a bandwidth, loss or ratio from `data/path_figures.csv`, in the file's unit."""
     return next(int(row["value"]) for row in _rows("path_figures.csv") if row["name"] == name)
 
 
@@ -149,10 +151,10 @@ def _zone_table() -> Mapping[tuple[str, str], RoundTrip]:
 def custom_region(
     name: str, latitude_udeg: int, longitude_udeg: int, zones: int = CUSTOM_ZONES
 ) -> Region:
-    """Describe a region that a scenario adds by its coordinates.
+    """Return a region that a scenario defines by its coordinates.
 
-    Its pairs take the world fit (its area is "custom"). Raises ValueError for coordinates off
-    the globe or a name that is taken.
+    Its RTTs come from the worldwide fit. Raises ValueError if the coordinates are out of range or
+    the name is taken.
     """
     if abs(latitude_udeg) > 90_000_000 or abs(longitude_udeg) > 180_000_000:
         raise ValueError(
@@ -204,9 +206,9 @@ def light_rtt_ns(a: Region, b: Region) -> int:
 
 
 def fitted_round_trip(a: Region, b: Region) -> RoundTrip:
-    """Estimate an RTT from coordinates; kind "fitted", the fit's median error stated.
+    """Estimate an RTT from coordinates, with the kind "fitted" and the fit's median error.
 
-    Distances are rounded to a kilometre first, so that the figure is an integer of integers.
+    The distance is first rounded to a kilometre, so that the rest is integer arithmetic.
     """
     atlantic = a.area in FIT_AREAS and b.area in FIT_AREAS
     fit = ATLANTIC_FIT if atlantic else WORLD_FIT
@@ -216,7 +218,7 @@ def fitted_round_trip(a: Region, b: Region) -> RoundTrip:
 
 
 def _zone_round_trip(region: Region, scope: str) -> RoundTrip:
-    """Zone figures: the provider's own; the AWS ones as a proxy for clouds without any."""
+    """Return the RTT within or between zones: the provider's own, or AWS's as a proxy."""
     table = _zone_table()
     own = table.get((region.provider, scope))
     if own is not None and not region.government:
@@ -226,10 +228,11 @@ def _zone_round_trip(region: Region, scope: str) -> RoundTrip:
 
 
 def round_trip(site_a: str, site_b: str, custom: Mapping[str, Region] | None = None) -> RoundTrip:
-    """Return the RTT between two sites from the best figure there is.
+    """Return the RTT between two sites from the best available source.
 
-    Same region: same-zone or cross-zone figures where both zones are named, else the region's own
-    row. Two regions: the 16-region table, else the coordinate fit.
+    Within a region, this is the same-zone or cross-zone value if both zones are named, and
+    otherwise the region's own row. Between regions, it is the 16-region table or else the
+    coordinate fit.
     """
     a, zone_a = resolve_site(site_a, custom)
     b, zone_b = resolve_site(site_b, custom)
@@ -239,18 +242,19 @@ def round_trip(site_a: str, site_b: str, custom: Mapping[str, Region] | None = N
     if known is not None:
         return known
     if a.name == b.name:
-        # The assumption is one for all clouds: any region's own row says it.
+        # The assumed RTT within a region is the same for all clouds, so any such row will do.
         return _matrix()["aws:us-east-1", "aws:us-east-1"]
     return fitted_round_trip(a, b)
 
 
 def region_graph(sites: Iterable[str], custom: Mapping[str, Region] | None = None) -> RegionGraph:
-    """Build the graph of `sites`: complete, with a loop at each site for traffic inside it.
+    """Build the complete graph of `sites`, with a self-loop at each site for its internal traffic.
 
-    Node attributes: region (Region), zone. Edge attributes: rtt_p50_ns, rtt_p99_ns, kind, source,
-    error_ns, light_rtt_ns. Triangles may be broken, as real paths break them: nothing is repaired.
+    Nodes have the attributes region and zone. Edges have rtt_p50_ns, rtt_p99_ns, kind, source,
+    error_ns and light_rtt_ns. The triangle inequality may not hold, as on real paths, and is not
+    enforced.
     """
-    import networkx as nx  # a second or two of import, which reading a scenario can do without
+    import networkx as nx  # Imported late: it is slow, and reading a scenario does not need it.
 
     graph: RegionGraph = nx.Graph()
     nodes = list(sites)
@@ -279,9 +283,10 @@ def zones_of(name: str) -> tuple[str, ...]:
 
 
 def spread_over_zones(names: Iterable[str]) -> tuple[str, ...]:
-    """Return a zone for each of `names`, regions: those of one region in turn.
+    """Return a zone for each entry of `names`, cycling through the zones of each region.
 
-    As automatic scaling groups balance over zones (assumption). Round trips don't depend on it.
+    This assumes that machines are balanced over zones, as auto-scaling groups do. Round-trip times
+    do not depend on it.
     """
     turns: dict[str, Iterator[str]] = {}
     return tuple(next(turns.setdefault(name, cycle(zones_of(name)))) for name in names)

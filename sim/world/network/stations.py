@@ -1,9 +1,8 @@
-"""Queueing stations of one validator: link lanes and CPU workers, exact, in integer nanoseconds.
+"""The queues of one validator, in integer nanoseconds: its links and its CPU workers.
 
-Owns: when a transmission or a job ends, given when it was handed in; busy and waiting time.
-Must not know: messages, validators, the event loop. Calls come in non-decreasing time; a station
-answers at once with the time of completion, because first-in-first-out service is fixed by the
-past alone.
+A *lane* is the part of a link that is reserved for one traffic class. Calls must come in time
+order. Each call returns the job's completion time immediately, because under first-in, first-out
+service that depends only on earlier jobs.
 """
 
 from __future__ import annotations
@@ -18,25 +17,25 @@ if TYPE_CHECKING:
 
 NS: Final = 1_000_000_000
 GRID_NS: Final = 100_000_000
-"""Cell of the simulated grid on which the lanes of a shared link measure each other."""
+"""The length of the time steps (cells) in which the lanes of a shared link measure their usage."""
 MEMORY_CELLS = 64
-"""Cells of the past a lane remembers: its sibling's clock may lag by this much, not more."""
+"""How many past time steps a lane remembers, which bounds how far its sibling's clock may lag."""
 
 
 def serialisation_ns(size_bytes: int, bits_per_s: int) -> int:
     """Return ceil(8e9 x size / rate): the time to put `size_bytes` on the wire."""
     if size_bytes >> 29 or bits_per_s >> 60:
         return -(-size_bytes * 8 * NS // bits_per_s)
-    size: i64 = size_bytes  # Compiled, a machine word: all this fits into one.
+    size: i64 = size_bytes  # Under mypyc this is a machine word, and the product below fits.
     return (size * 8 * NS + bits_per_s - 1) // bits_per_s
 
 
 class Lane:
-    """One FIFO transmitter with a reserved rate, exact.
+    """A FIFO transmitter with a reserved rate.
 
-    A transmission starts when the lane is free and ends after its serialisation time. Under a
-    flow limit, each flow (a peer, say) is also a FIFO server of its own at that lower rate, which
-    the flow's transmissions pass at the same time: a limited flow never blocks the others.
+    A transmission starts when the lane is free and ends after its serialisation time. With a flow
+    limit, each flow (such as one peer) also passes, in parallel, through its own FIFO server at
+    that lower rate. A limited flow therefore never blocks the others.
     """
 
     __slots__ = (
@@ -55,7 +54,7 @@ class Lane:
 
     def __init__(self, bits_per_s: int, flow_bits_per_s: int | None = None) -> None:
         self._last_bytes = self._last_ns = 0
-        """The size that was asked about last, and its time: most follow one of their own size."""
+        """The most recent size and its service time, cached because equal sizes often repeat."""
         self.set_rate(bits_per_s)
         if flow_bits_per_s is not None and flow_bits_per_s < 1:
             raise ValueError(f"flow limit {flow_bits_per_s} bit/s: need at least 1")
@@ -69,13 +68,13 @@ class Lane:
         self.longest_wait_ns = 0
 
     def set_rate(self, bits_per_s: int) -> None:
-        """Change the rate; it holds from the next start, what is on the wire keeps its end."""
+        """Change the rate for new transmissions. Those already accepted keep their end times."""
         if bits_per_s < 1:
             raise ValueError(f"rate {bits_per_s} bit/s: need at least 1; block the link instead")
         self._use_rate(bits_per_s)
 
     def send(self, now_ns: int, size_bytes: int, flow: int = 0) -> int:
-        """Hand in a transmission at `now_ns`; return when its last bit has left."""
+        """Queue a transmission at `now_ns`, and return when its last bit has left."""
         service = self._last_ns if size_bytes == self._last_bytes else self.service_ns(size_bytes)
         start = self.free_ns
         if start > now_ns:
@@ -95,9 +94,9 @@ class Lane:
         return max(end, self._pace(now_ns, size_bytes, flow, limit))
 
     def receive(self, last_ns: int, size_bytes: int) -> int:
-        """Take in what an idle lane would have had in full at `last_ns`; return when it is in.
+        """Receive data that an idle lane would finish at `last_ns`; return when it really finishes.
 
-        Like `send` one service time before `last_ns`; a receiving lane limits no flow.
+        This is like calling `send` one service time before `last_ns`, without any flow limit.
         """
         service = self._last_ns if size_bytes == self._last_bytes else self.service_ns(size_bytes)
         self.busy_ns += service
@@ -121,7 +120,8 @@ class Lane:
         return self._last_ns
 
     def send_copies(self, now_ns: int, size_bytes: int, flows: list[int]) -> list[int]:
-        """Hand in one transmission of equal size for each flow, in that order; return all ends."""
+        """Queue one transmission of equal size for each flow, in order, and return their end
+        times."""
         if self.flow_bits_per_s is not None or not flows:
             return [self.send(now_ns, size_bytes, flow) for flow in flows]
         first = self.send(now_ns, size_bytes)
@@ -138,11 +138,11 @@ class Lane:
         return ends
 
     def backlog_ns(self, now_ns: int) -> int:
-        """Return how long a transmission handed in now would wait."""
+        """Return how long a transmission queued now would wait."""
         return max(0, self.free_ns - now_ns)
 
     def clear(self, now_ns: int) -> None:
-        """Lose what is queued and on the wire (a crash); statistics keep what had been booked."""
+        """Drop all unfinished transmissions in a crash. Only `busy_ns` is corrected for them."""
         self.busy_ns -= max(0, self.free_ns - now_ns)
         self.free_ns = min(self.free_ns, now_ns)
         self._flow_free_ns.clear()
@@ -161,14 +161,15 @@ class Lane:
 
 
 class SharedLane(Lane):
-    """A lane that borrows what its sibling left unused in the previous grid cell.
+    """A lane that borrows the bandwidth that its sibling left unused in the previous time step.
 
-    In cell c of 100 simulated ms the lane's rate is its reserved rate plus the reserved rate that
-    the other lane did not use in cell c - 1. The rate is fixed for a transmission when it is
-    handed in. Bias, stated: the measure lags by a cell, so a sibling that wakes up gets its full
-    reserve while the loan still runs; the link is then overcommitted by at most that reserve for
-    at most one cell (plus what was handed in during it). A fluid fair share would not be, but it
-    would make each lane's past depend on the other's future.
+    In step c, the lane's rate is its own reserved rate plus what the sibling did not use in step c
+    - 1. A transmission's rate is fixed when it is queued.
+
+    This has a bias. Usage is measured one step late, so a sibling that becomes active gets its full
+    reserve while the loan still runs. The link is then overcommitted by at most that reserve, for
+    one step plus the transmissions queued during it. A fluid fair share would avoid this, but would
+    make each lane's past depend on the other's future.
     """
 
     __slots__ = ("_cell", "_told", "_used_bits", "reserved_bits_per_s", "sibling")
@@ -178,16 +179,16 @@ class SharedLane(Lane):
         self.sibling: SharedLane | None = None
         self._used_bits: dict[int, int] = {}
         self._told: int | None = None
-        """The newest cell whose use was told by `book`; None for a lane that books its own."""
+        """The last step whose usage was reported by `book`, or None if the lane tracks its own."""
 
     def set_rate(self, bits_per_s: int) -> None:
-        """Change the reserved rate (a throttle); it holds from the next start."""
+        """Change the reserved rate for new transmissions, for example to throttle the link."""
         super().set_rate(bits_per_s)
         self.reserved_bits_per_s = bits_per_s
         self._cell = -1
 
     def send(self, now_ns: int, size_bytes: int, flow: int = 0) -> int:
-        """Hand in a transmission at `now_ns`; return when its last bit has left."""
+        """Queue a transmission at `now_ns`, and return when its last bit has left."""
         cell = now_ns // GRID_NS
         if cell != self._cell:
             self._enter(cell)
@@ -197,15 +198,18 @@ class SharedLane(Lane):
         return end
 
     def receive(self, last_ns: int, size_bytes: int) -> int:
-        """Take in what an idle lane would have had in full at `last_ns`; return when it is in."""
+        """Receive data that an idle lane would finish at `last_ns`; return when it really
+        finishes."""
         return self.send(last_ns - self.service_ns(size_bytes), size_bytes)
 
     def send_copies(self, now_ns: int, size_bytes: int, flows: list[int]) -> list[int]:
-        """Hand in one transmission of equal size for each flow, in that order; return all ends."""
+        """Queue one transmission of equal size for each flow, in order, and return their end
+        times."""
         return [self.send(now_ns, size_bytes, flow) for flow in flows]
 
     def charge(self, start_ns: int, end_ns: int, size_bytes: int) -> None:
-        """Book the bits of a transmission to the cells it spans, in proportion to time."""
+        """Divide a transmission's bits among the time steps that it spans, in proportion to
+        time."""
         bits = size_bytes * 8
         used = self._used_bits
         cell, last = start_ns // GRID_NS, max(start_ns, end_ns - 1) // GRID_NS
@@ -219,10 +223,10 @@ class SharedLane(Lane):
         used[last] = used.get(last, 0) + bits
 
     def book(self, cell: int, bits: int) -> None:
-        """Note the use of a cell by a lane that is solved elsewhere, when the cell is over.
+        """Record the usage in a finished time step, for a lane that the agent model simulates.
 
-        What its sibling hands in for a later cell meanwhile has the loan of the present one. Cell
-        -1 comes first, before anything is sent.
+        Until the next report, the sibling's loan for any later step is based on this one. The first
+        call must be for step -1, before anything is sent.
         """
         self._told = cell
         self._used_bits[cell] = bits
@@ -231,7 +235,7 @@ class SharedLane(Lane):
             self.sibling._cell = -1
 
     def rate_in(self, cell: int) -> int:
-        """Return the lane's rate in a grid cell, reserve and loan, in bit/s."""
+        """Return the lane's rate in a time step, including what it borrows, in bits per second."""
         sibling = self.sibling
         if sibling is None or cell < 1:
             return self.reserved_bits_per_s
@@ -240,7 +244,7 @@ class SharedLane(Lane):
         return self.reserved_bits_per_s + max(0, sibling.reserved_bits_per_s - used)
 
     def clear(self, now_ns: int) -> None:
-        """Lose what is queued and on the wire (a crash), and what it would have used."""
+        """Drop all unfinished transmissions in a crash, and cancel the usage booked for them."""
         cell = now_ns // GRID_NS
         idle_ns = max(0, min(self.free_ns, (cell + 1) * GRID_NS) - now_ns)
         super().clear(now_ns)
@@ -260,11 +264,11 @@ class SharedLane(Lane):
 
 
 class AccessLink:
-    """One direction of a validator's access link: a consensus lane and an agents lane.
+    """One direction of a validator's link, with one lane for consensus and one for agents.
 
-    `isolated`: each lane has its share of the rate and nothing else. `shared`: see `SharedLane`.
-    `flow_bits_per_s` limits each flow of each lane; at or above the link's rate it never binds and
-    costs nothing.
+    With `lanes="isolated"` each lane has only its own share of the rate, and with `"shared"` it can
+    borrow; see `SharedLane`. `flow_bits_per_s` limits each flow in each lane, and is ignored if it
+    is not below the link's rate.
     """
 
     def __init__(
@@ -295,7 +299,7 @@ class AccessLink:
         self.consensus, self.agents = consensus, agents
 
     def set_rate(self, bits_per_s: int) -> None:
-        """Change the link's rate (a throttle, or its end); both lanes keep their shares."""
+        """Change the link's rate, to start or end a throttle. Both lanes keep their shares."""
         rates = self._split(bits_per_s)
         self.bits_per_s = bits_per_s
         for lane, rate in zip((self.consensus, self.agents), rates, strict=True):
@@ -303,7 +307,7 @@ class AccessLink:
             lane.flow_bits_per_s = self._binding_limit(bits_per_s)
 
     def clear(self, now_ns: int) -> None:
-        """Lose what both lanes hold (a crash)."""
+        """Drop the unfinished transmissions of both lanes in a crash."""
         self.consensus.clear(now_ns)
         self.agents.clear(now_ns)
 
@@ -319,9 +323,9 @@ class AccessLink:
 
 
 class Cpu:
-    """c workers that serve jobs first in, first out, exact (Kiefer-Wolfowitz).
+    """A FIFO queue with c workers, computed exactly by the Kiefer-Wolfowitz recursion.
 
-    `slowdown_ppm` stretches service times (10**6 is none): a slow node, from the next start.
+    `slowdown_ppm` scales the service times of new jobs to model a slow node; 10**6 is normal speed.
     """
 
     __slots__ = (
@@ -342,12 +346,13 @@ class Cpu:
             raise ValueError(f"workers: {workers}; need at least 1")
         self.workers = workers
         self._free_ns: list[int] = []
-        """When workers are free, as a heap; those that it lacks are from `_rest_ns` on."""
+        """A heap of the times at which workers are free. Workers not in it are free from
+        `_rest_ns`."""
         self._rest_ns = 0
         self._last_end_ns = 0
         """When the last of the workers is free."""
         self._is_alone = False
-        """Whether the last job found all workers idle: `_free_ns` then lacks its end, as yet."""
+        """Whether the last job found all workers idle, so that its end is not yet in `_free_ns`."""
         self.slowdown_ppm = PPM
         self.served = 0
         self.busy_ns = 0
@@ -355,7 +360,7 @@ class Cpu:
         self.longest_wait_ns = 0
 
     def serve(self, now_ns: int, service_ns: int) -> int:
-        """Hand in a job of `service_ns` at `now_ns`; return when it is done."""
+        """Queue a job of length `service_ns` at `now_ns`, and return when it is done."""
         if self.slowdown_ppm != PPM:
             service_ns = -(-service_ns * self.slowdown_ppm // PPM)
         self.busy_ns += service_ns
@@ -382,7 +387,7 @@ class Cpu:
         return end
 
     def _start_idle(self, rest_ns: int, end_ns: int, *, is_alone: bool) -> int:
-        """Start a job while all workers are idle, as most jobs do, without a heap."""
+        """Start a job without using the heap, in the common case that all workers are idle."""
         if self._free_ns:
             self._free_ns.clear()
         self._rest_ns, self._last_end_ns, self._is_alone = rest_ns, end_ns, is_alone
@@ -395,7 +400,8 @@ class Cpu:
         return self._free_ns[0] if len(self._free_ns) == self.workers else self._rest_ns
 
     def serve_split(self, now_ns: int, service_ns: int) -> int:
-        """Hand in a job that all workers share in equal parts; return when the last is done."""
+        """Queue a job that is split equally among all workers; return when the last part is
+        done."""
         part = -(-service_ns // self.workers)
         if self.slowdown_ppm == PPM and self._last_end_ns <= now_ns:
             self.busy_ns += part * self.workers
@@ -404,17 +410,17 @@ class Cpu:
         return max([self.serve(now_ns, part) for _ in range(self.workers)])
 
     def set_slowdown(self, slowdown_ppm: int) -> None:
-        """Stretch service times from the next start; 2,000,000 is half speed."""
+        """Scale the service times of new jobs; 2,000,000 is half speed."""
         if slowdown_ppm < 1:
             raise ValueError(f"slowdown {slowdown_ppm} ppm: need at least 1")
         self.slowdown_ppm = slowdown_ppm
 
     def backlog_ns(self, now_ns: int) -> int:
-        """Return how long a job handed in now would wait."""
+        """Return how long a job queued now would wait."""
         return 0 if self._last_end_ns <= now_ns else max(0, self._first_free_ns() - now_ns)
 
     def clear(self, now_ns: int) -> None:
-        """Lose waiting and running jobs (a crash)."""
+        """Drop all waiting and running jobs in a crash."""
         self._first_free_ns()
         self._free_ns += [self._rest_ns] * (self.workers - len(self._free_ns))
         self.busy_ns -= sum(max(0, free - now_ns) for free in self._free_ns)

@@ -1,11 +1,8 @@
-"""One-way delays and losses between regions, as integer tables that scalar and array code share.
-
-Owns: median, spread and loss by region pair, the draw of one message's delay.
-Must not know: who sends, what is sent, link rules, queues.
+"""One-way delays and loss probabilities between regions, as integer tables.
 
 A message's one-way delay is max(1, median + (spread * shape(bits) >> 20)), where `bits` are 64
-uniform bits of a keyed hash and `shape` is the committed jitter table. Everything is an integer, so
-`delay_ns`, `delay_array` and a compiled kernel over the same raw arrays give the same nanoseconds.
+uniform bits of a keyed hash and `shape` is the jitter table. All arithmetic is in integers, so
+`delay_ns`, `delay_array` and the compiled kernels give identical results.
 """
 
 from __future__ import annotations
@@ -33,11 +30,12 @@ _FRACTION_MASK: Final = (1 << _FRACTION_BITS) - 1
 
 @dataclass(frozen=True, slots=True, eq=False)
 class NetworkTables:
-    """Delays and losses between R regions (or zones: see `regions.split_site`).
+    """Delays and losses between R sites, which are regions or zones (see `regions.split_site`).
 
-    `median_ns`, `spread_ns` (one-way p99 - median; a normal's deviation) and `loss_ppb`: int64[R,
-    R], indexed [source, destination]. `shape`: int64[2**12 + 1], fixed point 2**20, 0 at the
-    median, 2**20 at a spread above it. The arrays are read-only; kernels take them as they are.
+    `median_ns`, `spread_ns` and `loss_ppb` are int64[R, R], indexed by [source, destination]. The
+    spread is the one-way p99 minus the median or, for normal jitter, the standard deviation.
+    `shape` is int64[2**12 + 1], with 0 at the median and 2**20 at one spread above it. The arrays
+    are read-only.
     """
 
     regions: tuple[str, ...]
@@ -74,15 +72,15 @@ class NetworkTables:
         return self.regions.index(region)
 
     def delay_ns(self, src: int, dst: int, bits: int) -> int:
-        """Draw the one-way delay from `src` to `dst` at 64 uniform bits. At least 1 ns."""
+        """Return the one-way delay from `src` to `dst` for 64 uniform bits, at least 1 ns."""
         return self.delay_at_ns(src, dst, bits >> QUANTILE_SHIFT)
 
     def delay_at_ns(self, src: int, dst: int, quantile: int) -> int:
-        """Do the same with the only bits that count, those from `QUANTILE_SHIFT` up."""
+        """Return the delay like `delay_ns`, given only the bits from `QUANTILE_SHIFT` upwards."""
         spread: i64 = self._spread[src][dst]
         if not spread:
             return self._median[src][dst] or 1
-        # chance.interpolate, written out: a call costs as much as the arithmetic.
+        # This inlines `chance.interpolate`, because a call would cost as much as the arithmetic.
         shape = self._shape
         cell = quantile >> _FRACTION_BITS
         low: i64 = shape[cell]
@@ -92,13 +90,13 @@ class NetworkTables:
         return delay if delay > 1 else 1
 
     def delay_array(self, src: NDArray[Any], dst: NDArray[Any], bits: U64) -> I64:
-        """Draw delays elementwise: the integers of `delay_ns`. Arguments broadcast."""
+        """Apply `delay_ns` to each element. The arguments are broadcast against each other."""
         drawn = interpolate_array(self.shape, bits)
         jitter = (self.spread_ns[src, dst] * drawn) >> FIXED_POINT_BITS
         return np.asarray(np.maximum(self.median_ns[src, dst] + jitter, 1), np.int64)
 
     def lost(self, src: int, dst: int, bits: int) -> bool:
-        """Return whether a message is lost, at 64 uniform bits other than the delay's.
+        """Return whether a message is lost, given 64 uniform bits independent of its delay.
 
         The probability is loss_ppb / 10**9, rounded up to a multiple of 2**-32.
         """
@@ -113,13 +111,13 @@ def build_tables(
 ) -> NetworkTables:
     """Build the tables of the given sites, in the order given.
 
-    `loss_ppb` is the loss of every pair, inside regions too. One-way figures are half of the round
-    trip's, so a p99 of the RTT is read as both directions being slow together.
+    `loss_ppb` applies to every pair, including traffic within a region. One-way values are half the
+    round-trip values, which treats the RTT's p99 as both directions being slow together.
 
-    A pair whose p99 is so far out that the lower tail would outrun light in fibre keeps its median
-    and has its spread cut to what physics allows: of the 16-region table that is us-east-1 to
-    eu-central-1 alone (p99 373 ms at p50 93 ms, two regimes rather than jitter), whose slow regime
-    is better stated as a delay rule.
+    If a pair's p99 is so high that the lower tail would be faster than light in fibre, its spread
+    is reduced and its median kept. In the 16-region table this affects only us-east-1 to
+    eu-central-1 (p50 93 ms, p99 373 ms). That pair has two regimes rather than jitter, and a delay
+    rule models its slow regime better.
     """
     graph = region_graph(region_names, custom)
     names = tuple(graph.nodes)
@@ -129,8 +127,8 @@ def build_tables(
     spread: I64 = np.zeros_like(median)
     for a, b, edge in graph.edges(data=True):
         p50_ns, light_ns = edge["rtt_p50_ns"], edge["light_rtt_ns"]
-        # A median below light between the two cities means that the figure takes them for one
-        # metro (aws:us-east-1 to az:eastus); then only zero bounds it.
+        # A median faster than light between the two cities means that the source treats them as one
+        # metro area (aws:us-east-1 to az:eastus). Then delays need only stay positive.
         room_ns = p50_ns - (light_ns if light_ns < p50_ns else 2)
         most_ns = (room_ns << FIXED_POINT_BITS) // -int(shape[0])
         i, j = index[a], index[b]
@@ -143,10 +141,10 @@ def build_tables(
 def uniform_tables(
     names: Sequence[str], *, delay_ns: int, deviation_ns: int = 0, loss_ppb: int = 0
 ) -> NetworkTables:
-    """Build tables without geography: every delay, inside a site too, is drawn alike.
+    """Build tables without geography, in which all delays have the same distribution.
 
-    Normal with that mean and deviation, independently for each message; constant at deviation 0.
-    Raises ValueError where draws could be negative.
+    Each delay, also within a site, is drawn independently from a normal distribution, or is
+    constant if `deviation_ns` is 0. Raises ValueError if a draw could fall below 1 ns.
     """
     shape: I64 = np.array(shape_table("normal"), np.int64)
     if delay_ns < 1 or delay_ns + (deviation_ns * int(shape[0]) >> FIXED_POINT_BITS) < 1:

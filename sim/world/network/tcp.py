@@ -1,9 +1,11 @@
-"""When the sender of a TCP connection lets a message go: slow start, and Nagle's algorithm.
+"""Delays at the sender of a TCP connection, caused by slow start and Nagle's algorithm.
 
-As Linux does it (net/ipv4/tcp_output.c). The window grows by what is acknowledged, up to twice what
-is used, and is halved for each retransmission timeout of idleness. A segment that is not full waits
-while another such is unacknowledged. Left out, and all towards low latency: a window that shrinks
-at a loss or leaves slow start early, delayed acknowledgements, the receiver's window.
+The rules follow Linux (net/ipv4/tcp_output.c). The congestion window grows by the bytes
+acknowledged, up to twice what is in use, and is halved for each retransmission timeout of idle
+time. A partial segment waits while another partial segment is unacknowledged.
+
+Not modelled are a window that shrinks on loss or leaves slow start early, delayed acknowledgements,
+and the receiver's window. Each of these omissions makes latency too low.
 """
 
 from __future__ import annotations
@@ -13,23 +15,23 @@ from typing import Final
 
 SEGMENT_BYTES: Final = 1460
 _TIMEOUT_MARGIN_NS: Final = 200_000_000
-"""A retransmission timeout is the round trip and so much."""
+"""The retransmission timeout is the round-trip time plus this margin."""
 
 
 class Connection:
-    """One direction of an open connection. `initial_window`: in segments."""
+    """One direction of an open connection. `initial_window` is in segments."""
 
     def __init__(self, initial_window: int, *, nagle: bool) -> None:
         self._least = self._window = initial_window * SEGMENT_BYTES
         self._nagle = nagle
         self._flights: deque[tuple[int, int]] = deque()
-        """When they are acknowledged, and bytes."""
+        """The unacknowledged data, as (time of acknowledgement, bytes)."""
         self._flying = self._used = self._sent_ns = self._small_acked_ns = 0
 
     def send(self, now_ns: int, size_bytes: int, round_trip_ns: int, filled_ns: int) -> int:
-        """Return when the last byte of a message leaves that is written now.
+        """Return when the last byte of a message that is written now leaves the sender.
 
-        `filled_ns`: when later messages will have filled its last segment.
+        `filled_ns` is the time by which later messages will have filled its last segment.
         """
         at, flights = max(now_ns, self._sent_ns), self._flights
         self._acknowledge(at)
@@ -56,7 +58,7 @@ class Connection:
             self._window = max(self._window, min(self._window + part, 2 * self._used))
 
     def _tail_ns(self, now_ns: int, round_trip_ns: int, filled_ns: int) -> int:
-        """Return when a segment leaves that is not full."""
+        """Return when a partial segment leaves under Nagle's algorithm."""
         waiting_ns = self._small_acked_ns - round_trip_ns
         if waiting_ns > now_ns:
             return waiting_ns

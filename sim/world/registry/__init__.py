@@ -1,1 +1,4 @@
-"""The agent registry: which gateway serves whom, in shards with replicas in several regions."""
+"""The agent registry, which maps agents to gateways, in shards replicated across regions.
+
+See `sim/docs/model/registry.md`.
+"""

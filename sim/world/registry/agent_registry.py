@@ -1,9 +1,8 @@
-"""The agent registry as a store that can be called: a million records, shards, replicas, leases.
+"""`AgentRegistry`, the registry as a standalone store with shards, replicas and leases.
 
-Owns: its parameters, the calls, their rules and their bookkeeping. Records are in `record_store`,
-hosts and copies in `replicas`, limits in `limits`. Times are what the caller says, and never go
-back.
-Must not know: stations and queues (what a call costs under load), messages, the event loop.
+It applies the registry's rules to individual calls, without queues or an event loop: the caller
+passes the time, which must never decrease. `record_store` holds the records, `replicas` tracks
+which host has which write, and `limits` applies the rate limits.
 """
 
 from __future__ import annotations
@@ -52,22 +51,23 @@ class RegistryParameters:
     """A registry's shape and rules. The defaults are one host, without limits or leases."""
 
     placement: Placement = ((0,),)
-    """Hosts of each shard; see `placement.place`."""
+    """The hosts of each shard; see `placement.place`."""
     node_region: tuple[int, ...] = (0,)
-    """By node."""
+    """The region of each node."""
     regions: int = 1
-    """Regions in which agents live."""
+    """The number of regions in which agents live."""
     capabilities: int = 64
     reads: Literal["nearest", "quorum"] = "nearest"
     writes: Literal["one", "quorum"] = "one"
     replication_lag_ns: int = 0
-    """How long a copy that nobody waits for waits before it is sent."""
+    """The delay before a write is sent to the replicas that its acknowledgement does not wait
+    for."""
     service_ns: int = 0
-    """Time a replica takes to confirm a copy or a read."""
+    """The time that a replica takes to confirm a write or a read."""
     timeout_ns: int = 1_000_000_000
-    """After so long a host that is down is known to be down."""
+    """A host that has been down for longer than this is known to be down."""
     lease_ns: int = 0
-    """Life of a registration without renewal; 0: for ever."""
+    """The lifetime of a registration that is not renewed. 0 means that it never expires."""
     limits: RegistrationBuckets = field(default_factory=RegistrationBuckets)
 
     @property
@@ -83,39 +83,43 @@ class RegistryParameters:
         return now_ns + self.lease_ns if self.lease_ns else NEVER_NS
 
     def __post_init__(self) -> None:
-        problems = [text for holds, text in self._demands() if not holds]
+        problems = [text for holds, text in self._requirements() if not holds]
         if problems:
             raise ValueError("registry: " + "; ".join(problems))
 
-    def _demands(self) -> list[tuple[bool, str]]:
+    def _requirements(self) -> list[tuple[bool, str]]:
         nodes, hosts = len(self.node_region), [h for row in self.placement for h in row]
         rows = [len({self.node_region[h] for h in row if 0 <= h < nodes}) for row in self.placement]
         times = (self.replication_lag_ns, self.service_ns, self.timeout_ns, self.lease_ns)
         return [
             (bool(self.placement) and bool(hosts), "needs a shard with a host"),
-            (0 < nodes <= MAX_NODES, f"1 to {MAX_NODES:,} nodes, has {nodes}"),
-            (all(0 <= host < nodes for host in hosts), "a shard's host is no node"),
-            (len({len(row) for row in self.placement}) <= 1, "shards have unlike many hosts"),
+            (0 < nodes <= MAX_NODES, f"needs 1 to {MAX_NODES:,} nodes, has {nodes}"),
+            (all(0 <= host < nodes for host in hosts), "every host of a shard must be a node"),
+            (len({len(row) for row in self.placement}) <= 1, "all shards need equally many hosts"),
             (
                 all(n == len(row) for n, row in zip(rows, self.placement, strict=True)),
                 "two hosts of a shard share a region",
             ),
-            (0 < self.regions <= MAX_REGIONS, f"1 to {MAX_REGIONS} regions, has {self.regions}"),
+            (
+                0 < self.regions <= MAX_REGIONS,
+                f"needs 1 to {MAX_REGIONS} regions, has {self.regions}",
+            ),
             (
                 0 < self.capabilities <= MAX_CAPABILITIES,
-                f"1 to {MAX_CAPABILITIES:,} capabilities, has {self.capabilities}",
+                f"needs 1 to {MAX_CAPABILITIES:,} capabilities, has {self.capabilities}",
             ),
-            (self.reads in ("nearest", "quorum"), f"reads: {self.reads}; nearest or quorum"),
-            (self.writes in ("one", "quorum"), f"writes: {self.writes}; one or quorum"),
-            (min(times) >= 0, "times below 0"),
+            (self.reads in ("nearest", "quorum"), f"reads: {self.reads}; need nearest or quorum"),
+            (self.writes in ("one", "quorum"), f"writes: {self.writes}; need one or quorum"),
+            (min(times) >= 0, "times must not be negative"),
         ]
 
 
 class WriteReceipt(NamedTuple):
-    """What became of a write.
+    """The result of a write.
 
-    `reason`: registered, renewed, re_homed, left, or why it was refused. `host`: the coordinator,
-    -1 where none was asked. `acknowledged_ns`: when the coordinator confirms.
+    `reason` is `registered`, `renewed`, `re_homed` or `left`, or says why the write was refused.
+    `host` is the coordinator, or -1 if no host was asked. `acknowledged_ns` is when the coordinator
+    acknowledges the write.
     """
 
     accepted: bool
@@ -126,11 +130,13 @@ class WriteReceipt(NamedTuple):
 
 
 class ReadAnswer(NamedTuple):
-    """What a host answered to a read.
+    """A host's answer to a read.
 
-    `reason`: found, not_registered, lease_ended, host_down, no_quorum. `record`: what the host
-    has, a record whose lease has ended included. `missed`: writes newer than that. `stale`: one of
-    them was acknowledged already. `wait_ns`: what waiting for a quorum added.
+    - `record`: the host's version, even if its lease has ended.
+    - `reason`: `found`, `not_registered`, `lease_ended`, `host_down` or `no_quorum`.
+    - `missed`: the number of writes that are newer than `record`.
+    - `stale`: whether one of those writes was already acknowledged.
+    - `wait_ns`: the time spent waiting for a quorum.
     """
 
     record: AgentRecord | None
@@ -142,14 +148,17 @@ class ReadAnswer(NamedTuple):
 
 
 class HostCrash(NamedTuple):
-    """What went down with a host, as (identity, version): believed by its sender, or not yet."""
+    """The writes undone by a crash, as (identity, version).
+
+    `lost` writes had been acknowledged, and `failed` writes had not.
+    """
 
     lost: tuple[tuple[int, int], ...]
     failed: tuple[tuple[int, int], ...]
 
 
 class ShardLoad(NamedTuple):
-    """One shard: its first host, records now, reads and writes so far."""
+    """One shard's first host, its current number of records, and its reads and writes so far."""
 
     shard: int
     host: int
@@ -159,16 +168,19 @@ class ShardLoad(NamedTuple):
 
 
 class AgentRegistry:
-    """Who is registered where: writes through a coordinator, reads of any replica, queries.
+    """A replicated store of which agent is registered at which gateway.
 
-    `network` gives delays between replicas; without it all are 0, and only one replica is allowed.
-    `chance` draws delays and spreads identities over shards. Identities are integers below 2**64.
+    `network` gives the delays between replicas. Without it all delays are 0, and only one replica
+    is allowed. `chance` supplies the random delays and the hash that assigns identities to shards.
+    Identities are integers below 2**64.
 
-    `get`, `get_many`, `find` and `count` answer from the newest records, whoever has them; `read`
-    answers what a gateway would be told. Writes (`register`, `renew`, `re_home`, `leave`) are
-    served by their coordinator at `now_ns`. A call with an earlier time than the last raises
-    ValueError, as do nodes, regions and capabilities that do not exist; what the rules refuse is an
-    answer with its reason.
+    `get`, `get_many`, `find` and `count` use the newest records, whichever hosts have them. `read`
+    returns what a gateway would be told. Writes (`register`, `renew`, `re_home`, `leave`) are
+    served by their coordinator at `now_ns`.
+
+    A time earlier than that of the previous call raises ValueError, as does a node, region or
+    capability that does not exist. A request that the rules refuse returns a result with the
+    reason.
     """
 
     def __init__(
@@ -191,7 +203,7 @@ class AgentRegistry:
         self.parameters = p
         self.now_ns = 0
         self.counts = Counter[str]()
-        """How often each reason was given; `stale`, `lost` and `failed` beside them."""
+        """How often each reason was returned, and the numbers of `stale`, `lost` and `failed`."""
         self._network = network
         self._copy_key = chance.key("registry/copy")
         self._confirm_key = chance.key("registry/confirm")
@@ -217,9 +229,10 @@ class AgentRegistry:
         network: NetworkTables | None = None,
         chance: Chance | None = None,
     ) -> Self:
-        """Return a registry of the records of `to_frame`, which all replicas have.
+        """Build a registry from a frame like that of `to_frame`. All replicas have every record.
 
-        Raises ValueError for values outside the parameters, leases below 1, identities given twice.
+        Raises ValueError for values outside the parameters, leases below 1 and duplicate
+        identities.
         """
         missing = [name for name in RECORD_TYPES if name not in frame.columns]
         if missing:
@@ -265,7 +278,8 @@ class AgentRegistry:
         return cls.from_frame(frame, parameters, network=network, chance=chance)
 
     def __len__(self) -> int:
-        """Count records, those whose lease has ended but that were not dropped included."""
+        """Return the number of records, including expired ones that `expire` has not yet
+        dropped."""
         return len(self._store)
 
     # Writes.
@@ -282,7 +296,7 @@ class AgentRegistry:
     ) -> WriteReceipt:
         """Register an agent through its home gateway, or replace its record.
 
-        Refused by the limits of the gateway and of the registry before anything else.
+        The rate limits of the gateway and of the whole registry are checked first.
         """
         self._check(home, region, capability)
         self._store.row_of(ident)
@@ -295,17 +309,17 @@ class AgentRegistry:
         return self._write(new, REGISTERED, home, attempt)
 
     def renew(self, ident: int, *, now_ns: int, attempt: int = 0) -> WriteReceipt:
-        """Extend a lease that has not ended to a whole one from now."""
+        """Renew a lease that has not ended, so that it runs for a full lease time from now."""
         until_ns = self.parameters.lease_until(now_ns)
         return self._changed(ident, RENEWED, now_ns, attempt, lease_until_ns=until_ns)
 
     def re_home(self, ident: int, *, home: int, now_ns: int, attempt: int = 0) -> WriteReceipt:
-        """Move an agent to another gateway, through which it says so; the lease stays."""
+        """Move an agent to the gateway `home`, which sends the write. The lease is unchanged."""
         self._check(home, 0, 0)
         return self._changed(ident, RE_HOMED, now_ns, attempt, home=home)
 
     def leave(self, ident: int, *, now_ns: int, attempt: int = 0) -> WriteReceipt:
-        """Take an agent's record away."""
+        """Delete an agent's record."""
         return self._changed(ident, LEFT, now_ns, attempt, lease_until_ns=0)
 
     def expire(self, now_ns: int) -> U64:
@@ -323,17 +337,18 @@ class AgentRegistry:
         return self._store.record(self._store.row_of(ident))
 
     def get_many(self, idents: Sequence[int] | NDArray[Any]) -> Table:
-        """Return columns of the newest records, in the order asked.
+        """Return the newest records of `idents` as columns, in the order given.
 
-        `known` says which are registered; in the other columns, those of `AgentRecord`, they are 0.
+        The column `known` says which agents are registered. For the others, the fields are 0.
         """
         return self._store.get_many(idents)
 
     def read(self, ident: int, *, gateway: int, now_ns: int, attempt: int = 0) -> ReadAnswer:
-        """Return what the registry answers a gateway, as to a message's lookup.
+        """Return the answer that `gateway` gets when it looks up an agent.
 
-        The coordinator is the nearest replica not known to be down, on a retry the next; it answers
-        what it has (`reads: nearest`), or the newest that its quorum has.
+        The coordinator is the nearest replica that is not known to be down, or the next one for
+        each retry. It answers with its own version (`reads: nearest`), or with the newest in its
+        quorum.
         """
         self._check(gateway, 0, 0)
         self._advance(now_ns)
@@ -368,10 +383,10 @@ class AgentRegistry:
         alive_at_ns: int = ANY_TIME_NS,
         turn: int = 0,
     ) -> U64:
-        """Return identities with a capability, `limit` at most, from all regions or one.
+        """Return up to `limit` identities that have a capability, from one region or from all.
 
-        `alive_at_ns`: only those whose lease lasts longer. Agents come in the order of the index,
-        read round from place `turn`: callers that give different turns find different agents.
+        With `alive_at_ns`, only agents whose lease lasts beyond that time are returned. The index
+        is read cyclically from position `turn`, so different turns find different agents.
         """
         self._check(0, region or 0, capability)
         if limit < 1 or turn < 0:
@@ -392,7 +407,7 @@ class AgentRegistry:
     def hot_shards(self, top: int = 10, *, by: str = "operations") -> list[ShardLoad]:
         """Return the `top` shards with the most `operations` (reads and writes) or `records`."""
         if by not in ("operations", "records"):
-            raise ValueError(f"by: {by}; operations or records")
+            raise ValueError(f"by: {by}; need operations or records")
         records = self._store.by_shard
         load = self._reads + self._writes if by == "operations" else records
         order = np.lexsort((np.arange(len(load)), -load))[:top]
@@ -410,13 +425,13 @@ class AgentRegistry:
     # Hosts.
 
     def crash(self, node: int, now_ns: int) -> HostCrash:
-        """Take a node down; return the writes that went with it. See `Replicas.crash`."""
+        """Crash a node, and return the writes that this undoes. See `Replicas.crash`."""
         self._check(node, 0, 0)
         self._advance(now_ns)
         return self._undone(self._replicas.crash(node, now_ns))
 
     def recover(self, node: int, now_ns: int) -> HostCrash:
-        """Bring a node back; return writes that turn out to be gone. See `Replicas.recover`."""
+        """Restart a node, and return the writes that this undoes. See `Replicas.recover`."""
         self._check(node, 0, 0)
         self._advance(now_ns)
         return self._undone(self._replicas.recover(node, now_ns))
@@ -424,10 +439,11 @@ class AgentRegistry:
     def rebalance(
         self, now_ns: int, *, record_bytes: int, left: Sequence[int] = ()
     ) -> tuple[Movement, ...]:
-        """Hand shards of hosts known to be down, or that have `left`, to others; back as well.
+        """Move shards away from hosts that are known to be down or have left, and back again.
 
-        `left`: all that have left, on every call: who is no longer named is a host again.
-        Returns what moves. New hosts have it at once: time and bytes are the caller's to charge.
+        Pass all hosts that have left in `left` on every call, because one that is no longer listed
+        becomes a host again. Returns the transfers. They take effect immediately, and it is up to
+        the caller to account for their time and bytes.
         """
         self._advance(now_ns)
         p, before = self.parameters, self._replicas.hosts
@@ -452,14 +468,14 @@ class AgentRegistry:
         return self._store.shard_of(ident)
 
     def bytes_per_agent(self) -> float:
-        """Return the bytes of all columns and indices over the records they have room for."""
+        """Return the size of all columns and indices, divided by their capacity in records."""
         return self._store.size_bytes() / self._store.capacity()
 
     def to_frame(self) -> pl.DataFrame:
         """Return the newest records as a Polars frame, in the order of identities."""
         return pl.DataFrame(self._store.table())
 
-    # Inside.
+    # Helpers.
 
     def _check(self, node: int, region: int, capability: int) -> None:
         p = self.parameters
@@ -491,7 +507,7 @@ class AgentRegistry:
     def _changed(
         self, ident: int, what: str, now_ns: int, attempt: int, **changes: int
     ) -> WriteReceipt:
-        """Write a record that is there and alive, with `changes`."""
+        """Write `changes` to a record, provided that it exists and its lease has not ended."""
         self._advance(now_ns)
         old = self.get(ident)
         if old is None:
@@ -502,7 +518,7 @@ class AgentRegistry:
         return self._write(new, what, new.home, attempt)
 
     def _write(self, new: AgentRecord, what: str, gateway: int, attempt: int) -> WriteReceipt:
-        """Serve a write at its coordinator now; a lease of 0 takes the record away."""
+        """Serve a write at its coordinator now. A lease of 0 deletes the record."""
         p, now_ns = self.parameters, self.now_ns
         shard = self.shard_of(new.ident)
         self._writes[shard] += 1
@@ -538,9 +554,10 @@ class AgentRegistry:
         return WriteReceipt(True, what, version, host, acknowledged_ns)
 
     def _round_trips(self, shard: int, host: int) -> tuple[dict[int, int], dict[int, int]]:
-        """Draw, for the others of a shard, the way out and the time to a confirmation.
+        """Draw the one-way delay and the confirmation time from `host` to each other replica.
 
-        Those that do not serve are left out of the first and DOWN_NS in the second.
+        Replicas that do not serve are omitted from the delays, and have DOWN_NS as confirmation
+        time.
         """
         out, trips = {}, {}
         for other in self._replicas.hosts[shard]:
@@ -554,7 +571,8 @@ class AgentRegistry:
         return out, trips
 
     def _fastest(self, trips: dict[int, int]) -> list[int]:
-        """Return the hosts that make the quorum with the coordinator; ties by their order."""
+        """Return the fastest hosts that complete the coordinator's quorum. Ties keep their
+        order."""
         up = [other for other, trip in trips.items() if trip != DOWN_NS]
         return sorted(up, key=lambda other: trips[other])[: self.parameters.quorum - 1]
 
@@ -569,7 +587,7 @@ class AgentRegistry:
         return self._network.delay_ns(region[source], region[target], bits)
 
     def _undone(self, undone: Sequence[UndoneWrite]) -> HostCrash:
-        """Put back what undone writes had replaced."""
+        """Restore the records that undone writes had replaced, and count those writes."""
         gone: dict[bool, list[tuple[int, int]]] = {True: [], False: []}
         for write in undone:
             gone[write.acknowledged].append((self._store.ident(write.row), write.version))

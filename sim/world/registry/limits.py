@@ -1,12 +1,9 @@
-"""Token buckets for registrations: one a gateway, one for the whole registry.
+"""Token buckets that limit registrations: one per gateway, and one for the whole registry.
 
-Owns: the generic cell rate algorithm in integers, for one request and for many.
-Must not know: what a registration is for.
-
-A bucket's state is one time, the theoretical arrival time of the next request: a request at t
-conforms iff that is at most t + slack, and then moves it to max(it, t) + step. With slack =
-(burst - 1) x step that is a token bucket of `burst` tokens, full at the start. Source: ITU-T
-I.371 (2004), annex A, virtual scheduling algorithm.
+They use the generic cell rate algorithm (ITU-T I.371, 2004, annex A) in integers. A bucket's state
+is the theoretical arrival time of the next request. A request at t conforms if that time is at most
+t + slack, and then moves it to max(that time, t) + step. With slack = (burst - 1) x step, this
+equals a bucket of `burst` tokens that starts full.
 """
 
 from __future__ import annotations
@@ -30,10 +27,10 @@ _NANOHERTZ_NS = 10**18
 
 @dataclass(frozen=True, slots=True)
 class TokenBucket:
-    """`rate_nhz` requests in 10**9 seconds, `burst` at once.
+    """A limit of `rate_nhz` requests per 10**9 seconds, with bursts of up to `burst` requests.
 
-    The step between requests is rounded down to whole nanoseconds. Raises ValueError for a rate
-    or a burst below 1.
+    The step between requests is rounded down to whole nanoseconds. Raises ValueError if the rate or
+    the burst is below 1.
     """
 
     rate_nhz: int
@@ -62,25 +59,26 @@ class TokenBucket:
 
 @dataclass(frozen=True, slots=True)
 class RegistrationBuckets:
-    """What a gateway and the registry admit; None: no limit."""
+    """The limit of each gateway and of the whole registry. None means no limit."""
 
     gateway: TokenBucket | None = None
     registry: TokenBucket | None = None
 
 
 class RegistrationMeter:
-    """The state of all buckets; requests come in the order of time."""
+    """The state of all token buckets. Requests must arrive in time order."""
 
     __slots__ = ("gateway_due_ns", "limits", "registry_due_ns")
 
     def __init__(self, limits: RegistrationBuckets, nodes: int) -> None:
         self.limits = limits
         self.gateway_due_ns: I64 = np.zeros(nodes, dtype=np.int64)
-        """By node."""
+        """The state of each node's bucket."""
         self.registry_due_ns: I64 = np.zeros(1, dtype=np.int64)
 
     def admit(self, gateway: int, now_ns: int) -> int:
-        """Decide on one request: ADMITTED takes a token of both buckets, a refusal none."""
+        """Return the verdict on one request. Only an admitted one takes a token from both
+        buckets."""
         own, whole = self.limits.gateway, self.limits.registry
         own_due, whole_due = int(self.gateway_due_ns[gateway]), int(self.registry_due_ns[0])
         if own is not None and not own.conforms(own_due, now_ns):
@@ -96,7 +94,7 @@ class RegistrationMeter:
     def admit_many(
         self, gateways: Sequence[int] | NDArray[Any], times_ns: I64
     ) -> NDArray[np.uint8]:
-        """Decide on requests in order: the verdicts that `admit` gives one by one."""
+        """Return the verdicts on many requests, as calling `admit` on each in order would."""
         verdicts = np.zeros(len(times_ns), dtype=np.uint8)
         kernels.admit_registrations(
             np.asarray(gateways, dtype=np.int64),
@@ -110,7 +108,7 @@ class RegistrationMeter:
 
 
 def limit_steps(limits: RegistrationBuckets) -> I64:
-    """Return int64[gateway step, slack, registry step, slack]; a step of 0: no limit."""
+    """Return int64[gateway step, slack, registry step, slack]. A step of 0 means no limit."""
     steps = []
     for bucket in (limits.gateway, limits.registry):
         steps += [0, 0] if bucket is None else [bucket.step_ns, bucket.slack_ns]

@@ -1,12 +1,7 @@
-"""Which gateways hold which shards, who takes over, and what moves when hosts come and go.
+"""Assign shards to gateways, and repair the assignment when hosts fail or return.
 
-Owns: identities -> shards -> hosts on distinct regions, repair of that map, the bill of a change,
-which of a shard's hosts a gateway asks. Everything is a pure function of its arguments; the one
-draw, an identity's shard, is keyed.
-Must not know: records, time, who notices that a host is down.
-
-A placement is one row of hosts (node indices) a shard, in the order in which they take over: the
-first serves, if it is down the second does, and so on. No two hosts of a row share a region.
+A placement has one row of hosts (node indices) per shard, in failover order. No two hosts in a row
+share a region. All functions here are pure.
 """
 
 from __future__ import annotations
@@ -20,11 +15,11 @@ from numpy.typing import NDArray
 from sim.world.chance import mix, mix_array
 
 Placement = tuple[tuple[int, ...], ...]
-"""By shard: its hosts, first choice first."""
+"""The hosts of each shard, in order of preference."""
 
 
 class Movement(NamedTuple):
-    """One copy of one shard that a change of placement makes."""
+    """The transfer of one replica of a shard, caused by a change of placement."""
 
     shard: int
     source: int
@@ -39,7 +34,7 @@ def shard_of(key: int, ident: int, shards: int) -> int:
 
 
 def shards_of(key: int, idents: NDArray[Any], shards: int) -> NDArray[np.int64]:
-    """Answer `shard_of` elementwise."""
+    """Apply `shard_of` to each element of `idents`."""
     bits = mix_array(key, idents)
     return (((bits >> np.uint64(32)) * np.uint64(shards)) >> np.uint64(32)).astype(np.int64)
 
@@ -73,13 +68,15 @@ def first_hosts(
 def place(
     first: Sequence[int], gateways: Sequence[int], node_region: Sequence[int], replicas: int
 ) -> Placement:
-    """Return `replicas` hosts in distinct regions for each shard, its host in `first` first.
+    """Return `replicas` hosts in distinct regions for each shard, starting with its host in
+    `first`.
 
-    A further copy goes to a region with the fewest whole copies a gateway; among those, to the one
-    that follows hosts of the shard's first region least often for its size, so that the load of a
-    lost region spreads over the others. Inside a region the gateway with the fewest copies takes
-    it, so none there holds more than one copy more than another. Raises ValueError for more
-    replicas than regions with gateways.
+    Each further replica goes to a region with the fewest replicas per gateway, rounded down. Among
+    those, it goes to the one that, for its size, backs up the shard's first region least often.
+    This spreads the load of a failed region; by load alone, a single region could inherit all of
+    it. Within a region, the gateway with the fewest replicas is chosen.
+
+    Raises ValueError if there are more replicas than regions with gateways.
     """
     by_region = _by_region(gateways, node_region)
     if not 1 <= replicas <= len(by_region):
@@ -111,15 +108,18 @@ def repaired(
     down: Collection[int] = (),
     left: Collection[int] = (),
 ) -> Placement:
-    """Return the placement to move to from `current` while some nodes do not serve.
+    """Return the placement that should replace `current` while some nodes do not serve.
 
-    `base`: what holds when all serve. `down`: crashed, cannot hand anything over. `left`: do not
-    serve any more, but still hand over. In a row the serving hosts of `base` come first, then
-    substitutes: those it has already, then new ones, in the lost host's region where that has
-    another gateway, else in the region with the fewest copies a gateway. So nothing moves but
-    copies that lack, and copies to hosts of `base` that are back (they also replace substitutes).
-    A row is shorter where fewer regions serve than it had hosts; a shard that nobody can hand over
-    keeps its row, and is unavailable until one of its hosts is back.
+    `base` is the placement when all nodes serve. Nodes in `down` have crashed and cannot hand over
+    data. Nodes in `left` no longer serve but can still hand over.
+
+    A row lists the serving hosts of `base`, then its existing substitutes, then new ones. A new
+    substitute comes from the lost host's region if that has another gateway, and otherwise from the
+    region with the fewest replicas per gateway. So data moves only to replace missing replicas, and
+    to hosts of `base` that are back, which displace their substitutes.
+
+    A row gets shorter if too few regions serve. A shard that no host can hand over keeps its row,
+    and is unavailable until one of its hosts is back. It is never restarted empty.
     """
     gone = frozenset(down) | frozenset(left)
     live = {
@@ -160,10 +160,10 @@ def hand_over(
     *,
     down: Collection[int] = (),
 ) -> tuple[Movement, ...]:
-    """Return the copies that a change of placement makes: the cost of rebalancing.
+    """Return the transfers that a change of placement causes.
 
-    Each host that is new to a shard gets all its records from the first host it had that is not
-    `down`. `records`: by shard. Raises ValueError where nobody could hand over.
+    Each new host of a shard gets all its records from the first previous host that is not `down`.
+    `records` is the number of records per shard. Raises ValueError if all previous hosts are down.
     """
     moves = []
     for shard, (old, new) in enumerate(zip(before, after, strict=True)):
@@ -179,7 +179,7 @@ def hand_over(
 
 
 def hosts_array(placement: Placement, replicas: int) -> NDArray[np.int32]:
-    """Return the placement as int32[shards, replicas], missing copies -1."""
+    """Return the placement as int32[shards, replicas], padded with -1 for missing replicas."""
     hosts = np.full((len(placement), replicas), -1, dtype=np.int32)
     for shard, row in enumerate(placement):
         hosts[shard, : len(row)] = row
@@ -189,11 +189,12 @@ def hosts_array(placement: Placement, replicas: int) -> NDArray[np.int32]:
 def coordinator(
     hosts: Sequence[int], distance_ns: Sequence[int], known_down: Sequence[bool], attempt: int
 ) -> int:
-    """Return the host that a gateway asks: the nearest not known to be down, a retry the next.
+    """Return the host that a gateway asks: the nearest one that is not known to be down.
 
-    `hosts`: a row of a placement. `distance_ns`: median delay from the gateway to each of them.
-    `known_down`: by place in the row. `attempt`: 0 for the first; the ranks go round. Ties keep the
-    row's order. Where all are known to be down the question goes to one of them, and fails there.
+    `hosts` is a row of a placement. `distance_ns` and `known_down` have one entry per host.
+    `attempt` is 0 for the first try, and each retry moves to the next nearest host, cyclically.
+    Ties keep the row's order. If all hosts are known to be down, the query goes to one and fails
+    there.
     """
     ranked = sorted(range(len(hosts)), key=lambda place: (distance_ns[place], place))
     serving = [place for place in ranked if not known_down[place]]
@@ -215,7 +216,7 @@ def _kept(
     down: Collection[int],
     node_region: Sequence[int],
 ) -> list[int] | None:
-    """Return the hosts that stay or come back, or None where no copy can be had."""
+    """Return the hosts that stay or come back, or None if no replica is available."""
     if all(host in down for host in row):
         return None
     kept = [host for host in home if host not in gone]
@@ -227,7 +228,7 @@ def _kept(
 
 
 class _Load:
-    """Copies by gateway and region, and who is to take the next one."""
+    """Counts replicas per gateway and region, and chooses where the next one goes."""
 
     def __init__(self, by_region: Mapping[int, Sequence[int]]) -> None:
         self._hosts = by_region
@@ -240,16 +241,16 @@ class _Load:
         self._total[region] += 1
 
     def take_near(self, near: Sequence[int], used: Collection[int], turn: int) -> int:
-        """Take a gateway of the first region of `near` that has one, else `take`."""
+        """Choose a gateway from the first region in `near` that has one, or else call `take`."""
         for region in near:
             if region in self._hosts:
                 return self._least(region)
         return self.take(used, turn)
 
     def take(self, used: Collection[int], turn: int, heir_of: tuple[int, int] | None = None) -> int:
-        """Take a gateway of the region outside `used` whose turn it is; -1: there is none.
+        """Choose a gateway from the least loaded region not in `used`, or -1 if there is none.
 
-        `heir_of`: (region, rank) of those that the taken one is to follow.
+        `heir_of` is the shard's first region and the rank of the replica that is being placed.
         """
         regions = list(self._hosts)
         best, best_rank = -1, (0, 0.0, 0.0, 0)

@@ -1,8 +1,4 @@
-"""How many replicas must agree, and how long their agreement takes.
-
-Owns: the size of a quorum and the wait for it, for one question and for many.
-Must not know: where replicas are, how round trips are drawn.
-"""
+"""The size of a quorum of replicas, and the time that a coordinator waits for one."""
 
 from __future__ import annotations
 
@@ -16,22 +12,22 @@ from sim.world.registry.kernels import reads as kernels
 I64 = NDArray[np.int64]
 
 DOWN_NS = -1
-"""In a row of round trips: the replica is down and does not answer."""
+"""The round-trip time that stands for a replica that is down."""
 
 
 def quorum_size(replicas: int) -> int:
-    """Return floor(r / 2) + 1: any two quorums of r replicas share one."""
+    """Return floor(r / 2) + 1, so that any two quorums of r replicas intersect."""
     if replicas < 1:
         raise ValueError(f"replicas: {replicas}; a shard has one or more")
     return replicas // 2 + 1
 
 
 def quorum_wait_ns(round_trips_ns: Sequence[int], replicas: int) -> int | None:
-    """Return how long a coordinator waits for its quorum, or None if it never meets.
+    """Return how long a coordinator waits for its quorum, or None if too few replicas are up.
 
-    It counts itself, so it waits for the q - 1 fastest answers of the others: the (q - 1)-th
-    smallest of `round_trips_ns` (service at the replica included), which has a figure for each
-    other replica, `DOWN_NS` for one that is down. `replicas`: r, whether up or not.
+    The coordinator counts itself, so it waits for the q - 1 fastest of the others. `round_trips_ns`
+    has one entry per other replica: its round trip including service, or `DOWN_NS`. `replicas`
+    counts all replicas, whether up or not.
     """
     needed = quorum_size(replicas) - 1
     if needed == 0:
@@ -41,7 +37,7 @@ def quorum_wait_ns(round_trips_ns: Sequence[int], replicas: int) -> int | None:
 
 
 def quorum_waits_ns(round_trips_ns: I64, replicas: int) -> I64:
-    """Answer `quorum_wait_ns` for each row of int64[n, others]; -1 where no quorum meets."""
+    """Apply `quorum_wait_ns` to each row of int64[n, others], with -1 in place of None."""
     trips = np.array(round_trips_ns, dtype=np.int64, order="C")
     waits = np.zeros(len(trips), dtype=np.int64)
     kernels.quorum_waits(trips, quorum_size(replicas) - 1, waits)

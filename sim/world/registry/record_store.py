@@ -1,10 +1,7 @@
-"""Records of one registry in memory: found by identity, listed by capability and region.
+"""The in-memory records of a registry, indexed by identity and by capability and region.
 
-Owns: what a record holds, the memory that it takes, its indices, ends of leases.
-Must not know: replicas, limits, hosts, who may write.
-
-A row is where a record is kept. Rows that were loaded are in the order of identities and stay with
-them; a dictionary holds the rows of those who came later, which are used again.
+Bulk-loaded rows are sorted by identity, found by binary search, and never reassigned. Rows of
+identities that are added later are found through a dictionary, and are reused when freed.
 """
 
 from __future__ import annotations
@@ -23,9 +20,9 @@ from sim.world.chance import I64, U64
 from sim.world.registry.placement import shard_of, shards_of
 
 ANY_TIME_NS = -1
-"""As `alive_at_ns`: whatever the lease."""
+"""The value of `alive_at_ns` that accepts every record, whether or not its lease has ended."""
 NEVER_NS = 1 << 62
-"""The end of a lease that does not end."""
+"""The end time of a lease that never expires."""
 Table = dict[str, NDArray[Any]]
 
 
@@ -54,20 +51,20 @@ RECORD_TYPES = {
 
 
 class RecordStore:
-    """Newest records. A row stays the same until it is freed; one whose lease is 0 holds none."""
+    """The newest version of each record. A row whose lease is 0 holds no record."""
 
     def __init__(self, *, capabilities: int, regions: int, shards: int, shard_key: int) -> None:
         self.capabilities, self.regions = capabilities, regions
         self.by_shard: I64 = np.zeros(shards, dtype=np.int64)
-        """Records by shard."""
+        """The number of records in each shard."""
         self._shard_key = shard_key
         kinds = {**RECORD_TYPES, "place": np.int32}
         self._columns: Table = {name: np.zeros(64, kind) for name, kind in kinds.items()}
-        """Those of `AgentRecord`, and the place of a row in its list."""
+        """The fields of `AgentRecord`, and `place`, the row's index in its list of `_lists`."""
         self._lists: defaultdict[tuple[int, int], array[int]] = defaultdict(lambda: array("i"))
-        """By capability and region: rows that hold a record."""
+        """The rows that hold a record, for each (capability, region)."""
         self._loaded = self._used = 0
-        """How many rows were loaded, and were ever used."""
+        """The number of rows that were bulk-loaded, and the number ever used."""
         self._later: dict[int, int] = {}
         """Rows of the identities that were not loaded."""
         self._free: list[int] = []
@@ -80,7 +77,7 @@ class RecordStore:
         return shard_of(self._shard_key, ident, len(self.by_shard))
 
     def row_of(self, ident: int) -> int:
-        """Return the row of an identity, or -1. Raises ValueError for what is none."""
+        """Return the row of an identity, or -1. Raises ValueError if it is out of range."""
         if not 0 <= ident < 1 << 64:
             raise ValueError(f"identity {ident} does not exist: 0 to 2**64 - 1")
         loaded = self._columns["ident"][: self._loaded]
@@ -88,7 +85,7 @@ class RecordStore:
         return row if row < len(loaded) and loaded[row] == ident else self._later.get(ident, -1)
 
     def record(self, row: int) -> AgentRecord | None:
-        """Return what a row holds; row -1 holds nothing."""
+        """Return the record in a row, or None if the row is empty or -1."""
         if row < 0 or not self._columns["lease_until_ns"][row]:
             return None
         return AgentRecord(*(int(self._columns[name][row]) for name in AgentRecord._fields))
@@ -100,7 +97,7 @@ class RecordStore:
         return int(self._columns["version"][row]) + 1
 
     def take_row(self, ident: int) -> int:
-        """Return a fresh row, without a record, for an identity that has none."""
+        """Allocate an empty row for an identity that has no row."""
         if not self._free:
             if self._used == self.capacity():
                 for name, column in self._columns.items():
@@ -113,14 +110,14 @@ class RecordStore:
         return row
 
     def free_row(self, row: int) -> None:
-        """Forget the versions of a row that holds no record, and its identity if it came later."""
+        """Reset the version of an empty row, and free the row unless it was bulk-loaded."""
         self._columns["version"][row] = 0
         if row >= self._loaded:
             del self._later[self.ident(row)]
             self._free.append(row)
 
     def put(self, row: int, new: AgentRecord | None) -> None:
-        """Make a row hold a record, or none; a lease of 0 is none, of a known version."""
+        """Store a record in a row, or empty it. A lease of 0 empties it but keeps the version."""
         c, before = self._columns, self._list_of(row)
         if new is None:
             c["lease_until_ns"][row] = 0
@@ -132,7 +129,7 @@ class RecordStore:
         if before is after:
             return
         if before is not None:
-            # The last of the list takes its place.
+            # Remove the row from its old list by moving the list's last entry into its place.
             place = int(c["place"][row])
             before[place] = before[-1]
             c["place"][before.pop()] = place
@@ -156,10 +153,7 @@ class RecordStore:
         return ended, idents
 
     def get_many(self, idents: Sequence[int] | NDArray[Any]) -> Table:
-        """Return columns of `AgentRecord` in the order asked; `known` says which are registered.
-
-        The others are 0.
-        """
+        """Return the records of `idents` as columns; see `AgentRegistry.get_many`."""
         asked = np.asarray(idents, dtype=np.uint64)
         records = [self.record(self.row_of(ident)) for ident in asked.tolist()]
         nothing = AgentRecord(0, 0, 0, 0, 0, 0)
@@ -193,7 +187,7 @@ class RecordStore:
         return sum(int((leases[np.asarray(rows)] > alive_at_ns).sum()) for rows in lists)
 
     def load(self, table: Table) -> None:
-        """Fill an empty store; raise ValueError for an identity twice, or if it is not empty."""
+        """Fill an empty store. Raises ValueError if it was used before or an identity repeats."""
         if self._used:
             raise ValueError("load into an empty registry; this one has held records")
         order = np.argsort(table["ident"])
@@ -231,14 +225,14 @@ class RecordStore:
         return len(self._columns["ident"])
 
     def _list_of(self, row: int) -> array[int] | None:
-        """Return the list to which a row belongs by what it holds; None if it holds no record."""
+        """Return the (capability, region) list of a row's record, or None if the row is empty."""
         c = self._columns
         if not c["lease_until_ns"][row]:
             return None
         return self._lists[int(c["capability"][row]), int(c["region"][row])]
 
     def _lists_of(self, capability: int | None, region: int | None) -> list[array[int]]:
-        """Return the lists with rows of a capability, or of all, in a region, or in all."""
+        """Return the non-empty lists for a capability and a region. None matches all."""
         capabilities = range(self.capabilities) if capability is None else (capability,)
         regions = range(self.regions) if region is None else (region,)
         found = (self._lists.get(both) for both in product(capabilities, regions))

@@ -1,12 +1,9 @@
-"""What each replica of a shard has: writes on their way, crashes, returns, take-over.
+"""Track which replica has which write, through replication lag, crashes, restarts and takeovers.
 
-Owns: which writes each host has seen and when, what a crash loses, which hosts may serve.
-Must not know: how records are stored or found, gateways, limits.
-
-Only writes that some live host still lacks are kept, newest last in a chain for each row. Each
-remembers what it replaced, so a chain says what every host would answer. A host that missed a write
-while it was down serves that shard again only when a live host, or several that were down together,
-have brought it up to date.
+Only writes that some live host still lacks are kept, in one chain per record with the newest last.
+Each write remembers what it replaced, so a chain determines what every host would answer. A host
+that missed a write while it was down serves that shard again only after it has been brought up to
+date, by a live host or by other hosts that were down with it.
 """
 
 from __future__ import annotations
@@ -20,16 +17,17 @@ from sim.world.registry.placement import Placement
 from sim.world.registry.record_store import NEVER_NS, AgentRecord
 
 CopyDelay = Callable[[int, int, int], int]
-"""(number of the write, source, target) -> one-way delay of that copy in ns."""
+"""Maps (number of the write, source, target) to the one-way delay of its replication in ns."""
 
 
 @dataclass(slots=True, eq=False)
 class PendingWrite:
-    """One write that not every host has.
+    """A write that some host does not have yet.
 
-    `before`: what it replaced. `acknowledged_ns`: when its coordinator confirms it; NEVER_NS: that
-    crashed first. `visible_ns`, `sender`: by host, when it has the write and from whom; NEVER_NS:
-    nobody is sending it.
+    - `before`: the record that it replaced.
+    - `acknowledged_ns`: when its coordinator acknowledges it; NEVER_NS if that crashed first.
+    - `visible_ns`, `sender`: when each host has the write, and from which host. The time is
+      NEVER_NS if no host is sending it.
     """
 
     number: int
@@ -54,7 +52,7 @@ class PendingWrite:
 
 @dataclass(frozen=True, slots=True)
 class UndoneWrite:
-    """A row's newest write that a crash undid. `acknowledged`: its sender believes in it."""
+    """A record's newest write that a crash undid, and whether it had been acknowledged."""
 
     row: int
     version: int
@@ -64,10 +62,11 @@ class UndoneWrite:
 
 @dataclass(slots=True)
 class Replicas:
-    """Hosts of all shards over time; calls come in the order of time.
+    """The replication state of all shards. Calls must come in time order.
 
-    `needed`: live hosts that may take over a shard and decide what was written: 1, or a quorum.
-    `notice_ns`: after so long without a sign of life a host is known to be down.
+    `needed` is the number of live hosts required to take over a shard and decide which writes
+    survive: 1, or a quorum. A host that has been down for longer than `notice_ns` is known to be
+    down.
     """
 
     hosts: Placement
@@ -76,12 +75,12 @@ class Replicas:
     copy_delay: CopyDelay
     _down_since: dict[int, int] = field(default_factory=dict)
     _behind: dict[int, set[int]] = field(default_factory=dict)
-    """By host: shards that it does not serve until it has been brought up to date."""
+    """For each host, the shards that it does not serve until it has been brought up to date."""
     _missed: dict[int, set[int]] = field(default_factory=dict)
-    """By host: shards of which it missed a write that all live hosts had."""
+    """For each host, the shards in which it missed a write that all live hosts received."""
     _chains: dict[int, list[PendingWrite]] = field(default_factory=dict)
     _line: deque[PendingWrite] = field(default_factory=deque)
-    """Writes that will settle of themselves, oldest first."""
+    """The writes that will reach all live hosts without intervention, oldest first."""
     _stuck: list[PendingWrite] = field(default_factory=list)
     """Writes that wait for a host to crash, return or be replaced."""
 
@@ -100,7 +99,7 @@ class Replicas:
         return now_ns > since_ns + self.notice_ns
 
     def long_down(self, now_ns: int) -> list[int]:
-        """Return the hosts that are known to be down, in the order in which they went."""
+        """Return the hosts that are known to be down, in the order in which they crashed."""
         return [h for h, since in self._down_since.items() if now_ns > since + self.notice_ns]
 
     def live(self, shard: int) -> list[int]:
@@ -118,7 +117,7 @@ class Replicas:
         self._line.append(write)
 
     def forget(self, row: int) -> None:
-        """Drop a row's chain: its record is over on all hosts alike."""
+        """Drop a row's pending writes, because its record has expired on all hosts."""
         for write in self._chains.pop(row, ()):
             write.gone = True
 
@@ -126,9 +125,9 @@ class Replicas:
         return row in self._chains
 
     def lacking(self, host: int, row: int, now_ns: int) -> list[PendingWrite]:
-        """Return a row's writes that a host of its shard lacks at `now_ns`, newest first.
+        """Return a row's writes that a host lacks at `now_ns`, newest first.
 
-        What the host has instead is what the last of them replaced.
+        The host's version is the one that the last of these writes replaced.
         """
         lacking: list[PendingWrite] = []
         for write in reversed(self._chains.get(row, ())):
@@ -169,10 +168,10 @@ class Replicas:
         return [write.row]
 
     def crash(self, host: int, now_ns: int) -> list[UndoneWrite]:
-        """Take a host down; return the newest writes of rows that are undone, newest first.
+        """Crash a host, and return the records' newest writes that this undoes, newest first.
 
-        Copies to it that have not arrived never do, nor do those that it sent; what it had it
-        keeps. Then those who are live take over: see `_take_over`.
+        Replication in transit to or from the host is cancelled, but the host keeps what it had. The
+        live hosts then take over; see `_take_over`.
         """
         if host in self._down_since:
             return []
@@ -186,10 +185,10 @@ class Replicas:
         return self._take_over(host, now_ns)
 
     def recover(self, host: int, now_ns: int) -> list[UndoneWrite]:
-        """Bring a host back; return what is undone because enough are live again to decide.
+        """Restart a host, and return the writes undone now that enough hosts are live to decide.
 
-        In shards with a live host it has, at once, all that one has. In others all hosts that are
-        up put together what they have, and serve if nothing lacks that a sender believes in.
+        In a shard with a live host, it catches up immediately. In other shards, all hosts that are
+        up pool their data, and serve again if no acknowledged write is missing.
         """
         if self._down_since.pop(host, None) is None:
             return []
@@ -210,16 +209,17 @@ class Replicas:
             for other in group:
                 for kept in (self._behind, self._missed):
                     kept.get(other, set()).discard(shard)
-                self._bring_up(other, sources, list(joined(*chains)), now_ns)
+                self._catch_up(other, sources, list(joined(*chains)), now_ns)
         return self._take_over(host, now_ns)
 
     def _complete(
         self, shard: int, group: Sequence[int], chains: Sequence[list[PendingWrite]], now_ns: int
     ) -> bool:
-        """Return whether some hosts have, together, all that must not be lost.
+        """Return whether a group of hosts together has every write that must not be lost.
 
-        One has all that all live hosts had, and of each row someone has the last confirmed write or
-        a later one; the last of all if they are too few to undo what was not confirmed.
+        One of them must have all the fully replicated writes. For each row, one must have the last
+        acknowledged write or a later one. If the group is too small to undo unacknowledged writes,
+        one must have the very last write.
         """
         if all(shard in self._missed.get(host, ()) for host in group):
             return False
@@ -234,7 +234,7 @@ class Replicas:
         return True
 
     def move(self, after: Placement, now_ns: int) -> None:
-        """Change the placement; a new host has, at once, what the old ones that are up have."""
+        """Change the placement. A new host immediately gets what the old hosts that are up have."""
         before = self.hosts
         writes = [write for chain in self._chains.values() for write in chain]
         self.hosts = after
@@ -248,23 +248,24 @@ class Replicas:
             for host in new:
                 if host not in old:
                     write.visible_ns.pop(host, None)
-                    self._bring_up(host, [h for h in old if self.up(h)], [write], now_ns)
+                    self._catch_up(host, [h for h in old if self.up(h)], [write], now_ns)
             for host in old:
                 if host not in new:
                     write.visible_ns.pop(host, None)
         self._reconsider()
 
     def _writes(self, host: int) -> Iterator[PendingWrite]:
-        """Yield the kept writes of a host's shards, by row the newest first."""
+        """Yield the pending writes of a host's shards, with each row's newest write first."""
         for chain in list(self._chains.values()):
             if host in self.hosts[chain[0].shard]:
                 yield from reversed(list(chain))
 
     def _take_over(self, host: int, now_ns: int) -> list[UndoneWrite]:
-        """Keep or undo what is under way on a host's shards, by what their live hosts have.
+        """Complete or undo the pending writes of a host's shards, depending on the live hosts.
 
-        What a live host has is sent to those whom nobody sends it. What none has and nobody sends
-        them is undone, if enough are live to take over; else it waits for more.
+        A write that a live host has is resent to the live hosts that would otherwise not get it. A
+        write that no live host has or will get is undone if enough hosts are live to take over, and
+        otherwise waits for more hosts.
         """
         undone = []
         for write in self._writes(host):
@@ -285,13 +286,13 @@ class Replicas:
                 write.sender[host] = source
 
     def _undo(self, write: PendingWrite, now_ns: int) -> list[UndoneWrite]:
-        """Take a write out of its chain: what follows it replaced what it had replaced."""
+        """Remove a write from its chain. Its successor inherits the record that it had replaced."""
         chain = self._chains[write.row]
         place = chain.index(write)
         del chain[place]
         write.gone = True
         if place < len(chain):
-            # Replaced since, so nobody can miss it.
+            # A later write has superseded it, so no reader can notice the loss.
             chain[place].before = write.before
             return []
         if not chain:
@@ -300,17 +301,17 @@ class Replicas:
             UndoneWrite(write.row, write.version, write.before, write.acknowledged_ns <= now_ns)
         ]
 
-    def _bring_up(
+    def _catch_up(
         self, host: int, sources: Sequence[int], writes: Sequence[PendingWrite], now_ns: int
     ) -> None:
-        """Copy to a host what one of `sources` has."""
+        """Give a host those of `writes` that one of `sources` has."""
         for write in writes:
             if not write.at(host, now_ns) and any(write.at(other, now_ns) for other in sources):
                 write.visible_ns[host] = now_ns
                 write.sender[host] = host
 
     def _reconsider(self) -> None:
-        """Settle writes that were stuck and no longer are."""
+        """Queue all remaining writes for `settle` again, including those that were stuck."""
         waiting = [write for write in joined(self._stuck, self._line) if not write.gone]
         self._stuck.clear()
         self._line = deque(sorted(waiting, key=lambda write: write.number))

@@ -1,1 +1,6 @@
-"""Hierarchical DHT routing over implicit tables: parameters, nodes, kernels and their twin."""
+"""Kademlia and hierarchical DHT lookups over routing tables that are computed, not stored.
+
+`kernels` is the compiled implementation, and `paths` the readable reference model with identical
+results. `sim/docs/model/dht.md` describes the model, and `sim/docs/internals/dht-lookups.md` its
+exact rules.
+"""

@@ -1,11 +1,9 @@
-"""Who is a DHT node, under which id, in which rings: the arrays that lookups read.
+"""The nodes of the DHT, their ids, rings and states: the arrays that lookups read.
 
-Owns: members, ids, sorted rings with their prefix index, the layout of `Bundle`, who is up since
-when, and what the tables of a run were.
-Must not know: how a lookup goes.
-
-Rings lie one after another in `ids`: the world (ring 0), region r (ring 1 + r), zone z (ring
-1 + regions + z). Inside a ring ids ascend. No table of contacts is stored: see `kernels`.
+A *member* is a gateway, router or agent in the caller's numbering. A *node* is a member's rank in
+the order of ids. A *position* is an index into `Bundle.ids`, which holds all rings one after
+another: the world (ring 0), each region r (ring 1 + r) and each zone z (ring 1 + regions + z). Ids
+ascend within a ring. Routing tables are not stored; `kernels.tables` computes them on demand.
 """
 
 from __future__ import annotations
@@ -46,26 +44,27 @@ NODE_KEY, AGENT_KEY, CAPABILITY_KEY, CONTACT_DRAW, REFRESH_DRAW, HOP_DRAW, PLANT
 SHORTLIST_FACTOR = 4
 """An iterative lookup remembers the 4k nearest nodes it has heard of."""
 TRIES = 16
-"""Draws for a bucket are bounded by this many times k; then it stays under-filled."""
+"""At most TRIES x k positions are drawn for a bucket. After that it stays under-filled."""
 SEEN_WORDS = 64
-"""Marks for positions drawn: 64 of each word."""
+"""The number of 64-bit words in the bitmap of positions already drawn."""
 MAX_REGIONS = 255
 CELL_NODES_BITS = 3
-"""A cell of a prefix index holds 4 to 8 nodes on average: less than two cache lines of ids."""
+"""A cell of a ring's prefix index covers 4 to 8 nodes on average, under two cache lines of ids."""
 _FINE_BITS, _SMALL_INDEX_BITS = 4, 10
-"""A small ring has at least 16 cells per node, up to 1,024 cells: its ids are rarely searched."""
+"""A small ring has at least 16 cells per node, up to 1,024 cells, so its ids are rarely
+searched."""
 LANES = 64
-"""Recursive lookups that advance together, so that their waits for memory overlap."""
+"""The number of recursive lookups that are interleaved, so that their cache misses overlap."""
 CACHED_NODES = 1 << 13
-"""Up to this many nodes, all that lookups read fits into a processor's cache."""
+"""Up to this many nodes, all the data that lookups read fits in the CPU cache."""
 SPARE_DRAWS = 4
-"""Positions drawn at a time beyond the fewest that could fill a bucket."""
+"""The number of positions drawn at a time beyond the minimum that could fill a bucket."""
 
 ALWAYS_NS = -(1 << 62)
-"""Start of a state that has always been."""
+"""The start time of a state that has never changed."""
 MOMENT_SHIFT, MOMENT_ZERO, MOMENT_LAST = 28, 1 << 14, (1 << 15) - 1
-"""A moment is a time in units of 2**28 ns (0.27 s), counted from 2**14 of them before the start;
-the first and the last stand for all that is further away."""
+"""A moment is a 15-bit time in units of 2**28 ns (0.27 s), with the start of the run at 2**14.
+Times outside that range are clamped to the first or last moment."""
 
 NODE_ROW = line_dtype(
     ("ident", np.uint64),
@@ -81,15 +80,21 @@ NODE_ROW = line_dtype(
     ("up", np.uint8),
     ("malice", np.uint8),
 )
-"""A node. `up` since `since_ns`; the state before that began at `before_ns`. `site` is its row in
-the network's tables; `access_ns` is paid on every message to or from it. It refreshes its table
-`phase_ns` before each multiple of the refresh interval. `unique_bits` has a byte for each kind of
-ring: how many leading bits tell its id from all others there. Deeper buckets are empty."""
+"""One node.
+
+- `up`, `since_ns`: its state, and when that began. The previous state began at `before_ns`.
+- `site`: its row in the network's tables.
+- `access_ns`: the delay added to every message to or from it.
+- `phase_ns`: it refreshes its table this long before each multiple of the refresh interval.
+- `unique_bits`: one byte per kind of ring, with the number of leading bits that distinguish its id
+  from all others there. Deeper buckets are empty.
+"""
 
 RING_ROW = np.dtype(
     [("first", np.int64), ("last", np.int64), ("cells", np.int64), ("bits", np.int64)]
 )
-"""Positions first .. last - 1; its index begins at `cells` and resolves `bits` bits."""
+"""One ring, at positions first .. last - 1. Its prefix index starts at `cells` and resolves `bits`
+bits."""
 
 CONSTANTS = (
     *(field.name for field in fields(RoutingParameters)),
@@ -97,11 +102,17 @@ CONSTANTS = (
     *("planted_ppm", "cuts"),
 )
 CONSTANTS_ROW = np.dtype([(name, np.int64) for name in CONSTANTS])
-"""The parameters, and: `inner`: kind of the innermost ring. `agents`: nodes are agents. `changed`:
-a node has ever come or gone. `malicious`: there are such nodes. `planted_ppm`: share of contacts
-that they replaced. `cuts`: some hosts cannot reach others."""
+"""The routing parameters, and these derived values:
+
+- `inner`: the kind of the innermost ring.
+- `agents`: whether the nodes are agents.
+- `changed`: whether any node has ever joined or left.
+- `malicious`: whether there are malicious nodes.
+- `planted_ppm`: the share of contacts that malicious nodes have replaced.
+- `cuts`: whether some hosts cannot reach others.
+"""
 RUNNING = np.dtype([("aimed", np.int64), ("lookups", np.int64)])
-"""`aimed`: attackers aim at the running lookup's key. `lookups`: its number, for `stamp`."""
+"""The current lookup: whether attackers target its key (`aimed`), and its number (`lookups`)."""
 
 CONVERGED, UNDER_FILLED, STALE_TABLES = "converged", "under_filled", "stale"
 TALLY = ("buckets", "short", "contacts", "stale")
@@ -123,7 +134,7 @@ LOOKUP_FIELDS = (
     "ring",
 )
 LOOKUP = np.dtype([(name, np.int64) for name in LOOKUP_FIELDS])
-"""What a lookup came to; `ring` is the kind of the ring in which it ended."""
+"""The result of a lookup. `ring` is the kind of ring in which it ended."""
 
 REQUEST = np.dtype(
     [("key", np.uint64)]
@@ -136,12 +147,15 @@ _BUCKET = ("level", "step", "contacts", "chosen")
 PATH = np.dtype(
     [("key", np.uint64)] + [(name, np.int64) for name in (*LOOKUP_FIELDS, *_PROGRESS, *_BUCKET)]
 )
-"""One path of a lookup under way: the fields of LOOKUP, and what a recursive path needs to resume.
+"""One path of a lookup in progress: the LOOKUP fields, and the state of a recursive path.
 
-`owner` holds the question and searches the ring of kind `ring`. `goal`: the kind of the last ring.
-`number`: that of the path's first message. `first`: the first node that took the question.
-`level`, `step`: the owner's next bucket. `contacts`: how many the bucket before has, and `chosen`
-is the position of the closest of them."""
+- `owner`: the node that currently has the query, and searches its ring of kind `ring`.
+- `goal`: the kind of the last ring to search.
+- `number`: the number of the path's first message.
+- `first`: the first node that accepted the query.
+- `level`, `step`: the owner's next bucket.
+- `contacts`, `chosen`: the size of the last bucket, and the position of its closest contact.
+"""
 
 HEARD = np.dtype(
     [
@@ -152,7 +166,7 @@ HEARD = np.dtype(
         ("arrive_ns", np.int64),
     ]
 )
-"""A node that a lookup has heard of."""
+"""An entry of an iterative lookup's shortlist."""
 FLIGHT = np.dtype(
     [
         ("finish_ns", np.int64),
@@ -163,58 +177,62 @@ FLIGHT = np.dtype(
         ("alive", np.int64),
     ]
 )
-"""A question under way."""
+"""A request of an iterative lookup that is in flight."""
 
 
 @by_address
 class Bundle(NamedTuple):
-    """Everything that lookups read, and from `tally` on the memory that one thread writes."""
+    """All data that lookups use, called `B` in the kernels.
+
+    The fields from `tally` on are written during lookups, so each thread needs its own; see
+    `for_another_thread`. No node or link may change while any thread runs lookups.
+    """
 
     constants: Any
-    """CONSTANTS_ROW[1]."""
+    """One CONSTANTS_ROW."""
     draw: U64
-    """Key of each purpose."""
+    """The key of the random draws for each of PURPOSES."""
     node: Any
-    """NODE_ROW[n], by rank of id."""
+    """One NODE_ROW per node, in the order of ids."""
     ids: U64
-    """Ids by position: rings one after another."""
+    """The id at each position."""
     at: I32
-    """Node at each position."""
+    """The node at each position."""
     region: NDArray[np.uint8]
-    """Region of each node once more: the choice of contacts reads many."""
+    """A compact copy of each node's region, because choosing contacts reads many of them."""
     states: I32
-    """What the row of the node at each position says of its states: `states.words_of`."""
+    """A compact copy of the state of the node at each position; see `words_of`."""
     places: I32
-    """Where a node is in each kind of ring: [kind, node] -> position."""
+    """The position of each node in each kind of ring, indexed by [kind, node]."""
     rings: Any
-    """RING_ROW[rings]."""
+    """One RING_ROW per ring."""
     cells: I32
-    """Position of the first id of each cell, and of the end."""
+    """The prefix indices: the position of the first id in each cell, followed by the ring's end."""
     node_of: I32
-    """Node of each member."""
+    """The node of each member."""
     member_of: I32
-    """Member at each node."""
+    """The member of each node."""
     bad: I32
     """Malicious nodes, ascending."""
     planted: I32
-    """Positions of the nodes that stand in others' tables in place of honest ones, ascending."""
+    """The positions of the nodes that replace honest contacts in routing tables, ascending."""
     aims: U64
-    """Keys for which malicious nodes of AIMED lie, ascending."""
+    """The keys for which nodes with the flag AIMED misbehave, ascending."""
     cut: NDArray[np.uint8]
-    """[host, host]: 1 where nothing passes from the first to the second."""
+    """For each pair of hosts, 1 if the link from the first to the second is blocked."""
     median_ns: I64
     spread_ns: I64
     shape: I64
-    """The network's tables, not copies: what changes there, changes here."""
+    """`median_ns`, `spread_ns` and `shape` are the network's tables, copied only if read-only."""
     tally: I64
     """Counts of TALLY over all lookups."""
     running: Any
-    """RUNNING[1]."""
+    """One RUNNING record."""
     stamp: I64
-    """Which lookup and path last asked a node."""
+    """For each node, the lookup and path that last queried it."""
     seen: U64
     found: I64
-    """Scratch: positions drawn."""
+    """Scratch space for the positions drawn for a bucket."""
     near: I64
     distance: U64
     heard: Any
@@ -222,16 +240,16 @@ class Bundle(NamedTuple):
     liars: Any
     flights: Any
     path: Any
-    """PATH[LANES]; a lookup that runs alone uses the first."""
+    """One PATH per interleaved lookup (lane). A lookup that runs alone uses the first."""
     bucket: I32
-    """[lane, k]: the positions of the contacts among which a path has chosen."""
+    """The positions of the contacts in each lane's current bucket, indexed by [lane, k]."""
     active: I64
     """The lanes whose paths have not ended."""
 
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Members:
-    """Who takes part: `host[m]` is the validator that serves for member m."""
+    """The participants of the DHT. `host[m]` is the validator that hosts member m."""
 
     host: I32
     access_ns: I64
@@ -239,7 +257,7 @@ class Members:
 
 
 def gateways(nodes: Sequence[int]) -> Members:
-    """Return members of which each is a gateway; `nodes` are the validators that are gateways."""
+    """Return one member per gateway. `nodes` are the validators that are gateways."""
     host = np.array(nodes, dtype=np.int32)
     return Members(host, np.zeros(len(host), dtype=np.int64))
 
@@ -247,7 +265,7 @@ def gateways(nodes: Sequence[int]) -> Members:
 def routers(nodes: Sequence[int], host_region: Sequence[int], per_region: int) -> Members:
     """Put `per_region` routers into each region with a gateway, hosted by its gateways in turn."""
     if per_region < 1:
-        raise ValueError(f"routers: {per_region} a region; need 1 or more")
+        raise ValueError(f"routers: {per_region} per region; need 1 or more")
     host: list[int] = []
     for region in sorted({host_region[node] for node in nodes}):
         here = [node for node in nodes if host_region[node] == region]
@@ -270,12 +288,14 @@ def build(
     host_zone: Sequence[int] | NDArray[Any] | None = None,
     ids: U64 | None = None,
 ) -> Bundle:
-    """Sort members into rings.
+    """Build the DHT by sorting its members into rings.
 
-    `host_site`: row of the network's tables by validator. `host_zone`: zone by validator, numbered
-    over all regions; without it the sites are the zones where they name any, else there is no
-    zone ring. `ids`: left-aligned ids by member instead of keyed ones. Raises ValueError where ids
-    are too short for as many members, or double.
+    `host_site` is each validator's row in the network's tables. `host_zone` is each validator's
+    zone, numbered across all regions. Without it, the sites serve as zones if they name any, and
+    otherwise there are no zone rings. `ids` gives each member a left-aligned id instead of a random
+    one.
+
+    Raises ValueError if the ids are too short for this many members, or are not distinct.
     """
     count = len(members.host)
     if not 1 <= count < 1 << 29:
@@ -287,7 +307,7 @@ def build(
     node = aligned_rows(NODE_ROW, count)
     _fill_nodes(node, members, order, ids, np.asarray(host_site), network)
     if count > 1 and (node["ident"][1:] == node["ident"][:-1]).any():
-        raise ValueError("routing: two members have one id")
+        raise ValueError("routing: two members have the same id")
     phases = mix_array(int(draw[REFRESH_DRAW]), node["ident"]) % np.uint64(parameters.refresh_ns)
     node["phase_ns"] = phases
     zones = 0
@@ -370,11 +390,13 @@ def with_malice(
     planted: NDArray[Any] | None = None,
     planted_ppm: int = 0,
 ) -> Bundle:
-    """Return a copy with `malice[node]`: HONEST, DROP or POISON, plus AIMED: for `aims` only.
+    """Return a bundle in which each node behaves as `malice[node]` says.
 
-    `planted`: by node, whether it may stand in others' tables; `planted_ppm` of all contacts that
-    have such a node in their range are replaced by one. The bundle that is returned shares
-    everything else with the one given, which must not be used on.
+    The values are HONEST, DROP or POISON, plus AIMED for a node that misbehaves only for the keys
+    in `aims`. `planted` marks the nodes that may replace contacts in other nodes' tables. They
+    replace `planted_ppm` of the contacts whose bucket range contains such a node.
+
+    The result shares its arrays with the given bundle, which must not be used afterwards.
     """
     bundle.node["malice"] = malice
     bad = np.flatnonzero(bundle.node["malice"] != HONEST).astype(np.int32)
@@ -389,15 +411,15 @@ def with_malice(
 
 
 def cut_off(bundle: Bundle, sources: Any, targets: Any, *, blocked: bool) -> None:
-    """Close or open the way from hosts to hosts; a question needs both directions."""
+    """Block or unblock the links from some hosts to others. A request needs both directions."""
     bundle.cut[np.ix_(np.asarray(sources, np.int64), np.asarray(targets, np.int64))] = blocked
     bundle.constants["cuts"] = int(bundle.cut.any())
 
 
 def with_states(bundle: Bundle, up: Any, since_ns: Any, before_ns: Any) -> Bundle:
-    """Set who is up, since when, and when the state before began; arrays by node, before the run.
+    """Set each node's initial state, its start, and the start of the state before; return `bundle`.
 
-    Times may be negative: what lay before the run is known as far as it is given. Returns `bundle`.
+    The arguments are arrays by node. Times are negative for states that began before the run.
     """
     bundle.node["up"], bundle.node["since_ns"] = up, since_ns
     bundle.node["before_ns"] = before_ns
@@ -408,7 +430,7 @@ def with_states(bundle: Bundle, up: Any, since_ns: Any, before_ns: Any) -> Bundl
 
 
 def change_states(bundle: Bundle, nodes: NDArray[Any], up: Any, t_ns: int) -> None:
-    """Set each of `nodes` up (1) or down (0) at `t_ns`; the same state again changes nothing."""
+    """Set each of `nodes` up (1) or down (0) at `t_ns`. Nodes already in that state are skipped."""
     rows = bundle.node
     changed = rows["up"][nodes] != up
     which = nodes[changed]
@@ -421,7 +443,7 @@ def change_states(bundle: Bundle, nodes: NDArray[Any], up: Any, t_ns: int) -> No
 
 
 def words_of(node: Any) -> NDArray[np.int32]:
-    """Pack states: moment of the one before << 16 | moment of the present one << 1 | up."""
+    """Pack each node's state as: previous state's moment << 16 | current moment << 1 | up."""
     before, since = (
         np.clip((node[name] >> MOMENT_SHIFT) + MOMENT_ZERO, 0, MOMENT_LAST).astype(np.int32)
         for name in ("before_ns", "since_ns")
@@ -432,11 +454,11 @@ def words_of(node: Any) -> NDArray[np.int32]:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class TableState:
-    """Tables as lookups met them; a bucket looked at twice counts twice."""
+    """Statistics of the routing tables as lookups saw them. Every visit to a bucket counts."""
 
     kind: str
-    """`stale` where a contact was dead, else `under_filled` where a bucket held fewer contacts than
-    k and than its range, else `converged`."""
+    """`stale` if any contact was dead; otherwise `under_filled` if any bucket had fewer contacts
+    than both k and the size of its range; otherwise `converged`."""
     buckets: int
     short_ppm: int
     """Share of the buckets with too few contacts."""
@@ -446,7 +468,8 @@ class TableState:
 
 
 def declare(bundle: Bundle) -> TableState:
-    """Return what the tables of all lookups so far were; without any lookup they are converged."""
+    """Summarise the tables that all lookups so far have seen. Without lookups they are
+    converged."""
     buckets, contacts = int(bundle.tally[BUCKETS]), int(bundle.tally[CONTACTS])
     short, stale = int(bundle.tally[SHORT]), int(bundle.tally[STALE])
     return TableState(
@@ -467,9 +490,10 @@ def _places(positions: I32, count: int) -> I32:
 
 
 def _unique_bits(ids: U64, rings: Any) -> I32:
-    """Return by position how many leading bits tell an id from both its neighbours in its ring."""
+    """Return for each position how many leading bits distinguish its id from its ring
+    neighbours."""
     differing = ids[1:] ^ ids[:-1]
-    # Without the bit below each set bit, rounding to a float cannot change a number's length.
+    # Clear the bit below each set bit, so that rounding to a float cannot change the bit length.
     lengths = np.frexp((differing & ~(differing >> np.uint64(1))).astype(np.float64))[1]
     needed = np.zeros(len(ids) + 1, dtype=np.int32)
     needed[1:-1] = 65 - lengths
@@ -478,19 +502,19 @@ def _unique_bits(ids: U64, rings: Any) -> I32:
 
 
 def own_ids(parameters: RoutingParameters, members: Members, chance: Chance) -> U64:
-    """Return the members' keyed ids, left-aligned. Raises ValueError where they are too short."""
+    """Return the members' random ids, left-aligned. Raises ValueError if ids are too short."""
     check_id_bits(parameters.id_bits, len(members.host))
     key = chance.key(f"routing/{PURPOSES[AGENT_KEY if members.agents else NODE_KEY]}")
     return _keyed_ids(key, len(members.host), parameters)
 
 
 def _writable(array: I64) -> I64:
-    """Compiled kernels tell read-only arrays from others; they get one kind."""
+    """Return a writable array, since Numba would compile a second version for read-only ones."""
     return array if array.flags.writeable else array.copy()
 
 
 def _keyed_ids(key: int, count: int, parameters: RoutingParameters) -> U64:
-    """Draw distinct ids; of two that collide the later member's is drawn again."""
+    """Draw distinct ids. If two collide, the later member's id is drawn again."""
     shift = np.uint64(64 - parameters.id_bits)
     ids = (mix_array(key, np.arange(count)) >> shift) << shift
     if np.diff(np.sort(ids)).all():
@@ -533,7 +557,7 @@ def _fill_nodes(
 
 
 def _fill_zones(node: Any, host_zone: Any, host_site: NDArray[Any], network: NetworkTables) -> int:
-    """Set the zone of each node; return how many there are, 0 for no zone ring."""
+    """Set each node's zone, and return the number of zones, which is 0 without zone rings."""
     if host_zone is None:
         if not any(split_site(site)[1] for site in network.regions):
             return 0
@@ -551,7 +575,7 @@ def _fill_zones(node: Any, host_zone: Any, host_site: NDArray[Any], network: Net
 
 
 def _rings(node: Any, regions: int, zones: int) -> tuple[I32, Any, I32]:
-    """Return the node at each position, the rings, their prefix index."""
+    """Return the node at each position, the rings, and their prefix indices."""
     count = len(node)
     kinds = [np.arange(count, dtype=np.int32)]
     sizes = [count]

@@ -1,7 +1,4 @@
-"""What routing is built from: frozen values, codes of modes, outcomes and malice.
-
-Owns: `RoutingParameters`, its bounds and defaults. Must not know: YAML, networks, agents.
-"""
+"""The parameters of the DHT, and the codes for its modes, lookup outcomes and misbehaviour."""
 
 from __future__ import annotations
 
@@ -17,9 +14,10 @@ OUTCOMES = ("found", "not_found", "timed_out", "poisoned")
 
 HONEST, DROP, POISON = range(3)
 MALICE = ("honest", "drop", "poison")
-"""What a node does with questions: answers, stays silent, names colluders nearest to the key."""
+"""How a node treats queries: it answers, stays silent, or names the colluders nearest to the
+key."""
 AIMED = 4
-"""Added to a node's malice: it is honest but for the keys that are aimed at."""
+"""A flag added to a node's malice: it misbehaves only for the targeted keys."""
 
 WORLD, REGION, ZONE = range(3)
 """Kinds of rings, outermost first."""
@@ -27,55 +25,55 @@ WORLD, REGION, ZONE = range(3)
 MAX_K, MAX_B, MAX_ALPHA, MAX_PATHS = 64, 8, 16, 8
 MIN_ID_BITS, MAX_ID_BITS = 8, 64
 COLLISION_ODDS = 1_000
-"""Ids of n nodes are refused when any two of them collide with more than 1 in 2,000 odds."""
+"""An id length is refused if the odds of any collision exceed 1 in 2 x COLLISION_ODDS."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RoutingParameters:
-    """How nodes know one another and how a question travels.
+    """The shape of the routing tables and the way in which lookups proceed.
 
-    Defaults: k of Maymounkov and Mazieres, "Kademlia", IPTPS 2002 (20), alpha of the same (3).
+    The defaults k = 20 and alpha = 3 are from Maymounkov and Mazieres, "Kademlia", IPTPS 2002.
     """
 
     kind: int = KADEMLIA
-    """KADEMLIA: one ring, the world. HIERARCHICAL: zone, region, world."""
+    """KADEMLIA has one ring, the world. HIERARCHICAL has rings for zones, regions and the world."""
     style: int = RECURSIVE
     k: int = 20
-    """Contacts a bucket; answers name as many."""
+    """The number of contacts per bucket, and per response."""
     b: int = 1
-    """Bits of an id resolved a hop: a level has 2**b - 1 buckets."""
+    """The number of id bits resolved per hop. Each level has 2**b - 1 buckets."""
     id_bits: int = 64
     alpha: int = 3
-    """Iterative: questions in flight."""
+    """The number of parallel requests of an iterative lookup."""
     disjoint_paths: int = 1
     proximity: bool = True
-    """Those of the own region come first in the choice of a bucket's k among 2k draws."""
+    """Whether a bucket's k contacts are chosen from 2k draws, preferring the node's own region."""
     rpc_timeout_ns: int = 500_000_000
-    """After this a contact that did not answer is given up."""
+    """How long a lookup waits for a contact that does not respond."""
     rpc_bytes: int = 96
-    """A question, and an answer without contacts: UDP and IPv6 headers (48 B), a message type and a
-    transaction number (8 B), two ids of 160 bits as in Kademlia (40 B)."""
+    """The size of a request, or of a response without contacts: UDP and IPv6 headers (48 B), a
+    message type and a transaction number (8 B), and two 160-bit ids as in Kademlia (40 B)."""
     contact_bytes: int = 26
-    """A contact in an answer: IPv6 address (16 B), port (2 B), id of 64 bits (8 B)."""
+    """The size of a contact in a response: IPv6 address (16 B), port (2 B) and 64-bit id (8 B)."""
     refresh_ns: int = 3_600_000_000_000
-    """Age that a bucket reaches before it is filled anew: an hour, as in Kademlia."""
+    """The time between two refreshes of a routing table: one hour, as in Kademlia."""
     deadline_ns: int = 0
-    """A lookup whose question has not reached the owner by then has timed out; 0: no deadline."""
+    """A lookup times out if its query has not reached the owner by then. 0 means no deadline."""
 
     def __post_init__(self) -> None:
-        problems = [text for holds, text in self._demands() if not holds]
+        problems = [text for holds, text in self._requirements() if not holds]
         if problems:
             raise ValueError("routing: " + "; ".join(problems))
 
-    def _demands(self) -> list[tuple[bool, str]]:
+    def _requirements(self) -> list[tuple[bool, str]]:
         return [
             (
                 self.kind in range(len(KINDS)),
-                f"kind {self.kind}: know 0 (kademlia), 1 (hierarchical)",
+                f"kind {self.kind}: need 0 (kademlia) or 1 (hierarchical)",
             ),
             (
                 self.style in range(len(STYLES)),
-                f"style {self.style}: know 0 (recursive), 1 (iterative)",
+                f"style {self.style}: need 0 (recursive) or 1 (iterative)",
             ),
             (1 <= self.k <= MAX_K, f"k {self.k}: need 1 to {MAX_K}"),
             (1 <= self.b <= MAX_B, f"b {self.b}: need 1 to {MAX_B}"),
@@ -90,13 +88,13 @@ class RoutingParameters:
             ),
             (self.rpc_timeout_ns > 0, "rpc_timeout must be positive"),
             (self.refresh_ns > 0, "refresh must be positive"),
-            (self.rpc_bytes > 0 and self.contact_bytes > 0, "messages need bytes"),
+            (self.rpc_bytes > 0 and self.contact_bytes > 0, "message sizes must be positive"),
             (self.deadline_ns >= 0, "deadline must not be negative"),
         ]
 
 
 def check_id_bits(id_bits: int, nodes: int) -> None:
-    """Raise ValueError where 2**id_bits < nodes**2 x 1,000: two nodes could get one id."""
+    """Raise ValueError if 2**id_bits < 1,000 x nodes**2, which makes id collisions too likely."""
     need = (nodes * nodes * COLLISION_ODDS - 1).bit_length()
     if id_bits < need:
         raise ValueError(

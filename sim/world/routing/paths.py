@@ -1,10 +1,8 @@
-"""Lookups to be read: the kernels' twin, with tables as lists and no trick.
+"""The reference model of DHT lookups, written for readability rather than speed.
 
-Owns: the same model as `kernels`, told plainly; the SimPy reference of the agent plane and tests
-use it. Must not know: how the kernels avoid to store tables.
-
-Every bucket of a node is written out, contacts are sorted by distance over the whole table, who is
-closest is found by looking at everybody. The same bundle gives the same lookup to the nanosecond.
+It writes out every bucket of a node, sorts contacts by distance over the whole table, and finds the
+closest node by scanning all of them. For the same bundle it gives the same result as `kernels`, to
+the nanosecond. The reference agent model and the tests use it.
 """
 
 from __future__ import annotations
@@ -45,7 +43,7 @@ _LOW = (1 << 32) - 1
 
 @dataclass(slots=True)
 class Lookup:
-    """What a lookup, or one path of it, came to; the fields of `nodes.LOOKUP`."""
+    """The result of a lookup or of one of its paths, with the fields of `nodes.LOOKUP`."""
 
     depth: int = 0
     rounds: int = 0
@@ -74,7 +72,7 @@ class _Heard:
 
 @dataclass(slots=True)
 class _Flight:
-    """A question under way."""
+    """A request that is in flight."""
 
     finish_ns: int
     number: int
@@ -84,7 +82,7 @@ class _Flight:
 
 
 class Paths:
-    """Lookups over a bundle, as it is at the time of the call."""
+    """Runs lookups over a bundle, using the nodes' states at the time of each call."""
 
     def __init__(self, bundle: Bundle) -> None:
         self.bundle = bundle
@@ -92,17 +90,17 @@ class Paths:
         self.ids = [int(ident) for ident in bundle.node["ident"]]
         self.region = [int(region) for region in bundle.node["region"]]
         self.planted = [int(place) for place in bundle.planted if place < len(self.ids)]
-        """The planted nodes: their places in the world's ring."""
+        """The planted nodes, as positions in the world ring."""
         self.aimed = False
-        """Whether the running lookup's key is aimed at."""
+        """Whether attackers target the key of the current lookup."""
         self.shape = bundle.shape.tolist()
         self.path_of: dict[int, int] = {}
-        """The path of the running lookup to which a node belongs."""
+        """The path of the current lookup to which each visited node belongs."""
 
     def route(
         self, source: int, key: int, home_region: int, t_ns: int, ident: int, attempt: int
     ) -> Lookup:
-        """Look `key` up; see `kernels.route`."""
+        """Look up `key`; see `kernels.lookups.route`."""
         c = self.c
         at_home = c.inner != WORLD and home_region == self.region[source]
         goal = REGION if at_home else WORLD
@@ -119,7 +117,7 @@ class Paths:
         return whole
 
     def closest(self, ring: int, key: int) -> int:
-        """Return the live node of a ring that is closest to `key`; -1 without any."""
+        """Return the live node of a ring that is closest to `key`, or -1 if there is none."""
         alive = [node for node in self.members(ring) if self.up(node)]
         return min(alive, key=lambda node: self.ids[node] ^ key, default=-1)
 
@@ -152,7 +150,7 @@ class Paths:
         """Return whether a node belongs to another path of the running lookup."""
         return self.path_of.get(node, path) != path
 
-    # -- who is there ---------------------------------------------------------------------------
+    # -- nodes and their states --------------------------------------------------------------------
 
     def ring_of(self, node: int, kind: int) -> int:
         """Return the ring of a kind to which a node belongs."""
@@ -160,7 +158,7 @@ class Paths:
         return (0, 1 + self.region[node], zone)[kind]
 
     def members(self, ring: int) -> list[int]:
-        """Return the nodes of a ring, by id."""
+        """Return the nodes of a ring in the order of their ids."""
         row = self.bundle.rings[ring]
         return [int(node) for node in self.bundle.at[int(row["first"]) : int(row["last"])]]
 
@@ -176,16 +174,17 @@ class Paths:
         return malice - AIMED if self.aimed else HONEST
 
     def reaches(self, a: int, b: int) -> bool:
-        """Return whether a question of node a, and the answer to it, pass between their hosts."""
+        """Return whether the hosts of nodes a and b can reach each other in both directions."""
         x, y = (int(self.bundle.node["host"][node]) for node in (a, b))
         return not self.bundle.cut[x, y] and not self.bundle.cut[y, x]
 
     def answers(self, asker: int, node: int) -> bool:
-        """Return whether a node answers an asker at all."""
+        """Return whether `node` responds to `asker`, truthfully or not."""
         return self.up(node) and self.malice(node) != DROP and self.reaches(asker, node)
 
     def was_up(self, node: int, t_ns: int) -> bool:
-        """Return whether a node was alive; before its last two states nothing is known."""
+        """Return whether a node was alive at `t_ns`. Before its last two states it counts as
+        absent."""
         row = self.bundle.node[node]
         if t_ns >= row["since_ns"]:
             return bool(row["up"])
@@ -258,7 +257,7 @@ class Paths:
         return chosen
 
     def _honest(self, x: int, kind: int, here: list[int], code: int, filled_ns: int) -> list[int]:
-        """Choose contacts by the rule, among those in the range that were alive."""
+        """Draw a bucket's contacts from the nodes in its range that were alive at `filled_ns`."""
         c = self.c
         k = int(c.k)
         if len(here) <= k:
@@ -278,7 +277,7 @@ class Paths:
 
 
 def _places(begun: int, size: int, tries: int) -> Iterator[int]:
-    """Draw places below `size`, two from each 64 bits."""
+    """Draw indices below `size`, two from every 64 random bits."""
     for draw in range(tries):
         bits = proceed(begun, draw >> 1)
         half = bits & _LOW if draw & 1 else bits >> 32
@@ -286,7 +285,7 @@ def _places(begun: int, size: int, tries: int) -> Iterator[int]:
 
 
 def _combined(whole: Lookup, path: Lookup) -> Lookup:
-    """Add a path to those before it."""
+    """Merge the result of a path into the result of the earlier paths."""
 
     def rank(lookup: Lookup) -> tuple[int, int]:
         if lookup.outcome == FOUND:
@@ -306,7 +305,7 @@ def _combined(whole: Lookup, path: Lookup) -> Lookup:
 
 
 class _Late(Exception):
-    """The deadline has passed."""
+    """Raised when a lookup's deadline has passed."""
 
 
 class _Run:
@@ -357,7 +356,8 @@ class _Run:
         return out
 
     def descend(self) -> bool:
-        """Go on until nobody is closer in the goal's ring; return whether a poisoner was met."""
+        """Forward until no contact in the last ring is closer; return whether a poisoner was
+        met."""
         p, out = self.p, self.out
         while True:
             node = self.next_hop()
@@ -376,7 +376,8 @@ class _Run:
                 return True
 
     def next_hop(self) -> int | None:
-        """Forward to the closest contact that acknowledges and is closer than where we are."""
+        """Forward to the closest responding contact that is closer to the key than the current
+        node."""
         x, out = self.at, self.out
         for node in sorted(self.p.table(x, out.ring, self.t_ns), key=self.distance):
             if self.distance(node) > self.distance(x):
@@ -403,7 +404,7 @@ class _Run:
             raise _Late
 
     def judge_end(self) -> int:
-        """Return what it is worth that the path ended where it did."""
+        """Return the outcome of a recursive path from the node at which it ended."""
         p, at = self.p, self.at
         if at not in (self.first, self.source):
             p.path_of.pop(at, None)
@@ -506,7 +507,7 @@ class _Run:
                 self.hear(node, entry.depth + 1)
 
     def judge(self) -> None:
-        """Find the closest honest node that answered, the asker included."""
+        """Set the outcome from the closest honest node that answered, which may be the asker."""
         p, out = self.p, self.out
         ring = p.ring_of(self.source, out.ring)
         counts = p.c.disjoint_paths == 1 or not p.closer(ring, self.source, self.key)

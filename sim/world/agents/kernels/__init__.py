@@ -1,1 +1,1 @@
-"""Compiled steps of the agents' plane."""
+"""The compiled stages of the agent model. `sim.world.agents` explains the names that they use."""

@@ -1,7 +1,4 @@
-"""The registry's hosts: questions served and acted on, answers sent, those who wait woken.
-
-Must not know: how questions come about, or what messages do with an answer.
-"""
+"""Serve queries at the registry's hosts, send the answers, and wake the waiting messages."""
 
 from __future__ import annotations
 
@@ -36,18 +33,18 @@ from sim.world.kernels.events import (
 )
 from sim.world.kernels.shared import (
     BLOCK,
-    apart,
+    cold,
     inlined,
+    noinline,
     padded,
     prefetch,
-    seldom,
 )
 from sim.world.kernels.slots import give_back_all
 
 
-@apart
+@noinline
 def shard_pass(plane: Any, t0: int, t1: int) -> None:
-    """Serve the queries that reach shards; act on what is served and answer."""
+    """Queue and serve the queries that reach each host, then execute and answer them."""
     pending, row, keys = plane.pending, plane.queries.row, plane.keys
     hosts = len(plane.down)
     take_by_station(pending, state.ASKING, row, t0, t1, hosts, plane.order)
@@ -74,16 +71,16 @@ def shard_pass(plane: Any, t0: int, t1: int) -> None:
 
 @inlined
 def reads_records(constants: Any) -> bool:
-    """Return whether an answer depends on the agent's record; else every agent is found."""
+    """Return whether answers depend on the agent's record. If not, every agent is found."""
     return bool(constants.leases or constants.recorded or constants.lies)
 
 
-@apart
+@noinline
 def answer_all(plane: Any, host: int, keys: Any, place: int, t0: int, t1: int) -> None:
-    """Act on questions whose services end; reply to those that wait for no quorum.
+    """Execute the queries whose service has ended, and answer those that need no quorum.
 
-    Most answers are expected: one message waits, and hears that its receiver is where its row says.
-    `place`: for `ask_far`.
+    Most answers are *expected*: exactly one message waits, and the answer confirms the location
+    that its row already holds. These take a fast path. `place` is the position for `ask_far`.
     """
     constants, block, row, writes = plane.constants[0], plane.block, plane.queries.row, 0
     looks, quorum = reads_records(constants), constants.quorum_reads
@@ -120,9 +117,9 @@ def answer_all(plane: Any, host: int, keys: Any, place: int, t0: int, t1: int) -
         reply_all(plane, host, keys[:others], t0)
 
 
-@apart
+@noinline
 def act(plane: Any, query: int, t: int) -> bool:
-    """Write, or read by quorum, at the coordinator; return whether the answer leaves at once."""
+    """Execute a write or a quorum read; return whether the answer can leave immediately."""
     question, constants = plane.queries.row[query], plane.constants[0]
     writes, wait = not is_cached(question.kind), 0
     if constants.quorum_writes or not writes:
@@ -142,15 +139,15 @@ def act(plane: Any, query: int, t: int) -> bool:
 
 @inlined
 def enter_answer(block: Any, j: int, question: Any, query: int, t: int) -> None:
-    """Make a question whose answer leaves at `t` the j-th of the block; `key`: its slot."""
+    """Make a query whose answer leaves at `t` entry `j` of the chunk, with its slot as `key`."""
     enter(block, j, question)
     block.key[j], block.time_ns[j], block.since_ns[j] = query, t, question.asked_ns
     block.to[j], block.slot[j], block.kind[j] = question.gateway, question.waiters, question.kind
 
 
-@apart
+@noinline
 def send_answers(plane: Any, host: int, count: int) -> int:
-    """Send the block's answers; those that arrive stay, with the time of that. Returns how many."""
+    """Send the chunk's answers. Keep those that arrive, with arrival times; return their number."""
     block, draws, region = plane.block, plane.draw[0], plane.links.region
     sent = over_links(plane.links, block, host, count, draws.answer_loss, draws.answer_delay)
     for j in range(sent, count):
@@ -165,11 +162,11 @@ def send_answers(plane: Any, host: int, count: int) -> int:
     return int(sent)
 
 
-@apart
+@noinline
 def wake_askers(plane: Any, count: int, t1: int) -> None:
-    """End the block's questions, for each of which one message waits and hears what it expected.
+    """Complete the chunk's queries, each of which has one waiting message and an expected answer.
 
-    Neither its row nor the entry of the cache is touched: see `resolve.joins`.
+    Neither the message's row nor the cache entry is touched; see `resolve.joins`.
     """
     block, pending, ended = plane.block, plane.pending, 0
     schedule_all(pending, state.RESOLVED, block, count, state.FOUND)
@@ -184,9 +181,9 @@ def wake_askers(plane: Any, count: int, t1: int) -> None:
     give_back_all(plane.queries, block.aside[:ended])
 
 
-@apart
+@noinline
 def reply_all(plane: Any, host: int, keys: Any, t0: int) -> None:
-    """Answer up to a block of any questions; a write is acknowledged by its own answer."""
+    """Answer up to one chunk of queries of any kind. A write's answer is its acknowledgement."""
     block, row = plane.block, plane.queries.row
     for j in range(len(keys)):
         query, t = keys[j] & SLOT, t0 + (keys[j] >> TIME_SHIFT)
@@ -203,9 +200,9 @@ def reply_all(plane: Any, host: int, keys: Any, t0: int) -> None:
         wake(plane, block.key[j], block.time_ns[j])
 
 
-@seldom
+@cold
 def acknowledge(plane: Any, query: int, t: int) -> None:
-    """Note a write for the next grid boundary, with the copies that cannot leave."""
+    """Schedule a write to take effect at the next step boundary; note the unreachable replicas."""
     question = plane.queries.row[query]
     question.missed = 0
     if plane.constants[0].recorded:
@@ -216,7 +213,7 @@ def acknowledge(plane: Any, query: int, t: int) -> None:
 
 @inlined
 def wake(plane: Any, query: int, t: int) -> None:
-    """End a query; those who wait have its answer at `t`, but none before it asked."""
+    """Complete a query. Each waiter resumes at `t`, or when it started to wait if that is later."""
     question = plane.queries.row[query]
     slot = question.waiters
     for left in range(question.waiting, 0, -1):

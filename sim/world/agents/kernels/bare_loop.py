@@ -1,7 +1,7 @@
-"""The draws and the accesses to memory of the agents' plane, and nothing else: its yardstick.
+"""A speed baseline that makes only the random draws and memory accesses of the agent model.
 
-A million agents, the messages of `million_agents`, rows of the plane's layout. Nothing is sorted,
-queued or decided, so the values mean nothing.
+It uses a million agents, the message rate of `million_agents` and the model's row layouts. Nothing
+is sorted, queued or decided, so the values that it computes are meaningless.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from sim.world.kernels.shared import aligned_rows, compiled, mix64, prefetch_nea
 
 AGENTS = 1_000_000
 MESSAGES = 20_100
-"""Of one grid cell."""
+"""The number of messages per time step."""
 _CACHED, _BUCKETS = 150 * 8_192, 1 << 20
 AHEAD = 20
 _KEY = np.uint64(1)
@@ -31,7 +31,7 @@ class BareState(NamedTuple):
     rows: Any
     free: Any
     latencies: Any
-    """Each message is counted in one of them."""
+    """A histogram in which each message is counted once."""
     due: Any
     drawn: Any
 
@@ -52,7 +52,7 @@ def bare_state() -> BareState:
 
 @compiled
 def bare_cell(state: Any, cell: int) -> None:
-    """Take the messages of one cell from their draws to their latency."""
+    """Take the messages of one time step from their random draws to the latency histogram."""
     contacts, alias, cache, rows, free, latencies, due, drawn = state
     for purpose, below in enumerate((1 << 27, AGENTS, 1 << 16, _CACHED, _BUCKETS, 2, 2, 2, 512)):
         into = drawn[min(purpose, _REST)]

@@ -1,12 +1,12 @@
-"""Copies of transaction batches on their way to every validator.
+"""Move the copies of transaction batches to every validator.
 
 A copy passes three single-server FIFO queues: its sender's uplink, its receiver's downlink and its
-receiver's signature check. Only arrivals are events: when a copy arrives at a queue, the copies
-ahead of it determine its end, so it is served at once if it ends in the slice.
+receiver's signature check. Only arrivals are events. The copies ahead in a queue determine when a
+new one finishes, so it is completed immediately if that time is within the interval.
 
-Where gateways send to everyone, a slice is solved stage after stage. In a relay tree, downlinks
-feed uplinks, so the same events are taken one by one from a heap, which is several times slower.
-Must not know: how batches are filled, blocks, mempools.
+If gateways send to every validator, an interval is simulated stage by stage. In a relay tree,
+downlinks feed uplinks, so events are taken one at a time from a heap, which is several times
+slower.
 """
 
 from __future__ import annotations
@@ -27,14 +27,14 @@ from sim.world.kernels import events
 from sim.world.kernels.events import SLOT, ask_near, take_by_station, take_due
 from sim.world.kernels.shared import (
     BLOCK,
-    apart,
+    cold,
     compiled,
     inlined,
+    inner,
     line_dtype,
     mix64,
-    passed,
+    noinline,
     scaled64,
-    seldom,
 )
 
 QUEUES = 3
@@ -44,8 +44,12 @@ assert (UPLINK, DOWNLINK) == (state.UP, state.DOWN)
 
 STAGES = 3
 SENDS, ARRIVES, RECEIVED = range(STAGES)
-"""Events of a copy. SENDS: its batch closes (the gateway's own copy), or the request for it reaches
-a validator that holds it. ARRIVES: at its receiver's downlink. RECEIVED: through that downlink."""
+"""The events of a copy.
+
+- SENDS: its batch closes (for the gateway's own copy), or a pull request reaches a holder.
+- ARRIVES: it reaches its receiver's downlink.
+- RECEIVED: it has passed that downlink.
+"""
 
 NONE = -1
 """The end of a linked list."""
@@ -63,13 +67,16 @@ COPY_ROW = line_dtype(
     ("is_last", np.uint8),
     itemsize=40,
 )
-"""One batch on its way to one validator.
+"""One batch in transit to one validator.
 
-`time_ns`, `stage`: of its next event, or of its arrival at the queue that it is in. `ident` (of the
-batch) and `attempt` key its draws, and order simultaneous arrivals; `attempt` is its receiver, or
-for a pulled copy `pull_attempt`. `place`: the batch's row of `CopyQueues.batches`. `following`: the
-next copy in its queue or list. `child`: the first of the copies that its receiver is to pass on.
-`is_last`: no other copy of its batch leaves the gateway after it."""
+- `time_ns`, `stage`: its next event, or its arrival at the queue that it is in.
+- `ident` (the batch's) and `attempt` key its draws and order simultaneous arrivals. `attempt` is
+  the receiver or, for a pulled copy, the result of `pull_attempt`.
+- `place`: the batch's row of `CopyQueues.batches`.
+- `following`: the next copy in its queue or list.
+- `child`: the first of the copies that its receiver must forward.
+- `is_last`: whether it is the last copy of its batch to leave the gateway.
+"""
 
 BATCH_ROW = np.dtype(
     [
@@ -80,8 +87,8 @@ BATCH_ROW = np.dtype(
         ("work_ns", np.int64, (QUEUES,)),
     ]
 )
-"""What the copies of a batch share: how many are under way, which is the gateway's `own`, and their
-service time at each queue."""
+"""What the copies of a batch share: how many are in transit, which one is the gateway's `own`, and
+their service time at each queue."""
 
 QUEUE_ROW = line_dtype(
     *((name, np.int64) for name in ("served", "busy_ns", "waited_ns", "dropped")),
@@ -89,22 +96,22 @@ QUEUE_ROW = line_dtype(
     ("head", np.int32),
     ("tail", np.int32),
 )
-"""One queue. The copy at its `head` is in service until `free_ns`, a time after the slices that are
-solved. `sent_bytes`: all that an uplink has sent since the start."""
+"""One queue. The copy at its `head` is in service until `free_ns`, which is later than the time
+simulated so far. `sent_bytes` is the total that an uplink has sent since the start."""
 QUEUE_SUMS = range(4)
-"""The words of `QUEUE_ROW` that are sums of the running second."""
+"""The words of `QUEUE_ROW` that hold the sums of the current second."""
 
 CURSOR_ROW = np.dtype([(name, np.int64) for name in ("free", "wanted", "t1", "heaped", "heap_ns")])
-"""`free`: how many rows of copies are unused. `wanted`: the first of the copies to request at the
-next grid boundary. `t1`: the end of the slice. Events up to `heap_ns` go to the heap, which holds
-`heaped` of them."""
+"""`free` is the number of unused copy rows. `wanted` heads the list of copies to request at the
+next step boundary. `t1` is the end of the interval. Events up to `heap_ns` go to the heap, which
+holds `heaped` of them."""
 
 _PULL_CELLS = 1 << 14
-"""Grid cells after which the draws of a pull repeat: few enough for `attempt` to fit its column."""
+"""The number of time steps after which a pull's draws repeat, so that `attempt` fits 32 bits."""
 
 
 def pull_attempt(validator: int, validators: int, now_ns: int) -> int:
-    """Return what keys the draws of a pull that is requested now: a lost one is drawn anew."""
+    """Return the `attempt` of a pull requested now. A repeated pull gets new random draws."""
     return (1 + now_ns // GRID_NS % _PULL_CELLS) * validators + validator
 
 
@@ -136,7 +143,7 @@ def precedes(net: Any, a: int, b: int) -> bool:
     return bool(one.attempt < other.attempt)
 
 
-@apart
+@noinline
 def push(net: Any, copy: int) -> None:
     """Add a copy to the binary heap of events."""
     heap, i = net.heap, net.cursor[0].heaped
@@ -146,7 +153,7 @@ def push(net: Any, copy: int) -> None:
     heap[i] = copy
 
 
-@apart
+@noinline
 def pop(net: Any) -> int:
     """Remove the copy with the earliest event from the heap, and return it."""
     heap, size = net.heap, net.cursor[0].heaped - 1
@@ -168,7 +175,7 @@ def pop(net: Any) -> int:
 
 @inlined
 def new_copy(net: Any, place: int, receiver: int) -> int:
-    """Take an unused row for a copy; the caller has made room."""
+    """Allocate a row for a copy. The table must have a free one."""
     net.cursor[0].free -= 1
     copy = net.unused[net.cursor[0].free]
     row = net.copies[copy]
@@ -181,7 +188,7 @@ def new_copy(net: Any, place: int, receiver: int) -> int:
 
 @inlined
 def finish(net: Any, copy: int, held_ns: int) -> None:
-    """End a copy: its receiver holds the batch from `held_ns` on, or NEVER."""
+    """Free a copy, and record that its receiver holds the batch from `held_ns` on (or NEVER)."""
     row = net.copies[copy]
     net.held[row.place, row.receiver] = held_ns
     net.batches[row.place].under_way -= 1
@@ -189,7 +196,7 @@ def finish(net: Any, copy: int, held_ns: int) -> None:
     net.cursor[0].free += 1
 
 
-@seldom
+@cold
 def lose(net: Any, copy: int) -> None:
     """Lose a copy, and all the copies that would have been relayed from it."""
     net.copies[copy].following = NONE
@@ -213,9 +220,9 @@ def count(plane: Any, net: Any, copy: int, column: int) -> None:
     sums.size_bytes += net.batches[row.place].size_bytes
 
 
-@seldom
+@cold
 def drop(plane: Any, net: Any, copy: int, reason: int) -> None:
-    """Lose a copy that was sent and is not yet through its receiver's downlink."""
+    """Count and lose a copy that was sent but has not passed its receiver's downlink."""
     count(plane, net, copy, state.DROPPED_COLUMN + reason)
     lose(net, copy)
 
@@ -242,8 +249,10 @@ def start(plane: Any, net: Any, queue: int, node: int, copy: int) -> None:
 
 @inlined
 def passes(plane: Any, net: Any, queue: int, node: int, copy: int) -> bool:
-    """Let a copy arrive at a queue. Return True if it is through, at `free_ns`, within the slice;
-    otherwise it stays in the queue."""
+    """Add a copy to a queue, and return whether it finishes within the interval.
+
+    If so, it finishes at the queue's `free_ns`. Otherwise it stays in the queue.
+    """
     server = net.queues[queue, node]
     if server.head == NONE:
         start(plane, net, queue, node, copy)
@@ -256,9 +265,9 @@ def passes(plane: Any, net: Any, queue: int, node: int, copy: int) -> bool:
     return False
 
 
-@apart
+@noinline
 def send(plane: Any, net: Any, node: int, copy: int, now_ns: int) -> None:
-    """Hand a list of copies to an uplink, one behind the other."""
+    """Add a linked list of copies to a node's uplink, in order."""
     block, server, sent = net.block, net.queues[UPLINK, node], 0
     while copy != NONE:
         following, net.copies[copy].time_ns = net.copies[copy].following, now_ns
@@ -271,9 +280,9 @@ def send(plane: Any, net: Any, node: int, copy: int, now_ns: int) -> None:
         copy = following
 
 
-@apart
+@noinline
 def put_on_wire(plane: Any, net: Any, node: int, sent: int) -> None:
-    """Draw loss and delay of the block's first `sent` copies, which have left a node's uplink."""
+    """Draw loss and delay for the chunk's first `sent` copies, which have left a node's uplink."""
     block, draws = net.block, plane.draw[0]
     for j in range(sent):
         copy = block.slot[j]
@@ -283,8 +292,8 @@ def put_on_wire(plane: Any, net: Any, node: int, sent: int) -> None:
         net.queues[UPLINK, node].sent_bytes += batch.size_bytes
         count(plane, net, copy, state.OFFERED_COLUMN)
         if row.is_last:
-            # A gateway takes up its own batch only now. If it proposed batches that still wait in
-            # its uplink, no voter would have them, and its backlog would stall the whole chain.
+            # A gateway checks its own batch only now. If it proposed batches that still wait in its
+            # uplink, no voter would have them, and its backlog would stall the whole chain.
             schedule(net, batch.own, block.time_ns[j], RECEIVED, node)
     arriving = over_links(plane.links, block, node, sent, draws.copy_loss, draws.copy_delay)
     for j in range(arriving):
@@ -296,14 +305,14 @@ def put_on_wire(plane: Any, net: Any, node: int, sent: int) -> None:
 
 @inlined
 def receive(plane: Any, net: Any, copy: int, end_ns: int) -> None:
-    """Count a copy whose last byte is through its receiver's downlink at `end_ns`."""
+    """Count a copy whose last byte passes its receiver's downlink at `end_ns`."""
     count(plane, net, copy, state.DELIVERED_COLUMN)
     schedule(net, copy, end_ns, RECEIVED, net.copies[copy].receiver)
 
 
-@apart
+@noinline
 def resume(plane: Any, net: Any, queue: int, node: int) -> None:
-    """Serve the copies that earlier slices left in a queue, as far as they end in this slice."""
+    """Serve the copies left in a queue by earlier intervals, as far as they finish in this one."""
     server, block, sent = net.queues[queue, node], net.block, 0
     while server.head != NONE and server.free_ns <= net.cursor[0].t1:
         copy, end_ns = server.head, server.free_ns
@@ -324,9 +333,9 @@ def resume(plane: Any, net: Any, queue: int, node: int) -> None:
         put_on_wire(plane, net, node, sent)
 
 
-@apart
+@noinline
 def on_send(plane: Any, net: Any, copy: int) -> None:
-    """Send out a batch that closes, or the copy for which a request has come."""
+    """Send the copies of a batch that has just closed, or a copy that was requested by a pull."""
     row = net.copies[copy]
     if row.child != NONE:
         child, row.child = row.child, NONE
@@ -341,7 +350,7 @@ def on_send(plane: Any, net: Any, copy: int) -> None:
 
 @inlined
 def on_arrival(plane: Any, net: Any, copy: int) -> None:
-    """Take a copy over its receiver's downlink."""
+    """Add a copy to its receiver's downlink, or drop it if the receiver is down."""
     node = net.copies[copy].receiver
     if plane.down[node]:
         net.queues[DOWNLINK, node].dropped += 1
@@ -352,7 +361,8 @@ def on_arrival(plane: Any, net: Any, copy: int) -> None:
 
 @inlined
 def on_received(plane: Any, net: Any, copy: int) -> None:
-    """Check the signatures of a batch. A relay passes it on first."""
+    """Forward a received batch to the receiver's children, if any, and queue its signature
+    check."""
     row = net.copies[copy]
     if row.child != NONE:
         child, row.child = row.child, NONE
@@ -361,9 +371,9 @@ def on_received(plane: Any, net: Any, copy: int) -> None:
         finish(net, copy, net.queues[CPU, row.receiver].free_ns)
 
 
-@apart
+@noinline
 def run_by_stage(plane: Any, net: Any, t0: int, t1: int) -> None:
-    """Carry out the events of a slice stage after stage, and at each node in the order of time."""
+    """Process the interval's events stage by stage, and at each node in time order."""
     keys, nodes = net.due.keys, len(net.order)
     for i in range(take_by_station(net.pending, SENDS, net.copies, t0, t1, nodes, net.due)):
         on_send(plane, net, keys[i] & SLOT)
@@ -375,9 +385,9 @@ def run_by_stage(plane: Any, net: Any, t0: int, t1: int) -> None:
         on_received(plane, net, keys[i] & SLOT)
 
 
-@apart
+@noinline
 def run_by_time(plane: Any, net: Any, t0: int, t1: int) -> None:
-    """Carry out all events of a slice in the order of time."""
+    """Process all events of the interval in time order."""
     for stage in range(STAGES):
         for i in range(take_due(net.pending, stage, t0, t1, net.due.keys)):
             push(net, net.due.keys[i] & SLOT)
@@ -395,12 +405,12 @@ def run_by_time(plane: Any, net: Any, t0: int, t1: int) -> None:
 # -- new batches and pulls ------------------------------------------------------------------------
 
 
-@apart
+@noinline
 def shuffle(key: Any, ident: int, root: int, order: Any, drawn: Any) -> None:
-    """Fill `order` with the validators, `root` first, the others as a batch's draws order them.
+    """Fill `order` with all validators: `root` first, and the others shuffled by the batch's id.
 
-    Source: R. A. Fisher and F. Yates' shuffle in place: R. Durstenfeld, Algorithm 235,
-    Communications of the ACM 7(7), 1964.
+    This is the in-place Fisher-Yates shuffle of R. Durstenfeld, Algorithm 235, Communications of
+    the ACM 7(7), 1964.
     """
     for place in range(len(order)):
         drawn[place] = 1 + scaled64(mix64(key, ident, place), place)
@@ -412,7 +422,7 @@ def shuffle(key: Any, ident: int, root: int, order: Any, drawn: Any) -> None:
         order[last], order[other] = order[other], order[last]
 
 
-@apart
+@noinline
 def launch(plane: Any, net: Any, place: int, closed: Any) -> None:
     """Create a copy of a closed batch for each validator, linked as the batch's relay tree."""
     batch, gateway, order, made = net.batches[place], closed[GATEWAY], net.order, net.drawn
@@ -438,7 +448,7 @@ def launch(plane: Any, net: Any, place: int, closed: Any) -> None:
 
 @compiled
 def want(net: Any, places: Any, validator: int) -> None:
-    """Note that a validator will pull those batches of which no copy is on its way to it."""
+    """Register a validator's pulls for those batches that are neither held nor in transit to it."""
     cursor = net.cursor[0]
     for place in places:
         if net.held[place, validator] == NEVER:
@@ -446,10 +456,13 @@ def want(net: Any, places: Any, validator: int) -> None:
             net.copies[copy].following, cursor.wanted = cursor.wanted, copy
 
 
-@passed
+@inner
 def nearest_holders(plane: Any, net: Any, place: int, node: int, now_ns: int) -> int:
-    """Fill `net.order` with the validators that hold a batch, are up, can be reached both ways from
-    `node`, and have the shortest round trip of those. Return how many they are."""
+    """Write the nearest usable holders of a batch to `net.order`, and return their number.
+
+    A usable holder is up and can be reached from `node` in both directions. The nearest are those
+    with the shortest median round trip.
+    """
     links, best_ns, found = plane.links, NEVER, 0
     for other in range(len(net.order)):
         if net.held[place, other] > now_ns or plane.down[other]:
@@ -465,9 +478,9 @@ def nearest_holders(plane: Any, net: Any, place: int, node: int, now_ns: int) ->
     return found
 
 
-@seldom
+@cold
 def request_wanted(plane: Any, net: Any, now_ns: int) -> None:
-    """Send the requests for all wanted copies, at a grid boundary."""
+    """Send all registered pull requests. This is called at a step boundary."""
     draws, cursor = plane.draw[0], net.cursor[0]
     copy, cursor.wanted = cursor.wanted, NONE
     while copy != NONE:
@@ -486,7 +499,7 @@ def request_wanted(plane: Any, net: Any, now_ns: int) -> None:
 
 @compiled
 def solve(plane: Any, net: Any, closed: Any, places: Any, t0: int, t1: int) -> None:
-    """Move all copies through the slice (t0, t1], in which the batches `closed` take `places`."""
+    """Advance all copies through (t0, t1], in which the new batches `closed` take `places`."""
     net.cursor[0].t1 = t1
     if t0 % GRID_NS == 0:
         request_wanted(plane, net, t0)
@@ -504,9 +517,9 @@ def solve(plane: Any, net: Any, closed: Any, places: Any, t0: int, t1: int) -> N
 
 @compiled
 def crash(plane: Any, net: Any, node: int, now_ns: int) -> None:
-    """Lose the copies in the queues of a validator that goes down.
+    """Drop the copies in the queues of a validator that crashes.
 
-    Its own closed batches are durable: it holds them, even those that it had not sent or checked.
+    Its own closed batches are durable, so it holds them even if it had not sent or checked them.
     """
     for queue in range(QUEUES):
         server = net.queues[queue, node]

@@ -1,7 +1,4 @@
-"""Turn questions into lookups of the DHT, and send them on to the hosts that those found.
-
-Owns: what a lookup means for a question. Must not know: how lookups are solved, who is a node.
-"""
+"""Turn directory queries into DHT lookups, and send each query to the host that was found."""
 
 from __future__ import annotations
 
@@ -17,14 +14,14 @@ from sim.world.routing.kernels.lookups import agent_key, capability_key
 from sim.world.routing.parameters import FOUND
 
 _AHEAD = 12
-"""How many questions ahead memory is prefetched, for each read that depends on another."""
+"""The prefetch distance, in queries, for each step of a chain of dependent reads."""
 
 
 @compiled
 def list_requests(plane: Any, bundle: Any, askers: Any, first: int, requests: Any) -> None:
-    """Fill `requests` with the lookups for this slice's questions, from number `first` on.
+    """Fill `requests` with the lookups for this interval's queries, from number `first` on.
 
-    Nothing else is written, so two threads may list different questions at the same time.
+    Nothing else is written, so two threads may list different queries at the same time.
     """
     due, agents = plane.pending.due[state.ROUTING], plane.constants[0].agents
     end = first + len(requests)
@@ -46,7 +43,7 @@ def list_requests(plane: Any, bundle: Any, askers: Any, first: int, requests: An
 
 @inlined
 def prefetch_for_requests(plane: Any, bundle: Any, due: Any, i: int, end: int) -> None:
-    """Prefetch the rows of later questions, then their agents, then the ids of those."""
+    """Prefetch in three steps: the rows of later queries, their agents, and those agents' ids."""
     rows, agents_are_nodes = plane.queries.row, bundle.constants[0].agents != 0
     if i + 3 * _AHEAD >= end:
         return
@@ -63,7 +60,7 @@ def prefetch_for_requests(plane: Any, bundle: Any, due: Any, i: int, end: int) -
 
 @compiled
 def send_questions(plane: Any, bundle: Any, results: Any) -> None:
-    """Count the lookups of this slice and send their questions on, in the order of asking."""
+    """Count this interval's lookups and send their queries on, in the order they were made."""
     due = plane.pending.due[state.ROUTING]
     for i in range(len(results)):
         if i + _AHEAD < len(results):
@@ -74,7 +71,7 @@ def send_questions(plane: Any, bundle: Any, results: Any) -> None:
 
 @inlined
 def send_question(plane: Any, bundle: Any, found: Any, query: int, t: int) -> None:
-    """Send a question to the host that its lookup found; it arrives there, or is lost."""
+    """Send a query to the host that its lookup found, or fail it if the lookup or link fails."""
     question, links = plane.queries.row[query], plane.links
     gateway = question.gateway
     host = found.host if found.outcome == FOUND else -1
@@ -103,7 +100,7 @@ def send_question(plane: Any, bundle: Any, found: Any, query: int, t: int) -> No
             fail(plane, query, t)
             return
         if bundle.constants[0].iterative and question.kind in (REGISTRATION, RENEWAL, RE_HOME):
-            # What is to be stored goes out when the lookup is over; what is asked went with it.
+            # An iterative write is sent after the lookup ends, whereas a read travels with it.
             bits = mix64(plane.draw[0].query_delay, question.ident, question.attempt)
             arrival = t + found.back_ns + link_delay(links, gateway, host, bits)
     schedule(plane.pending, state.ASKING, arrival, query, host, 0)

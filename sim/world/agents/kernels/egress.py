@@ -1,7 +1,4 @@
-"""From the last gateway to an agent: unpacked, served, then delivered, stored or lost.
-
-Must not know: how messages came into batches.
-"""
+"""The stages from the last gateway to the receiver: unpacking, egress, and delivery or storage."""
 
 from __future__ import annotations
 
@@ -13,8 +10,8 @@ from sim.world.agents import kinds, state
 from sim.world.agents.kernels.outcomes import deliver_all
 from sim.world.agents.kernels.requests import completions, dated_ns, lose, lose_refused, online_at
 from sim.world.agents.kernels.shelf import store
-from sim.world.agents.kernels.stations import serve, weigh
-from sim.world.agents.kernels.transit import come_out, over_downlink, unpack_all
+from sim.world.agents.kernels.stations import serve, set_service_times
+from sim.world.agents.kernels.transit import over_downlink, unpack_all, unpack_carried_over
 from sim.world.agents.kernels.ways import enter, over_last_miles
 from sim.world.agents.kinds import MESSAGE
 from sim.world.agents.population import AWAY, UNKNOWN
@@ -30,23 +27,25 @@ from sim.world.kernels.events import (
     take_due,
     write_event,
 )
-from sim.world.kernels.shared import BLOCK, apart, inlined, prefetch
+from sim.world.kernels.shared import BLOCK, inlined, noinline, prefetch
 from sim.world.kernels.slots import list_free, take_listed
 
 
-@apart
+@noinline
 def arrival_pass(plane: Any, t0: int, t1: int) -> None:
-    """Take batches over the downlink of their last gateway; serve messages there, and what else
-    comes to its egress; then deliver, store or refuse them."""
+    """Take batches over their last downlink, serve them at egress, and deliver or store them.
+
+    Egress also serves local messages, directory answers and released messages.
+    """
     constants, pending, row = plane.constants[0], plane.pending, plane.messages.row
     nodes, leg = len(plane.down), 1 if constants.relays else 0
     count = take_due(pending, state.LAST_MILE, t0, t1, plane.keys)
-    # Rows are asked for a block ahead.
+    # Rows are prefetched one chunk ahead.
     for low in range(-BLOCK, count, BLOCK):
         for key in plane.keys[low + BLOCK : min(low + 2 * BLOCK, count)]:
             prefetch(row, key & SLOT)
         deliver_all(plane, plane.keys[max(low, 0) : min(low + BLOCK, count)], t0)
-    come_out(plane, leg, t0, t1)
+    unpack_carried_over(plane, leg, t0, t1)
     take_by_station(pending, state.EGRESS, row, t0, t1, nodes, plane.carried)
     wire = state.WIRE + leg * state.LEG
     take_by_station(pending, wire, plane.batches.row, t0, t1, nodes, plane.order)
@@ -57,7 +56,7 @@ def arrival_pass(plane: Any, t0: int, t1: int) -> None:
     take_by_station(pending, state.EGRESSED, row, t0, t1, nodes, plane.carried)
     for node in range(nodes):
         jobs, n = unpacked.keys[due_at(unpacked, node)], copy_due(plane.carried, node, plane.keys)
-        weigh(row, jobs, constants.egress_work_ns, constants.egress_per_kib_ns)
+        set_service_times(row, jobs, constants.egress_work_ns, constants.egress_per_kib_ns)
         station, free, down = plane.egress.state[node], plane.egress.free_ns[node], plane.down[node]
         ends = completions(plane, plane.keys, state.EGRESSED, node, t0, t1)
         n = serve(station, free, row, jobs, down, ends, n)
@@ -74,12 +73,12 @@ def receiver_of(message: Any) -> int:
     return int(message.target if message.kind == MESSAGE else message.source)
 
 
-@apart
+@noinline
 def meet_receivers(plane: Any, node: int, keys: Any, place: int, t0: int) -> int:
-    """Make a block of the messages that leave egress and find their receivers; return how many.
+    """Fill the chunk with the messages leaving egress whose receivers are online; return how many.
 
-    Those whose rows do not tell come last, when their receivers' contacts have been fetched.
-    `place`: for `ask_far`.
+    Messages whose rows do not say whether the receiver is online are handled last, after the
+    receivers' contact rows have been prefetched. `place` is the position for `ask_far`.
     """
     block, row, dated = plane.block, plane.messages.row, dated_ns(plane)
     count = others = 0
@@ -109,9 +108,9 @@ def meet_receivers(plane: Any, node: int, keys: Any, place: int, t0: int) -> int
     return count
 
 
-@apart
+@noinline
 def last_miles(plane: Any, count: int, t0: int, t1: int) -> None:
-    """Send the block's messages over their receivers' access links."""
+    """Send the chunk's messages over their receivers' access links."""
     block, events = plane.block, plane.pending.due[state.LAST_MILE]
     sent = over_last_miles(plane, count, plane.draw[0].last_loss, plane.draw[0].last_delay)
     for key in block.key[sent:count]:
@@ -127,9 +126,9 @@ def last_miles(plane: Any, count: int, t0: int, t1: int) -> None:
     deliver_all(plane, block.key[:arrived], t0)
 
 
-@apart
+@noinline
 def access_now(plane: Any, slot: int, t: int) -> int:
-    """Return the access class of a message's receiver; -1, and see to the message, if it's gone."""
+    """Return the receiver's access class. If it is absent, store or lose the message; return -1."""
     message = plane.messages.row[slot]
     index = receiver_of(message)
     agent = plane.contacts[index]
@@ -145,9 +144,9 @@ def access_now(plane: Any, slot: int, t: int) -> int:
     return -1
 
 
-@apart
+@noinline
 def store_pass(plane: Any, t0: int, t1: int) -> None:
-    """Store what met an offline receiver, in the order of its services' ends."""
+    """Store the messages whose receivers were offline, in the order in which they left egress."""
     keys, row, places = plane.order.keys, plane.messages.row, plane.block.slot
     for event in plane.pending.due[state.STORING, : plane.pending.size[state.STORING]]:
         prefetch(row, event.slot)

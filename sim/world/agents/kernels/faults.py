@@ -1,8 +1,4 @@
-"""What a crash loses: everything located at a node, stage by stage.
-
-Owns: how events and stations are searched; how registrations end that must be redone.
-Must not know: timetables.
-"""
+"""Apply faults to the model's state: crashes of nodes, and registrations lost in a disconnect."""
 
 from __future__ import annotations
 
@@ -17,12 +13,12 @@ from sim.world.agents.kernels.stations import empty_station
 from sim.world.agents.kernels.transit import lose_batch
 from sim.world.agents.kinds import CRASH, ID_INDEX_BITS, RECONNECT_ID_BIT, REGISTRATION
 from sim.world.kernels.events import copy_entry, schedule
-from sim.world.kernels.shared import compiled, passed
+from sim.world.kernels.shared import compiled, inner
 
 
 @compiled
 def crash(plane: Any, node: int, now_ns: int) -> None:
-    """Lose what is located at a node that goes down after `now_ns`; retry or drop what was lost."""
+    """Crash a node at `now_ns`: lose everything located there, and retry or drop those messages."""
     pending, rows = plane.pending, plane.messages.row
     plane.down[node] = 1
     plane.ingress.state[node].dropped += take_located(
@@ -58,7 +54,7 @@ def crash(plane: Any, node: int, now_ns: int) -> None:
 
 @compiled
 def forget(plane: Any, agents: Any, due_ns: Any, size: int) -> None:
-    """End the registrations of agents that leave; each registers anew at its `due_ns`."""
+    """Cancel the registrations of disconnected agents. Each registers again at its `due_ns`."""
     for i in range(len(agents)):
         agent, due = agents[i], due_ns[i]
         row = plane.people[agent]
@@ -69,9 +65,9 @@ def forget(plane: Any, agents: Any, due_ns: Any, size: int) -> None:
         schedule(plane.pending, state.RETURNS, due, slot, 0, 0)
 
 
-@passed
+@inner
 def take_located(pending: Any, stage: int, node: int, now_ns: int, gone: int) -> int:
-    """Move what is at a node from a stage to stage `gone`; return how many."""
+    """Move a stage's events at `node` to the stage `gone`, and return their number."""
     kept = 0
     due = pending.due[stage]
     count = pending.size[stage]
@@ -85,9 +81,9 @@ def take_located(pending: Any, stage: int, node: int, now_ns: int, gone: int) ->
     return count - kept
 
 
-@passed
+@inner
 def crash_batches(plane: Any, leg: int, node: int, now_ns: int) -> None:
-    """Lose the batches of a leg that are open, wait or are served at a node's links."""
+    """Lose a leg's batches that are open at a node, or queued or in service on its links."""
     pending, rows = plane.pending, plane.batches.row
     take_located(pending, state.OPEN + leg * state.LEG, node, now_ns, state.UNLINKED)
     uplink = plane.relay_uplink if leg else plane.uplink
@@ -106,9 +102,9 @@ def crash_batches(plane: Any, leg: int, node: int, now_ns: int) -> None:
     pending.size[state.UNLINKED] = 0
 
 
-@passed
+@inner
 def crash_shard(plane: Any, node: int, now_ns: int) -> None:
-    """Fail the queries that wait or are served at a crashed node's shard."""
+    """Fail the queries that are queued, in service or awaiting a quorum at a crashed host."""
     pending, rows = plane.pending, plane.queries.row
     station = plane.shard.state[node]
     station.dropped += take_located(pending, state.SHARDED, node, now_ns, state.UNASKED)

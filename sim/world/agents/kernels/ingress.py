@@ -1,7 +1,4 @@
-"""From an agent through its gateway: offered, sent, admitted, served, and routed.
-
-Must not know: how questions are answered, batches.
-"""
+"""The stages from an agent through its gateway: sending, admission, ingress and routing."""
 
 from __future__ import annotations
 
@@ -25,7 +22,7 @@ from sim.world.agents.kernels.requests import (
     write_message,
 )
 from sim.world.agents.kernels.resolve import ask_all, enter_asker, limited, move_senders
-from sim.world.agents.kernels.stations import serve, weigh
+from sim.world.agents.kernels.stations import serve, set_service_times
 from sim.world.agents.kernels.ways import enter, over_last_miles, schedule_all
 from sim.world.agents.kinds import GRID_NS, MESSAGE
 from sim.world.agents.population import LEASED, UNKNOWN
@@ -45,9 +42,9 @@ from sim.world.kernels.events import (
 from sim.world.kernels.shared import (
     BLOCK,
     NEAR,
-    apart,
     choose,
     inlined,
+    noinline,
     padded,
     prefetch,
     prefetch_near,
@@ -55,12 +52,12 @@ from sim.world.kernels.shared import (
 from sim.world.kernels.slots import give_back, list_free, take_listed
 
 NOT_ENTITLED = 1
-"""The note of an arrival whose sender's lease, as it showed it when it sent, has run out."""
+"""The event note for a message that reaches the gateway after the lease it was sent with ended."""
 
 
-@apart
+@noinline
 def offer_pass(plane: Any, cell: Any, t0: int, t1: int) -> None:
-    """Offer the cell's arrivals of this slice, by those who are online."""
+    """Create and send the messages for this interval's arrivals whose senders are online."""
     block, first = plane.block, t0 // GRID_NS << kinds.ID_INDEX_BITS
     for low in range(0, len(cell.time_ns), BLOCK):
         count = list_offered(plane, cell, low, t0, t1)
@@ -70,9 +67,12 @@ def offer_pass(plane: Any, cell: Any, t0: int, t1: int) -> None:
         send_all(plane, count)
 
 
-@apart
+@noinline
 def list_offered(plane: Any, cell: Any, low: int, t0: int, t1: int) -> int:
-    """Make a block of those of `BLOCK` arrivals that are offered, with their places as keys."""
+    """Select from `BLOCK` arrivals those in (t0, t1] with an online sender; return their number.
+
+    Their indices in `cell` become the chunk's keys.
+    """
     block, count, whole = plane.block, 0, t1 - t0 == GRID_NS
     for i in range(low, min(low + BLOCK, len(cell.time_ns))):
         ask_for_contact(plane, cell.source, i)
@@ -82,9 +82,9 @@ def list_offered(plane: Any, cell: Any, low: int, t0: int, t1: int) -> int:
     return count
 
 
-@apart
+@noinline
 def write_offered(plane: Any, cell: Any, count: int, first: int) -> None:
-    """Fill the rows of their messages, whose ids count from `first`, and count them."""
+    """Fill in and count the message rows of the chunk's arrivals. Ids start at `first`."""
     block, contacts = plane.block, plane.contacts
     offered = plane.counts.traffic[state.OFFERED_COLUMN]
     for j in range(padded(count)):
@@ -107,19 +107,19 @@ def write_offered(plane: Any, cell: Any, count: int, first: int) -> None:
 
 @inlined
 def ask_for_contact(plane: Any, agents: Any, i: int) -> None:
-    """In a loop over `agents`, prefetch contacts to come: they lie far off, so in two steps."""
+    """In a loop over `agents`, prefetch later contact rows, first into L2 and then into L1."""
     prefetch(plane.contacts, agents[min(i + BLOCK, len(agents) - 1)])
     prefetch_near(plane.contacts, agents[min(i + 3 * NEAR, len(agents) - 1)])
 
 
 @inlined
 def enter_sender(block: Any, j: int, sender: Any, attempt: int) -> None:
-    """Enter what `send_all` needs of the j-th message's sender."""
+    """Copy the sender's attributes that `send_all` needs into entry `j` of the chunk."""
     block.to[j] = sender.secondary if attempt & 1 else sender.home
     block.access[j], block.marks[j] = sender.access, sender.marks
 
 
-@apart
+@noinline
 def send(plane: Any, slot: int, t: int) -> None:
     """Start an attempt of one message."""
     block, message = plane.block, plane.messages.row[slot]
@@ -130,9 +130,9 @@ def send(plane: Any, slot: int, t: int) -> None:
     send_all(plane, 1)
 
 
-@apart
+@noinline
 def send_all(plane: Any, count: int) -> None:
-    """Put the block's messages on the access links to their gateways."""
+    """Send the chunk's messages over the access links to their gateways."""
     block, pending, draws = plane.block, plane.pending, plane.draw[0]
     sent = over_last_miles(plane, count, draws.access_loss, draws.access_delay)
     for j in range(sent, count):
@@ -152,9 +152,9 @@ def send_all(plane: Any, count: int) -> None:
                 events[j].note = NOT_ENTITLED
 
 
-@apart
+@noinline
 def again_pass(plane: Any, t0: int, t1: int) -> None:
-    """Offer what returns and closed loops send in this slice; send retries."""
+    """Send this interval's requests of returning agents, closed-loop transactions and retries."""
     keys = plane.keys
     count = take_due(plane.pending, state.RETURNS, t0, t1, keys)
     for i in range(count):
@@ -184,11 +184,12 @@ def again_pass(plane: Any, t0: int, t1: int) -> None:
             drop(plane, slot, t, kinds.SENDER_OFFLINE)
 
 
-@apart
+@noinline
 def gateway_pass(plane: Any, t0: int, t1: int) -> None:
-    """Admit what arrives at gateways, serve it, and send on what its services end.
+    """Admit, serve and route the requests that arrive at gateways.
 
-    Gateway by gateway: what one does before resolution touches nothing of another, but for limits.
+    Gateways are processed one after another. Up to this point they are independent, except for the
+    global limit on registrations, which is applied afterwards.
     """
     pending, row, keys = plane.pending, plane.messages.row, plane.keys
     constants, nodes = plane.constants[0], len(plane.down)
@@ -198,7 +199,7 @@ def gateway_pass(plane: Any, t0: int, t1: int) -> None:
         n = copy_due(plane.carried, node, keys)
         jobs = plane.order.keys[due_at(plane.order, node)]
         jobs = jobs[: admit(plane, node, jobs, t0)]
-        weigh(row, jobs, constants.ingress_work_ns, constants.ingress_per_kib_ns)
+        set_service_times(row, jobs, constants.ingress_work_ns, constants.ingress_per_kib_ns)
         ends = completions(plane, keys, state.INGRESSED, node, t0, t1)
         n = serve(plane.ingress.state[node], plane.ingress.free_ns[node], row, jobs, 0, ends, n)
         lose_refused(plane, kinds.INGRESS_FULL)
@@ -210,9 +211,10 @@ def gateway_pass(plane: Any, t0: int, t1: int) -> None:
         limit_pass(plane, t0, t1)
 
 
-@apart
+@noinline
 def admit(plane: Any, node: int, jobs: Any, t0: int) -> int:
-    """Move the arrivals that a gateway admits to the front, and lose the rest; return how many."""
+    """Move the admitted arrivals to the front of `jobs`, lose the rest, and return how many
+    remain."""
     constants, credit_ns, down = plane.constants[0], plane.credit_ns[node], plane.down[node]
     step_ns, slack_ns, count = constants.admission_step_ns, constants.admission_slack_ns, 0
     notes = 0
@@ -220,7 +222,7 @@ def admit(plane: Any, node: int, jobs: Any, t0: int) -> int:
         notes |= jobs[i]
     tokens = (slack_ns - max(credit_ns - t0, GRID_NS)) // max(1, step_ns)
     if not down and (notes >> NOTE_SHIFT) & NOT_ENTITLED == 0 and len(jobs) <= tokens:
-        # Nobody is refused, so the loop below comes to a maximum, and many turns go at once.
+        # No request can be refused, so the token bucket reduces to a maximum, which vectorises.
         credit_ns += len(jobs) * step_ns
         for i in range(len(jobs)):
             credit_ns = max(credit_ns, t0 + (jobs[i] >> TIME_SHIFT) + (len(jobs) - i) * step_ns)
@@ -240,11 +242,12 @@ def admit(plane: Any, node: int, jobs: Any, t0: int) -> int:
     return count
 
 
-@apart
+@noinline
 def route(plane: Any, node: int, keys: Any, place: int, t0: int) -> int:
-    """Send what leaves ingress where it goes next: a batch of transactions, egress, a lookup.
+    """Route requests that leave ingress to a transaction batch, to egress or to the directory.
 
-    Those who have to ask make up the block; returns how many they are. `place`: for `ask_far`.
+    Those that need the directory are put into the chunk, and their number is returned. `place` is
+    the position for `ask_far`.
     """
     constants, dated = plane.constants[0], dated_ns(plane)
     moved_ns, re_home, count = plane.registry.moved_ns[0], constants.re_home, 0
@@ -279,9 +282,9 @@ def route(plane: Any, node: int, keys: Any, place: int, t0: int) -> int:
     return count
 
 
-@apart
+@noinline
 def limit_pass(plane: Any, t0: int, t1: int) -> None:
-    """Pass on registrations as far as limits allow, in order of time: one is common to all."""
+    """Apply the limits on registrations in global time order, since one limit is shared by all."""
     order = plane.order
     count = take_by_station(plane.pending, state.LIMITING, plane.messages.row, t0, t1, 1, order)
     for key in order.keys[:count]:

@@ -1,7 +1,7 @@
-"""Bits that agents put on each node's links, by cell of the 100 ms grid.
+"""Record the bits that agent traffic puts on each node's links in each time step.
 
-Owns: how a transmission is shared out to the cells that it spans: in proportion to time, each part
-rounded up. Must not know: who lends capacity to whom.
+A transmission is divided among the steps that it spans in proportion to time, and each part is
+rounded up. The engine uses these amounts to lend bandwidth between traffic classes (lanes).
 """
 
 from __future__ import annotations
@@ -12,12 +12,15 @@ import numpy as np
 
 from sim.world.agents import state
 from sim.world.agents.kinds import GRID_NS
-from sim.world.kernels.shared import compiled, inlined, passed
+from sim.world.kernels.shared import compiled, inlined, inner
 
 
 @inlined
 def part_of(bits: int, start: int, end: int, low: int, high: int) -> int:
-    """Bits of a transmission (start, end] that are sent in (low, high], at most a cell of time."""
+    """Return the bits of a transmission over (start, end] that are sent in (low, high].
+
+    The range (low, high] is at most one time step long.
+    """
     low, high = max(low, start), min(high, end)
     if high <= low:
         return 0
@@ -28,10 +31,10 @@ def part_of(bits: int, start: int, end: int, low: int, high: int) -> int:
 def book_ahead(
     booked: Any, way: int, node: int, start: int, end: int, bits: int, present: int
 ) -> None:
-    """Book a transmission whose end is known to the cells that it will span.
+    """Book a transmission whose end is known to the time steps that it will span.
 
-    `present`: the cell of the present. What lies further ahead than cells are kept goes to the last
-    of them, as if what is handed in then were sent then: a lane so far behind lends nothing anyway.
+    `present` is the current step. Bits beyond the last step that is kept are booked to that step.
+    This is harmless, because a traffic class with such a backlog lends no bandwidth anyway.
     """
     left = bits
     cell, last = start // GRID_NS, present + state.CELLS - 2
@@ -46,7 +49,8 @@ def book_ahead(
 
 @inlined
 def book_through(use: Any, way: int, node: int, batch_row: Any, end: int, t0: int) -> None:
-    """Book what a batch that is through at `end` has sent in the cell of the slice from `t0`."""
+    """Book the bits that a batch finishing at `end` has sent in the time step that contains
+    `t0`."""
     lane = way + 2 * batch_row.leg
     start = max(batch_row.arrival_ns, use.through_ns[lane, node])
     cell = t0 // GRID_NS
@@ -55,11 +59,11 @@ def book_through(use: Any, way: int, node: int, batch_row: Any, end: int, t0: in
     use.through_ns[lane, node] = end
 
 
-@passed
+@inner
 def book_line(plane: Any, way: int, stage: int, node: int, now_ns: int) -> None:
-    """Book what batches that are being sent have sent by now in the cell that ends or is cut now.
+    """Book the bits that a stage's unfinished transmissions have sent so far in the current step.
 
-    `node` -1: of all nodes.
+    If `node` is -1, this covers all nodes.
     """
     use, pending = plane.use, plane.pending
     cell = (now_ns - 1) // GRID_NS
@@ -75,7 +79,7 @@ def book_line(plane: Any, way: int, stage: int, node: int, now_ns: int) -> None:
 
 @compiled
 def book_running(plane: Any, node: int, now_ns: int) -> None:
-    """Book what is being sent on uplinks and downlinks; see `book_line`."""
+    """Book the unfinished transmissions on all uplinks and downlinks; see `book_line`."""
     book_line(plane, state.UP, state.UPLINKED, node, now_ns)
     book_line(plane, state.DOWN, state.DOWNLINKED, node, now_ns)
     if plane.constants[0].relays:

@@ -1,6 +1,6 @@
-"""Draw who writes to whom, and when: keyed hashes of (cell, place in the cell).
+"""Draw the time, sender, size and destination of each arrival in a time step.
 
-Owns: uniform, popular, community and regional destinations. Must not know: arrival processes.
+Every value is a keyed hash of the step (`cell`) and of the arrival's index in it.
 """
 
 from __future__ import annotations
@@ -16,71 +16,72 @@ from sim.world.chance import I64
 from sim.world.kernels.compiler import by_address, kept
 from sim.world.kernels.shared import (
     BLOCK,
-    apart,
     choose,
     compiled,
     inlined,
+    inner,
     mix64,
     modulo64,
-    passed,
+    noinline,
     prefetch,
     scaled64,
 )
 
 TIME, SOURCE, SIZE, THIN, PLACE, PEER, ALIAS = range(7)
-"""What a draw of a message is for; the low digit of the hash's second word."""
+"""The purposes of an arrival's draws. The hash's second word is index x PURPOSES + purpose."""
 PURPOSES = 8
 LOW = 0xFFFFFFFF
 ALIAS_MASK = (1 << 31) - 1
 
 KIND, FIRST, THINNED, LEAST_BYTES, SIZES, POPULARITY, WHERE = range(7)
-"""Columns of `Drafts.plans`. FIRST: of those who send, in the order of registration. POPULARITY: a
-row of `Crowd.popular`, or -1. From WHERE on: the three numbers of `draw_targets`."""
+"""The columns of `Drafts.plans`. FIRST is the first sender's rank in registration order. POPULARITY
+is a row of `Crowd.popular`, or -1. From WHERE on follows the `where` argument of `draw_targets`."""
 ALL_STAY, BY_TIME, BY_REGION = range(3)
 """How arrivals are thinned."""
 
 
 @by_address
 class Crowd(NamedTuple):
-    """What all cells are drawn from. Permutations are (factor, inverse, offset)."""
+    """The population data that all time steps draw from. A permutation is (factor, inverse,
+    offset)."""
 
     starts: I64
-    """The first agent of each region, and the number of all."""
+    """The first agent of each region, followed by the number of agents."""
     registration: I64
     mates: I64
     ranks: I64
     popular: I64
-    """[table, agent]: alias tables."""
+    """Alias tables of popularity, indexed by [table, agent]."""
     capabilities: int
     digit_bits: int
-    """Half the bits of an agent's number."""
+    """The digit width of the radix sort: half the bits of an agent's number."""
     digits: NDArray[np.int32]
-    """Room to count the values of such a half."""
+    """Scratch space for the counters of the radix sort."""
     room: I64
-    """[5, BLOCK], for a block's draws."""
+    """Scratch space of shape [5, BLOCK] for the draws of one chunk."""
 
 
 @by_address
 class Drafts(NamedTuple):
-    """What is to be drawn in a cell, a row a kind of arrivals."""
+    """The streams of arrivals to draw in each time step, with one row per stream (draft)."""
 
     keys: Any
     plans: I64
     rates: NDArray[np.float64]
-    """[draft, region], and last the rate that it is drawn at; where thinned BY_REGION."""
+    """For drafts thinned BY_REGION: each region's rate, followed by the rate of candidates."""
     regions: NDArray[np.bool_]
-    """[draft, region]: whose senders count."""
+    """Whether senders are kept, by [draft, region]."""
 
 
 @inlined
 def draw_of(key: Any, cell: int, i: int, purpose: int) -> Any:
-    """Draw 64 bits for message `i` of a cell."""
+    """Draw 64 bits for arrival `i` of a time step."""
     return mix64(key, cell, i * PURPOSES + purpose)
 
 
 @compiled
 def draw_times(key: Any, cell: int, times: Any) -> None:
-    """Fill `times` with uniform nanoseconds in (start, end] of the cell."""
+    """Fill `times` with uniform random times within the time step (start, end]."""
     start = cell * GRID_NS + 1
     for i in range(len(times)):
         times[i] = start + scaled64(draw_of(key, cell, i, TIME), GRID_NS)
@@ -95,10 +96,11 @@ def draw_uniform(key: Any, cell: int, purpose: int, first: int, width: int, out:
 
 @compiled
 def draw_cell(crowd: Any, drafts: Any, most: Any, staying: Any, cell: int, columns: Any) -> int:
-    """Draw all drafts into `columns`; return how many arrivals stay.
+    """Draw all drafts of a time step into `columns`, and return the number of arrivals kept.
 
-    `most`: by draft, how many are drawn. `staying`: by arrival; given where thinned BY_TIME.
-    One call a cell: after each call a thread waits for its turn to run Python.
+    `most` is the number of candidates per draft. For drafts thinned BY_TIME, `staying` says which
+    candidates are kept. All drafts are drawn in one call, because a thread must wait for the GIL
+    after every call.
     """
     size = drawn = 0
     for draft in range(len(drafts.keys)):
@@ -119,9 +121,12 @@ def draw_cell(crowd: Any, drafts: Any, most: Any, staying: Any, cell: int, colum
     return int(size)
 
 
-@passed
+@inner
 def draw_senders(crowd: Any, key: Any, cell: int, first: int, source: Any, room: Any) -> None:
-    """Fill `source` in order: pairs (time, sender) have the same law, memory likes it better."""
+    """Draw senders into `source` and sort them, which improves memory locality.
+
+    Times are drawn independently, so sorting does not change the distribution of (time, sender).
+    """
     agents = crowd.starts[len(crowd.starts) - 1]
     draw_uniform(key, cell, SOURCE, first, agents - first, source)
     order_by_digit(source, 0, crowd.digits, room)
@@ -131,9 +136,9 @@ def draw_senders(crowd: Any, key: Any, cell: int, first: int, source: Any, room:
             source[i] = back(crowd.registration, source[i], agents)
 
 
-@passed
+@inner
 def order_by_digit(values: Any, shift: int, counts: Any, out: Any) -> None:
-    """Make one pass of a radix sort; a digit has as many values as `counts` has places."""
+    """Make one pass of a radix sort, with `len(counts)` values per digit."""
     mask, place = len(counts) - 1, 0
     counts[:] = 0
     for i in range(len(values)):
@@ -150,7 +155,7 @@ def order_by_digit(values: Any, shift: int, counts: Any, out: Any) -> None:
 
 @inlined
 def region_of(starts: Any, agent: int, near: int) -> int:
-    """Return an agent's region, looking from another: most senders come in order."""
+    """Return an agent's region by searching from region `near`, which is fast for sorted agents."""
     while agent >= starts[near + 1]:
         near += 1
     while agent < starts[near]:
@@ -158,18 +163,18 @@ def region_of(starts: Any, agent: int, near: int) -> int:
     return near
 
 
-@passed
+@inner
 def thin_by_region(starts: Any, rates: Any, key: Any, cell: int, source: Any, stays: Any) -> None:
-    """Draw which arrivals stay, by the rate of each sender's region."""
+    """Draw which candidates are kept, according to the rate of each sender's region."""
     region, step = 0, rates[len(rates) - 1] / PPM
     for i in range(len(source)):
         region = region_of(starts, source[i], region)
         stays[i] = scaled64(draw_of(key, cell, i, THIN), PPM) * step < rates[region]
 
 
-@passed
+@inner
 def retain(times: Any, source: Any, stays: Any) -> int:
-    """Move the arrivals that stay to the front; return how many."""
+    """Move the candidates that are kept to the front, and return their number."""
     count = 0
     for i in range(len(stays)):
         times[count], source[count] = times[i], source[i]
@@ -177,9 +182,9 @@ def retain(times: Any, source: Any, stays: Any) -> int:
     return count
 
 
-@passed
+@inner
 def retain_regions(starts: Any, regions: Any, columns: Any, low: int, high: int) -> int:
-    """Keep of the arrivals [low, high) those from some regions; return where they end."""
+    """Keep those arrivals in [low, high) whose senders are in `regions`; return the new end."""
     chosen = 0
     for region in range(len(regions)):
         chosen += regions[region]
@@ -194,7 +199,7 @@ def retain_regions(starts: Any, regions: Any, columns: Any, low: int, high: int)
     return end
 
 
-@passed
+@inner
 def draw_contents(
     crowd: Any, plan: Any, key: Any, cell: int, columns: Any, low: int, high: int
 ) -> None:
@@ -211,14 +216,14 @@ def draw_contents(
         target[:] = -1
 
 
-@passed
+@inner
 def draw_targets(
     crowd: Any, key: Any, cell: int, source: Any, where: Any, popular: Any, target: Any
 ) -> None:
-    """Fill `target` for each `source`; nobody writes to itself: the next agent instead.
+    """Draw a `target` for each `source`. An agent that draws itself gets the next agent instead.
 
-    `where`: (locality ppm, community ppm, members). `popular`: the popularity's alias table; empty:
-    uniform. A block's draws are made before anything depends on them: many at a time.
+    `where` is (locality in ppm, community share in ppm, community size). `popular` is the alias
+    table of popularity, or empty for uniform destinations.
     """
     bits, places, peers = crowd.room[0], crowd.room[1], crowd.room[2]
     agents, region = crowd.starts[len(crowd.starts) - 1], 0
@@ -252,7 +257,10 @@ def draw_targets(
 
 @inlined
 def draw_near(starts: Any, region: int, senders: Any, bits: Any, receivers: Any) -> int:
-    """Draw receivers in the senders' own regions. `region`, and the result: where to look first."""
+    """Draw receivers in the senders' own regions.
+
+    `region` is where the search for the first sender's region starts. Returns the last region.
+    """
     first = 0
     while first < len(senders):
         region, end = region_of(starts, senders[first], region), first
@@ -265,9 +273,9 @@ def draw_near(starts: Any, region: int, senders: Any, bits: Any, receivers: Any)
     return region
 
 
-@apart
+@noinline
 def by_popularity(crowd: Any, popular: Any, count: int) -> None:
-    """Turn the uniform peers of a block's distant messages into those of an alias table."""
+    """Map the uniform destinations of a chunk's non-local messages through an alias table."""
     bits, places, peers, columns, tosses = (
         crowd.room[0],
         crowd.room[1],
@@ -279,21 +287,22 @@ def by_popularity(crowd: Any, popular: Any, count: int) -> None:
     for k in range(count):
         columns[k], tosses[k] = popular[peers[k]], bits[places[k]]
     for k in range(count):
-        # The low half of the bits chose nothing yet.
+        # The low 32 bits have not been used yet, so they serve as the alias coin.
         aliased = tosses[k] & LOW >= columns[k] >> 31
         peers[k] = back(ranks, choose(aliased, columns[k] & ALIAS_MASK, peers[k]), agents)
 
 
 @inlined
 def back(permutation: Any, value: int, modulus: int) -> int:
-    """Undo a permutation of 0 .. modulus - 1, whose offset is one of them."""
+    """Invert an affine permutation of 0 .. modulus - 1. Its offset must be below `modulus`."""
     moved = value - permutation[2]
     if moved < 0:
         moved += modulus
     product = moved * permutation[1]
     if modulus >= 1 << 26:
         return modulo64(product, modulus)
-    # Exact: below 2**52 the quotient by floats is at most one off, and it is much cheaper.
+    # Below 2**52 the floating-point quotient is off by at most one, which is corrected here. It is
+    # much cheaper than an integer division.
     left = product - np.int64(np.float64(product) * (1.0 / np.float64(modulus))) * modulus
     if left < 0:
         return left + modulus
@@ -302,7 +311,7 @@ def back(permutation: Any, value: int, modulus: int) -> int:
 
 @inlined
 def mate_of(mates: Any, me: int, bits: Any, members: int, agents: int) -> int:
-    """Return to whom `me` writes in its community."""
+    """Draw a destination from the community of agent `me`."""
     mine = (me * mates[0] + mates[2]) % agents
     first = mine - mine % members
     return int(back(mates, first + scaled64(bits, min(members, agents - first)), agents))
@@ -310,7 +319,7 @@ def mate_of(mates: Any, me: int, bits: Any, members: int, agents: int) -> int:
 
 @kept()
 def alias_columns(scaled: Any, threshold: Any, alias: Any) -> None:
-    """Fill Vose's alias table. `scaled`: probabilities times their number; overwritten."""
+    """Fill Vose's alias table. `scaled` holds the probabilities times n, and is overwritten."""
     n = len(scaled)
     small = np.empty(n, dtype=np.int32)
     large = np.empty(n, dtype=np.int32)
@@ -343,11 +352,11 @@ def alias_columns(scaled: Any, threshold: Any, alias: Any) -> None:
 
 
 def alias_table(probabilities: NDArray[np.float64]) -> I64:
-    """Build an alias table of threshold << 31 | alias: draw column i uniformly, take i if 32 bits
-    < threshold[i], else alias[i]. Columns are fewer than 2**31.
+    """Build an alias table whose entries are threshold << 31 | alias.
 
-    Source: M. Vose, "A linear algorithm for generating random numbers with a given
-    distribution", IEEE Trans. Software Eng. 17(9), 1991.
+    To sample, draw a column i uniformly. Take i if 32 random bits are below its threshold, and its
+    alias otherwise. There must be fewer than 2**31 columns. Source: M. Vose, "A linear algorithm
+    for generating random numbers with a given distribution", IEEE Trans. Software Eng. 17(9), 1991.
     """
     count = len(probabilities)
     threshold = np.empty(count, dtype=np.int64)

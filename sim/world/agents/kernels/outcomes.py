@@ -1,7 +1,4 @@
-"""How messages end, and what is counted of it: sums, latencies, samples.
-
-Must not know: stages, how sums become rows.
-"""
+"""Complete messages as delivered or dropped, and record their counts, latencies and samples."""
 
 from __future__ import annotations
 
@@ -16,16 +13,16 @@ from sim.world.agents.tables import BUCKETS
 from sim.world.kernels.events import AHEAD, SLOT, TIME_SHIFT, schedule
 from sim.world.kernels.shared import (
     BLOCK,
-    apart,
-    brief,
+    cold,
+    holds_gil,
     inlined,
+    inner,
     interpolate64,
     mix64,
+    noinline,
     padded,
-    passed,
     prefetch,
     scaled64,
-    seldom,
 )
 from sim.world.kernels.slots import give_back, give_back_all
 from sim.world.latency_buckets import SUB_BITS, bucket_of
@@ -43,23 +40,23 @@ def bucket64(value: int) -> int:
 
 @inlined
 def flow_of(counts: Any, kind: int, source: int, target: int) -> int:
-    """Return the place of (kind, source region, target region) in the sums."""
+    """Return the flat index of a flow, which is a (kind, source region, target region)."""
     regions = counts.lookups.shape[1]
     return int((np.int64(kind) * regions + np.int64(source)) * regions + np.int64(target))
 
 
-@passed
+@inner
 def count_message(plane: Any, message: Any, column: int) -> None:
-    """Count a message in the running second."""
+    """Add a message to one column of the current second's traffic sums."""
     flow = flow_of(plane.counts, message.kind, message.source_region, message.target_region)
     sums = plane.counts.traffic[column, flow]
     sums.messages += 1
     sums.size_bytes += message.size_bytes
 
 
-@apart
+@noinline
 def count_flows(counts: Any, column: int, block: Any, count: int) -> None:
-    """Do so for the block's first `count`, by their flows and sizes."""
+    """Add the chunk's first `count` messages to one column of the traffic sums."""
     traffic = counts.traffic[column]
     for j in range(count):
         sums, size = traffic[block.flow[j]], block.size_bytes[j]
@@ -67,9 +64,9 @@ def count_flows(counts: Any, column: int, block: Any, count: int) -> None:
         sums.size_bytes += size
 
 
-@apart
+@noinline
 def count_latencies(histogram: Any, block: Any, count: int) -> None:
-    """Count how long the block's first `count` took, each in its flow: later, with many others."""
+    """Buffer the latencies of the chunk's first `count` jobs, for `count_waiting` to count."""
     if histogram.waiting[0] + count + AHEAD > len(histogram.places):
         count_waiting(histogram)
     flows, places = len(histogram.met) // OCTAVES, histogram.places[histogram.waiting[0] :]
@@ -80,9 +77,9 @@ def count_latencies(histogram: Any, block: Any, count: int) -> None:
     histogram.waiting[0] += count
 
 
-@apart
+@noinline
 def count_waiting(histogram: Any) -> None:
-    """Count the latencies that wait for it."""
+    """Add the buffered latencies to the histogram."""
     places = histogram.places
     for j in range(histogram.waiting[0]):
         prefetch(histogram.buckets, places[j + AHEAD])
@@ -92,22 +89,22 @@ def count_waiting(histogram: Any) -> None:
     histogram.waiting[0] = 0
 
 
-@apart
+@noinline
 def deliver_all(plane: Any, keys: Any, t0: int) -> None:
-    """End messages that arrive, at their keys' times after `t0`. Their rows are free after this."""
+    """Count messages as delivered at the times in their keys, relative to `t0`; free their rows."""
     count_delivered(plane, plane.messages.row, keys, t0)
     free_messages(plane, keys)
 
 
-@brief
+@holds_gil
 def free_messages(plane: Any, keys: Any) -> None:
     """Mark the slots of `keys` as free in the table of messages."""
     give_back_all(plane.messages, keys)
 
 
-@apart
+@noinline
 def count_delivered(plane: Any, row: Any, keys: Any, t0: int) -> None:
-    """Do all of `deliver_all` that only reads the messages' rows."""
+    """Count messages as delivered, without modifying or freeing their rows."""
     block = plane.block
     for low in range(0, len(keys), BLOCK):
         count, idents = min(BLOCK, len(keys) - low), 0
@@ -136,18 +133,18 @@ def count_delivered(plane: Any, row: Any, keys: Any, t0: int) -> None:
                     ended(plane, row[key & SLOT], t0 + (key >> TIME_SHIFT), kinds.DELIVERED)
 
 
-@apart
+@noinline
 def drop(plane: Any, slot: int, t: int, reason: int) -> None:
-    """End a message that does not arrive. Its row is free after this."""
+    """Count a message as dropped, and free its row."""
     message = plane.messages.row[slot]
     count_message(plane, message, state.DROPPED_COLUMN + reason)
     ended(plane, message, t, reason)
     give_back(plane.messages, slot)
 
 
-@apart
+@noinline
 def ended(plane: Any, message: Any, t: int, outcome: int) -> None:
-    """Keep a message that has ended if it is of the sample; let a closed loop go on."""
+    """Record a finished message if it is sampled, and start a closed-loop agent's think time."""
     counts = plane.counts
     ppm = plane.constants[0].sample_ppm
     if ppm > 0 and scaled64(mix64(plane.draw[0].sample, message.ident, 0), PPM) < ppm:
@@ -168,7 +165,7 @@ def ended(plane: Any, message: Any, t: int, outcome: int) -> None:
         think(plane, message.source, t)
 
 
-@seldom
+@cold
 def think(plane: Any, agent: int, t: int) -> None:
     """Schedule the next transaction of a closed-loop agent that begins to think at `t`."""
     row = plane.people[agent]

@@ -1,6 +1,6 @@
-"""Transactions collected into batches, batches handed to validators, and their commits.
+"""Collect transactions into batches, give batches to validators, and count their commits.
 
-Must not know: how batches reach the validators (`copies.py`), blocks, mempools.
+`copies.py` models how the batches travel between validators.
 """
 
 from __future__ import annotations
@@ -15,18 +15,19 @@ from sim.world.agents.kernels.ways import most_of
 from sim.world.agents.kinds import CRASH, NEVER, TRANSACTION
 from sim.world.kernels.compiler import kept
 from sim.world.kernels.events import SLOT, TIME_SHIFT, order_keys
-from sim.world.kernels.shared import brief, compiled, inlined, passed, prefetch
+from sim.world.kernels.shared import compiled, holds_gil, inlined, inner, prefetch
 
 GATEWAY, FIRST, LAST, SIZE, COUNT, CLOSED, HEAD = COLUMNS = range(7)
 """Columns of a closed batch; the first four are its reference."""
 
 
-@passed
+@inner
 def collect(plane: Any, batches: Any, closed: Any, t0: int, t1: int) -> int:
-    """Add this slice's transactions to their gateways' batches; return how many batches closed.
+    """Add this interval's transactions to their gateways' batches; return how many batches closed.
 
-    The events of `TRANSACTIONS` are in service order, gateway by gateway. `closed`: int64[2, room,
-    column]; the first gets the batches, by time and then gateway.
+    The events of `TRANSACTIONS` are in service order, gateway by gateway. `closed` has the shape
+    [2, room, column]. `closed[0]` receives the batches, ordered by time and then by gateway, and
+    `closed[1]` is scratch space.
     """
     events, kind = plane.pending.due[state.TRANSACTIONS], plane.kinds[TRANSACTION]
     loose, count, i = closed[1], 0, 0
@@ -59,16 +60,16 @@ def collect(plane: Any, batches: Any, closed: Any, t0: int, t1: int) -> int:
 
 @inlined
 def close_aged(batches: Any, node: int, until_ns: int, closed: Any, count: int) -> int:
-    """Close a gateway's batch if it comes of age by `until_ns`."""
+    """Close a gateway's batch if it reaches its age limit by `until_ns`; return the new count."""
     t = batches.opened_ns[node] + batches.age_ns
     if batches.items[node] > 0 and t <= until_ns:
         return int(close(batches, node, t, closed, count))
     return count
 
 
-@passed
+@inner
 def close(batches: Any, node: int, t: int, closed: Any, count: int) -> int:
-    """Close a gateway's batch at `t`: its range is fixed now."""
+    """Close a gateway's batch at `t`, which fixes its transaction numbers; return the new count."""
     row = closed[count]
     row[CLOSED] = t
     row[GATEWAY] = node
@@ -82,9 +83,9 @@ def close(batches: Any, node: int, t: int, closed: Any, count: int) -> int:
     return count + 1
 
 
-@brief
+@holds_gil
 def enter_all(book: Any, closed: Any, places: Any, base: int, n: int) -> None:
-    """Enter closed batches into the book's rows from the n-th on. Numbers are rows plus `base`."""
+    """Write closed batches to the book from row `n` on. A batch's number is its row plus `base`."""
     for i in range(len(closed)):
         row, gateway = n + i, closed[i, GATEWAY]
         for column in range(closed.shape[1]):
@@ -95,12 +96,15 @@ def enter_all(book: Any, closed: Any, places: Any, base: int, n: int) -> None:
         book.ends[gateway] = max(book.ends[gateway], closed[i, LAST] + 1)
 
 
-@brief
+@holds_gil
 def hand_over(
     book: Any, held: Any, validator: int, base: int, start: int, now_ns: int, rows: Any
 ) -> tuple[int, int]:
-    """Hand a validator what it holds of `len(rows)` batches from row `start` on, if it has their
-    gateways' batches before. Begins `rows` with them; returns how many, and the first row left."""
+    """Give a validator the batches that it holds among the `len(rows)` rows from `start` on.
+
+    A batch is given only after the previous batch of the same gateway. The rows given are written
+    to `rows`. Returns their number, and the first row that is still outstanding.
+    """
     count, left = 0, start + len(rows)
     for row in range(start, start + len(rows)):
         if settled(book, row, validator):
@@ -117,14 +121,17 @@ def hand_over(
 
 @inlined
 def settled(book: Any, row: int, validator: int) -> bool:
-    """Return whether a batch was handed to a validator, or needs not be."""
+    """Return whether a batch has been given to a validator or is already committed."""
     return bool(book.handed[row, validator] or book.committed[row] != NEVER)
 
 
-@brief
+@holds_gil
 def release_places(book: Any, held: Any, rows: int, before_ns: int, freed: Any) -> int:
-    """Take their places from the batches that all hold since `before_ns`, and begin `freed` with
-    them; return how many. `freed` is as long as places are taken: mostly by the last of `rows`."""
+    """Free the places of batches that all validators have held since `before_ns`.
+
+    The places are written to `freed`, and their number is returned. `freed` has one entry per
+    occupied place. The search runs backwards, because mostly the newest batches occupy places.
+    """
     count, left = 0, len(freed)
     while left > 0:
         rows -= 1
@@ -161,10 +168,11 @@ def lose_open(plane: Any, batches: Any, node: int, now_ns: int) -> None:
 
 
 @compiled
-def commit_batches(desk: Any, row: Any, batches: Any, order: Any, now_ns: int) -> None:
-    """Count the transactions of closed batches as final; fill `order` with their slots.
+def commit_batches(commit_state: Any, row: Any, batches: Any, order: Any, now_ns: int) -> None:
+    """Count the transactions of `batches` as committed, and write their slots to `order`.
 
-    Their lists lie anywhere in memory, so all are walked at once, a step of each in turn.
+    Each batch is a linked list scattered over memory, so all lists are walked in lockstep to
+    overlap their cache misses.
     """
     count, most = len(batches), 0
     for i in range(count):
@@ -178,4 +186,4 @@ def commit_batches(desk: Any, row: Any, batches: Any, order: Any, now_ns: int) -
                 order[first + step] = slot
                 prefetch(row, slot)
             first += batches[i, COUNT]
-    count_delivered(desk, row, order, now_ns)
+    count_delivered(commit_state, row, order, now_ns)

@@ -1,7 +1,6 @@
-"""Records and their replicas: who answers, with which version, and what a crash takes with it.
+"""Replication of registry records: which host answers, with which version, and what a crash loses.
 
-Owns: rows of `RECORD_ROW`, the desk at which gateways limit registrations and move agents.
-Must not know: caches, who waits for an answer.
+Sets of replicas are bitmaps over the positions in a shard's row of `registry.hosts`.
 """
 
 from __future__ import annotations
@@ -18,7 +17,7 @@ from sim.world.agents.parameters import DENY, STALE_LIE
 from sim.world.agents.population import WRITTEN
 from sim.world.agents.tables import LOST_WRITE, RE_HOMED, STALE
 from sim.world.kernels.events import SLOT, TIME_SHIFT, copy_entry, take_by_station
-from sim.world.kernels.shared import compiled, inlined, jittered64, mix64, passed, scaled64
+from sim.world.kernels.shared import compiled, inlined, inner, jittered64, mix64, scaled64
 from sim.world.kernels.slots import give_back
 from sim.world.registry.kernels.reads import coordinator_of, quorum_wait
 
@@ -45,11 +44,11 @@ def coordinator(plane: Any, shard: int, gateway: int, attempt: int) -> int:
     return int(host)
 
 
-@passed
+@inner
 def others_of(plane: Any, key: int, node: int) -> int:
-    """Return a bitmap of the places in a key's row that hold its copies besides `node`.
+    """Return a bitmap of the replicas that hold a key besides `node`.
 
-    They are the first replicas - 1 whose region is another than the node's.
+    They are the first (replicas - 1) hosts of the key's shard that are outside the node's region.
     """
     hosts, region = plane.registry.hosts[row_of(plane, key)], plane.links.region
     places, left = 0, len(hosts) - 1
@@ -66,11 +65,12 @@ def blocked(links: Any, source: int, target: int) -> bool:
     return links.special[source, target] != 0 and links.loss_ppb[source, target] > PPB
 
 
-@passed
+@inner
 def wait_for_quorum(plane: Any, query: int) -> int:
-    """Return how long a coordinator waits for its quorum, -1 if it never meets.
+    """Return how long a coordinator waits for its quorum, or -1 if no quorum is reachable.
 
-    `registry.trips` keeps the round trips by place in the shard's row, -1 where none answers.
+    The round trip to each replica is left in `registry.trips`, with -1 for one that does not
+    answer.
     """
     registry, links, question = plane.registry, plane.links, plane.queries.row[query]
     replicas, node = registry.hosts.shape[1], question.station
@@ -83,7 +83,7 @@ def wait_for_quorum(plane: Any, query: int) -> int:
             continue
         if blocked(links, node, host) or blocked(links, host, node):
             continue
-        # Interpreted, a shifted byte stays a byte.
+        # Widen first: in interpreted mode, a shifted uint8 would stay a uint8 and overflow.
         place = np.int64(question.attempt) << 8 | rank << 1
         there = link_delay(links, node, host, mix64(key, question.ident, place))
         back = link_delay(links, host, node, mix64(key, question.ident, place + 1))
@@ -91,9 +91,9 @@ def wait_for_quorum(plane: Any, query: int) -> int:
     return int(quorum_wait(trips[replicas:], replicas, replicas // 2))
 
 
-@passed
+@inner
 def confirming(plane: Any, wait: int) -> int:
-    """Return a bitmap of the places that answer the last `wait_for_quorum` within `wait`."""
+    """Return a bitmap of the replicas that answered the last `wait_for_quorum` within `wait`."""
     places = 0
     for rank in range(plane.registry.hosts.shape[1]):
         if 0 <= plane.registry.trips[rank] <= wait:
@@ -101,7 +101,7 @@ def confirming(plane: Any, wait: int) -> int:
     return places
 
 
-@passed
+@inner
 def has_newest(plane: Any, agent: int, node: int, t: int) -> bool:
     """Return whether a node has the newest version of a record at `t`."""
     record, links = plane.registry.records[agent], plane.links
@@ -127,9 +127,9 @@ def vouches(plane: Any, agent: int, node: int, t: int) -> bool:
     return plane.registry.lies[node] == 0 and (settled or has_newest(plane, agent, node, t))
 
 
-@passed
+@inner
 def read(plane: Any, query: int, t: int, wait: int) -> None:
-    """Answer where an agent is with the newest version that a witness shows at `t`."""
+    """Answer a read with the newest version that any of the replicas consulted shows at `t`."""
     question, constants, lies = plane.queries.row[query], plane.constants[0], plane.registry.lies
     agent = plane.contacts[question.key]
     if not constants.recorded:
@@ -156,9 +156,9 @@ def read(plane: Any, query: int, t: int, wait: int) -> None:
     question.home, question.secondary = record.before_home, record.before_secondary
 
 
-@passed
+@inner
 def missed_copies(plane: Any, key: int, node: int) -> int:
-    """Return a bitmap of the places in a shard's row to which no copy leaves `node` now."""
+    """Return a bitmap of the key's other replicas to which the link from `node` is blocked."""
     missed, places = 0, others_of(plane, key, node)
     hosts = plane.registry.hosts[row_of(plane, key)]
     for rank in range(len(hosts)):
@@ -167,9 +167,9 @@ def missed_copies(plane: Any, key: int, node: int) -> int:
     return missed
 
 
-@passed
+@inner
 def count_records(plane: Any, key: int, gateway: int, node: int) -> None:
-    """Count the ways of a written record: from its gateway to `node`, and on to each replica."""
+    """Count the transfers of a written record: from its gateway to `node`, then to each replica."""
     places, region = others_of(plane, key, node), plane.links.region
     hosts = plane.registry.hosts[row_of(plane, key)]
     if gateway != node:
@@ -179,9 +179,9 @@ def count_records(plane: Any, key: int, gateway: int, node: int) -> None:
             plane.counts.records[region[node], region[hosts[rank]], 0] += 1
 
 
-@passed
+@inner
 def successor(plane: Any, region: int, gateway: int, left: int) -> int:
-    """Return the next secondary of an agent that moves: `population.Neighbours.after`."""
+    """Return the new secondary of an agent that moves, as `population.Neighbours.after` does."""
     registry = plane.registry
     order, own = registry.near[region], registry.own[region]
     place = -1
@@ -197,9 +197,9 @@ def successor(plane: Any, region: int, gateway: int, left: int) -> int:
     return left
 
 
-@passed
+@inner
 def publish_pass(plane: Any, boundary_ns: int) -> None:
-    """Put in force what was written in the grid cell that ends now, in the order of time."""
+    """Apply, in time order, the writes acknowledged in the time step that ends now."""
     constants, order, row = plane.constants[0], plane.order, plane.queries.row
     start_ns = boundary_ns - GRID_NS
     count = take_by_station(plane.pending, state.WRITES, row, start_ns, boundary_ns, 1, order)
@@ -232,17 +232,17 @@ def publish_pass(plane: Any, boundary_ns: int) -> None:
             give_back(plane.queries, query)
 
 
-@passed
+@inner
 def alone(plane: Any, key: int, node: int, time_ns: int, missed: int, now_ns: int) -> bool:
-    """Return whether no copy of a write has left `node`: it waits, or every link is blocked."""
+    """Return whether a write exists only at `node`, because of replication lag or blocked links."""
     others = others_of(plane, key, node)
     waits = time_ns + plane.constants[0].replication_lag_ns > now_ns
     return bool(others != 0 and (waits or (missed & others) == others))
 
 
-@passed
+@inner
 def drop_write(plane: Any, query: int) -> None:
-    """Forget an acknowledged write that is not in force yet."""
+    """Discard an acknowledged write that has not yet taken effect."""
     question = plane.queries.row[query]
     if question.kind == RE_HOME:
         plane.registry.records[question.key].moving_until_ns = 0
@@ -251,9 +251,9 @@ def drop_write(plane: Any, query: int) -> None:
         give_back(plane.queries, query)
 
 
-@passed
+@inner
 def roll_back(plane: Any, key: int, now_ns: int) -> None:
-    """Make the version before an agent's newest one the newest, for everyone."""
+    """Roll an agent's record back to its previous version on all replicas."""
     record, contact = plane.registry.records[key], plane.contacts[key]
     record.coordinator = state.EVERYONE
     record.missed = 0
@@ -264,9 +264,9 @@ def roll_back(plane: Any, key: int, now_ns: int) -> None:
     contact.secondary = record.before_secondary
 
 
-@passed
+@inner
 def crash_records(plane: Any, node: int, now_ns: int) -> None:
-    """Lose the writes of a node that goes down which no other replica was sent."""
+    """Lose the writes that a crashing node has not sent to any other replica."""
     if plane.registry.hosts.shape[1] == 1:
         return
     pending, lost = plane.pending, 0
@@ -295,9 +295,10 @@ def crash_records(plane: Any, node: int, now_ns: int) -> None:
 
 @compiled
 def lose_shards(plane: Any, struck: Any, nodes: Any, now_ns: int) -> None:
-    """Lose copies of shards: `struck[shard]` is 2 where none is left, 1 where some are, else 0.
+    """Lose replicas of shards, and with them the writes that no other host was sent.
 
-    `nodes[node]`: whether it lost its copies. Writes that no other host was sent are lost.
+    `struck[shard]` is 2 if all its replicas are lost, 1 if some are, and 0 if none is.
+    `nodes[node]` says whether that node lost its replicas.
     """
     due, kept = plane.pending.due[state.WRITES], 0
     for i in range(plane.pending.size[state.WRITES]):
@@ -327,9 +328,9 @@ def lose_shards(plane: Any, struck: Any, nodes: Any, now_ns: int) -> None:
                 plane.counts.registry[node, LOST_WRITE, 0] += 1
 
 
-@passed
+@inner
 def lose_record(plane: Any, key: int, node: int, now_ns: int) -> None:
-    """Lose all versions of a record; an agent that was registered is counted at `node`."""
+    """Lose all versions of a record. If the agent was registered, count a lost write at `node`."""
     agent = plane.people[key]
     if agent.lease_until_ns > now_ns:
         plane.counts.registry[node, LOST_WRITE, 0] += 1
@@ -342,7 +343,7 @@ def lose_record(plane: Any, key: int, node: int, now_ns: int) -> None:
 
 @compiled
 def send_missed(plane: Any) -> None:
-    """Send the copies that a blocked link held back, where it lets them through now."""
+    """Replicate the writes that a blocked link held back, if that link is open again."""
     due = plane.pending.due[state.WRITES]
     for i in range(plane.pending.size[state.WRITES]):
         question = plane.queries.row[due[i].slot]
@@ -354,9 +355,9 @@ def send_missed(plane: Any) -> None:
             record.missed = still_missed(plane, key, record.coordinator, record.missed)
 
 
-@passed
+@inner
 def still_missed(plane: Any, key: int, node: int, missed: int) -> int:
-    """Return those of the places in `missed` to which the link is still blocked."""
+    """Return those replicas in `missed` to which the link is still blocked."""
     hosts = plane.registry.hosts[row_of(plane, key)]
     left = 0
     for rank in range(len(hosts)):
@@ -367,7 +368,7 @@ def still_missed(plane: Any, key: int, node: int, missed: int) -> int:
 
 @compiled
 def forget_missed(plane: Any, changed: Any) -> None:
-    """Count the records of the shards whose hosts changed as handed over, to all of them."""
+    """Mark all replicas as up to date for the shards whose hosts have changed."""
     for key in range(len(plane.registry.records)):
         if changed[row_of(plane, key)]:
             plane.registry.records[key].missed = 0

@@ -1,8 +1,4 @@
-"""Steps that every stage of the agent plane takes: make a message, lose it, ask about an agent.
-
-Owns: what happens to one message at one time, and agents' marks.
-Must not know: the order of stages, batches.
-"""
+"""Operations that all stages share: creating and losing messages, and reading agents' state."""
 
 from __future__ import annotations
 
@@ -12,13 +8,16 @@ from sim.world.agents import kinds, state
 from sim.world.agents.kernels.stations import Completions
 from sim.world.agents.population import AWAY, LEASED, ONLINE, UNKNOWN, UNSURE, WRITTEN
 from sim.world.kernels.events import schedule
-from sim.world.kernels.shared import apart, choose, compiled, inlined, seldom
+from sim.world.kernels.shared import choose, cold, compiled, inlined, noinline
 from sim.world.kernels.slots import take_free
 
 
 @inlined
 def online_at(plane: Any, agent: int, t: int) -> bool:
-    """Return whether an agent is online at `t`. It toggles at most once a slice, and first."""
+    """Return whether an agent is online at `t`.
+
+    An agent's session changes at most once per interval, and before other events of that instant.
+    """
     marks = plane.contacts[agent].marks
     if marks & UNSURE:
         session = plane.people[agent].session
@@ -28,13 +27,13 @@ def online_at(plane: Any, agent: int, t: int) -> bool:
 
 @inlined
 def leased_at(plane: Any, agent: int, t: int) -> bool:
-    """Return whether an agent's lease lasts beyond `t`, which is within the slice."""
+    """Return whether an agent's lease lasts beyond `t`, a time within the current interval."""
     return (plane.contacts[agent].marks & LEASED) != 0 or t < plane.people[agent].lease_until_ns
 
 
 @inlined
 def doubt_lease(contact: Any) -> None:
-    """Take back what marks say of an agent's lease and record: they were changed by a fault."""
+    """Clear the marks about an agent's lease and record, because a fault has changed them."""
     contact.marks &= ONLINE | UNSURE
     contact.known = UNKNOWN
 
@@ -47,24 +46,24 @@ def gateway_of(message: Any) -> int:
 
 @inlined
 def dated_ns(plane: Any) -> int:
-    """Return up to when messages were made whose `receiver` may no longer be true."""
+    """Return the creation time up to which a message's cached `receiver` field may be outdated."""
     return max(plane.marked_ns[0], plane.registry.moved_ns[0])
 
 
-@seldom
+@cold
 def lose(plane: Any, slot: int, t: int, reason: int) -> None:
-    """End an attempt; `settle_pass` retries or drops the message."""
+    """Fail the current attempt of a message. `settle_pass` later retries or drops it."""
     plane.messages.row[slot].reason = reason
     schedule(plane.pending, state.LOST, t, slot, 0, 0)
 
 
 @inlined
 def completions(plane: Any, keys: Any, stage: int, node: int, t0: int, t1: int) -> Completions:
-    """Return where the services of a station at `node` end: in `keys`, or later at `stage`."""
+    """Return where a station reports completions: in `keys` up to `t1`, and at `stage` after it."""
     return Completions(keys, plane.block.slot, plane.pending, stage, state.REFUSED, node, t0, t1)
 
 
-@apart
+@noinline
 def lose_refused(plane: Any, reason: int) -> None:
     """Lose the messages that a station has refused."""
     pending = plane.pending
@@ -74,11 +73,11 @@ def lose_refused(plane: Any, reason: int) -> None:
     pending.size[state.REFUSED] = 0
 
 
-@apart
+@noinline
 def new_message(
     plane: Any, ident: int, kind: int, source: int, target: int, size: int, t: int
 ) -> int:
-    """Take a free row for a message created at `t`."""
+    """Allocate and fill a row for a message created at `t`, and return its slot."""
     slot = take_free(plane.messages)
     sender, other = plane.contacts[source], plane.contacts[addressee(kind, source, target)]
     write_message(plane.messages.row[slot], ident, kind, source, target, size, t)
@@ -88,7 +87,7 @@ def new_message(
 
 @inlined
 def addressee(kind: int, source: int, target: int) -> int:
-    """Return the agent in whose region a message is counted to end."""
+    """Return the agent whose region counts as the destination region of a message."""
     return int(choose(kind <= kinds.LOOKUP_ID, target, source))
 
 
@@ -96,7 +95,7 @@ def addressee(kind: int, source: int, target: int) -> int:
 def write_message(
     message: Any, ident: int, kind: int, source: int, target: int, size: int, t: int
 ) -> None:
-    """Fill in what a new message is."""
+    """Fill in the fields of a new message that do not depend on the agents' contact rows."""
     message.ident, message.size_bytes = ident, size
     message.created_ns = message.sent_ns = t
     message.source, message.target = source, target
@@ -105,7 +104,7 @@ def write_message(
 
 @inlined
 def write_ends(message: Any, sender: Any, other: Any, known: int) -> None:
-    """Fill in the rest, from the contacts of its sender and addressee. `known`: its `receiver`."""
+    """Fill in a new message's regions and gateways, and set its `receiver` field to `known`."""
     here, there, home, secondary = sender.region, other.region, other.home, other.secondary
     message.source_region, message.target_region = here, there
     message.home, message.secondary, message.receiver = home, secondary, known
@@ -113,9 +112,9 @@ def write_ends(message: Any, sender: Any, other: Any, known: int) -> None:
 
 @compiled
 def mark(people: Any, contacts: Any, records: Any, copied_ns: int, end_ns: int) -> int:
-    """Set the marks that hold until `end_ns`; return how many agents are unsure.
+    """Set every agent's marks to hold until `end_ns`, and return how many are marked UNSURE.
 
-    `copied_ns`: the copies of what was written before have arrived, if they could leave.
+    Writes made before `copied_ns` have reached all replicas, unless a link was blocked.
     """
     unsure = 0
     for agent in range(len(people)):
@@ -138,7 +137,7 @@ def mark(people: Any, contacts: Any, records: Any, copied_ns: int, end_ns: int) 
 
 @compiled
 def list_unsure(contacts: Any, agents: Any) -> None:
-    """Fill `agents`, which is as long as there are, with those who are unsure."""
+    """Write the agents that are marked UNSURE to `agents`, which has exactly that many entries."""
     count = 0
     for agent in range(len(contacts)):
         if contacts[agent].marks & UNSURE:

@@ -1,13 +1,11 @@
-"""Gateways' caches with single flight, and their questions to the registry's hosts.
+"""Resolve locations through each gateway's cache, and send cache misses to the registry.
 
-Owns: cache entries and queries. Must not know: batches, egress, what messages are for.
+Concurrent requests for the same key share one query (single flight).
 
-The seam between gateways and the registry. Messages come in through `ask_all`, each located at its
-gateway, in order of time at each gateway but not between gateways; they leave through
-stage `RESOLVED`, under their gateway, at the time they know, with `note` 1 or 0 for found or not,
-or through `LOST`. Queries pass the stages `ASKING` (on the way to a shard's station) and
-`SHARDED` (services that end after the slice). A directory of another shape, a DHT say, replaces
-what lies between `ask_all` and `answers.shard_pass`.
+Messages enter through `ask_all`, in time order at each gateway but not across gateways. They leave
+through the stage `RESOLVED` when the answer is known, with `note` 1 for found and 0 for not found,
+or through `LOST`. Queries pass the stages `ASKING` (in transit to a host) and `SHARDED` (in service
+beyond the interval). A DHT replaces the part between `ask_all` and `answers.shard_pass`.
 """
 
 from __future__ import annotations
@@ -35,15 +33,15 @@ from sim.world.kernels.events import (
 )
 from sim.world.kernels.shared import (
     NEAR,
-    apart,
+    cold,
     inlined,
+    inner,
     mix64,
+    noinline,
     padded,
-    passed,
     prefetch,
     prefetch_near,
     scaled64,
-    seldom,
 )
 from sim.world.kernels.slots import give_back, list_free, take_free, take_listed
 from sim.world.registry.kernels.reads import admit_registration
@@ -51,7 +49,7 @@ from sim.world.registry.kernels.reads import admit_registration
 
 @inlined
 def enter_asker(plane: Any, j: int, key: int) -> None:
-    """Make the message of a key the j-th of the block that `ask_all` takes."""
+    """Make the message of event `key` entry `j` of the chunk for `ask_all`."""
     block, message = plane.block, plane.messages.row[key & SLOT]
     asks = np.int64(message.target)
     if message.kind > kinds.LOOKUP_ID:
@@ -61,13 +59,14 @@ def enter_asker(plane: Any, j: int, key: int) -> None:
 
 @inlined
 def is_cached(kind: int) -> bool:
-    """Return whether a question only reads, so that its answer may be kept."""
+    """Return whether this kind of query only reads, so that its answer may be cached."""
     return kind <= kinds.LOOKUP_CAPABILITY
 
 
-@apart
+@noinline
 def ask_all(plane: Any, gateway: int, count: int, t0: int) -> None:
-    """Answer the block's messages from the cache, add them to questions under way, or ask anew."""
+    """Answer the chunk's messages from the cache, join them to pending queries, or send new
+    ones."""
     block, cache_key = plane.block, plane.draw[0].cache
     first, slots = plane.cache_first[gateway], plane.constants[0].cache_slots
     for j in range(padded(count)):
@@ -80,9 +79,9 @@ def ask_all(plane: Any, gateway: int, count: int, t0: int) -> None:
     send_queries(plane, gateway, asked)
 
 
-@apart
+@noinline
 def ask_block(plane: Any, gateway: int, count: int, t0: int) -> int:
-    """Do so where their entries are known. The questions make up the block; returns how many."""
+    """Check the chunk's cache entries and refill it with the new queries; return their number."""
     block, caches, asked = plane.block, plane.constants[0].cache_slots > 0, 0
     for j in range(count):
         prefetch_near(plane.cache, block.entry[j + NEAR])
@@ -106,15 +105,17 @@ def ask_block(plane: Any, gateway: int, count: int, t0: int) -> int:
     return asked
 
 
-@seldom
+@cold
 def joins(plane: Any, slot: int, gateway: int, t: int, entry: int) -> bool:
-    """Answer a message from the entry of its key, or let it wait there; False if it has to ask.
+    """Answer a message from its key's cache entry, or let it wait for that entry's query.
 
-    Most entries are never looked at again, so an answer that is as its asker expected leaves them
-    alone: the question's row tells when it arrives, and is kept until then.
+    Returns False if the message needs a new query. Most entries are never read again and lie far
+    apart in memory, so an expected answer is not written to its entry. Instead the query's row is
+    kept until the answer arrives. If a pending entry's query is gone, its answer was the expected
+    one.
     """
     message, known, constants = plane.messages.row[slot], plane.cache[entry], plane.constants[0]
-    # Who was told that its receiver has moved does not trust the cache.
+    # A message whose last attempt found that the receiver has moved bypasses the cache.
     if message.reason == kinds.MOVED or t >= known.asked_ns + constants.cache_ttl_ns:
         return False
     if known.state == state.PENDING:
@@ -134,15 +135,15 @@ def joins(plane: Any, slot: int, gateway: int, t: int, entry: int) -> bool:
 
 @inlined
 def tell(message: Any, answer: Any) -> None:
-    """Send a message where an answer says that its receiver is, which may be untrue."""
+    """Address a message to the gateways that an answer names, which may be outdated."""
     if message.home != answer.home or message.secondary != answer.secondary:
         message.home, message.secondary = answer.home, answer.secondary
         message.receiver = UNKNOWN
 
 
-@apart
+@noinline
 def send_queries(plane: Any, gateway: int, count: int) -> None:
-    """Send the block's questions to their coordinators, or let the DHT find those."""
+    """Send the chunk's queries to their coordinators, or pass them to the DHT for routing."""
     block, draws = plane.block, plane.draw[0]
     if plane.constants[0].dht:
         for j in range(count):
@@ -162,7 +163,7 @@ def send_queries(plane: Any, gateway: int, count: int) -> None:
 
 @inlined
 def count_questions(plane: Any, gateway: int, count: int) -> None:
-    """Count the block's questions by their coordinators' regions; the DHT counts its own."""
+    """Count the chunk's one-hop queries by the regions of their coordinators."""
     block, region, asked = plane.block, plane.links.region, plane.counts.asked
     here, own = region[gateway], 0
     for j in range(count):
@@ -175,9 +176,9 @@ def count_questions(plane: Any, gateway: int, count: int) -> None:
             asked[block.flow[j] + here].own += 1
 
 
-@apart
+@noinline
 def move_senders(plane: Any, gateway: int, keys: Any, t0: int) -> None:
-    """Move those senders to `gateway`, to which they came, whose homes are known to be down."""
+    """Raise a `re_home` query for each sender that uses `gateway` because its home is down."""
     for key in keys:
         prefetch(plane.contacts, plane.messages.row[key & SLOT].source)
         prefetch(plane.contacts, max(plane.messages.row[key & SLOT].target, 0))
@@ -193,7 +194,8 @@ def move_senders(plane: Any, gateway: int, keys: Any, t0: int) -> None:
 
 @inlined
 def moves(plane: Any, agent: int, gateway: int, t: int) -> bool:
-    """Return whether an agent that came to a gateway at `t` makes it its home."""
+    """Return whether an agent whose request reached `gateway` at `t` makes that gateway its
+    home."""
     contact, registry = plane.contacts[agent], plane.registry
     if not registry.known_down[contact.home] or t < registry.records[agent].moving_until_ns:
         return False
@@ -202,9 +204,9 @@ def moves(plane: Any, agent: int, gateway: int, t: int) -> bool:
     )
 
 
-@passed
+@inner
 def limited(plane: Any, slot: int, gateway: int, t: int) -> bool:
-    """Refuse a registration that exceeds a limit; take tokens where it passes."""
+    """Apply the limits to a registration, and return whether it was refused."""
     registry = plane.registry
     verdict = admit_registration(
         registry.gateway_due_ns, registry.registry_due_ns, registry.steps, gateway, t
@@ -221,9 +223,9 @@ def raise_query(
     plane: Any, j: int, ident: int, kind: int, leader: Any, gateway: int, t: int, key: int,
     entry: int, waiter: int,
 ) -> None:  # fmt: skip
-    """Make the j-th of the block a question that a message raises, in the row of its slot.
+    """Create a query for the message `leader` as entry `j` of the chunk, in row `block.slot[j]`.
 
-    `waiter`: who waits for it, or -1.
+    `waiter` is the slot of the message that waits for the answer, or -1.
     """
     block, attempt = plane.block, leader.attempt
     question = plane.queries.row[block.slot[j]]
@@ -255,14 +257,14 @@ def wait_for(plane: Any, message: Any, query: int, slot: int, t: int) -> None:
 
 @inlined
 def owns_entry(plane: Any, query: int) -> bool:
-    """Return whether the query's cache entry is still its own: no other has taken it since."""
+    """Return whether the query's cache entry has not been taken over by another query."""
     entry = plane.queries.row[query].entry
     return bool(entry >= 0 and plane.cache[entry].query == query)
 
 
-@seldom
+@cold
 def fail(plane: Any, query: int, t: int) -> None:
-    """Note a query's loss at `t`; its gateway notices later."""
+    """Record that a query is lost at `t`, and schedule the time at which its gateway notices."""
     question = plane.queries.row[query]
     notice = max(question.asked_ns + plane.constants[0].lookup_timeout_ns, t + GRID_NS)
     if owns_entry(plane, query):
@@ -279,7 +281,7 @@ def release_query(plane: Any, query: int) -> None:
     give_back(plane.queries, query)
 
 
-@passed
+@inner
 def fail_pass(plane: Any, t0: int, t1: int) -> None:
     """Lose the messages whose lookup is noticed to have failed in (t0, t1]."""
     count = take_due(plane.pending, state.FAILING, t0, t1, plane.keys)
@@ -289,7 +291,7 @@ def fail_pass(plane: Any, t0: int, t1: int) -> None:
         release_query(plane, query)
 
 
-@passed
+@inner
 def lose_waiters(plane: Any, query: int, t: int, reason: int) -> None:
     """Lose all messages that wait for a query."""
     question = plane.queries.row[query]
@@ -302,9 +304,9 @@ def lose_waiters(plane: Any, query: int, t: int, reason: int) -> None:
     question.waiting = 0
 
 
-@passed
+@inner
 def crash_resolve(plane: Any, node: int, now_ns: int, reason: int) -> None:
-    """Lose what waits for answers at a crashed gateway, and empty its cache."""
+    """Lose the messages that wait for answers at a crashed gateway, and empty its cache."""
     for query in range(len(plane.queries.row)):
         if plane.queries.row[query].live and plane.queries.row[query].gateway == node:
             lose_waiters(plane, query, now_ns, reason)

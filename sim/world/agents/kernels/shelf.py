@@ -1,7 +1,7 @@
-"""Messages that gateways keep for agents who are offline: stored, released, expired.
+"""The offline store (`shelf`), in which gateways keep messages for agents that are offline.
 
-An agent's messages are a list from the newest on, of which the first `stored` count: the oldest
-expire first, so they leave by that number alone.
+An agent's messages form a linked list, newest first, of which only the first `stored` are valid.
+The oldest expire first, so expiry only has to decrement that count.
 """
 
 from __future__ import annotations
@@ -13,13 +13,13 @@ from sim.world.agents.kernels.outcomes import count_message, drop
 from sim.world.agents.kernels.requests import lose, new_message
 from sim.world.agents.kinds import GRID_NS, ID_INDEX_BITS, MESSAGE
 from sim.world.kernels.events import AHEAD, ask_ahead, copy_entry, schedule
-from sim.world.kernels.shared import brief, compiled, inlined, passed, prefetch
+from sim.world.kernels.shared import compiled, holds_gil, inlined, inner, prefetch
 from sim.world.kernels.slots import give_back
 
 
 @inlined
 def store(plane: Any, slot: int, t: int, place: int) -> bool:
-    """Keep a message for its offline receiver at a free place; return whether it had room."""
+    """Store a message in the free row `place`. Return False if its receiver's store is full."""
     message = plane.messages.row[slot]
     agent = plane.people[message.target]
     if agent.stored >= plane.constants[0].store_limit:
@@ -39,9 +39,9 @@ def store(plane: Any, slot: int, t: int, place: int) -> bool:
     return True
 
 
-@passed
+@inner
 def take_out(plane: Any, place: int) -> int:
-    """Make a stored message one that is under way again; return its slot."""
+    """Move a stored message back to the table of messages in flight, and return its slot."""
     kept = plane.shelf.row[place]
     created_ns = (kept.ident >> ID_INDEX_BITS) * GRID_NS + kept.in_cell_ns
     slot = new_message(
@@ -55,9 +55,9 @@ def take_out(plane: Any, place: int) -> int:
     return slot
 
 
-@passed
+@inner
 def release(plane: Any, index: int, t: int) -> None:
-    """Send on what is stored for an agent that came back at `t`."""
+    """Release the stored messages of an agent that came back at `t`, and drop the expired ones."""
     constants, place = plane.constants[0], plane.people[index].stored_head
     for _ in range(plane.people[index].stored):
         kept = plane.shelf.row[place]
@@ -73,7 +73,7 @@ def release(plane: Any, index: int, t: int) -> None:
 
 @compiled
 def expire(plane: Any, places: Any, t: int) -> None:
-    """Drop the messages at some places of the shelf."""
+    """Drop the stored messages in the rows `places` as expired."""
     for i in range(len(places)):
         ask_ahead(plane.shelf.row, places, i, len(places))
         soon = plane.shelf.row[places[min(i + AHEAD // 2, len(places) - 1)]]
@@ -83,9 +83,9 @@ def expire(plane: Any, places: Any, t: int) -> None:
         drop(plane, take_out(plane, places[i]), t, kinds.EXPIRED)
 
 
-@brief
+@holds_gil
 def bring_near(plane: Any, end_ns: int) -> None:
-    """List the sessions that toggle by `end_ns` as those that do so soon."""
+    """Move the session changes that are due by `end_ns` from the list LATER to the list SOON."""
     sessions, kept = plane.sessions, 0
     later = sessions.due[state.LATER]
     for i in range(sessions.size[state.LATER]):

@@ -1,8 +1,8 @@
-"""The stages of the agent plane, solved over one slice (t0, t1] each, in their order.
+"""Run the stages of the agent model in order over one interval (t0, t1].
 
-Owns: what follows what. Each pass takes the events that are due at its stage, in service order
-where order matters, and schedules those of later stages; the semantics are those of README.md.
-Must not know: SimPy, scenarios, how rows are stored.
+Each pass takes the events that are due at its stage, in service order where that matters, and
+schedules events for later stages. Every feedback takes at least one time step, so a single sweep is
+exact. `sim/docs/internals/agent-semantics.md` states the rules.
 """
 
 from __future__ import annotations
@@ -24,17 +24,17 @@ from sim.world.agents.kernels.transit import entry_pass, locate_pass, relay_pass
 from sim.world.agents.kinds import GRID_NS
 from sim.world.agents.population import ALWAYS_NS
 from sim.world.kernels.events import SLOT, TIME_SHIFT, schedule, take_due
-from sim.world.kernels.shared import compiled, interpolate64, mix64, modulo64, passed
+from sim.world.kernels.shared import compiled, inner, interpolate64, mix64, modulo64
 from sim.world.kernels.slots import rewind
 
 
 @compiled
 def submit(plane: Any, cell: Any, open_batches: Any, closed: Any, t0: int, t1: int) -> int:
-    """Solve the first stages of the slice (t0, t1]: what agents send, up to their questions to the
-    directory and their transactions' batches. Returns how many of those closed, as `collect` does.
+    """Run the first stages of (t0, t1], and return how many transaction batches closed.
 
-    `deliver` is the rest, of which validators need nothing. One call each, because to hand the
-    plane to a kernel takes as long as 200 messages.
+    These stages cover what agents send, up to directory queries and transaction batches, which is
+    all that the validators wait for. `deliver` runs the rest. Each half is a single call, because
+    passing the state to a kernel costs as much as simulating 200 messages.
     """
     rewind(plane.messages)
     rewind(plane.queries)
@@ -49,7 +49,7 @@ def submit(plane: Any, cell: Any, open_batches: Any, closed: Any, t0: int, t1: i
 
 @compiled
 def deliver(plane: Any, t0: int, t1: int) -> None:
-    """Solve the other stages: answers, ways, receivers, sessions, what was lost or published."""
+    """Run the remaining stages: answers, transit, delivery, sessions, retries, registry writes."""
     shard_pass(plane, t0, t1)
     fail_pass(plane, t0, t1)
     locate_pass(plane, t0, t1)
@@ -63,9 +63,9 @@ def deliver(plane: Any, t0: int, t1: int) -> None:
         publish_pass(plane, t1)
 
 
-@passed
+@inner
 def session_pass(plane: Any, t0: int, t1: int) -> None:
-    """Toggle the sessions that end by `t1`; serve those who are back."""
+    """Start and end the sessions that change by `t1`, and handle the agents that return."""
     count = take_due(plane.sessions, state.SOON, t0, t1, plane.keys)
     for i in range(count):
         index, t = plane.keys[i] & SLOT, t0 + (plane.keys[i] >> TIME_SHIFT)
@@ -86,7 +86,7 @@ def session_pass(plane: Any, t0: int, t1: int) -> None:
             returned(plane, index, t, number + 1)
 
 
-@passed
+@inner
 def returned(plane: Any, index: int, t: int, number: int) -> None:
     """Release what is stored for an agent that came back at `t`, and renew its lease."""
     constants = plane.constants[0]
@@ -99,9 +99,9 @@ def returned(plane: Any, index: int, t: int, number: int) -> None:
         schedule(plane.pending, state.RETURNS, due, slot, 0, 0)
 
 
-@passed
+@inner
 def settle_pass(plane: Any) -> None:
-    """Retry or drop every attempt that was lost in this slice."""
+    """Retry or drop every message whose attempt failed in this interval."""
     constants, pending = plane.constants[0], plane.pending
     for i in range(pending.size[state.LOST]):
         slot, t = pending.due[state.LOST, i].slot, pending.due[state.LOST, i].time_ns

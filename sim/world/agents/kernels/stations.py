@@ -1,9 +1,8 @@
-"""c-server FIFO stations: jobs arrive in order, start, wait or are refused, and end.
+"""Stations: FIFO queues with c servers, at which jobs start, wait or are refused.
 
-Owns: queues, servers and sums. A job is a row with work_ns and, for while it waits, arrival_ns and
-following. What ends within the slice is handed to the caller at once, so that it can be taken
-further while its row is in the processor's cache.
-Must not know: what jobs are, what follows a service.
+A job is a table row with the fields `work_ns`, `arrival_ns` and `following`. Jobs that finish
+within the interval are returned to the caller immediately, so that their next stage finds their
+rows in the CPU cache.
 """
 
 from __future__ import annotations
@@ -15,10 +14,10 @@ import numpy as np
 from sim.protocol.units import PPM
 from sim.world.chance import I64
 from sim.world.kernels.events import KEY_END, SLOT, TIME_SHIFT, ask_near, order_keys, schedule
-from sim.world.kernels.shared import LANES, apart, choose, inlined, passed, records
+from sim.world.kernels.shared import LANES, choose, inlined, inner, noinline, records
 
 _RANKED = 64
-"""Up to so many jobs, to compare each with all costs less than to sort them."""
+"""Up to this many jobs, ranking by pairwise comparison is cheaper than sorting."""
 
 STATION = np.dtype(
     [
@@ -38,29 +37,33 @@ STATION = np.dtype(
     ],
     align=True,
 )
-"""One c-server FIFO station; its queue is linked through the jobs' `following`, oldest at `head`.
-`first`: the server that is free first; the others follow in a ring. `work_ns`: that of
-every job, whose row is then left alone; 0 if each has its own."""
+"""The state of one station. Its queue is linked through the jobs' `following`, oldest at `head`.
+
+`first` is the server that becomes free first, and the others follow in ring order. `work_ns` is the
+service time that all jobs share, which saves reading their rows, or 0 if each has its own.
+"""
 SUMS = range(4, 9)
 """The words of `STATION` that are sums, in the order of `tables.STATION`."""
 
 
 class Stations(NamedTuple):
-    """Stations of one class: state[S], and their servers' free times int64[S, c]."""
+    """The stations of one class: their states, and when each server is free, as int64[station,
+    c]."""
 
     state: Any
     free_ns: I64
 
 
 class Completions(NamedTuple):
-    """Where completions go: to `keys` if they lie in the slice, else to the events of `stage`.
+    """Where a station reports its results.
 
-    Jobs that are not taken become events of `refused`.
+    Jobs that finish within the interval go to `keys`, and later ones become events of `stage`.
+    Refused jobs become events of the stage `refused`.
     """
 
     keys: I64
     room: I64
-    """For `_RANKED` numbers."""
+    """Scratch space for `_RANKED` numbers."""
     pending: Any
     stage: int
     refused: int
@@ -78,20 +81,21 @@ def idle_stations(count: int, servers: int, limit: int, work_ns: int = 0) -> Sta
     return Stations(state, np.zeros((count, servers), dtype=np.int64))
 
 
-@apart
-def weigh(row: Any, jobs: Any, work_ns: int, per_kib_ns: int) -> None:
-    """Set `work_ns` in the jobs' rows from their sizes; nothing if `per_kib_ns` is 0."""
+@noinline
+def set_service_times(row: Any, jobs: Any, work_ns: int, per_kib_ns: int) -> None:
+    """Set the jobs' service times from their sizes. Does nothing if `per_kib_ns` is 0."""
     if per_kib_ns > 0:
         for key in jobs:
             row[key & SLOT].work_ns = work_ns + (per_kib_ns * row[key & SLOT].size_bytes >> 10)
 
 
-@apart
+@noinline
 def serve(station: Any, free: Any, row: Any, jobs: Any, down: int, completions: Any, n: int) -> int:
-    """Take a station through a slice. `jobs`: keys of who arrives, in order of time.
+    """Simulate a station over one interval. `jobs` holds the keys of the arrivals in time order.
 
-    `completions.keys` has `n` ends already; returns how many it has then. The order of those who
-    arrive together is settled only where one of them cannot start at once: else it changes nothing.
+    `completions.keys` already has `n` entries, and the new number is returned. Simultaneous
+    arrivals are sorted only if one of them cannot start immediately, because otherwise their order
+    has no effect.
     """
     i = 0
     while i < len(jobs):
@@ -116,8 +120,11 @@ def serve(station: Any, free: Any, row: Any, jobs: Any, down: int, completions: 
 
 @inlined
 def start_at_once(station: Any, free: Any, row: Any, jobs: Any, completions: Any, n: int) -> int:
-    """Start jobs, instant by instant, as long as each finds a server and ends in the slice, after
-    all before it. Returns how many."""
+    """Start jobs that need not wait, as a fast path, and return how many were started.
+
+    This stops before the first instant at which a job finds no free server, would finish after the
+    interval, or would finish before an earlier job.
+    """
     ends, first, servers = completions.keys[n:], station.first, len(free)
     latest = free[(first if first > 0 else servers) - 1]
     fixed, busy, i = station.work_ns, 0, 0
@@ -152,16 +159,19 @@ def start_at_once(station: Any, free: Any, row: Any, jobs: Any, completions: Any
 
 @inlined
 def work_of(row: Any, key: int, fixed: int) -> int:
-    """Return how long the job of a key takes: `fixed`, unless that is 0."""
+    """Return a job's service time: `fixed` if that is not 0, and otherwise the job's own."""
     return fixed if fixed > 0 else max(1, int(row[key & SLOT].work_ns))
 
 
-@apart
+@noinline
 def follow(
     row: Any, jobs: Any, ends: Any, servers: int, fixed: int, span_ns: int
 ) -> tuple[int, int]:
-    """Go on so once every server has had a job, if jobs end in their order: each then takes the
-    server of the one `servers` before. Returns how many have started in all, and the new work."""
+    """Continue `start_at_once` after every server has had a job, if jobs finish in order.
+
+    Each job then takes the server of the job `servers` places before it. Returns the total number
+    of jobs started, and the busy time added.
+    """
     i = servers
     while fixed > 0 and i + LANES <= len(jobs):
         waits = 0
@@ -189,8 +199,11 @@ def follow(
 def start_in_turns(
     station: Any, free: Any, row: Any, jobs: Any, until: int, completions: Any, n: int
 ) -> bool:
-    """Serve a batch's worth of equal jobs that arrive together at an idle station, and leave it
-    idle by `until`, a time of the slice. Returns False, with nothing done, for any others."""
+    """Serve equal jobs that arrive together at an idle station, such as a batch's messages.
+
+    This fast path applies only if the station is idle again by `until`, a time relative to the
+    interval. Otherwise it changes nothing and returns False.
+    """
     count, servers, work = len(jobs), len(free), station.work_ns
     if not servers < count <= min(_RANKED, station.limit) or station.factor_ppm != PPM:
         return False
@@ -199,7 +212,7 @@ def start_in_turns(
         return False
     if t + (count + servers - 1) // servers * work > until:
         return False
-    # Divides by `servers`, exactly for the numbers below `_RANKED`.
+    # Multiplying by this reciprocal divides by `servers`, exactly for numbers below `_RANKED`.
     inverse = (1 << 16) // servers + 1
     idents, ends, ranks, turns = completions.room, completions.keys[n:], 0, 0
     for i in range(count):
@@ -222,7 +235,7 @@ def start_in_turns(
 
 @inlined
 def arrive(station: Any, free: Any, row: Any, key: int, down: int, completions: Any, n: int) -> int:
-    """Start, queue or refuse a job; full queues and dead nodes refuse it. Returns as `serve`."""
+    """Start or queue a job, or refuse it if the queue is full or the node down; return new `n`."""
     slot, t = key & SLOT, completions.t0 + (key >> TIME_SHIFT)
     if station.waiting > 0 and not down:
         n = start_waiting(station, free, row, t, completions, n)
@@ -248,7 +261,7 @@ def arrive(station: Any, free: Any, row: Any, key: int, down: int, completions: 
 
 @inlined
 def start_waiting(station: Any, free: Any, row: Any, upto_ns: int, completions: Any, n: int) -> int:
-    """Start the waiting jobs whose turn comes by `upto_ns`. Returns as `serve`."""
+    """Start the waiting jobs whose turn comes by `upto_ns`, and return the new `n`."""
     while station.waiting > 0 and free[station.first] <= upto_ns:
         slot = station.head
         job = row[slot]
@@ -263,7 +276,7 @@ def start_waiting(station: Any, free: Any, row: Any, upto_ns: int, completions: 
 def begin(
     station: Any, free: Any, job: Any, slot: int, start_ns: int, completions: Any, n: int
 ) -> int:
-    """Start a job on the server that is free first. Returns as `serve`."""
+    """Start a job on the server that is free first, and return the new `n`."""
     service = station.work_ns if station.work_ns > 0 else np.int64(job.work_ns)
     if station.factor_ppm != PPM:
         service = service * station.factor_ppm // PPM
@@ -280,9 +293,9 @@ def begin(
     return n
 
 
-@passed
+@inner
 def occupy(station: Any, free: Any, end: int) -> None:
-    """Make the server that is free first busy until `end`; it takes its place from the back."""
+    """Make the first free server busy until `end`, keeping the ring sorted by free time."""
     place = station.first
     station.first = place + 1 if place + 1 < len(free) else 0
     while place != station.first:
@@ -294,9 +307,9 @@ def occupy(station: Any, free: Any, end: int) -> None:
     free[place] = end
 
 
-@passed
+@inner
 def empty_station(station: Any, free: Any, row: Any, now_ns: int, pending: Any, gone: int) -> None:
-    """Move all that waits at a station to stage `gone`, and free its servers."""
+    """Move all jobs that wait at a station to the stage `gone`, and free its servers."""
     slot = station.head
     for _ in range(station.waiting):
         following = row[slot].following

@@ -1,7 +1,7 @@
-"""Take a second's sums out of their tables, as rows.
+"""Move one second's sums out of their arrays into table rows.
 
-Kernels rather than NumPy: after each of its many calls a thread waits for its turn to run Python.
-Must not know: what the sums mean.
+These are kernels rather than NumPy calls, because a thread must wait for the GIL after each of the
+many calls that NumPy would need.
 """
 
 from __future__ import annotations
@@ -12,14 +12,14 @@ import numpy as np
 
 from sim.world.agents.kernels.outcomes import OCTAVES, SUBS, count_waiting
 from sim.world.agents.state import RETURNS
-from sim.world.kernels.shared import brief, choose, compiled, prefetch, trailing_zeros
+from sim.world.kernels.shared import choose, compiled, holds_gil, prefetch, trailing_zeros
 from sim.world.kernels.slots import REACH, WORD
 from sim.world.latency_buckets import SUB_BITS
 
 
-@brief
+@holds_gil
 def list_entries(words: Any, first: int, telling: int, places: Any) -> int:
-    """Fill `places` with the rows that are not zero in `telling` columns from `first` on."""
+    """List the rows that are non-zero in `telling` columns from `first` on; return how many."""
     n = 0
     for place in range(len(words)):
         for column in range(first, first + telling):
@@ -30,9 +30,9 @@ def list_entries(words: Any, first: int, telling: int, places: Any) -> int:
     return n
 
 
-@brief
+@holds_gil
 def take_entries(words: Any, first: int, places: Any, second: int, shape: Any, rows: Any) -> None:
-    """Move their sums to the columns of `rows`: (second, indices in `shape`, sums)."""
+    """Move the sums of the rows `places` to `rows`, as (second, indices in `shape`, sums)."""
     for i in range(len(places)):
         left = place = places[i]
         rows[0, i] = second
@@ -45,7 +45,7 @@ def take_entries(words: Any, first: int, places: Any, second: int, shape: Any, r
 
 @compiled
 def list_octaves(histogram: Any, places: Any) -> int:
-    """Fill `places` with those of `histogram.met` that are set, flow by flow; return how many."""
+    """List the indices that are set in `histogram.met`, flow by flow, and return their number."""
     count_waiting(histogram)
     n, flows, first, end = 0, len(histogram.met) // OCTAVES, len(histogram.met), 0
     for place in range(len(histogram.met)):
@@ -63,9 +63,9 @@ def list_octaves(histogram: Any, places: Any) -> int:
 
 @compiled
 def take_latencies(histogram: Any, places: Any, second: int, regions: int, rows: Any) -> int:
-    """Move those octaves' buckets that are not empty to the columns of `rows`; return how many.
+    """Move the non-empty buckets of the octaves `places` to `rows`, and return their number.
 
-    `rows`: (second, kind, source, target, bucket, count), with room for all of their buckets.
+    `rows` has the columns (second, kind, source, target, bucket, count), and room for every bucket.
     """
     n, flows = 0, len(histogram.met) // OCTAVES
     for place in places:
@@ -85,8 +85,10 @@ def take_latencies(histogram: Any, places: Any, second: int, regions: int, rows:
 
 @compiled
 def count_running(plane: Any, sums: Any, in_flight: Any) -> None:
-    """Add the messages of the running second to `sums`, [kind, column]; count those that have a row
-    and were offered, by kind."""
+    """Add the current second's counts to `sums[kind, column]`, and count messages in flight.
+
+    A message is in flight if it has a row and has already been offered.
+    """
     traffic, messages, pending = plane.counts.traffic, plane.messages, plane.pending
     ways = traffic.shape[1] // len(sums)
     for column in range(len(traffic)):

@@ -1,9 +1,8 @@
-"""Batches between gateways: collected, closed, carried over uplink, wire and downlink.
+"""Collect messages into batches, and carry them over uplink, wire and downlink between gateways.
 
-Owns: the table of batches, and next hops. Where gateways relay, a message for another region enters
-it at one gateway (leg 0), is unpacked by that one's workers, and goes on in a batch inside the
-region (leg 1): in lanes and stages of its own, so that nothing flows back.
-Must not know: how messages came here, what egress does.
+With entry gateways, a message for another region first goes to one gateway of that region (leg 0).
+That gateway's workers unpack it and forward it in a new batch (leg 1). Leg 1 has its own bandwidth
+and stages, so that no stage feeds an earlier one.
 """
 
 from __future__ import annotations
@@ -17,7 +16,7 @@ from sim.protocol.units import PPM
 from sim.world.agents import kinds, state
 from sim.world.agents.kernels.lanes import book_through
 from sim.world.agents.kernels.requests import completions, gateway_of, lose, lose_refused
-from sim.world.agents.kernels.stations import serve, weigh
+from sim.world.agents.kernels.stations import serve, set_service_times
 from sim.world.agents.kernels.ways import enter, over_links, schedule_all
 from sim.world.agents.kinds import MESSAGE
 from sim.world.kernels.events import (
@@ -39,16 +38,16 @@ from sim.world.kernels.events import (
 from sim.world.kernels.shared import (
     BLOCK,
     NEAR,
-    apart,
     choose,
+    cold,
     inlined,
     mix64,
+    noinline,
     padded,
     peek,
     prefetch,
     prefetch_near,
     scaled64,
-    seldom,
 )
 from sim.world.kernels.slots import give_back, give_back_all, list_free, take_listed
 
@@ -58,19 +57,20 @@ NS_BITS = 8_000_000_000
 
 @inlined
 def wire_bytes(size: int, signature_bytes: int, ratio_ppm: int) -> int:
-    """Bytes of a message inside a batch: signatures do not compress.
+    """Return a message's size inside a batch, where all but its signature is compressed.
 
-    Floats divide several at a time, and round no quotient below 2**32 to a whole number.
+    Floating-point division is used because it vectorises. It is exact here, since it never rounds a
+    fractional quotient below 2**32 to a whole number.
     """
     return math.ceil((size - signature_bytes) * ratio_ppm / PPM) + signature_bytes
 
 
-@apart
+@noinline
 def entry_of(plane: Any, gateway: int, host: int, attempt: int) -> int:
-    """Return where a message from `gateway` enters the region of its receiver's gateway, `host`.
+    """Return the gateway at which a message from `gateway` enters the region of `host`.
 
-    One gateway of that region for each gateway outside, drawn by key; the attempt-th after it on
-    retries; and then the next that is not known to be down.
+    Each sending gateway has one keyed choice in each region. Each retry moves on by one gateway,
+    and gateways that are known to be down are skipped.
     """
     region = plane.links.region
     if region[gateway] == region[host]:
@@ -85,10 +85,9 @@ def entry_of(plane: Any, gateway: int, host: int, attempt: int) -> int:
     return int(near[first % own])
 
 
-@apart
+@noinline
 def locate_pass(plane: Any, t0: int, t1: int) -> None:
-    """Move on messages whose question is answered: to the egress of their gateway, or into a batch
-    and over the uplink."""
+    """Forward resolved requests: to their own gateway's egress, or in a batch over the uplink."""
     nodes, first = len(plane.down), 0
     take_by_station(plane.pending, state.RESOLVED, plane.messages.row, t0, t1, nodes, plane.order)
     size = resume(plane, 0, t0, t1)
@@ -101,9 +100,9 @@ def locate_pass(plane: Any, t0: int, t1: int) -> None:
         send_off(plane, 0, node, old, locate(plane, node, old, t0), t0, t1)
 
 
-@apart
+@noinline
 def locate(plane: Any, node: int, n: int, t0: int) -> int:
-    """Do so at one gateway, up to the batches; `n` and the result as in `put_in_batches`."""
+    """Put one gateway's resolved messages into batches; see `put_in_batches` for `n`."""
     block, row, order = plane.block, plane.messages.row, plane.order
     for low in range(order.first[node], order.first[node + 1], BLOCK):
         keys, count = order.keys[low : min(low + BLOCK, order.first[node + 1])], 0
@@ -118,7 +117,7 @@ def locate(plane: Any, node: int, n: int, t0: int) -> int:
                 block.size_bytes[count] = message.size_bytes
                 count += 1
             else:
-                stay(plane, node, key, t0)
+                finish_locally(plane, node, key, t0)
         if plane.constants[0].relays:
             for j in range(count):
                 block.to[j] = entry_of(plane, node, block.to[j], row[block.key[j] & SLOT].attempt)
@@ -126,25 +125,25 @@ def locate(plane: Any, node: int, n: int, t0: int) -> int:
     return n
 
 
-@seldom
-def stay(plane: Any, node: int, key: int, t0: int) -> None:
-    """See to a request whose answer has come, or a message that has nowhere to go."""
+@cold
+def finish_locally(plane: Any, node: int, key: int, t0: int) -> None:
+    """Handle a resolved request that needs no batch: a directory answer, or a failed message."""
     slot, t = key & SLOT, t0 + (key >> TIME_SHIFT)
     if plane.messages.row[slot].kind != MESSAGE:
         schedule(plane.pending, state.EGRESS, t, slot, node, 0)
     elif (key >> NOTE_SHIFT) & NOTES == 0:
         lose(plane, slot, t, kinds.UNKNOWN_TARGET)
     else:
-        # A stale answer: this very gateway was the agent's, and knows that it moved.
+        # The answer is stale: it names this gateway, which knows that the agent has moved.
         lose(plane, slot, t, kinds.MOVED)
 
 
-@apart
+@noinline
 def put_in_batches(plane: Any, count: int, t0: int, n: int) -> int:
-    """Add the block's messages to the open batches of the gateway in hand; open or close as due.
+    """Add the chunk's messages to the current gateway's batches, opening and closing as needed.
 
-    `opened` has `n` batches, and free rows behind them; returns how many batches it has then.
-    About every second message opens one, so no branch depends on that.
+    `plane.opened` lists `n` batches followed by free slots, and the new number of batches is
+    returned. About every second message opens a batch, so that decision is made without a branch.
     """
     block, constants, kind = plane.block, plane.constants[0], plane.kinds[MESSAGE]
     signature_bytes, ratio_ppm = kind.signature_bytes, kind.ratio_ppm
@@ -176,12 +175,12 @@ def put_in_batches(plane: Any, count: int, t0: int, n: int) -> int:
     return n
 
 
-@apart
+@noinline
 def resume(plane: Any, leg: int, t0: int, t1: int) -> int:
-    """Send the batches of a leg whose way over an uplink began before this slice; move the open
-    ones to `order.places`, and return how many those are.
+    """Send the batches of a leg that were on an uplink when the interval began.
 
-    They lie gateway by gateway, oldest first, as `send_off` put them.
+    The batches that are still open are moved to `order.places`, and their number is returned. They
+    are ordered by gateway and then by age, as `send_off` left them.
     """
     pending, keys, stage = plane.pending, plane.keys, state.OPEN + leg * state.LEG
     for i in range(take_due(pending, state.UPLINKED + leg * state.LEG, t0, t1, keys)):
@@ -193,9 +192,9 @@ def resume(plane: Any, leg: int, t0: int, t1: int) -> int:
     return int(size)
 
 
-@apart
+@noinline
 def take_open(plane: Any, node: int, first: int, size: int) -> int:
-    """Begin `opened` with a gateway's open batches, the next of `resume`; return how many."""
+    """Copy a gateway's open batches from the list of `resume` to `opened`; return how many."""
     row, places, n = plane.batches.row, plane.order.places, 0
     while first + n < size and row[places[first + n]].gateway == node:
         prefetch(row, places[min(first + n + 2 * AHEAD, size - 1)])
@@ -209,17 +208,20 @@ def take_open(plane: Any, node: int, first: int, size: int) -> int:
 
 @inlined
 def wire_ns(bps: int, size: int) -> int:
-    """Return the time that an unthrottled link needs for a batch."""
+    """Return the transmission time of `size` bytes on an unthrottled link."""
     return (size * NS_BITS + bps - 1) // bps
 
 
-@apart
+@noinline
 def send_off(plane: Any, leg: int, node: int, old: int, n: int, t0: int, t1: int) -> None:
-    """Close those of a gateway's first `n` batches in `opened` that are full or of age; take them
-    over its uplink and put them on the wire. The first `old` were opened in earlier slices."""
+    """Close a gateway's batches that are full or old enough, and send them over its uplink.
+
+    The candidates are the first `n` entries of `opened`, of which the first `old` were opened in
+    earlier intervals.
+    """
     pending, row, keys = plane.pending, plane.batches.row, plane.opened
     bps = plane.constants[0].relay_uplink_bps if leg else plane.constants[0].uplink_bps
-    # A division takes as long as all else here: most rates need none.
+    # A division costs as much as the rest of the loop, and most rates divide NS_BITS evenly.
     whole, closed = NS_BITS // bps if NS_BITS % bps == 0 else 0, 0
     take_listed(plane.batches, keys[max(n - 1, 0)], n - old)
     for batch in keys[old:n]:
@@ -246,9 +248,9 @@ def send_off(plane: Any, leg: int, node: int, old: int, n: int, t0: int, t1: int
     depart_all(plane, leg, node, plane.keys[:n], t0)
 
 
-@apart
+@noinline
 def depart_all(plane: Any, leg: int, node: int, keys: Any, t0: int) -> None:
-    """Put batches on the wire that are through a gateway's uplink, as their links then are."""
+    """Draw loss and delay for batches that have left a gateway's uplink, and schedule arrivals."""
     row, block, constants, draws = plane.batches.row, plane.block, plane.constants[0], plane.draw[0]
     up_bps = constants.relay_uplink_bps if leg else constants.uplink_bps
     bps = constants.relay_downlink_bps if leg else constants.downlink_bps
@@ -280,11 +282,11 @@ def depart_all(plane: Any, leg: int, node: int, keys: Any, t0: int) -> None:
             lose_batch(plane, block.slot[j], block.time_ns[j], reason)
 
 
-@apart
+@noinline
 def over_downlink(plane: Any, leg: int, node: int, t0: int, t1: int) -> int:
-    """Take a leg's batches, which are in `order`, over the downlink of `node`.
+    """Take a leg's batches, listed in `plane.order`, over the downlink of `node`.
 
-    Fills `opened` with when which came out, oldest first; returns how many.
+    The keys of those that finish are written to `opened` in time order. Returns their number.
     """
     row, down = plane.batches.row, plane.down[node]
     downlink = plane.relay_downlink if leg else plane.downlink
@@ -304,9 +306,9 @@ def over_downlink(plane: Any, leg: int, node: int, t0: int, t1: int) -> int:
     return int(n)
 
 
-@apart
-def come_out(plane: Any, leg: int, t0: int, t1: int) -> None:
-    """Unpack the batches whose way over a downlink began before this slice."""
+@noinline
+def unpack_carried_over(plane: Any, leg: int, t0: int, t1: int) -> None:
+    """Unpack the batches that were on a downlink when the interval began and finish in it."""
     n = take_due(plane.pending, state.DOWNLINKED + leg * state.LEG, t0, t1, plane.keys)
     for j in range(n):
         batch, t = plane.keys[j] & SLOT, t0 + (plane.keys[j] >> TIME_SHIFT)
@@ -316,12 +318,12 @@ def come_out(plane: Any, leg: int, t0: int, t1: int) -> None:
         unpack(plane, batch, t)
 
 
-@apart
+@noinline
 def entry_pass(plane: Any, t0: int, t1: int) -> None:
-    """Take batches over the downlinks of the gateways where messages enter a region."""
+    """Take the batches of leg 0 over the downlinks of the entry gateways, and unpack them."""
     nodes = len(plane.down)
     take_by_station(plane.pending, state.WIRE, plane.batches.row, t0, t1, nodes, plane.order)
-    come_out(plane, 0, t0, t1)
+    unpack_carried_over(plane, 0, t0, t1)
     for node in range(nodes):
         n = over_downlink(plane, 0, node, t0, t1)
         for j in range(n):
@@ -329,11 +331,12 @@ def entry_pass(plane: Any, t0: int, t1: int) -> None:
             unpack(plane, plane.opened[j] & SLOT, t0 + (plane.opened[j] >> TIME_SHIFT))
 
 
-@apart
+@noinline
 def unpack_all(plane: Any, node: int, n: int, keys: Any) -> int:
-    """Unpack the first `n` batches of `opened`, all at their last gateway.
+    """Unpack the first `n` batches of `opened`, which have reached their last gateway.
 
-    Fills `keys` with who arrives there when, `carried` included, by time; returns how many.
+    Their messages are merged by time with the node's other arrivals in `carried`, and written to
+    `keys`. Returns the number of keys.
     """
     rows, others = plane.messages.row, plane.carried.keys[due_at(plane.carried, node)]
     arrived = other = 0
@@ -350,7 +353,7 @@ def unpack_all(plane: Any, node: int, n: int, keys: Any) -> int:
             other += 1
         batch_row, at = plane.batches.row[key & SLOT], key & ~KEY_END
         count = int(batch_row.count)
-        # As many as most batches have, whether this one does or not: no branch.
+        # Always copy as many members as most batches have, to avoid a branch.
         for i in range(state.FIRST_MEMBERS):
             keys[arrived + i] = at | batch_row.members[i]
         if count > state.FIRST_MEMBERS:
@@ -363,7 +366,7 @@ def unpack_all(plane: Any, node: int, n: int, keys: Any) -> int:
     return int(arrived)
 
 
-@apart
+@noinline
 def list_members(rows: Any, batch_row: Any, keys: Any, at: int) -> None:
     """Fill `keys` with the messages of a batch, each at the time of the key `at`."""
     for i in range(min(batch_row.count, state.MEMBERS)):
@@ -374,9 +377,9 @@ def list_members(rows: Any, batch_row: Any, keys: Any, at: int) -> None:
         slot = rows[slot].following
 
 
-@apart
+@noinline
 def unpack(plane: Any, batch: int, t: int) -> None:
-    """Schedule the messages of a batch at the egress of its host, or at its workers for relays."""
+    """Schedule a batch's messages at its host's egress, or at its relay workers if they go on."""
     batch_row, rows = plane.batches.row[batch], plane.messages.row
     relays = plane.constants[0].relays and batch_row.leg == 0
     list_members(rows, batch_row, plane.members, 0)
@@ -387,9 +390,9 @@ def unpack(plane: Any, batch: int, t: int) -> None:
     give_back(plane.batches, batch)
 
 
-@apart
+@noinline
 def relay_pass(plane: Any, t0: int, t1: int) -> None:
-    """Serve messages where they enter a region, and put them into batches inside it."""
+    """Serve messages at the entry gateways' workers, and forward them in batches of leg 1."""
     constants, pending, row = plane.constants[0], plane.pending, plane.messages.row
     nodes, block, keys, first = len(plane.down), plane.block, plane.keys, 0
     take_by_station(pending, state.RELAYING, row, t0, t1, nodes, plane.order)
@@ -398,7 +401,7 @@ def relay_pass(plane: Any, t0: int, t1: int) -> None:
     for node in range(nodes):
         jobs, down = plane.order.keys[due_at(plane.order, node)], plane.down[node]
         n = copy_due(plane.carried, node, keys)
-        weigh(row, jobs, constants.relay_work_ns, constants.relay_per_kib_ns)
+        set_service_times(row, jobs, constants.relay_work_ns, constants.relay_per_kib_ns)
         ends = completions(plane, keys, state.RELAYED, node, t0, t1)
         n = serve(plane.relay.state[node], plane.relay.free_ns[node], row, jobs, down, ends, n)
         lose_refused(plane, kinds.GATEWAY_DOWN if down else kinds.RELAY_FULL)
@@ -415,7 +418,7 @@ def relay_pass(plane: Any, t0: int, t1: int) -> None:
         send_off(plane, 1, node, old, batches, t0, t1)
 
 
-@apart
+@noinline
 def lose_refused_batches(plane: Any, reason: int) -> None:
     """Lose the batches that a link has refused."""
     pending = plane.pending
@@ -424,7 +427,7 @@ def lose_refused_batches(plane: Any, reason: int) -> None:
     pending.size[state.REFUSED] = 0
 
 
-@seldom
+@cold
 def lose_batch(plane: Any, batch: int, t: int, reason: int) -> None:
     """Lose all messages of a batch."""
     batch_row = plane.batches.row[batch]

@@ -1,7 +1,4 @@
-"""What links and last miles do to what is sent over them: its loss, or its delay.
-
-Must not know: what is sent, or what follows a loss.
-"""
+"""Draw the loss and delay of link traversals, between nodes and on agents' access links."""
 
 from __future__ import annotations
 
@@ -13,20 +10,20 @@ from sim.world.kernels.events import DUE, write_event
 from sim.world.kernels.shared import (
     BLOCK,
     LINE_BYTES,
-    apart,
     below64,
     between,
     choose,
+    cold,
     delay_at,
     inlined,
     jittered64,
     mix64,
     mix_spread,
+    noinline,
     padded,
     place_of,
     prefetch,
     scaled64,
-    seldom,
     spread64,
 )
 
@@ -36,13 +33,13 @@ _EVENTS_A_LINE = LINE_BYTES // DUE.itemsize
 
 @inlined
 def lost_on_link(links: Any, source: int, target: int, key: Any, ident: int, attempt: int) -> int:
-    """Make the draw of (key, ident, attempt) and give the `verdict` of a link by it."""
+    """Return a link's `verdict` for the random draw keyed by (key, ident, attempt)."""
     return verdict(links, source, target, mix64(key, ident, attempt))
 
 
 @inlined
 def verdict(links: Any, source: int, target: int, bits: Any) -> int:
-    """Return what a link does to a transmission, by its draw: 0 passes, 1 lost, 2 blocked."""
+    """Return what a link does to a transmission with these bits: 0 passed, 1 lost, 2 blocked."""
     if links.altered[source] and links.special[source, target]:
         loss = links.loss_ppb[source, target]
     else:
@@ -65,13 +62,13 @@ def link_delay(links: Any, source: int, target: int, bits: Any) -> int:
 
 @inlined
 def enter(block: Any, j: int, job: Any) -> None:
-    """Make a job the j-th of the block: its draws are keyed by its id and attempt."""
+    """Make a job entry `j` of the chunk. Its id and attempt key its random draws."""
     block.ident[j], block.attempt[j] = job.ident, job.attempt
 
 
-@apart
+@noinline
 def draw(block: Any, count: int, loss: Any, delay: Any) -> int:
-    """Make the two draws of the block's first `count` ways; return the least of those for loss."""
+    """Draw for loss and delay of the chunk's first `count` jobs; return the smallest loss draw."""
     least = PPB
     for j in range(padded(count)):
         ident, attempt = spread64(block.ident[j]), spread64(block.attempt[j])
@@ -81,16 +78,16 @@ def draw(block: Any, count: int, loss: Any, delay: Any) -> int:
     return least
 
 
-@apart
+@noinline
 def delay_all(block: Any, count: int, timing: Any, first: int, ways: Any) -> None:
-    """Turn the block's draws into delays. `ways`: of each job, counted from `first`."""
+    """Turn the chunk's draws into delays. Job j uses link `first + ways[j]` of `timing`."""
     if len(timing.steps) == 0:
         for j in range(count):
             cell, way = block.cell[j], first + ways[j]
             quantile = between(timing.shape[cell], timing.shape[cell + 1], block.fraction[j])
             block.delay[j] = delay_at(timing.median_ns[way], timing.spread_ns[way], quantile)
         return
-    # Two words are looked up, and the rest is reckoned for many jobs at a time: twice as fast.
+    # Look up two packed words per job and vectorise the arithmetic, which is twice as fast.
     packed = timing.packed[first:]
     for j in range(count):
         block.steps[j], block.delay[j] = timing.steps[block.cell[j]], packed[ways[j]]
@@ -102,19 +99,19 @@ def delay_all(block: Any, count: int, timing: Any, first: int, ways: Any) -> Non
 
 @inlined
 def most_of(values: Any) -> int:
-    """Return the largest of some values, none of which is below zero."""
+    """Return the largest of some non-negative values, or 0 if there are none."""
     most = 0
     for i in range(len(values)):
         most = max(most, values[i])
     return most
 
 
-@apart
+@noinline
 def over_links(links: Any, block: Any, source: int, count: int, loss: Any, delay: Any) -> int:
-    """Draw the block's ways from `source` to its nodes, as `verdict` and `link_delay` would.
+    """Draw loss and delay from `source` to each job's node, like `verdict` and `link_delay`.
 
-    `loss`, `delay`: the keys of the draws. The way of a node to itself takes no time. Returns how
-    many arrive; the others are behind them then.
+    `loss` and `delay` are the keys of the draws. A job that stays at its node has no delay. Returns
+    how many jobs arrive, and moves the lost ones behind them.
     """
     here, least = links.region[source], draw(block, count, loss, delay)
     delay_all(block, count, links.timing, here * len(links.region), block.to)
@@ -134,9 +131,9 @@ def over_links(links: Any, block: Any, source: int, count: int, loss: Any, delay
     return int(put_lost_last(block, count))
 
 
-@apart
+@noinline
 def over_last_miles(plane: Any, count: int, loss: Any, delay: Any) -> int:
-    """Do so for ways between agents and their gateways."""
+    """Draw loss and delay on the access links. Return how many jobs arrive; lost ones go last."""
     block, access = plane.block, plane.access
     least, lost = draw(block, count, loss, delay), False
     delay_all(block, count, access.timing, 0, block.access)
@@ -147,10 +144,12 @@ def over_last_miles(plane: Any, count: int, loss: Any, delay: Any) -> int:
     return int(put_lost_last(block, count)) if lost else count
 
 
-@seldom
+@cold
 def put_lost_last(block: Any, count: int) -> int:
-    """Move the jobs without a delay behind the others, with what is read of them after a way;
-    return how many the others are."""
+    """Move the lost jobs to the end of the chunk, and return how many jobs arrive.
+
+    Only the columns that are read after a link traversal are moved.
+    """
     read = (
         block.key, block.time_ns, block.slot, block.to, block.delay, block.marks, block.kind,
         block.since_ns,
@@ -163,9 +162,9 @@ def put_lost_last(block: Any, count: int) -> int:
     return count
 
 
-@apart
+@noinline
 def schedule_all(pending: Any, stage: int, block: Any, count: int, note: int) -> None:
-    """Schedule the block's rows at their nodes, for when their ways end."""
+    """Schedule the chunk's jobs to arrive at their nodes after their delays."""
     events = pending.due[stage][pending.size[stage] :]
     for j in range(padded(count)):
         write_event(events[j], block.time_ns[j] + block.delay[j], block.slot[j], block.to[j], note)

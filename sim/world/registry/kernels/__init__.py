@@ -1,1 +1,1 @@
-"""Compiled steps of the registry."""
+"""Compiled forms of the registry's rules, for the agent model."""

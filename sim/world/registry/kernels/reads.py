@@ -1,8 +1,4 @@
-"""Compiled steps of the registry's rules: registration limits, quorum waits, choice of a replica.
-
-Owns: the array forms of `limits`, `quorum` and `placement.coordinator`; equal answers.
-Must not know: where their arguments come from.
-"""
+"""Compiled forms of `limits`, `quorum` and `placement.coordinator`, with identical results."""
 
 from __future__ import annotations
 
@@ -15,7 +11,7 @@ from sim.world.kernels.shared import compiled
 def admit_registration(
     gateway_due_ns: Any, registry_due_ns: Any, steps: Any, gateway: int, now_ns: int
 ) -> int:
-    """Decide on one request as `limits.RegistrationMeter.admit` does; takes tokens."""
+    """Return the verdict on one request and take its tokens, like `RegistrationMeter.admit`."""
     own, whole = gateway_due_ns[gateway], registry_due_ns[0]
     if steps[0] > 0 and own - now_ns > steps[1]:
         return 1
@@ -37,7 +33,7 @@ def admit_registrations(
     steps: Any,
     verdicts: Any,
 ) -> None:
-    """Decide on requests in order; `verdicts`: uint8[n]."""
+    """Write the verdict on each request, in order, to the uint8 array `verdicts`."""
     for i in range(len(times_ns)):
         verdicts[i] = admit_registration(
             gateway_due_ns, registry_due_ns, steps, gateways[i], times_ns[i]
@@ -46,9 +42,9 @@ def admit_registrations(
 
 @compiled
 def quorum_wait(trips: Any, count: int, needed: int) -> int:
-    """Return the `needed`-th smallest of trips[:count], those below 0 left out; -1: too few.
+    """Return the `needed`-th smallest non-negative value of `trips[:count]`, or -1 if too few.
 
-    Reorders `trips`. The rule is `quorum.quorum_wait_ns`.
+    This reorders `trips`. The rule is that of `quorum.quorum_wait_ns`.
     """
     if needed == 0:
         return 0
@@ -68,7 +64,7 @@ def quorum_wait(trips: Any, count: int, needed: int) -> int:
 
 @compiled
 def quorum_waits(trips: Any, needed: int, waits: Any) -> None:
-    """Answer for each row of trips[n, others]."""
+    """Write the result of `quorum_wait` for each row of `trips[n, others]` to `waits`."""
     for i in range(len(waits)):
         waits[i] = quorum_wait(trips[i], trips.shape[1], needed)
 
@@ -77,10 +73,11 @@ def quorum_waits(trips: Any, needed: int, waits: Any) -> None:
 def coordinator_of(
     hosts: Any, distance_ns: Any, region: Any, own_region: int, known_down: Any, attempt: int
 ) -> int:
-    """Return the host that a gateway asks: `placement.coordinator` over one row of hosts.
+    """Return the host that a gateway asks, like `placement.coordinator`.
 
-    `hosts`: int32[r], -1 at the end for missing copies. `distance_ns`: median delay by region pair.
-    `region`, `known_down`: by node. No sorting: r is small, so ranks are counted.
+    `hosts` is one row of a placement, padded with -1. `distance_ns` is the median delay by pair of
+    regions. `region` and `known_down` are indexed by node. The row is short, so ranks are counted
+    instead of sorted.
     """
     serving = 0
     count = 0

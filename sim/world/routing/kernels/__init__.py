@@ -1,1 +1,1 @@
-"""Compiled steps of lookups."""
+"""The compiled implementation of DHT lookups. `B` is always a `nodes.Bundle`."""

@@ -1,8 +1,4 @@
-"""Draw the contacts of a bucket: distinct keyed positions of a range, of nodes that were alive.
-
-Owns: the order of draws, who counts as alive, whom proximity prefers, who is planted.
-Must not know: which range a bucket is, how a lookup uses contacts.
-"""
+"""Draw a bucket's contacts: distinct keyed positions in its range, whose nodes were alive."""
 
 from __future__ import annotations
 
@@ -11,7 +7,7 @@ from typing import Any
 import numpy as np
 
 from sim.protocol.units import PPM
-from sim.world.kernels.shared import apart, inlined, mix64, passed, prefetch, scaled64, seldom
+from sim.world.kernels.shared import cold, inlined, inner, mix64, noinline, prefetch, scaled64
 from sim.world.routing.nodes import (
     MOMENT_LAST,
     MOMENT_SHIFT,
@@ -32,7 +28,7 @@ _LOW, _6, _63 = np.uint64(0xFFFFFFFF), np.uint64(6), np.uint64(63)
 
 @inlined
 def bound(ids: Any, low: int, high: int, value: Any) -> int:
-    """Return the first position in low .. high of ascending `ids` with at least `value`."""
+    """Return the first position in [low, high) of sorted `ids` whose id is at least `value`."""
     while high - low > 8:
         middle = (low + high) >> 1
         if ids[middle] < value:
@@ -46,13 +42,13 @@ def bound(ids: Any, low: int, high: int, value: Any) -> int:
 
 @inlined
 def node_at(B: Any, position: int) -> Any:
-    """Return the node at a position; the world's ring comes first and holds them in order."""
+    """Return the node at a position. In the world ring, which comes first, they are equal."""
     return position if position < B.constants[0].nodes else np.int64(B.at[position])
 
 
 @inlined
 def alive_at(node: Any, t_ns: int) -> bool:
-    """Return whether a node was alive; what lies before its last two states counts as absence."""
+    """Return whether a node was alive at `t_ns`. Before its last two states it counts as absent."""
     if t_ns >= node.since_ns:
         return node.up == 1
     return t_ns >= node.before_ns and node.up == 0
@@ -60,15 +56,15 @@ def alive_at(node: Any, t_ns: int) -> bool:
 
 @inlined
 def moment_of(t_ns: int) -> int:
-    """Return a time's moment, as in `nodes.words_of`."""
+    """Convert a time to a moment, the coarse time that `nodes.words_of` packs."""
     return min(max((t_ns >> MOMENT_SHIFT) + MOMENT_ZERO, 0), MOMENT_LAST)
 
 
 @inlined
 def alive(B: Any, position: int, table: Any) -> int:
-    """Return 1 if the node at a position was alive when `table` was filled, else 0.
+    """Return 1 if the node at a position was alive when `table` was filled, and otherwise 0.
 
-    The word in `states` usually decides; a cache holds sixteen times as many of those as rows.
+    The packed word in `states` is usually enough, and is a sixteenth the size of a node's row.
     """
     word = np.int64(B.states[position])
     if (word >> 1) & MOMENT_LAST < table[2]:
@@ -76,9 +72,9 @@ def alive(B: Any, position: int, table: Any) -> int:
     return int(was_alive(B, position, table[1], table[2]))
 
 
-@apart
+@noinline
 def was_alive(B: Any, position: int, filled_ns: int, moment: int) -> bool:
-    """Return whether a node that came or went in or after `moment` was alive at `filled_ns`."""
+    """Return whether a node whose state changed in or after `moment` was alive at `filled_ns`."""
     word = np.int64(B.states[position])
     since, before = (word >> 1) & MOMENT_LAST, word >> 16
     if moment == since or moment == before:
@@ -86,7 +82,7 @@ def was_alive(B: Any, position: int, filled_ns: int, moment: int) -> bool:
     return (moment > before) & (word & 1 == 0)
 
 
-@seldom
+@cold
 def is_found(B: Any, count: int, position: int) -> bool:
     """Return whether a position is among the first `count` of `found`."""
     i = 0
@@ -97,19 +93,19 @@ def is_found(B: Any, count: int, position: int) -> bool:
 
 @inlined
 def halves(begun: Any, number: int) -> Any:
-    """Draw the 64 bits from which two positions are taken, high half first: `chance.proceed`."""
+    """Draw 64 bits like `chance.proceed`. They yield two positions, the high half first."""
     z = begun + np.uint64(number + 1) * _GOLDEN
     z = (z ^ (z >> _30)) * _M1
     z = (z ^ (z >> _27)) * _M2
     return z ^ (z >> _31)
 
 
-@apart
+@noinline
 def draw_positions(B: Any, begun: Any, first: int, size: int, draws: int, table: Any) -> int:
-    """Write distinct positions of nodes that were alive for `table` into `found`; return how many.
+    """Write distinct positions of nodes that were alive for `table` to `found`; return how many.
 
-    They are those met in the first `draws` draws, which is k or 2k, or in as many more as it takes
-    to meet k. Draws are made in blocks, so that the states of their nodes are fetched together.
+    These are the positions hit by the first `draws` draws (k or 2k), or by as many more as it takes
+    to find k. Draws are made in groups, so that their nodes' states are fetched together.
     """
     k, length = B.constants[0].k, np.uint64(size)
     tries = TRIES * k
@@ -134,11 +130,11 @@ def draw_positions(B: Any, begun: Any, first: int, size: int, draws: int, table:
     return count
 
 
-@apart
+@noinline
 def keep_new(B: Any, block: int, count: Any, enough: int, wide: bool, table: Any) -> Any:
-    """Append the live positions of `near` that are new to `found`, until that holds `enough`.
+    """Append the live and new positions in `near` to `found`, until it holds `enough`.
 
-    Each position sets a bit of `seen`. Only in a `wide` range can two positions share a bit.
+    Each position sets a bit of `seen`. Two positions can share a bit only if the range is `wide`.
     """
     changed = B.constants[0].changed != 0
     for i in range(block):
@@ -167,9 +163,9 @@ def count_alive(B: Any, first: int, size: int, table: Any) -> Any:
 
 @inlined
 def prefer_own_region(B: Any, x: int, count: int) -> int:
-    """Keep k of the positions drawn: those of x's region first, else in the order of draws.
+    """Keep k of the drawn positions: those in x's region first, and otherwise in drawing order.
 
-    Only the world's ring has several regions, and there a position is a node.
+    Only the world ring spans several regions, and there a position equals its node.
     """
     k = B.constants[0].k
     if count <= k:
@@ -191,12 +187,12 @@ def prefer_own_region(B: Any, x: int, count: int) -> int:
     return k
 
 
-@passed
+@inner
 def plant(B: Any, x: int, code: int, count: int, first: int, end: int) -> None:
-    """Replace some of the contacts of x in `found` by planted nodes of their range, if it has any.
+    """Replace some of x's contacts in `found` with planted nodes from the same range, if any.
 
-    `code`: of the bucket's draws. Keyed by contact. One planted node may stand for several: it lies
-    about its ids too.
+    `code` identifies the bucket, and each replacement is keyed by the contact. One planted node may
+    replace several contacts, because it can claim several ids.
     """
     low = bound(B.planted, 0, len(B.planted), first)
     room = bound(B.planted, low, len(B.planted), end) - low

@@ -1,10 +1,9 @@
-"""Many recursive paths that advance hop by hop together.
+"""Advance many recursive lookups together, hop by hop, to hide memory latency.
 
-In a DHT of a million nodes, a lookup that runs alone spends most of its time waiting for memory:
-each read depends on the one before. Here every step is taken for all paths before the next one,
-and prefetches what the next step reads. Paths only read the tables, so their order changes nothing.
-
-Owns: the order of steps, what is prefetched. Must not know: how a contact is chosen.
+In a DHT of a million nodes, a single lookup spends most of its time waiting for memory, because
+each read depends on the one before. Here each step is taken for all paths before the next, and
+prefetches what the next step reads. Paths only read the tables, so their order does not affect the
+results.
 """
 
 from __future__ import annotations
@@ -20,7 +19,7 @@ from sim.world.routing.kernels.tables import ring_number
 from sim.world.routing.nodes import CACHED_NODES
 
 _NEIGHBOURS = 8
-"""Ids are prefetched at about this many positions from the start of a key's cell."""
+"""Ids are also prefetched this many positions after the start of a key's index cell."""
 
 
 @inlined
@@ -51,7 +50,7 @@ def run_paths(B: Any, count: int) -> None:
 
 @inlined
 def prefetch_around_keys(B: Any, count: int) -> None:
-    """Prefetch what the last hops in each ring of a path's source read.
+    """Prefetch the data that the last hops in each of the source's rings will read.
 
     That is the key's cell of the prefix index, and the ids and states to which the cell points.
     """
@@ -71,6 +70,6 @@ def prefetch_around_keys(B: Any, count: int) -> None:
 
 @inlined
 def cell_of(B: Any, p: Any, kind: int) -> Any:
-    """Return the cell of a path's key in the prefix index of its source's ring of a kind."""
+    """Return the prefix-index cell of a path's key, in its source's ring of the given kind."""
     ring = B.rings[ring_number(B.node[p.source], kind, B.constants[0].regions)]
     return ring.cells + np.int64(p.key >> np.uint64(64 - ring.bits))

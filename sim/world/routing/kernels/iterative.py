@@ -1,19 +1,17 @@
-"""One path of an iterative lookup: the asker keeps a shortlist and asks alpha nodes at a time.
+"""One path of an iterative lookup: the asker keeps a shortlist and queries alpha nodes at a time.
 
-Owns: the shortlist, questions in flight, termination. Must not know: tables, what a message costs.
-
-Source: Maymounkov and Mazieres, "Kademlia", IPTPS 2002, section 2.3: ask the closest node of the k
-closest heard of that has not been asked, up to alpha at once; end when the k closest that are not
-known to be silent have answered. A new question goes out as soon as a slot is free. The first time
-that the owner is asked it answers for the record; the lookup goes on until it ends, which costs
-questions but no latency.
+The asker queries the closest unqueried node among the k closest that it knows, and sends a new
+request as soon as fewer than alpha are in flight. The lookup ends when the k closest nodes that
+have not timed out have all answered (Maymounkov and Mazieres, "Kademlia", IPTPS 2002, section 2.3).
+The owner returns the record when it is first queried. The lookup still runs to its end, which adds
+requests but no latency.
 """
 
 from __future__ import annotations
 
 from typing import Any
 
-from sim.world.kernels.shared import apart, inlined
+from sim.world.kernels.shared import inlined, noinline
 from sim.world.routing.kernels.malice import colluders
 from sim.world.routing.kernels.tables import closer_alive, known
 from sim.world.routing.kernels.wire import (
@@ -42,10 +40,10 @@ UNASKED, ASKED, ANSWERED, SILENT = range(4)
 
 @inlined
 def hear(B: Any, heard: int, place: int, distance: Any, node: int, depth: int) -> Any:
-    """Add a node to the shortlist, sorted by distance, unless it is there.
+    """Insert a node into the shortlist, which is sorted by distance, unless it is already there.
 
-    `place`: where to look from; nodes are heard of in order of distance. Return the shortlist's
-    length and the place of the node.
+    The search starts at index `place`, since nodes are inserted in order of distance. Returns the
+    shortlist's new length and the node's index.
     """
     rows = B.heard
     while place < heard and rows[place].distance < distance:
@@ -67,7 +65,7 @@ def hear(B: Any, heard: int, place: int, distance: Any, node: int, depth: int) -
 
 @inlined
 def next_unasked(B: Any, heard: int) -> int:
-    """Return the closest unasked of the k closest that are not silent, by place; -1: none."""
+    """Return the index of the closest unqueried node among the k closest not timed out, or -1."""
     closest = 0
     for i in range(heard):
         status = B.heard[i].status
@@ -82,7 +80,7 @@ def next_unasked(B: Any, heard: int) -> int:
 
 @inlined
 def ask(B: Any, source: int, place: int, now_ns: int, wave: int, ident: int, number: int) -> Any:
-    """Send a question; return (when it is answered or given up, whether it is answered)."""
+    """Send a request. Return when it is answered or times out, and whether it is answered."""
     p, row = B.path[0], B.heard[place]
     row.status = ASKED
     number += 2 * p.rpcs
@@ -96,7 +94,7 @@ def ask(B: Any, source: int, place: int, now_ns: int, wave: int, ident: int, num
 
 @inlined
 def earliest(B: Any, flying: int) -> int:
-    """Return the flight that ends first; of several the one that began first."""
+    """Return the request in flight that ends first. Ties go to the one sent first."""
     best = 0
     for i in range(1, flying):
         a, b = B.flights[i], B.flights[best]
@@ -107,7 +105,7 @@ def earliest(B: Any, flying: int) -> int:
 
 @inlined
 def settle(B: Any, heard: int, distance: Any, status: int) -> None:
-    """Note how a question ended, unless closer nodes have pushed it off the shortlist."""
+    """Record how a request ended, unless closer nodes have pushed its node off the shortlist."""
     for i in range(heard):
         if B.heard[i].distance == distance:
             B.heard[i].status = status
@@ -118,7 +116,7 @@ def settle(B: Any, heard: int, distance: Any, status: int) -> None:
 def learn(
     B: Any, heard: int, source: int, y: int, key: Any, outer: int, t_ns: int, path: int, depth: int
 ) -> int:
-    """Take in what y answers; return the shortlist's length."""
+    """Add the contacts in y's response to the shortlist, and return the shortlist's length."""
     c = B.constants[0]
     lies = c.malicious != 0 and malice_of(B, y) == POISON
     if lies:
@@ -136,7 +134,7 @@ def learn(
     return heard
 
 
-@apart
+@noinline
 def run_ring(
     B: Any,
     source: int,
@@ -148,9 +146,9 @@ def run_ring(
     path: int,
     heard: int,
 ) -> int:
-    """Question nodes until the k closest known have answered, in rings up to `outer`.
+    """Query nodes in the rings up to `outer` until the k closest known ones have answered.
 
-    Return the shortlist's length; `back_ns` of the path is the time at which this ends.
+    Returns the shortlist's length, and sets the path's `back_ns` to the time at which this ends.
     """
     p, c = B.path[0], B.constants[0]
     now_ns, wave, flying = p.back_ns, p.rounds + 1, 0
@@ -184,12 +182,12 @@ def run_ring(
     return heard
 
 
-@apart
+@noinline
 def begin_ring(B: Any, source: int, key: Any, outer: int, t_ns: int, path: int, heard: int) -> int:
-    """Take the asker's own contacts into the shortlist; return its length.
+    """Add the asker's own contacts to the shortlist, and return its length.
 
-    With d paths each takes every d-th of them, so that first contacts differ. Who has answered
-    about an inner ring is asked again about the outer one.
+    With d disjoint paths, each takes every d-th contact, so that the paths start differently. Nodes
+    that answered for an inner ring are queried again for the outer one.
     """
     c = B.constants[0]
     kept = 0
@@ -212,11 +210,11 @@ def begin_ring(B: Any, source: int, key: Any, outer: int, t_ns: int, path: int, 
     return heard
 
 
-@apart
+@noinline
 def run_path(
     B: Any, source: int, key: Any, goal: int, t_ns: int, ident: int, attempt: int, path: int
 ) -> None:
-    """Run one path from `source` to the ring of kind `goal`; leave its result in `path`."""
+    """Run one path from `source` to the ring of kind `goal`; leave its result in `B.path[0]`."""
     p, c = B.path[0], B.constants[0]
     number = first_number(attempt, path)
     outer, heard = c.inner, 0
@@ -233,13 +231,14 @@ def run_path(
         p.outcome = TIMED_OUT
 
 
-@apart
+@noinline
 def judge(B: Any, source: int, key: Any, heard: int) -> None:
-    """Find the owner: the closest honest node that answered, the asker itself included.
+    """Set the path's owner, the closest honest node that answered, and its outcome.
 
-    Found: that node is one of the k closest live nodes of the ring. A malicious node that is closer
-    keeps its record to itself; without an honest holder the lookup is poisoned. With several paths
-    the asker counts only where nobody alive is closer: none of them sees all that answered.
+    The outcome is FOUND if the owner is among the k closest live nodes of the ring. A closer
+    malicious node withholds its record, so without an honest holder the lookup is POISONED. The
+    asker itself can be the owner. With several paths that requires that no live node is closer,
+    because no single path sees all the nodes that answered.
     """
     p, c = B.path[0], B.constants[0]
     own = B.node[source].ident ^ key

@@ -1,8 +1,5 @@
-"""Lookups: what other kernels call.
-
-Owns: the paths of a lookup put together, keys, nodes that come and go.
-Must not know: how a path runs, what is looked up.
-"""
+"""The entry points of the DHT's kernels: running lookups, deriving keys, and setting node
+states."""
 
 from __future__ import annotations
 
@@ -35,10 +32,11 @@ def route(
     attempt: int,
     out: Any,
 ) -> None:
-    """Look `key` up from node `source` at `t_ns`; fill the LOOKUP record `out`.
+    """Look up `key` from node `source` at `t_ns`, and fill the LOOKUP record `out`.
 
-    `home_region`: region of the record's home, -1 where it lies in the world's ring only. `ident`
-    and `attempt` key the delays. See the README of this folder for the fields.
+    `home_region` is the region of the record's home gateway, or -1 if the record is only in the
+    world ring. `ident` and `attempt` key the random delays, so equal values repeat a lookup.
+    `sim/docs/internals/dht-lookups.md` defines the fields of `out`.
     """
     c = B.constants[0]
     B.running[0].lookups += 1
@@ -66,7 +64,7 @@ def route_all(B: Bundle, requests: Any, out: Any) -> None:
 def route_many(
     B: Bundle, sources: Any, keys: Any, homes: Any, t_ns: int, first_ident: int, out: Any
 ) -> None:
-    """Look many keys up, all at `t_ns`; `out`: a LOOKUP record each."""
+    """Look up many keys at `t_ns`, and fill one LOOKUP record of `out` for each."""
     requests = np.zeros(len(sources), dtype=REQUEST)
     requests["source"], requests["key"], requests["home_region"] = sources, keys, homes
     requests["t_ns"], requests["ident"] = t_ns, first_ident + np.arange(len(sources))
@@ -83,7 +81,7 @@ def route_in_turn(B: Any, requests: Any, out: Any) -> None:
 
 @compiled
 def route_interleaved(B: Any, requests: Any, out: Any) -> None:
-    """Run recursive lookups of one path each, `LANES` of them at a time."""
+    """Run single-path recursive lookups, interleaving `LANES` of them at a time."""
     for first in range(0, len(requests), LANES):
         count = min(LANES, len(requests) - first)
         for lane in range(count):
@@ -110,7 +108,7 @@ def goal_of(B: Any, source: int, home_region: int) -> Any:
 
 @inlined
 def name_host(B: Any, out: Any) -> None:
-    """Set the host of a lookup that has ended; only an owner that answers has one."""
+    """Set the host of a finished lookup. Owner and host are -1 if it was poisoned or timed out."""
     out.host = -1
     if out.outcome == POISONED or out.outcome == TIMED_OUT:
         out.owner = -1
@@ -129,10 +127,11 @@ def clear(row: Any) -> None:
 
 @inlined
 def combine(out: Any, p: Any, first: bool) -> None:
-    """Add a path: messages sum up, the result is the first that found, else the last that failed.
+    """Merge the path `p` into the lookup's result `out`.
 
-    Among paths that failed alike the longest counts; an answer, even a wrong one, goes before a
-    missed deadline.
+    Message counts add up. The other fields come from the path that found the key first or, if none
+    did, from the one that failed last. An answer, even a wrong one, takes precedence over a
+    timeout.
     """
     out.rpcs += p.rpcs
     out.messages += p.messages
@@ -160,7 +159,7 @@ def combine(out: Any, p: Any, first: bool) -> None:
 
 @compiled
 def set_up(B: Any, node: int, up: int, t_ns: int) -> None:
-    """Set a node up (1) or down (0) at `t_ns`; the same state again changes nothing."""
+    """Set a node up (1) or down (0) at `t_ns`. Does nothing if it is already in that state."""
     row = B.node[node]
     if row.up == up:
         return
@@ -175,7 +174,7 @@ def set_up(B: Any, node: int, up: int, t_ns: int) -> None:
 
 @compiled
 def agent_key(B: Any, agent: int) -> Any:
-    """Return the key of an agent: its id where agents are nodes, else a keyed hash."""
+    """Return an agent's key: its node id if agents are nodes, and otherwise a keyed hash."""
     c = B.constants[0]
     if c.agents != 0:
         return B.ids[B.node_of[agent]]

@@ -1,7 +1,4 @@
-"""Whom malicious nodes name, which keys they aim at.
-
-Owns: the search among malicious nodes and aims. Must not know: paths.
-"""
+"""Find the colluders that malicious nodes name, and the keys that they target."""
 
 from __future__ import annotations
 
@@ -9,17 +6,17 @@ from typing import Any
 
 import numpy as np
 
-from sim.world.kernels.shared import apart, passed
+from sim.world.kernels.shared import inner, noinline
 from sim.world.routing.kernels.contacts import bound
 from sim.world.routing.kernels.tables import insert, span
 
 
-@apart
+@noinline
 def colluders(B: Any, key: Any, want: int) -> int:
     """Write the `want` live malicious nodes that are closest to `key` into `liars`, sorted."""
     bits = 64
     while True:
-        # Those that share `bits` bits with the key; in the world's ring a position is a node.
+        # Take the nodes that share `bits` bits with the key. Here a position equals its node.
         first, end = span(B, B.rings[0], key, bits)
         low = bound(B.bad, 0, len(B.bad), first)
         high = bound(B.bad, low, len(B.bad), end)
@@ -34,8 +31,8 @@ def colluders(B: Any, key: Any, want: int) -> int:
         bits -= 1
 
 
-@passed
+@inner
 def is_aimed(B: Any, key: Any) -> bool:
-    """Return whether a key is aimed at."""
+    """Return whether attackers target a key."""
     place = bound(B.aims, 0, len(B.aims), key)
     return place < len(B.aims) and B.aims[place] == key

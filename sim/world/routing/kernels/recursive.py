@@ -1,14 +1,11 @@
 """One path of a recursive lookup: each node forwards to the closest contact that acknowledges.
 
-Owns: the choice of the next hop, where a path ends, whether that was right.
-Must not know: tables, what a message costs.
+A silent contact (dead, unreachable or dropping) costs a timeout at the node that tried it, which
+then tries the next closest. A poisoner acknowledges and forwards to the colluder closest to the
+key, which answers instead of the owner.
 
-Silent contacts (dead, cut off, or dropping) cost a timeout at the node that tried them, which then
-tries the next closest. A poisoner acknowledges and forwards to the colluder closest to the key,
-which answers in the owner's place.
-
-A hop has two steps, `choose_contact` and `forward`. Between them a path lives in its lane of
-`B.path`, so that other paths can advance while the chosen node's row is fetched from memory.
+A hop has two steps, `choose_contact` and `forward`. Between them the path's state is kept in its
+lane of `B.path`, so that other paths can advance while the chosen node's row is fetched.
 """
 
 from __future__ import annotations
@@ -17,7 +14,7 @@ from typing import Any
 
 import numpy as np
 
-from sim.world.kernels.shared import apart, inlined, leading_zeros, seldom
+from sim.world.kernels.shared import cold, inlined, leading_zeros, noinline
 from sim.world.routing.kernels.contacts import node_at
 from sim.world.routing.kernels.malice import colluders
 from sim.world.routing.kernels.tables import (
@@ -51,7 +48,7 @@ from sim.world.routing.parameters import (
 )
 
 NOBODY, LATE = -1, -2
-"""What `try_contacts` returns where no contact answers, or the deadline has passed."""
+"""What `try_contacts` returns if no contact answers, and if the deadline has passed."""
 _ZERO, _TAKEN = np.uint64(0), np.uint64(0xFFFFFFFFFFFFFFFF)
 
 
@@ -59,19 +56,19 @@ _ZERO, _TAKEN = np.uint64(0), np.uint64(0xFFFFFFFFFFFFFFFF)
 def begin_path(
     B: Any, p: Any, source: int, key: Any, goal: int, t_ns: int, ident: int, attempt: int, path: int
 ) -> None:
-    """Make the cleared record p a path from `source` to the ring of kind `goal`."""
+    """Initialise the cleared record `p` as a path from `source` to the ring of kind `goal`."""
     p.source, p.key, p.goal, p.t_ns, p.ident = source, key, goal, t_ns, ident
     p.path, p.number = path, first_number(attempt, path)
     p.owner, p.ring, p.outcome = source, B.constants[0].inner, NOT_FOUND
     p.first, p.level, p.step = -1, 0, 0
 
 
-@apart
+@noinline
 def choose_contact(B: Any, lane: int) -> bool:
-    """Choose the closest contact of the owner's next bucket that is closer to the key.
+    """Choose the closest contact in the current node's next bucket that is closer to the key.
 
-    Where a ring has no such bucket left, the next outer ring is searched. Returns False after the
-    last ring: the path then ends at its owner.
+    If a ring has no such bucket left, the next outer ring is searched. Returns False after the last
+    ring, and the path then ends at the current node.
     """
     p, b = B.path[lane], B.constants[0].b
     x, key, level, step = p.owner, p.key, p.level, p.step
@@ -107,9 +104,10 @@ def choose_contact(B: Any, lane: int) -> bool:
 
 @inlined
 def forward(B: Any, lane: int) -> bool:
-    """Hand the question to the chosen contact or, if it is silent, to another one of its bucket.
+    """Forward the query to the chosen contact or, if that is silent, to another in its bucket.
 
-    Returns whether the path goes on; it does so at the same owner if the whole bucket is silent.
+    Returns whether the path continues. If the whole bucket is silent, it continues at the same
+    node.
     """
     p, c = B.path[lane], B.constants[0]
     node = node_at(B, p.chosen)
@@ -135,13 +133,13 @@ def forward(B: Any, lane: int) -> bool:
 
 @inlined
 def move(B: Any, p: Any, node: int) -> None:
-    """Count the message with which the owner forwards the question to a node that takes it."""
+    """Count the message and the delay of a successful hop from the current node to `node`."""
     p.delay_ns += message_ns(B, p.owner, node, p.ident, p.number + p.rpcs)
     count_question(B, p, p.owner, node)
     p.depth += 1
 
 
-@apart
+@noinline
 def try_contacts(B: Any, lane: int) -> Any:
     """Try the contacts of the chosen bucket, closest first; return the first that answers."""
     p, c = B.path[lane], B.constants[0]
@@ -166,7 +164,7 @@ def try_contacts(B: Any, lane: int) -> Any:
     return NOBODY
 
 
-@seldom
+@cold
 def deceive(B: Any, p: Any) -> None:
     """Forward from a poisoner to the live colluder that is closest to the key."""
     p.outcome = POISONED
@@ -178,12 +176,13 @@ def deceive(B: Any, p: Any) -> None:
 
 @inlined
 def end_path(B: Any, p: Any) -> None:
-    """Judge a path that has ended: its owner is right if no live node of its ring is closer."""
+    """Set a finished path's outcome. It is FOUND if no live node of the ring is closer to the
+    key."""
     c, x = B.constants[0], p.owner
     p.rounds = min(1, p.rpcs)
     p.back_ns = p.delay_ns
     if p.outcome == NOT_FOUND:
-        # Where a path ends another one may end too, unless it began there.
+        # Other paths may end at the same node, unless it was this path's source or first hop.
         if c.disjoint_paths > 1 and x != p.first and x != p.source:
             unmark(B, x)
         if c.malicious != 0 and x != p.source and malice_of(B, x) != HONEST:

@@ -1,10 +1,9 @@
-"""Implicit tables: ranges of sorted ids, the contacts of a bucket, who is closest to a key.
+"""Implicit routing tables: compute a bucket's contacts on demand from the sorted ids.
 
-Owns: what a node knows. Must not know: how a lookup uses it, what a message costs.
-
-A bucket of node x at level l for digit d is the range of ids in a ring that share l digits with x
-and have d next. Its contacts are the first k distinct keyed positions of that range whose node was
-alive when x's table was filled; all of the range if it holds no more than k.
+The bucket of node x at level l for digit d covers the ids in a ring that share l digits with x and
+have d as the next digit. Its contacts are the first k distinct keyed positions in that range whose
+nodes were alive when x's table was filled. If the range has at most k nodes, all of those that were
+alive are contacts.
 """
 
 from __future__ import annotations
@@ -14,12 +13,12 @@ from typing import Any
 import numpy as np
 
 from sim.world.kernels.shared import (
-    apart,
     choose,
     compiled,
     inlined,
     leading_zeros,
     mix64,
+    noinline,
 )
 from sim.world.routing.kernels.contacts import (
     alive,
@@ -40,7 +39,7 @@ from sim.world.routing.nodes import (
 
 _ZERO, _ONE, _ALL = np.uint64(0), np.uint64(1), np.uint64(0xFFFFFFFFFFFFFFFF)
 _FEW = 8
-"""Of fewer contacts than this, the closest is found by reading all their ids."""
+"""With fewer contacts than this, the closest is found by reading all their ids."""
 
 PERIOD_SHIFT, LEVEL_SHIFT, KIND_SHIFT = 18, 10, 8
 """A bucket's draws are keyed by period << 18 | level << 10 | kind << 8 | digit."""
@@ -48,7 +47,8 @@ PERIOD_SHIFT, LEVEL_SHIFT, KIND_SHIFT = 18, 10, 8
 
 @inlined
 def span(B: Any, ring: Any, value: Any, bits: int) -> Any:
-    """Return the positions first, end of a ring's ids that share `bits` bits with `value`."""
+    """Return the range [first, end) of a ring's positions whose ids share `bits` bits with
+    `value`."""
     cell = np.int64(value >> np.uint64(64 - ring.bits))
     if bits <= ring.bits:
         width = 1 << (ring.bits - bits)
@@ -58,7 +58,7 @@ def span(B: Any, ring: Any, value: Any, bits: int) -> Any:
     return span_in_cell(B, np.int64(B.cells[cell]), np.int64(B.cells[cell + 1]), value, bits)
 
 
-@apart
+@noinline
 def span_in_cell(B: Any, low: int, high: int, value: Any, bits: int) -> Any:
     """Return the part of the positions low .. high whose ids share `bits` bits with `value`."""
     rest = (_ONE << np.uint64(64 - bits)) - _ONE
@@ -70,7 +70,8 @@ def span_in_cell(B: Any, low: int, high: int, value: Any, bits: int) -> Any:
 
 @inlined
 def digit_of(value: Any, level: int, b: int) -> Any:
-    """Return a digit of an id: b bits, fewer at the end."""
+    """Return the digit of an id at `level`. A digit has b bits, except that the last may have
+    fewer."""
     width = min(b, 64 - level * b)
     return np.int64(
         (value >> np.uint64(64 - level * b - width)) & ((_ONE << np.uint64(width)) - _ONE)
@@ -79,7 +80,7 @@ def digit_of(value: Any, level: int, b: int) -> Any:
 
 @inlined
 def with_digit(value: Any, level: int, b: int, digit: int) -> Any:
-    """Return an id's first `level` digits, then `digit`, then anything."""
+    """Return `value` with its digit at `level` replaced by `digit`."""
     width = min(b, 64 - level * b)
     shift = np.uint64(64 - level * b - width)
     mask = ((_ONE << np.uint64(width)) - _ONE) << shift
@@ -88,9 +89,10 @@ def with_digit(value: Any, level: int, b: int, digit: int) -> Any:
 
 @inlined
 def seen_from(own: Any, key: Any, level: int, b: int, digit: int) -> Any:
-    """Return a bucket's prefix followed by the bits of the key: it orders the bucket as `key` does.
+    """Return a bucket's prefix followed by the key's remaining bits.
 
-    For distances within a range only the bits that its ids do not share matter.
+    Distances to this value order the bucket's ids as distances to `key` do, because the bits that
+    those ids share do not affect their order.
     """
     bits = min(64, (level + 1) * b)
     low = (_ONE << np.uint64(64 - bits)) - _ONE if bits < 64 else _ZERO
@@ -109,9 +111,9 @@ def ring_number(node: Any, kind: int, regions: int) -> Any:
 
 @inlined
 def table_of(B: Any, x: int, t_ns: int) -> Any:
-    """Return (number of the refresh period, when the table was last filled, its moment) of a node.
+    """Return a node's refresh period number, and the time and moment its table was last filled.
 
-    A node that has come since its last refresh has filled its table on coming.
+    A node that joined after its last scheduled refresh filled its table when it joined.
     """
     node, refresh_ns = B.node[x], B.constants[0].refresh_ns
     period = (t_ns + node.phase_ns) // refresh_ns
@@ -123,9 +125,9 @@ def table_of(B: Any, x: int, t_ns: int) -> Any:
 
 @inlined
 def contacts(B: Any, x: int, kind: int, bucket: int, first: int, end: int, table: Any) -> int:
-    """Write the positions of a bucket's contacts into `found`; return how many.
+    """Write the positions of a bucket's contacts to `found`, and return their number.
 
-    `bucket`: level << 10 | digit. `table`: (period, when it was filled). `first`, `end`: its range.
+    `bucket` is level << 10 | digit, and [first, end) is its range. `table` comes from `table_of`.
     """
     c = B.constants[0]
     size = end - first
@@ -157,9 +159,9 @@ def contacts(B: Any, x: int, kind: int, bucket: int, first: int, end: int, table
 
 @inlined
 def bucket_contacts(B: Any, x: int, level: int, digit: int, outer: int, table: Any) -> Any:
-    """Write the contacts of a bucket of the innermost ring that has any; return (how many, ring).
+    """Write a bucket's contacts from the innermost ring that has any; return (count, ring).
 
-    `outer`: kind of the outermost ring that may be looked at.
+    `outer` is the kind of the outermost ring that may be used.
     """
     c = B.constants[0]
     node = B.node[x]
@@ -180,11 +182,12 @@ def bucket_contacts(B: Any, x: int, level: int, digit: int, outer: int, table: A
 
 @inlined
 def nearest(B: Any, ring: Any, count: int, key: Any, bits: int) -> Any:
-    """Return the position in `found` whose id is closest to `key`; all share `bits` bits with it.
+    """Return the position in `found` whose id is closest to `key`.
 
-    The ids of a large range are not in the cache, but its prefix index is. So the range is halved
-    with the index until one contact is left or the index is too coarse to tell. The first step goes
-    as deep as two to four of `count` can be expected.
+    All of them share `bits` bits with the key. The ids of a large range are not in the CPU cache,
+    but its prefix index is. So the index is used to halve the range until one contact is left or
+    the index is too coarse. The first step jumps to the depth at which two to four of the `count`
+    contacts are expected to remain.
     """
     deep = bits + 62 - leading_zeros(np.uint64(count))
     if count < _FEW or deep >= ring.bits:
@@ -195,7 +198,7 @@ def nearest(B: Any, ring: Any, count: int, key: Any, bits: int) -> Any:
     while left > 1 and deep < ring.bits:
         deep += 1
         inside = keep_within(B, B.near, left, span(B, ring, key, deep))
-        # If none is on the key's side, the search goes on in the other half.
+        # If no contact is on the key's side, continue the search in the other half.
         key ^= np.uint64(inside == 0) << np.uint64(64 - deep)
         left = choose(inside == 0, left, inside)
     return closest_of(B, B.near, left, key) if left > 1 else B.near[0]
@@ -218,7 +221,7 @@ def keep_within(B: Any, positions: Any, count: int, limits: Any) -> Any:
 
 @inlined
 def closest_of(B: Any, positions: Any, count: int, key: Any) -> Any:
-    """Return that one of the first `count` positions whose id is closest to `key`."""
+    """Return the position, among the first `count`, whose id is closest to `key`."""
     best = positions[0]
     least = B.ids[best] ^ key
     for i in range(1, count):
@@ -230,11 +233,11 @@ def closest_of(B: Any, positions: Any, count: int, key: Any) -> Any:
 
 @inlined
 def alone(node: Any, bits: int, kind: int) -> bool:
-    """Return whether no other node of a node's ring of a kind shares its first `bits` bits."""
+    """Return whether a node's first `bits` bits are unique within its ring of the given kind."""
     return bool(bits >= (np.int64(node.unique_bits) >> (8 * kind)) & 0xFF)
 
 
-@apart
+@noinline
 def closer_alive(B: Any, kind: int, x: int, key: Any, limit: int) -> Any:
     """Count the live nodes of x's ring of a kind that are closer to `key` than x, up to `limit`."""
     node = B.node[x]
@@ -260,7 +263,7 @@ def closer_alive(B: Any, kind: int, x: int, key: Any, limit: int) -> Any:
 
 @compiled
 def closest(B: Any, ring: int, key: Any) -> Any:
-    """Return the live node of a ring that is closest to `key`; -1 without any."""
+    """Return the live node of a ring that is closest to `key`, or -1 if there is none."""
     row = B.rings[ring]
     bits = row.bits
     first, end = span(B, row, key, bits)
@@ -271,19 +274,20 @@ def closest(B: Any, ring: int, key: Any) -> Any:
             distance = B.ids[position] ^ key
             if (best < 0 or distance < least) and B.states[position] & 1 == 1:
                 best, least = node_at(B, position), distance
-        # Who shares more bits with the key is closer, so a hit in a range is final.
+        # A longer common prefix means a smaller distance, so a hit in this range is final.
         if best >= 0 or bits == 0:
             return best
         bits -= 1
         first, end = span(B, row, key, bits)
 
 
-@apart
+@noinline
 def known(B: Any, y: int, key: Any, outer: int, t_ns: int, want: int) -> int:
-    """Write the contacts of y that are closest to `key` into `known`, sorted; return how many.
+    """Write y's contacts that are closest to `key` to `B.known`, sorted; return their number.
 
-    First the buckets whose ids are closer to the key than y, from the top down, then the others
-    from the bottom up: that is the order of distance, so only a bucket's contacts need sorting.
+    Buckets are visited in order of distance: first those closer to the key than y, from the top
+    level down, then the others from the bottom up. So only the contacts within a bucket need
+    sorting.
     """
     c = B.constants[0]
     ident = B.node[y].ident
@@ -323,9 +327,9 @@ def add_known(
 
 @inlined
 def insert(rows: Any, first: int, count: int, limit: int, distance: Any, node: int) -> int:
-    """Insert a node into rows, sorted by distance from `first` on, of which `limit` are kept.
+    """Insert a node into `rows`, which are sorted by distance from `first` on; return the count.
 
-    Returns how many there are then.
+    At most `limit` rows are kept.
     """
     i = count
     while i > first and rows[i - 1].distance > distance:

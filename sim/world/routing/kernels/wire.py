@@ -1,8 +1,4 @@
-"""What messages between nodes cost, and how one path of a lookup is counted.
-
-Owns: delays, bytes, crossings, the marks that keep paths disjoint.
-Must not know: who is asked next.
-"""
+"""The delay and size of messages between nodes, and the marks that keep lookup paths disjoint."""
 
 from __future__ import annotations
 
@@ -10,7 +6,7 @@ from typing import Any
 
 import numpy as np
 
-from sim.world.kernels.shared import inlined, jittered64, mix64, passed
+from sim.world.kernels.shared import inlined, inner, jittered64, mix64
 from sim.world.routing.nodes import HOP_DRAW
 from sim.world.routing.parameters import AIMED, DROP, HONEST
 
@@ -19,37 +15,37 @@ ATTEMPT_SHIFT, PATH_SHIFT = 20, 16
 PATHS_A_LOOKUP = 8
 
 
-@passed
+@inner
 def malice_of(B: Any, node: int) -> Any:
-    """Return what a node does with the question of the running lookup."""
+    """Return how a node behaves in the current lookup: HONEST, DROP or POISON."""
     malice = np.int64(B.node[node].malice)
     if malice >= AIMED:
         return malice - AIMED if B.running[0].aimed != 0 else HONEST
     return malice
 
 
-@passed
+@inner
 def reaches(B: Any, a: int, b: int) -> bool:
-    """Return whether a question of node a, and the answer to it, pass between the hosts of both."""
+    """Return whether the hosts of nodes a and b can reach each other in both directions."""
     if B.constants[0].cuts == 0:
         return True
     x, y = B.node[a].host, B.node[b].host
     return B.cut[x, y] == 0 and B.cut[y, x] == 0
 
 
-@passed
-def answers_all_the_same(B: Any, asker: int, node: int) -> bool:
-    """Return whether a node answers an asker although something is wrong with it or with links."""
+@inner
+def answers_under_faults(B: Any, asker: int, node: int) -> bool:
+    """Return whether a node responds, when it may be down, malicious or unreachable."""
     return B.node[node].up == 1 and malice_of(B, node) != DROP and reaches(B, asker, node)
 
 
 @inlined
 def answers(B: Any, asker: int, node: int) -> bool:
-    """Return whether a node answers an asker at all. What is rare is not inlined: hops are many."""
+    """Return whether `node` responds to `asker`. Only the common case is inlined."""
     row = B.node[node]
     if row.up == 1 and row.malice == HONEST and B.constants[0].cuts == 0:
         return True
-    return bool(answers_all_the_same(B, asker, node))
+    return bool(answers_under_faults(B, asker, node))
 
 
 @inlined
@@ -64,13 +60,13 @@ def message_ns(B: Any, a: int, b: int, ident: int, number: int) -> int:
 @inlined
 def first_number(attempt: int, path: int) -> int:
     """Return the number of a path's first message."""
-    # Interpreted, a byte that is shifted stays a byte.
+    # Widen first: in interpreted mode, a shifted uint8 would stay a uint8 and overflow.
     return int((np.int64(attempt) << ATTEMPT_SHIFT) | (np.int64(path) << PATH_SHIFT))
 
 
 @inlined
 def count_question(B: Any, p: Any, a: int, b: int) -> None:
-    """Count a question from a to b on the path p."""
+    """Count a request from a to b on the path `p`."""
     p.rpcs += 1
     p.messages += 1
     p.bytes += B.constants[0].rpc_bytes
@@ -79,7 +75,7 @@ def count_question(B: Any, p: Any, a: int, b: int) -> None:
 
 @inlined
 def count_answer(B: Any, a: int, b: int, contacts: int) -> None:
-    """Count an answer from b to a that names `contacts` nodes."""
+    """Count a response from b to a that lists `contacts` nodes."""
     p, c = B.path[0], B.constants[0]
     p.messages += 1
     p.bytes += c.rpc_bytes + contacts * c.contact_bytes

@@ -11,8 +11,9 @@ from sim.world.chance import Chance
 from sim.world.network.jitter import shape_table
 from sim.world.network.tables import NetworkTables
 from sim.world.registry.agent_registry import AgentRegistry, RegistryParameters, WriteReceipt
-from sim.world.registry.placement import first_hosts, place
+from sim.world.registry.placement import place
 from sim.world.registry.record_store import AgentRecord
+from tests.registry.registry_hosts import first_hosts
 from tests.registry.registry_twin import Twin
 
 MS = 1_000_000

@@ -11,7 +11,8 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule
 
-from sim.world.registry.placement import first_hosts, place
+from sim.world.registry.placement import place
+from tests.registry.registry_hosts import first_hosts
 from tests.registry.registry_pair import (
     CAPABILITIES,
     IDENTS,

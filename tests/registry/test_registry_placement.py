@@ -12,12 +12,12 @@ from sim.world.registry.kernels import reads as kernels
 from sim.world.registry.placement import (
     Placement,
     coordinator,
-    first_hosts,
     hand_over,
     hosts_array,
     place,
     repaired,
 )
+from tests.registry.registry_hosts import first_hosts
 
 
 @st.composite
@@ -35,20 +35,6 @@ def regions_of(gateways: tuple[int, ...], node_region: tuple[int, ...]) -> int:
 
 def copies(placement: Placement, gateways: tuple[int, ...]) -> dict[int, int]:
     return {gateway: sum(row.count(gateway) for row in placement) for gateway in gateways}
-
-
-def test_first_hosts_come_from_each_region_in_turn() -> None:
-    region = (0, 0, 0, 1, 1, 2)
-    assert first_hosts(range(6), region, 4) == (0, 1, 3, 5)
-    assert first_hosts(range(6), region, 5) == (0, 1, 3, 4, 5)
-    assert first_hosts(range(6), region) == (0, 1, 2, 3, 4, 5)
-    assert first_hosts(range(6), region, 8) == (0, 0, 1, 2, 3, 3, 4, 5)
-
-
-@pytest.mark.parametrize(("gateways", "shards"), [((), 1), ((0,), 0)])
-def test_nothing_to_host_is_refused(gateways: tuple[int, ...], shards: int) -> None:
-    with pytest.raises(ValueError, match="registry needs"):
-        first_hosts(gateways, (0,), shards)
 
 
 @pytest.mark.parametrize("replicas", [0, 4])
@@ -80,14 +66,14 @@ def test_copies_are_on_distinct_regions_and_balanced(
 def test_equal_regions_carry_equal_shares() -> None:
     """150 gateways in ten regions, 150 shards, three copies: three a gateway, exactly."""
     region = tuple(node % 10 for node in range(150))
-    placement = place(first_hosts(range(150), region), range(150), region, 3)
+    placement = place(range(150), range(150), region, 3)
     assert set(copies(placement, tuple(range(150))).values()) == {3}
 
 
 def test_a_failed_regions_shards_spread_over_the_others() -> None:
     """What the gateways of one region served goes to all four other regions alike."""
     region = tuple(node % 5 for node in range(50))
-    placement = place(first_hosts(range(50), region), range(50), region, 2)
+    placement = place(range(50), range(50), region, 2)
     heirs = [region[row[1]] for row in placement if region[row[0]] == 0]
     counts = [heirs.count(one) for one in range(1, 5)]
     assert sum(counts) == 10

@@ -15,7 +15,7 @@ from sim.world.agents.draws import keys_of
 from sim.world.agents.population import draw_population
 from sim.world.chance import Chance
 from sim.world.registry.agent_registry import AgentRegistry, RegistryParameters
-from sim.world.registry.placement import first_hosts, place
+from sim.world.registry.placement import place
 from tests.agents.bench_world import bench_network, bench_parameters
 
 pytestmark = pytest.mark.benchmark
@@ -28,9 +28,7 @@ SECOND_NS = 10**9
 def registry() -> AgentRegistry:
     plane, network = bench_parameters(AGENTS), bench_network()
     people = draw_population(plane, network, keys_of(Chance(1, 0)))
-    placement = place(
-        first_hosts(plane.gateways, plane.node_region), plane.gateways, plane.node_region, 3
-    )
+    placement = place(plane.gateways, plane.gateways, plane.node_region, 3)
     p = RegistryParameters(
         placement=placement,
         node_region=plane.node_region,

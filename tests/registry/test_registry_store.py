@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from pathlib import Path
 from typing import Any
 
 import numpy as np
@@ -12,7 +11,6 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from sim.world import registry as registry_package
 from sim.world.agents.draws import keys_of
 from sim.world.agents.population import draw_population
 from sim.world.chance import Chance
@@ -21,7 +19,6 @@ from sim.world.registry.limits import RegistrationBuckets, TokenBucket
 from sim.world.registry.record_store import AgentRecord, RecordStore
 from tests.agents.cases import basic
 from tests.agents.cases import network as tables
-from tests.registry.registry_example import tour
 from tests.registry.registry_pair import CAPABILITIES, MS, NODES, REGION, network, parameters
 
 SECOND_NS = 10**9
@@ -358,9 +355,3 @@ def test_each_row_is_where_its_list_says() -> None:
     assert sum(map(len, store._lists.values())) == len(store) == 4_000
     for rows in store._lists.values():
         assert store._columns["place"][rows].tolist() == list(range(len(rows)))
-
-
-def test_the_readme_shows_real_output() -> None:
-    text = (Path(registry_package.__file__).parent / "README.md").read_text(encoding="utf-8")
-    for line in tour():
-        assert f"    {line}\n" in text

@@ -39,32 +39,6 @@ def shards_of(key: int, idents: NDArray[Any], shards: int) -> NDArray[np.int64]:
     return (((bits >> np.uint64(32)) * np.uint64(shards)) >> np.uint64(32)).astype(np.int64)
 
 
-def first_hosts(
-    gateways: Sequence[int], node_region: Sequence[int], shards: int | None = None
-) -> tuple[int, ...]:
-    """Return the first host of each shard, ascending.
-
-    None: one shard a gateway. Otherwise the gateways of each region in turn, regions in the order
-    in which `gateways` shows them. More shards than gateways: all gateways so often, the rest in
-    turn. `node_region`: by node. Raises ValueError for no gateways or no shards.
-    """
-    if not gateways:
-        raise ValueError("a registry needs a gateway to host its shards")
-    if shards is None:
-        shards = len(gateways)
-    if shards < 1:
-        raise ValueError(f"shards: {shards}; a registry needs one or more")
-    whole, rest = divmod(shards, len(gateways))
-    chosen = list(gateways) * whole
-    rounds = [list(hosts) for hosts in _by_region(gateways, node_region).values()]
-    while rest:
-        for hosts in rounds:
-            if hosts and rest:
-                chosen.append(hosts.pop(0))
-                rest -= 1
-    return tuple(sorted(chosen))
-
-
 def place(
     first: Sequence[int], gateways: Sequence[int], node_region: Sequence[int], replicas: int
 ) -> Placement:

@@ -59,7 +59,7 @@ def test_ids_that_collide_are_drawn_again() -> None:
     assert len(np.unique(ids)) == 200
     assert (ids << np.uint64(8) == 0).all()
     people = agents(np.zeros(2), np.zeros(2))
-    with pytest.raises(ValueError, match="one id"):
+    with pytest.raises(ValueError, match="the same id"):
         build(RoutingParameters(), people, [0], network(1), Chance(1, 0), ids=ids[[0, 0]])
 
 
@@ -77,7 +77,7 @@ def test_routers_sit_at_the_gateways_of_their_region_in_turn() -> None:
     people = routers([0, 1, 3], region, 3)
     assert people.host.tolist() == [0, 1, 0, 3, 3, 3]
     assert gateways([0, 3]).host.tolist() == [0, 3]
-    with pytest.raises(ValueError, match="routers: 0 a region"):
+    with pytest.raises(ValueError, match="routers: 0 per region"):
         routers([0], region, 0)
 
 

@@ -1,8 +1,8 @@
-"""The agent plane with one SimPy process a message: readable, slow, the standard of exactness.
+"""The reference agent model, with one SimPy process per message: slow, but written to be read.
 
-Owns: a second program for the semantics of `sim/world/agents/README.md`, with the interface of
-`sim.world.agents.plane.AgentPlane`. It shares parameters, workload, population and keyed draws with
-the columns, and nothing of how they are solved.
+It implements `sim/docs/internals/agent-semantics.md` a second time, with the interface of
+`sim.world.agents.plane.AgentPlane`. The two share their parameters, workload, population and keyed
+draws, but none of the code that simulates them.
 """
 
 from __future__ import annotations

@@ -1,10 +1,8 @@
-"""Where compiled kernels are kept: a folder for each state of their sources, a file a signature.
+"""The disk cache of compiled kernels: a folder per version of their sources, a file per signature.
 
-Numba's own cache looks only at the file of the function that it loads, not at what was inlined into
-it from other files, so a changed constant would leave stale machine code behind, and it ends the
-program where a folder can't be written or an index is damaged. Here a run goes on without the cache
-in each of these cases, and says so in one line.
-Must not know: what the kernels do, or how they are compiled.
+Numba's own cache checks only the file of the function that it loads, so a change in an inlined
+function from another file would leave stale machine code. It also ends the program if a folder
+cannot be written or an index is damaged. With this cache the run continues in those cases.
 """
 
 from __future__ import annotations
@@ -14,6 +12,7 @@ import logging
 import os
 import pickle
 import shutil
+import sys
 import tempfile
 from collections.abc import Callable
 from contextlib import suppress
@@ -24,6 +23,7 @@ from typing import Any
 
 import numba
 
+from sim.cgroups import cores
 from sim.compiled.cache import PYTHON, SHIPPED, portable_processor, roots
 from sim.world.kernels.helper import Helper
 
@@ -35,10 +35,18 @@ serialize: Any = import_module("numba.core.serialize")
 
 log = logging.getLogger("creto-sim")
 
+TUNED_NUMBA = "0.68"
+"""The version of Numba whose internals the tuned pipeline and `KernelCache` use."""
+IS_TUNED = (
+    numba.__version__.startswith(f"{TUNED_NUMBA}.")
+    and os.environ.get("CRETO_SIM_PLAIN_NUMBA") != "1"
+)
+"""Whether the tuned pipeline compiles the kernels. Otherwise plain `njit` does."""
+_PLAIN = f"numba-{numba.__version__}-{sys.implementation.cache_tag}"
 _FOLDERS_KEPT = 3
 _DIGEST_BYTES = hashlib.sha256().digest_size
 _X86_64_V3 = ("avx", "avx2", "bmi", "bmi2", "cx16", "f16c", "fma", "lzcnt", "movbe", "popcnt")
-"""What that level asks of a processor, by LLVM's names; AVX implies the older extensions."""
+"""The features that x86-64-v3 requires, by LLVM's names; AVX implies the older extensions."""
 _WORLD = Path(__file__).resolve().parents[1]
 
 
@@ -59,6 +67,27 @@ def folder_name() -> str:
     return f"kernels-{sources_digest()[:16]}"
 
 
+def plain_folder() -> Path | None:
+    """Create and return a folder for the cache of plain `njit`; None if none can be written."""
+    for root in roots():
+        with suppress(OSError):
+            folder = _created_folder(root) / _PLAIN
+            folder.mkdir(exist_ok=True)
+            tempfile.TemporaryFile(dir=folder).close()
+            return folder
+    _warn("no cache folder can be written")
+    return None
+
+
+def _created_folder(root: Path) -> Path:
+    """Return the folder of the loaded sources below `root`, and create it if it is missing."""
+    folder = root / folder_name()
+    if not folder.exists():
+        folder.mkdir(parents=True, exist_ok=True)
+        _remove_old(root)
+    return folder
+
+
 class KernelCache:
     """The machine code of one kernel, with the methods that Numba's dispatchers call."""
 
@@ -68,7 +97,7 @@ class KernelCache:
         self._helper: Helper | None = None
 
     def load_overload(self, signature: Any, target: Any) -> Any:
-        """Return what was compiled for a signature, None if it has to be compiled."""
+        """Return the cached compilation for a signature, or None if it has to be compiled."""
         name = self._file_name(signature, target)
         data = self._kept(name) or self._shipped(signature, target) or self._helped(name)
         if data is None:
@@ -79,18 +108,18 @@ class KernelCache:
         return compiler.CompileResult._rebuild(target, *pickle.loads(data))
 
     def save_overload(self, signature: Any, compiled: Any) -> None:
-        """Keep what was compiled for a signature."""
+        """Write the compilation for a signature to the cache."""
         _write(*self.packed(signature, compiled))
 
     def packed(self, signature: Any, compiled: Any) -> tuple[str, bytes]:
-        """Return the name and the content of what is kept."""
+        """Return the name and the content of the cache file for a compilation."""
         name = self._file_name(signature, compiled.target_context)
         return name, serialize.dumps(compiled._reduce())
 
     def prepare(self, signature: Any, target: Any) -> None:
         """Start compiling for a signature in another process, unless the machine code is there."""
         there = self._kept(self._file_name(signature, target)) or self._shipped(signature, target)
-        if (os.cpu_count() or 1) > 1 and there is None:
+        if cores() > 1 and there is None:
             with suppress(OSError):
                 function = self._function
                 self._helper = Helper(function.__module__, function.__qualname__, signature)
@@ -105,7 +134,7 @@ class KernelCache:
         return _read(SHIPPED / folder_name() / name) if _runs_shipped_code() else None
 
     def _helped(self, name: str) -> bytes | None:
-        """Wait for the helper, if there is one; return what it compiled, and keep it."""
+        """Wait for the compiling process, if there is one; cache and return its machine code."""
         helper, self._helper = self._helper, None
         if helper is None:
             return None
@@ -137,15 +166,17 @@ def _runs_shipped_code() -> bool:
 
 
 def is_compiled(kernel: str) -> bool:
-    """Return whether a kernel (`agents.kernels.stages.deliver`) is kept for any signature."""
+    """Return whether a kernel (`agents.kernels.stages.deliver`) is cached for any signature."""
     folders = [root / folder_name() for root in roots() + (SHIPPED,) * _runs_shipped_code()]
+    module_and_name = ".".join(kernel.split(".")[-2:])
+    pattern = f"{kernel}-*.code" if IS_TUNED else f"{_PLAIN}/*/{module_and_name}-*.nbc"
     with suppress(OSError):
-        return any(any(folder.glob(f"{kernel}-*.code")) for folder in folders)
+        return any(any(folder.glob(pattern)) for folder in folders)
     return False
 
 
 def _read(path: Path) -> bytes | None:
-    """Return the data of a whole file, None for one that is missing or damaged."""
+    """Return the data of a cache file, or None if it is missing or damaged."""
     try:
         content = path.read_bytes()
     except OSError:
@@ -155,14 +186,11 @@ def _read(path: Path) -> bytes | None:
 
 
 def _write(name: str, data: bytes) -> None:
-    """Write a file whole or not at all, to the first folder that takes it."""
+    """Write a cache file atomically, to the first folder that accepts it."""
     problem = "there is no folder for them"
     for root in roots():
-        folder = root / folder_name()
         try:
-            if not folder.exists():
-                folder.mkdir(parents=True)
-                _remove_old(root)
+            folder = _created_folder(root)
             with tempfile.NamedTemporaryFile(dir=folder, delete=False) as file:
                 try:
                     file.write(hashlib.sha256(data).digest() + data)
@@ -184,7 +212,7 @@ def _warn(problem: str) -> None:
 
 
 def _remove_old(root: Path) -> None:
-    """Remove folders of other sources, but for the newest few."""
+    """Remove the folders of other versions of the sources, except the newest few."""
     old = sorted(root.glob("kernels-*"), key=lambda path: path.stat().st_mtime, reverse=True)
     for folder in old[_FOLDERS_KEPT:]:
         shutil.rmtree(folder, ignore_errors=True)

@@ -1,8 +1,7 @@
-"""A second process that compiles one kernel while this one compiles another.
+"""A second process that compiles one kernel while this process compiles another.
 
-Numba compiles under a lock, so a thread would not help. Whatever goes wrong costs time only: who
-gets nothing from the helper compiles the kernel himself.
-Must not know: what the kernels do, where they are kept.
+Numba compiles under a lock, so a thread would not help. A failure only costs time: the parent then
+compiles the kernel itself.
 """
 
 from __future__ import annotations
@@ -25,7 +24,7 @@ class Helper:
     def __init__(self, module: str, name: str, types: tuple[Any, ...]) -> None:
         path = os.pathsep.join(folder or os.getcwd() for folder in sys.path)
         self._process = subprocess.Popen(
-            [sys.executable, "-c", _COMMAND],
+            [sys.executable, "-P", "-c", _COMMAND],
             env={**os.environ, "PYTHONPATH": path},
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
@@ -38,7 +37,7 @@ class Helper:
             self._process.stdin.flush()
 
     def result(self) -> tuple[str, bytes] | None:
-        """Wait for the machine code; return its name in the cache and its data, None without."""
+        """Wait for the machine code; return its file name and data, or None after a failure."""
         told, _ = self._process.communicate()
         atexit.unregister(self._process.kill)
         if self._process.returncode != 0:
@@ -48,7 +47,7 @@ class Helper:
 
 
 class _Outbox:
-    """Stands in the cache's place in the helper, and passes on what would be kept."""
+    """Replaces the cache in the child process, and holds the file that would be written."""
 
     def __init__(self, cache: Any) -> None:
         self._cache = cache
@@ -62,7 +61,7 @@ class _Outbox:
 
 
 def answer() -> None:
-    """Compile what standard input asks for, and write it to standard output."""
+    """Compile the kernel named on standard input, and write its code to standard output."""
     module, name, types = pickle.load(sys.stdin.buffer)
     kernel = getattr(import_module(module), name)
     outbox = kernel._cache = _Outbox(kernel._cache)

@@ -1,0 +1,67 @@
+"""Run kernels as plain Python, which is quicker than compiling them if a run is short."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterator
+from contextlib import AbstractContextManager, contextmanager, nullcontext
+from contextvars import ContextVar
+from importlib import import_module
+from typing import Any
+
+import numpy as np
+
+config: Any = import_module("numba.core.config")
+
+_INTERPRETED: ContextVar[bool] = ContextVar("interpreted", default=bool(config.DISABLE_JIT))
+
+
+@contextmanager
+def interpreted(on: bool = True) -> Iterator[None]:
+    """Run kernels as plain Python inside the block: 1,000 times slower, with the same results.
+
+    The arrays that they work on must be created inside the block too; compiled kernels also accept
+    such arrays. NUMBA_DISABLE_JIT=1 has this effect on the whole process.
+    """
+    if not on:
+        yield
+        return
+    before = _INTERPRETED.set(True)
+    try:
+        # Hashes overflow on purpose, and compiled code does not warn about it either.
+        with np.errstate(over="ignore"):
+            yield
+    finally:
+        _INTERPRETED.reset(before)
+
+
+def is_interpreted() -> bool:
+    """Return whether kernels run as plain Python in the current context."""
+    return _INTERPRETED.get()
+
+
+COMPILING_S = 20.0
+"""Approximate CPU time needed to compile the agents' kernels."""
+
+
+class Patience:
+    """CPU time that this process has spent in interpreted kernels."""
+
+    spent_s = 0.0
+
+
+def patient() -> AbstractContextManager[None]:
+    """Count the CPU time of interpreted kernels; switch to compiled ones after `COMPILING_S`."""
+    return _counted() if _INTERPRETED.get() else _UNCOUNTED
+
+
+_UNCOUNTED = nullcontext()
+
+
+@contextmanager
+def _counted() -> Iterator[None]:
+    began_s = time.thread_time()
+    yield
+    Patience.spent_s += time.thread_time() - began_s
+    if Patience.spent_s > COMPILING_S:
+        _INTERPRETED.set(bool(config.DISABLE_JIT))

@@ -1,13 +1,15 @@
-"""A running world as one file, and back: a pickle, with large arrays beside it.
+"""Write a running simulation to one file and read it back: a pickle, plus its large arrays.
 
-Arrays that share memory do so again, and memory that was never written stays untouched.
-Must not know: when or why a world is written.
+Arrays that shared memory share it again after reading, and memory that was never written takes no
+space in the file and stays untouched.
 """
 
 from __future__ import annotations
 
+import ast
 import hashlib
 import io
+import itertools
 import pickle
 from dataclasses import fields
 from operator import attrgetter
@@ -24,17 +26,17 @@ from sim.record.store import whole_file
 from sim.world.pages import fresh_bytes
 
 _CHUNK = 1 << 18
-"""Bytes that are left out together if all are zero. Smaller arrays stay in the pickle."""
+"""Size of the chunks that are left out if they are all zero. Smaller arrays stay in the pickle."""
 _DIGEST_BYTES = hashlib.sha256().digest_size
 _held = attrgetter(*NODE_FIELDS)
 
 
 class DamagedImage(Exception):
-    """A file is not what was written."""
+    """The content of a file does not match its digest."""
 
 
 def _outside() -> Any:
-    """Stand in a pickle for the one object that is no part of it."""
+    """Mark the place of the one object that the pickle leaves out; the reader supplies it."""
     raise NotImplementedError
 
 
@@ -58,7 +60,7 @@ class _Writer(cloudpickle.Pickler):  # type: ignore[misc]
         self._nodes: list[TreeNode] = []
 
     def dump_all(self, value: Any) -> None:
-        """Write a value, then what its trees' nodes hold: a chain is deeper than any stack."""
+        """Write a value, then its block tree nodes in batches: a chain is too deep to recurse."""
         self.dump(value)
         while self._nodes:
             nodes, self._nodes = self._nodes, []
@@ -67,7 +69,7 @@ class _Writer(cloudpickle.Pickler):  # type: ignore[misc]
 
     def reducer_override(self, value: Any) -> Any:
         kind = type(value)
-        if kind is PayloadRef or kind is Vote:  # Most of all objects.
+        if kind is PayloadRef or kind is Vote:  # These are most of the objects.
             return kind, value[:]
         if kind is TreeNode:
             self._nodes.append(value)
@@ -76,11 +78,14 @@ class _Writer(cloudpickle.Pickler):  # type: ignore[misc]
             return blank, (kind,), value.__getstate__()
         by_fields = getattr(kind.__getstate__, "__module__", "") == "dataclasses"
         if by_fields and hasattr(value, "__dict__"):
-            # A user's subclass of one with slots, whose pickle would hold only the base's fields.
+            # A user's subclass of a dataclass with slots: its pickle would lose the new fields.
             held = {each.name: getattr(value, each.name) for each in fields(value)} | vars(value)
             return blank, (kind,), held, None, None, _fill
         if value is self._outside:
             return _outside, ()
+        if kind is itertools.count:
+            # Python 3.14 no longer pickles these, and SimPy numbers its events with one.
+            return kind, ast.literal_eval(repr(value).removeprefix("count")[:-1] + ",)")
         if isinstance(value, memoryview):
             return memoryview, (value.obj,)
         if not isinstance(value, np.ndarray) or value.dtype.hasobject:
@@ -107,7 +112,7 @@ class _Memory:
 
 
 def write_image(path: Path, value: Any, outside: object) -> None:
-    """Write `value` without `outside`, whole or not at all. Raises what pickling raises."""
+    """Write `value` atomically, leaving out the object `outside`. Pickling errors propagate."""
     objects, digest = io.BytesIO(), hashlib.sha256()
     writer = _Writer(objects, outside)
     writer.dump_all(value)
@@ -125,7 +130,7 @@ def write_image(path: Path, value: Any, outside: object) -> None:
 
 
 def read_image(path: Path, outside: object) -> Any:
-    """Return what was written, with a new `outside`. Like any pickle, it may run code."""
+    """Return the stored value, with `outside` put back in. Like any pickle, this may run code."""
 
     class Reader(pickle.Unpickler):
         def find_class(self, module: str, name: str) -> Any:

@@ -1,4 +1,4 @@
-"""This machine: measure its speed, time its signatures, compile the validators for it."""
+"""The commands that measure this machine and compile the validators for it."""
 
 from __future__ import annotations
 
@@ -19,12 +19,12 @@ def bench(
     agents: Annotated[
         list[int] | None,
         typer.Option(
-            min=100, help="Agents of a measurement; may be repeated. Default: 10k, 100k, 1M, 10M."
+            min=100, help="Number of agents to measure; repeatable. Default: 10k, 100k, 1M, 10M."
         ),
     ] = None,
-    seconds: Annotated[int, typer.Option(min=1, help="Simulated seconds of a measurement.")] = 10,
+    seconds: Annotated[int, typer.Option(min=1, help="Simulated seconds per measurement.")] = 10,
 ) -> None:
-    """Measure this machine: messages per CPU-second of agents and validators, cores, memory."""
+    """Measure how many messages this machine simulates per CPU-second, and the memory needed."""
     from sim.compiled.finder import core
     from sim.experiments.bench import bench as measure
 
@@ -47,11 +47,11 @@ def compile_(
         ),
     ] = None,
 ) -> int:
-    """Compile the validators' hot path to machine code, once: they run about four times as fast.
+    """Compile the validators to machine code, which makes them three to four times as fast.
 
-    Results stay the same. Needs a C compiler and pip install 'creto-sim[compile]'; takes about two
-    minutes. Old machine code never runs for a changed source: that is interpreted until it is
-    compiled again.
+    Results stay the same. Compiling takes about two minutes, and needs a C compiler and
+    pip install 'creto-sim[compile]'. After a source file changes, the validators are interpreted
+    until you compile them again.
     """
     from sim.compiled import build, cache
     from sim.compiled.wheel import build_wheel
@@ -67,8 +67,8 @@ def compile_(
     except build.BuildError as error:
         print_error(f"creto-sim: {error}")
         return FAILED
-    screen.out(f"kept in {where}")
-    screen.out(f"runs use it until a source changes; {cache.SWITCH}=0 runs the sources")
+    screen.out(f"saved in {where}")
+    screen.out(f"runs use it until a source file changes; {cache.SWITCH}=0 turns it off")
     return MET
 
 
@@ -76,7 +76,8 @@ def compile_(
 @with_exit_code
 def calibrate(
     file: Annotated[
-        Path, typer.Argument(metavar="FILE", help="File for the cost table.", dir_okay=False)
+        Path,
+        typer.Argument(metavar="FILE", help="File to write the cost table to.", dir_okay=False),
     ] = Path("costs.json"),
     samples: Annotated[int, typer.Option(min=20, help="Signatures to time for each suite.")] = 200,
 ) -> None:
@@ -89,7 +90,7 @@ def calibrate(
         raise UsageError(f"{file.parent}: no such folder")
     models = measure(samples=samples)
     write_text(file, costs_text(models))
-    heads = ("verify", "sign, fixed", "sign, an attempt", "make keys")
+    heads = ("verify", "sign, fixed", "sign, per attempt", "generate keys")
     costs = table("suite", *figures(*(f"{head} (us)" for head in heads)))
     for model in models.values():
         times = (model.verify_ns, model.sign_fixed_ns, model.sign_attempt_ns, model.keygen_ns)

@@ -1,1 +1,1 @@
-"""The validators' hot path as machine code: which modules, where it is kept, when it is used."""
+"""Compile the validators' hot path to machine code, cache the result, and import it."""

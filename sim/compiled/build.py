@@ -1,8 +1,7 @@
-"""Compile the hot path with mypyc and a C compiler, into the cache.
+"""Compile the validators' hot path with mypyc and a C compiler into one cached shared library.
 
-Owns: the steps from sources to one shared library, and what is said when a tool is missing. The
-sources are copied first and compiled there, so that neither C files nor absolute paths get into
-the installation or the library. Must not know: the terminal, or what the modules do.
+The sources are copied to a temporary folder and compiled there, so that neither C files nor
+absolute paths get into the installation or the library.
 """
 
 from __future__ import annotations
@@ -23,30 +22,31 @@ from importlib import metadata
 from importlib.util import find_spec
 from pathlib import Path
 
+from sim.cgroups import cores
 from sim.compiled import cache
 
 _GROUP = cache.LIBRARY.removesuffix("__mypyc")
-_DOORS = "doors.c"
+_ENTRIES_FILE = "entries.c"
 _FLAGS = ("-fwrapv", "-fno-strict-aliasing", "-fvisibility=hidden", "-DNDEBUG", "-g0")
 _ELF_FLAGS = ("-fno-plt", "-fno-semantic-interposition") * (sys.platform == "linux")
-"""Nearly every line calls into Python: straight, not by way of a table of jumps."""
+"""Nearly every line calls into Python; these flags make the calls direct instead of via the PLT."""
 _LINES_SHOWN = 20
 
 
 class BuildError(Exception):
-    """The compiled core cannot be made; the text says why."""
+    """The validators cannot be compiled. The message gives the reason."""
 
 
 class MissingTool(BuildError):
-    """Something has to be installed first; the text says what."""
+    """A tool has to be installed first. The message names it."""
 
 
 def made_by() -> str:
-    """Return the compiler of Python and its version. Errors: MissingTool."""
+    """Return the name and version of mypyc. Raises MissingTool if it is not installed."""
     for tool in ("mypyc", "setuptools"):
         if find_spec(tool) is None:
             raise MissingTool(
-                f"{tool} is not installed; pip install 'creto-sim[compile]' brings it"
+                f"{tool} is not installed; pip install 'creto-sim[compile]' installs it"
             )
     return f"mypyc {metadata.version('mypy')}"
 
@@ -54,8 +54,8 @@ def made_by() -> str:
 def build(tell: Callable[[str], None] = print, *, optimise: int = 2) -> Path:
     """Compile `cache.MODULES` and return the folder that holds the library.
 
-    `tell` is given one line a step. Nothing is done where this very build is there already. Builds
-    of other sources are removed. Errors: BuildError.
+    `tell` receives one line of progress per step. Does nothing if the same build already exists,
+    and removes the builds of other sources. Raises BuildError.
     """
     maker = made_by()
     known = cache.found()
@@ -65,12 +65,12 @@ def build(tell: Callable[[str], None] = print, *, optimise: int = 2) -> Path:
     root = _writable()
     start = time.perf_counter()
     with tempfile.TemporaryDirectory(prefix="creto-sim-compile-") as scratch:
-        tell(f"{len(cache.MODULES)} modules to C with {maker} ...")
-        # The copy names the folder: who edits a source meanwhile gets no stale machine code.
+        tell(f"translating {len(cache.MODULES)} modules to C with {maker} ...")
+        # The folder is named after the copy, so an edit during the build leaves no stale code.
         where = root / cache.folder_name(_copy(Path(scratch)))
         sources = _generate(Path(scratch))
         lines = sum(path.read_bytes().count(b"\n") for path in sources)
-        tell(f"{lines:,} lines of C after {time.perf_counter() - start:.0f} s; to machine code ...")
+        tell(f"compiling {lines:,} lines of C ...")
         library = _compile(Path(scratch), sources, optimise)
         _install(library, where, {"made_by": maker, "python": sys.version.split()[0]})
     tell(f"compiled in {time.perf_counter() - start:.0f} s")
@@ -92,11 +92,11 @@ def _writable() -> Path:
 def _copy(scratch: Path) -> Path:
     """Copy the sources; return the copy of the package."""
     package = scratch / "sim"
-    for path in sorted(cache.PACKAGE.rglob("*.py")):
+    for path in [*sorted(cache.PACKAGE.rglob("*.py")), cache.PACKAGE / cache.SHORTCUTS]:
         copy = package / path.relative_to(cache.PACKAGE)
         copy.parent.mkdir(parents=True, exist_ok=True)
         shutil.copyfile(path, copy)
-    # The package's own front door names the whole program: nothing compiled goes through it.
+    # The real `__init__` imports the whole program for type checkers; no compiled module needs it.
     (package / "__init__.py").write_text("", encoding="utf-8")
     return package
 
@@ -106,7 +106,7 @@ def _generate(scratch: Path) -> list[Path]:
     (scratch / _SETTINGS).write_text(_MYPY, encoding="utf-8")
     names = [str(Path(*module.split(".")).with_suffix(".py")) for module in cache.MODULES]
     ended = subprocess.run(
-        [sys.executable, "-c", _GENERATE, _GROUP, _SETTINGS, *names],
+        [sys.executable, "-P", "-c", _GENERATE, _GROUP, _SETTINGS, *names],
         cwd=scratch,
         env={**os.environ, cache.SWITCH: "0", "PYTHONPATH": "", "MYPYPATH": ""},
         capture_output=True,
@@ -117,8 +117,8 @@ def _generate(scratch: Path) -> list[Path]:
         raise BuildError(f"mypyc refused the sources:\n{ended.stdout}{ended.stderr}")
     for module in (scratch / "c").glob("__native_sim*.c"):
         module.write_text(with_shortcuts(module.read_text(encoding="utf-8")), encoding="utf-8")
-    (scratch / _DOORS).write_text(_doors(), encoding="utf-8")
-    return [*sorted((scratch / "c").glob("*.c")), scratch / _DOORS]
+    (scratch / _ENTRIES_FILE).write_text(_entry_points(), encoding="utf-8")
+    return [*sorted((scratch / "c").glob("*.c")), scratch / _ENTRIES_FILE]
 
 
 _HEADERS = re.compile(r"\A(?:#include .*\n)+")
@@ -132,13 +132,13 @@ _GLOBAL = re.compile(
 def with_shortcuts(module: str) -> str:
     """Return the C of a module with `shortcuts.h`, through which its functions read global names.
 
-    What another mypyc writes differently stays as it is, and only time is lost.
+    Code that another version of mypyc writes differently is left alone, which only costs speed.
     """
     headers, top_level = _HEADERS.match(module), _TOP_LEVEL.search(module)
     if headers is None or top_level is None:
         return module
     functions = _GLOBAL.sub(r"\1module_global", module[headers.end() : top_level.start()])
-    shortcuts = Path(__file__).with_name("shortcuts.h").read_text(encoding="utf-8")
+    shortcuts = (cache.PACKAGE / cache.SHORTCUTS).read_text(encoding="utf-8")
     return headers[0] + shortcuts + functions + module[top_level.start() :]
 
 
@@ -150,69 +150,34 @@ ignore_missing_imports = True
 follow_imports = skip
 follow_imports_for_stubs = True
 """
-"""What is not compiled is read for its types; libraries' types are of no use and long to read."""
+"""Modules that are not compiled are read for their types, and their type errors are ignored.
+Libraries are skipped, stubs included, so that a new release of one cannot break the build."""
 _GENERATE = """
 import sys
 from mypyc.build import mypycify
 arguments = ["--config-file", sys.argv[2], *sys.argv[3:]]
 mypycify(arguments, target_dir="c", group_name=sys.argv[1], multi_file=True)
 """
-"""mypyc ends the process when it finds an error, so it gets one of its own."""
+"""mypyc ends the process when it finds an error, so it runs in a process of its own."""
 
 
-def _doors() -> str:
-    """Write the entry of each module that Python looks for: all are in one library.
+def _entry_points() -> str:
+    """Return the C code of every module's `PyInit_` function, for the one shared library.
 
-    mypyc would make a shared library a module, each no more than this function, at a compiler's
-    and a linker's start each.
+    mypyc would compile and link a separate tiny library for each module, which is slow.
     """
-    doors = (
-        _DOOR.format(
+    entries = (
+        _ENTRY.format(
             entry=cache.entry_of(module),
             name=module.replace(".", "___"),
             library=cache.LIBRARY,
         )
         for module in cache.MODULES
     )
-    return _HALL.replace("LIBRARY", cache.LIBRARY) + "".join(doors)
+    return _PREAMBLE.replace("LIBRARY", cache.LIBRARY) + "".join(entries)
 
 
-_HALL = """#include <Python.h>
-
-#if defined(__linux__) && !defined(Py_GIL_DISABLED)
-#include <sys/mman.h>
-
-/* Python's small objects on large pages, two arenas each. Validators take turns, so their objects
-   are cold, and most of a cold object's cost is the look-up of its page. */
-#define ARENA ((uintptr_t)1 << 20)
-static PyObjectArenaAllocator plain;
-static char *spare;
-
-static void *arena(void *context, size_t size)
-{
-    if (size != ARENA) return plain.alloc(context, size);
-    char *page = __atomic_exchange_n(&spare, NULL, __ATOMIC_SEQ_CST);
-    if (page != NULL) return page;
-    char *room = mmap(NULL, 4 * ARENA, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
-    if (room == MAP_FAILED) return NULL;
-    page = room + -(uintptr_t)room % (2 * ARENA);
-    if (page > room) munmap(room, page - room);
-    munmap(page + 2 * ARENA, room + 2 * ARENA - page);
-    madvise(page, 2 * ARENA, MADV_HUGEPAGE);
-    spare = page + ARENA;
-    return page;
-}
-
-static void use_large_pages(void)
-{
-    if (plain.alloc != NULL) return;
-    PyObject_GetArenaAllocator(&plain);
-    PyObjectArenaAllocator large = {plain.ctx, arena, plain.free};  /* which is munmap */
-    PyObject_SetArenaAllocator(&large);
-}
-#else
-static void use_large_pages(void) {}
-#endif
+_PREAMBLE = """#include <Python.h>
 
 PyObject *CPy_SetupObject(PyObject *type);
 
@@ -223,7 +188,6 @@ Py_EXPORTED_SYMBOL PyObject *blank(PyObject *type)
 
 static PyObject *enter(const char *attribute, const char *capsule_name)
 {
-    use_large_pages();
     PyObject *library = PyImport_ImportModule("LIBRARY");
     if (library == NULL) return NULL;
     PyObject *capsule = PyObject_GetAttrString(library, attribute);
@@ -235,7 +199,7 @@ static PyObject *enter(const char *attribute, const char *capsule_name)
     return ((PyObject *(*)(void))start)();
 }
 """
-_DOOR = """
+_ENTRY = """
 PyMODINIT_FUNC PyInit_{entry}(void)
 {{
     return enter("init_{name}", "{library}.init_{name}");
@@ -257,9 +221,9 @@ def _compile(scratch: Path, sources: list[Path], optimise: int) -> Path:
         _call([*compiler, *flags, "-c", str(source), "-o", target])
         return target
 
-    # The longest first, so that no processor idles at the end.
+    # The longest files go first, so that no processor idles at the end.
     ordered = sorted(sources, key=lambda path: (-path.stat().st_size, path.name))
-    with ThreadPoolExecutor(os.cpu_count()) as pool:
+    with ThreadPoolExecutor(cores()) as pool:
         objects = list(pool.map(compile_one, ordered))
     library = cache.library_file(scratch)
     linker = [*compiler, *shlex.split(_configured("LDSHARED"))[1:]]
@@ -268,7 +232,7 @@ def _compile(scratch: Path, sources: list[Path], optimise: int) -> Path:
 
 
 def _configured(name: str) -> str:
-    """Return what this Python was compiled with."""
+    """Return a build setting of this Python, or an empty string."""
     found = sysconfig.get_config_var(name)
     return found if isinstance(found, str) else ""
 
@@ -287,7 +251,7 @@ def _call(command: list[str]) -> None:
 
 
 def _install(library: Path, where: Path, facts: dict[str, str]) -> None:
-    """Put a finished build in its place, whole or not at all; remove those of other sources."""
+    """Move a finished build into place atomically, and remove the builds of other sources."""
     staged = Path(tempfile.mkdtemp(prefix="compiling-", dir=where.parent))
     try:
         shutil.copy2(library, cache.library_file(staged))
@@ -301,4 +265,6 @@ def _install(library: Path, where: Path, facts: dict[str, str]) -> None:
 
 
 def _others(where: Path) -> Iterator[Path]:
-    return (old for old in sorted(where.parent.glob("compiled-*")) if old != where)
+    """Yield the other builds of this Python. Those of other Pythons may share the folder."""
+    builds = sorted(where.parent.glob("compiled-*"))
+    return (old for old in builds if old != where and cache.library_file(old).exists())

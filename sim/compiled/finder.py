@@ -1,7 +1,6 @@
-"""Import machine code in the place of sources, where it was made of exactly these sources.
+"""An import hook that loads the compiled modules if they were built from the current sources.
 
-Owns: the decision, once a process, and the import hook that carries it out. All modules come from
-one library or none does. Must not know: how the library is made.
+The decision is made once per process: either all modules come from one library, or none does.
 """
 
 from __future__ import annotations
@@ -23,7 +22,7 @@ log = logging.getLogger("creto-sim")
 
 
 class LibraryLoader(ExtensionFileLoader):
-    """Enters the library at one module's own entry: Python looks for the name's last part."""
+    """Loads a module by its unique entry point; Python would use the last part of its name."""
 
     def create_module(self, spec: ModuleSpec) -> ModuleType:
         entry = ModuleSpec(cache.entry_of(spec.name), self, origin=spec.origin)
@@ -33,18 +32,18 @@ class LibraryLoader(ExtensionFileLoader):
 
 
 class CompiledModuleFinder:
-    """Answers for the compiled modules; all others are left to Python."""
+    """Finds the compiled modules, and leaves all others to Python."""
 
     def __init__(self) -> None:
         self._names = {*cache.MODULES, cache.LIBRARY}
         self._file: str | None = None
         self.core = ""
-        """What runs: `interpreted`, or what made the machine code. Empty before it is decided."""
+        """`interpreted`, or the compiler that made the machine code. Empty until decided."""
 
     def find_spec(
         self, name: str, path: Sequence[str] | None = None, target: ModuleType | None = None
     ) -> ModuleSpec | None:
-        """Return where to load `name` from; None where that is not this finder's business."""
+        """Return where to load `name` from; None if Python should import it as usual."""
         if name not in self._names:
             return None
         if not self.core:
@@ -66,7 +65,7 @@ class CompiledModuleFinder:
         try:
             CDLL(library)
         except OSError as error:
-            log.warning("compiled validators can't be loaded (%s): their sources run", error)
+            log.warning("the compiled validators cannot be loaded (%s); interpreting them", error)
             return
         self._file = library
         self.core = f"compiled by {cache.record_of(where)['made_by']}"
@@ -82,7 +81,7 @@ def install() -> None:
 
 
 def core() -> str:
-    """Return what runs, or would: `interpreted`, or `compiled by mypyc x.y.z`."""
+    """Return how the validators run: `interpreted`, or `compiled by mypyc x.y.z`."""
     if not _FINDER.core:
         _FINDER._decide()
     return _FINDER.core

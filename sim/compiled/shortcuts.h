@@ -1,8 +1,10 @@
-/* What mypyc's code asks of Python most often, answered in place. It stands behind mypyc's headers
-   in the C file of each module, and uses Python's public interface only.
+/* Inline caches for the calls that mypyc's code makes into Python most often. The build inserts
+   this file after mypyc's headers in the C file of each module.
 
-   Each place in the code remembers what it has met. That holds because compiled modules never bind
-   a global name anew once they are imported, and nobody changes the class of a named tuple. */
+   Each call site remembers the first value or type that it sees. This is valid because compiled
+   modules never rebind a global name after import, and named tuple classes never change.
+
+   The shortcuts depend on the layout of tuples, so they are off for Pythons not yet tested. */
 
 #if defined(Py_GIL_DISABLED) || PY_VERSION_HEX >= 0x030F0000
 #define module_global(globals, name) CPyDict_GetItem(globals, name)
@@ -14,7 +16,7 @@
     Py_XNewRef(known); \
 })
 
-/* The fields of a class that NamedTuple has made, borrowed; NULL for all else, subclasses too. */
+/* Return the fields of a NamedTuple class (borrowed); NULL for other classes and subclasses. */
 static __attribute__((noinline, unused)) PyObject *fields_of(PyTypeObject *type)
 {
     if (type->tp_base != &PyTuple_Type || !PyType_HasFeature(type, Py_TPFLAGS_HEAPTYPE)) return NULL;
@@ -25,10 +27,10 @@ static __attribute__((noinline, unused)) PyObject *fields_of(PyTypeObject *type)
 
 typedef struct {
     PyTypeObject *type;
-    Py_ssize_t number;  /* of the field that is read, or of all fields; -1: no such named tuple */
+    Py_ssize_t number;  /* index of the field read, or count of fields; -1 if not a named tuple */
 } Met;
 
-/* Only the first class is remembered: finding out costs more than the long way. */
+/* Only the first class is remembered: inspecting a class costs more than the ordinary call. */
 static __attribute__((noinline, unused)) void meet(Met *met, PyTypeObject *type, PyObject *name)
 {
     PyObject *fields = fields_of(type);

@@ -21,7 +21,7 @@ from sim.compiled import cache
 from sim.compiled.build import BuildError, MissingTool, made_by
 
 SCENARIOS = ("million_agents_under_fire", "million_agents_dht", "million_agents")
-"""Running these compiles the kernels that the wheel holds; others compile when they are needed."""
+"""Running these compiles the kernels that the wheel holds; others compile on first use."""
 
 
 def build_wheel(folder: Path, tell: Callable[[str], None] = print) -> Path:
@@ -34,7 +34,7 @@ def build_wheel(folder: Path, tell: Callable[[str], None] = print) -> Path:
     made_by()
     for tool in ("hatchling", "wheel"):
         if find_spec(tool) is None:
-            raise MissingTool(f"{tool} is not installed; pip install -e '.[compile]' brings it")
+            raise MissingTool(f"{tool} is not installed; pip install -e '.[compile]' installs it")
     folder.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(prefix="creto-sim-wheel-") as name:
         scratch = Path(name)

@@ -24,8 +24,8 @@ STATE = "from sim.compiled.finder import core; import sim.protocol.types as t; p
 @pytest.fixture
 def package(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """A copy of the compiled sources that may be edited, and an empty cache; the switch is on."""
-    for module in cache.MODULES:
-        source = cache.source_of(module)
+    recipe = [cache.PACKAGE / name for name in cache.RECIPE]
+    for source in [*map(cache.source_of, cache.MODULES), *recipe]:
         copy = tmp_path / "sim" / source.relative_to(cache.PACKAGE)
         copy.parent.mkdir(parents=True, exist_ok=True)
         shutil.copyfile(source, copy)
@@ -118,6 +118,26 @@ def test_an_edited_source_is_not_run_by_old_machine_code(package: Path, module: 
     assert cache.found() == where
 
 
+@pytest.mark.parametrize("name", ["build.py", "shortcuts.h"])
+def test_an_edit_of_the_build_itself_makes_machine_code_stale(package: Path, name: str) -> None:
+    keep(package)
+    with (cache.PACKAGE / "compiled" / name).open("a", encoding="utf-8") as file:
+        file.write("\n")
+    assert cache.found() is None
+
+
+def test_the_copy_that_is_compiled_has_the_digest_of_the_package(tmp_path: Path) -> None:
+    assert cache.digest(build._copy(tmp_path)) == cache.digest()
+
+
+def test_a_new_build_keeps_that_of_another_python(package: Path) -> None:
+    other = package / "cache" / "compiled-0123" / f"{cache.LIBRARY}.cpython-399.so"
+    other.parent.mkdir(parents=True)
+    other.touch()
+    keep(package)
+    assert other.exists()
+
+
 def test_another_python_has_machine_code_of_its_own(
     package: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -168,7 +188,7 @@ def test_sources_run_where_machine_code_cannot_be_loaded(
     asked = CompiledModuleFinder()
     assert asked.find_spec(cache.MODULES[0]) is None
     assert asked.core == "interpreted"
-    assert "their sources run" in caplog.text
+    assert "interpreting them" in caplog.text
 
 
 def test_a_new_build_removes_those_of_other_sources(package: Path) -> None:

@@ -47,7 +47,9 @@ def test_every_scenario_is_of_a_kind_that_is_run() -> None:
 
 def test_files_named_in_the_documentation_exist() -> None:
     pages = [ROOT / "README.md", ROOT / "tests/README.md", *(ROOT / "sim/docs").rglob("*.md")]
-    file = re.compile(r"(?<![\w/])(?:tests|scenarios|sim|notebooks)/[\w/-]+\.(?:py|yaml|md|ipynb)\b")
+    file = re.compile(
+        r"(?<![\w/])(?:tests|scenarios|sim|notebooks)/[\w/-]+\.(?:py|yaml|md|ipynb)\b"
+    )
     named = [(page.name, name) for page in pages for name in file.findall(page.read_text("utf-8"))]
     assert named
     assert not [(page, name) for page, name in named if not (ROOT / name).exists()]

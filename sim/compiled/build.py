@@ -213,6 +213,7 @@ def _compile(scratch: Path, sources: list[Path], optimise: int) -> Path:
 
     compiler = shlex.split(os.environ.get("CC") or _configured("CC"))
     flags = [f"-O{optimise}", "-w", *_FLAGS, *_ELF_FLAGS, *shlex.split(_configured("CCSHARED"))]
+    flags += shlex.split(os.environ.get("CFLAGS", ""))
     for folder in (include_dir(), str(scratch / "c"), sysconfig.get_path("include")):
         flags += ("-I", folder)
 

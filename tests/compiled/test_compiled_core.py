@@ -10,6 +10,8 @@ from pathlib import Path
 
 import pytest
 
+import sim
+
 pytestmark = pytest.mark.slow
 
 ROOT = Path(__file__).parents[2]
@@ -123,6 +125,44 @@ def test_digests_are_those_of_the_sources(built: Path, tmp_path: Path) -> None:
     assert str(fast["platform"]["core"]).startswith("compiled by mypyc")  # type: ignore[index]
     assert slow["platform"]["core"] == "interpreted"  # type: ignore[index]
     assert fast["digest"] == slow["digest"]
+
+
+KILLED_AFTER_A_CHECKPOINT = """
+import os, sys, sim, sim.engine.checkpoints as checkpoints
+def progress(reached):
+    checkpoints.EVERY_S = 0 if reached.simulated_ns == 5 * 10**9 else 1000
+    if reached.simulated_ns > 5 * 10**9:
+        os._exit(9)
+sim.run(*sys.argv[1:], progress=progress)
+"""
+
+
+@pytest.mark.parametrize("compiled", ["0", "1"])
+def test_a_resumed_run_has_the_same_digest(built: Path, compiled: str, tmp_path: Path) -> None:
+    scenario, settings = tmp_path / "killed.yaml", environment(built, compiled)
+    scenario.write_text(SCENARIO, encoding="utf-8")
+    command = [sys.executable, "-c", KILLED_AFTER_A_CHECKPOINT, scenario, tmp_path]
+    assert subprocess.run(command, env=settings, check=False).returncode == 9
+    (path,) = (tmp_path / "killed").glob("2*")
+    assert (path / "checkpoints/0-0/world").exists()
+    command = [sys.executable, "-m", "sim", "resume", path, "--workers", "0", "--quiet"]
+    ended = subprocess.run(command, env=settings, capture_output=True, text=True, check=False)
+    assert ended.returncode == 0, ended.stderr
+    assert "checkpoint 0-0 at 5 s" in ended.stderr
+    assert sim.open_run(path).digest == sim.run(scenario, tmp_path / "whole").digest
+
+
+def test_a_named_tuple_from_machine_code_hashes_like_its_equal(built: Path) -> None:
+    code = """
+from sim.compiled.finder import core
+from sim.protocol.gate import VerifiedQC
+from sim.protocol.safety import SafetyRules
+from sim.protocol.types import QC
+made = SafetyRules(0, 1).state(VerifiedQC(QC(1, 0, bytes(32), 0)), None)
+print(core().split()[0], hash(made) == hash(tuple(made)))
+"""
+    said = subprocess.check_output([sys.executable, "-c", code], env=environment(built, "1"))
+    assert said.split() == [b"compiled", b"True"]
 
 
 @pytest.mark.parametrize("suite", SUITES)

@@ -49,14 +49,14 @@ def sender():
     return draws.SenderDraws(3, np.arange(30) % 2, tables, costs, Chance(5, 0)), costs
 
 
-@pytest.mark.parametrize("compiled", [False, True])
-def test_signing_takes_what_the_cost_model_draws(monkeypatch, compiled):
-    monkeypatch.setattr(draws, "IS_COMPILED", compiled)
+def test_signing_takes_what_the_cost_model_draws():
     (drawn, costs), key = sender(), Chance(5, 0).key("validators/sign")
     assert all(drawn.signing_ns(n) == costs.sign_ns(mix(key, 3, n)) for n in range(2000))
 
 
 def test_copies_are_drawn_alike_one_by_one_and_together():
     drawn, _ = sender()
-    together = list(zip(*drawn.copies(list(range(30)), 7), strict=True))
-    assert together == [drawn.copy(to, 1, to % 2, 7, True) for to in range(30)]
+    receivers, *together = drawn.star(6)
+    assert sorted(receivers) == [to for to in range(30) if to != 3]
+    alone = [drawn.copy(to, 1, to % 2, 7, True) for to in receivers]
+    assert list(zip(*together, strict=True)) == alone

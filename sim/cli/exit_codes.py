@@ -1,6 +1,6 @@
 """Exit codes of `creto-sim`, and how errors become them.
 
-A mistake of the user's is one line on standard error; an error of the program's is a traceback.
+A user's mistake is reported in one line on standard error, and a bug with a traceback.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ def print_error(text: str) -> None:
 
 
 def with_exit_code(command: Callable[P, int | None]) -> Callable[P, None]:
-    """Return a command that exits with the code that `command` returns, or that its error has.
+    """Return a command that exits with the code that `command` returns, or that fits its error.
 
     A command that returns None exits with 0.
     """
@@ -49,7 +49,7 @@ def with_exit_code(command: Callable[P, int | None]) -> Callable[P, None]:
     def run(*args: P.args, **kwargs: P.kwargs) -> None:
         raise typer.Exit(_exit_code(lambda: command(*args, **kwargs)))
 
-    # `--help` keeps line breaks after the first paragraph; those of the source are for editors.
+    # `--help` would keep the source's line breaks in all paragraphs but the first, so remove them.
     paragraphs = (command.__doc__ or "").split("\n\n")
     run.__doc__ = escape("\n\n".join(" ".join(paragraph.split()) for paragraph in paragraphs))
     return run
@@ -81,7 +81,7 @@ def _error_code(error: Exception) -> int:
         print_error(str(error))
         return USAGE
     if isinstance(error, NotADirectoryError):
-        print_error(f"creto-sim: {error.filename}: a file stands where a folder is needed")
+        print_error(f"creto-sim: {error.filename}: this is a file, but a folder is needed")
         return USAGE
     if isinstance(error, OSError) and error.errno in (errno.EACCES, errno.EROFS):
         print_error(

@@ -36,7 +36,7 @@ WorkerCount = Annotated[
     typer.Option(
         "--workers",
         min=0,
-        help="Worker processes for sweeps and replicates; 0 runs all in this process. Default: as "
+        help="Worker processes for sweeps and replicates; 0 runs them in this process. Default: as "
         "many as cores and memory allow.",
     ),
 ]
@@ -44,20 +44,24 @@ Scheduler = Annotated[
     str | None,
     typer.Option(
         metavar="ADDRESS",
-        help="Run on the Dask cluster of this scheduler instead (extra: cluster).",
+        help="Run on the Dask cluster of this scheduler. Needs the `cluster` extra.",
     ),
 ]
 TimeLimit = Annotated[
     str | None,
     typer.Option(
         metavar="TIME",
-        help="Wall-clock limit of one replicate: '10 min'. One that takes longer saves a "
-        "checkpoint and counts as failed until `resume` finishes it.",
+        help="Wall-clock limit for each replicate, such as '10 min'. A replicate that reaches it "
+        "saves a checkpoint and is paused until `creto-sim resume` continues it.",
     ),
 ]
+ATTEMPTS = 3
 Attempts = Annotated[
     int,
-    typer.Option(min=1, help="Workers that may die on one replicate before it has failed."),
+    typer.Option(
+        min=1,
+        help="How many workers may die on a replicate, between two checkpoints, until it fails.",
+    ),
 ]
 Confidence = Annotated[
     float, typer.Option(min=0.5, max=0.9999, help="Confidence level of the intervals.")
@@ -70,12 +74,12 @@ Quiet = Annotated[bool, typer.Option("--quiet", "-q", help="Print only the path 
 RunFolder = Annotated[Path, typer.Argument(metavar="RUN", help="A run directory.")]
 ReportFile = Annotated[
     Path | None,
-    typer.Option("--out", "-o", metavar="FILE", help="File to write. Default: one in the run."),
+    typer.Option("--out", "-o", metavar="FILE", help="File to write. Default: inside the run."),
 ]
 
 
 def duration_ns(option: str, text: str) -> int:
-    """Return the duration that was given to an option; raise UsageError if it is none."""
+    """Return the duration that was given to an option; raise UsageError if it is invalid."""
     from sim.settings.quantities import DURATION, QuantityError
 
     try:
@@ -91,8 +95,23 @@ def workers_of(
     from sim.study.runner import WorkerPool
 
     if scheduler is not None and count is not None:
-        raise UsageError("--scheduler and --workers: the cluster has its own workers; give one")
+        raise UsageError(
+            "--scheduler and --workers exclude each other: a cluster has its own workers"
+        )
     limit_s = None if time_limit is None else duration_ns("--time-limit", time_limit) / 1e9
     if limit_s == 0:
-        raise UsageError("--time-limit: a run takes longer than no time")
+        raise UsageError("--time-limit: the limit must be above zero")
     return WorkerPool(count=count, scheduler=scheduler, time_limit_s=limit_s, attempts=attempts)
+
+
+def worker_words(
+    count: int | None, scheduler: str | None, time_limit: str | None, attempts: int
+) -> list[str]:
+    """Return the worker options that differ from their defaults, as words of a command line."""
+    given = {
+        "--workers": count,
+        "--scheduler": scheduler,
+        "--time-limit": time_limit,
+        "--attempts": None if attempts == ATTEMPTS else attempts,
+    }
+    return [str(word) for pair in given.items() if pair[1] is not None for word in pair]

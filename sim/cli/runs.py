@@ -1,8 +1,8 @@
-"""Runs and studies: run a scenario, resume, show, compare and verify what it left."""
+"""The commands `run` and `resume`."""
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, get_args
 
@@ -26,7 +26,6 @@ from sim.cli.results import (
     _is_single,
     _print_headlines,
     _print_points,
-    _print_stored_headlines,
     _print_study_troubles,
     _stored_scenario,
     print_verdict,
@@ -60,7 +59,7 @@ def run(
     workers: options.WorkerCount = None,
     scheduler: options.Scheduler = None,
     time_limit: options.TimeLimit = None,
-    attempts: options.Attempts = 3,
+    attempts: options.Attempts = options.ATTEMPTS,
     ignore_memory: Annotated[
         bool,
         typer.Option(
@@ -71,15 +70,15 @@ def run(
 ) -> int:
     """Run a scenario and print its verdict.
 
-    The first and the last line printed are the path of the run. Ctrl-C stops within two simulated
-    seconds and leaves a run that is marked as interrupted; a second Ctrl-C stops at once.
+    The first and the last line of the output are the path of the run. Ctrl-C and SIGTERM save a
+    checkpoint within two simulated seconds and leave the run marked as interrupted; a second Ctrl-C
+    stops at once. `creto-sim resume` finishes a run that ended early.
 
-    Sweeps and replicates run on all cores; datasets and digests are the same on any number of
-    workers. `creto-sim resume` finishes a run that ended early.
+    Sweeps and replicates run on all cores. Datasets and digests are the same with any number of
+    workers.
     """
     from sim.engine.run import Detail
     from sim.engine.run import run as simulate
-    from sim.record.runs import open_run
     from sim.study.runner import WorkerPool, run_study
 
     asked = options.workers_of(workers, scheduler, time_limit, attempts)
@@ -87,7 +86,7 @@ def run(
     if not ignore_memory:
         _refuse_too_large(loaded)
     if detail not in (None, *get_args(Detail)):
-        raise UsageError(f"--detail {detail}: one of {', '.join(get_args(Detail))}")
+        raise UsageError(f"--detail {detail}: expected one of {', '.join(get_args(Detail))}")
     recorded: dict[str, Any] = {"detail": detail, "command": invocation()}
     screen = console()
 
@@ -101,20 +100,32 @@ def run(
             lambda **display: run_study(loaded, out, workers=asked, **recorded, **display),
             quiet,
             introduce,
+            options.worker_words(workers, scheduler, time_limit, attempts),
         )
     if quiet:
-        outcome = simulate(loaded, out, **recorded)
-        print(outcome.path)
-        return outcome.exit_code
+        outcome, code = _until_stopped(lambda: simulate(loaded, out, **recorded))
+        _print_quietly(outcome)
+        return code
     with run_progress(screen) as status:
-        outcome = simulate(
-            loaded, out, progress=status, phase=status.phase, started=introduce, **recorded
-        )
-    if outcome.results:
-        _print_headlines(screen, open_run(outcome.path), loaded, outcome.results[0])
+        recorded |= {"progress": status, "phase": status.phase, "started": introduce}
+        outcome, code = _until_stopped(lambda: simulate(loaded, out, **recorded))
+    _print_first_replicate(screen, outcome, loaded)
     print_verdict(screen, outcome)
     _print_end(screen, outcome, loaded)
-    return outcome.exit_code
+    return code
+
+
+def _until_stopped(work: Callable[[], RunOutcome]) -> tuple[RunOutcome, int]:
+    """Return the outcome of `work` and the exit code, also if SIGTERM has stopped it."""
+    from sim.engine.stopping import TERMINATED, Terminated
+
+    try:
+        outcome = work()
+    except Terminated as stopped:
+        outcome = stopped.outcome
+        if outcome.state == "interrupted":
+            return outcome, TERMINATED
+    return outcome, outcome.exit_code
 
 
 def _refuse_too_large(scenario: Scenario) -> None:
@@ -132,28 +143,37 @@ def resume(
     workers: options.WorkerCount = None,
     scheduler: options.Scheduler = None,
     time_limit: options.TimeLimit = None,
-    attempts: options.Attempts = 3,
+    attempts: options.Attempts = options.ATTEMPTS,
     quiet: options.Quiet = False,
     no_code: NoCode = False,
 ) -> int:
     """Finish a run or a study that ended early.
 
-    Complete replicates are kept if their tables still have the recorded digests; the others go
-    on from their checkpoints. These can run code: resume only runs that you trust.
+    Complete replicates are kept if their tables still have the recorded digests. The others resume
+    from their checkpoints. A checkpoint can execute code, so resume only runs that you trust.
     """
     from sim.study.runner import resume_study
 
     asked = options.workers_of(workers, scheduler, time_limit, attempts)
     ask_for_consent(run, no_code, checkpoints=True)
     return _supervise(
-        lambda **display: resume_study(run, workers=asked, **display), quiet, console().out
+        lambda **display: resume_study(run, workers=asked, **display),
+        quiet,
+        console().out,
+        options.worker_words(workers, scheduler, time_limit, attempts),
     )
 
 
 def _supervise(
-    study: Callable[..., RunOutcome], quiet: bool, introduce: Callable[[Path], None]
+    study: Callable[..., RunOutcome],
+    quiet: bool,
+    introduce: Callable[[Path], None],
+    words: Sequence[str],
 ) -> int:
-    """Run `study(progress=, started=)`, print its results, return its exit code."""
+    """Run `study(progress=, started=)`, print its results, and return its exit code.
+
+    `words` are the options that a later `resume` should repeat.
+    """
     from sim.record.runs import open_run
     from sim.study.workers import ExecutorLost
 
@@ -167,24 +187,24 @@ def _supervise(
 
     try:
         if quiet:
-            outcome = study(started=started)
-            print(outcome.path)
-            return outcome.exit_code
+            outcome, code = _until_stopped(lambda: study(started=started))
+            _print_quietly(outcome, words)
+            return code
         with study_progress(screen) as status:
-            outcome = study(progress=status, started=started)
+            outcome, code = _until_stopped(lambda: study(progress=status, started=started))
     except ExecutorLost as error:
-        remedy = f"; {command_line('resume', folders[0])} goes on" if folders else ""
+        remedy = f"; {_resume_hint(folders[0], words)}" if folders else ""
         raise UsageError(f"{error}{remedy}") from None
     run = open_run(outcome.path)
     texts = (text for result in outcome.results for text in result.evidence)
     if own := next((text for text in texts if "AuthorError: " in text), None):
-        # Its author has to mend the file: nothing is to be resumed.
+        # The user's own class has failed. Resuming cannot help until the file is fixed.
         print_error(own.partition("AuthorError: ")[2])
         screen.out(outcome.path)
         return USAGE
     scenario = _stored_scenario(run)
     if _is_single(run):
-        _print_stored_headlines(screen, run)
+        _print_first_replicate(screen, outcome, scenario)
     else:
         _print_study_troubles(screen, run, scenario)
     print_verdict(screen, outcome)
@@ -193,8 +213,8 @@ def _supervise(
         _print_points(screen, run, (), 0.95)
     if "error" in run.manifest:
         screen.out(f"not finished: {run.manifest['error']}")
-    _print_end(screen, outcome, scenario)
-    return outcome.exit_code
+    _print_end(screen, outcome, scenario, words)
+    return code
 
 
 def print_banner(screen: Console, scenario: Scenario) -> None:
@@ -214,11 +234,31 @@ def print_banner(screen: Console, scenario: Scenario) -> None:
     screen.print(Panel(Group(*body), title=title, title_align="left", box=ROUNDED, padding=(0, 1)))
 
 
-def _print_end(screen: Console, outcome: RunOutcome, scenario: Scenario | None) -> None:
+def _print_first_replicate(screen: Console, outcome: RunOutcome, scenario: Scenario | None) -> None:
+    """Print the headlines of a single run, complete or not, if it has tables."""
+    from sim.record.runs import open_run
+
+    if scenario is not None and outcome.results and outcome.results[0].tables:
+        _print_headlines(screen, open_run(outcome.path), scenario, outcome.results[0])
+
+
+def _resume_hint(path: Path, words: Sequence[str]) -> str:
+    return f"to continue: {command_line('resume', path, *words)}"
+
+
+def _print_quietly(outcome: RunOutcome, words: Sequence[str] = ()) -> None:
+    if outcome.state != "complete":
+        print_error(f"{outcome.state}; {_resume_hint(outcome.path, words)}")
+    print(outcome.path)
+
+
+def _print_end(
+    screen: Console, outcome: RunOutcome, scenario: Scenario | None, words: Sequence[str] = ()
+) -> None:
     from sim.scenario.estimate import compile_advice
 
     if scenario is not None and (advice := compile_advice(scenario, outcome.cpu_ns / 1e9)):
         screen.out(advice, style="yellow")
     if outcome.state != "complete":
-        screen.out(f"to go on: {command_line('resume', outcome.path)}")
+        screen.out(_resume_hint(outcome.path, words))
     screen.out(outcome.path)

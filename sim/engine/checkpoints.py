@@ -1,11 +1,13 @@
-"""The checkpoint of a replicate: its world at some instant, and the rows recorded until then.
+"""The checkpoint of a replicate: the state of its simulation, and the rows recorded until then.
 
     <run>/checkpoints/<point>-<replicate>/
-        made_by.json       what has to be the same to go on
-        world              replaced whole or not at all; it names the parts that count
-        *.parquet          the recorder's parts, as hard links where there are such
+        made_by.json       what must be the same for the run to continue
+        world              the pickled state, replaced atomically; it names the parts that count
+        world.signature    shows that this user wrote the pickle
+        *.parquet          the recorder's parts, as hard links where the file system has them
 
-It is no dataset: only the program that wrote it reads it, and it goes when the replicate is whole.
+A checkpoint is not a dataset. Only the version that wrote it can read it, and it is removed when
+the replicate is complete.
 """
 
 from __future__ import annotations
@@ -35,6 +37,8 @@ log = logging.getLogger("creto-sim")
 
 EVERY_S = 600.0
 """Wall-clock time between two checkpoints."""
+_RETRY_S = 60.0
+"""Wall-clock time until the next attempt, after the disk has refused a checkpoint."""
 
 
 class Spent(NamedTuple):
@@ -46,6 +50,23 @@ class Spent(NamedTuple):
 
 def folder_of(run: Path, point: int, replicate: int) -> Path:
     return run / "checkpoints" / f"{point}-{replicate}"
+
+
+def stamp_of(folder: Path) -> bytes | None:
+    """Return a value that differs for each checkpoint saved in `folder`; None if there is none."""
+    with suppress(OSError), (folder / "world").open("rb") as file:
+        return file.read(32)  # The file begins with the digest of its content.
+    return None
+
+
+def remove_checkpoint(folder: Path) -> None:
+    """Remove a checkpoint, if there is one."""
+    with suppress(OSError):
+        # This file goes first, so that a kill cannot leave a checkpoint that lacks its parts.
+        (folder / "world").unlink()
+    shutil.rmtree(folder, ignore_errors=True)
+    with suppress(OSError):
+        folder.parent.rmdir()
 
 
 def obstacle(scenario: Scenario) -> str | None:
@@ -81,7 +102,8 @@ class CheckpointKeeper:
         return time.monotonic() - self._saved_s >= EVERY_S
 
     def save(self, world: Replicate) -> None:
-        """Replace the checkpoint; where that fails, say so and let the run go on."""
+        """Replace the checkpoint. If that fails, log a warning and let the run continue."""
+        early_s = 0.0
         if self._folder is not None and self._possible:
             try:
                 if why := obstacle(world.scenario):
@@ -89,13 +111,17 @@ class CheckpointKeeper:
                 self._write(self._folder, world)
             except OSError as error:
                 log.warning("no checkpoint at %g s: %s", world.now_ns / 1e9, error)
-            except Exception as error:  # A class of a user's own may hold or raise anything.
+                early_s = max(0.0, EVERY_S - _RETRY_S)
+            except Exception as error:  # A user-defined class may hold or raise anything.
                 self._possible = False
                 log.warning("no checkpoint, so `resume` will repeat what was run: %s", error)
-        self._saved_s = time.monotonic()
+        self._saved_s = time.monotonic() - early_s
 
     def _write(self, folder: Path, world: Replicate) -> None:
-        folder.mkdir(parents=True, exist_ok=True)
+        try:
+            folder.mkdir(parents=True, exist_ok=True)
+        except FileNotFoundError:  # Another worker has just removed the empty parent folder.
+            folder.mkdir(parents=True, exist_ok=True)
         write_json(folder / "made_by.json", self._made_by)
         parts = self._recorder.share_parts(folder)
         own_state = state_of(own_modules(world.scenario))
@@ -105,7 +131,7 @@ class CheckpointKeeper:
     def restore(self, scenario: Scenario) -> Replicate | None:
         """Return the saved world and give the recorder its rows; None if nothing was saved.
 
-        Raises RunError for a checkpoint that can't be used: only its owner may give it up.
+        Raises RunError for a checkpoint that cannot be used. Deleting it is left to the user.
         """
         folder = self._folder
         if folder is None or not (folder / "world").exists():
@@ -117,21 +143,15 @@ class CheckpointKeeper:
             self._recorder.adopt_parts(folder, parts)
         except (DamagedImage, FileNotFoundError, ValueError) as error:
             name = f"{folder.parent.name}/{folder.name}"
-            raise RunError(f"{name}: {error}; remove that folder to begin anew") from None
+            raise RunError(f"{name}: {error}; remove that folder to start over") from None
         assert isinstance(world, Replicate)
         restore(modules, own_state)
-        log.warning("going on from checkpoint %s at %g s", folder.name, world.now_ns / 1e9)
+        log.warning("resuming from checkpoint %s at %g s", folder.name, world.now_ns / 1e9)
         return world
 
     def _check(self, made_by: dict[str, str]) -> None:
         if made_by.get("replicate") != self._made_by["replicate"]:
-            raise ValueError("it is of another scenario or replicate")
+            raise ValueError("it belongs to another scenario or replicate")
         if (then := made_by.get("validators")) != core():
             how = "set CRETO_SIM_COMPILED=0" if then == "interpreted" else "run `creto-sim compile`"
-            raise ValueError(f"its validators were {then}, these are {core()}: {how} to go on")
-
-    def remove(self) -> None:
-        if self._folder is not None:
-            shutil.rmtree(self._folder, ignore_errors=True)
-            with suppress(OSError):
-                self._folder.parent.rmdir()
+            raise ValueError(f"its validators were {then}, these are {core()}: {how} to resume")

@@ -1,8 +1,8 @@
-"""From a table's parts, in which rows lie as they came, to its pieces in canonical order.
+"""Sort a large table into canonical order in bounded memory.
 
-Rows come roughly in order of time, so the first pieces are written while the run goes on, and all
-in bounded memory.
-Must not know: where rows come from, buffers.
+The input is the table's parts, which hold rows in the order of their arrival. The output is its
+pieces, which hold consecutive ranges of the sorted table. Rows arrive roughly in order of time, so
+the first pieces can be written while the run is still going.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from sim.record.store import sync_folder, write_frame
 from sim.record.tables import Column, Table
 
 PIECE_ROWS = 1 << 18
-"""Most rows that are sorted at once: about 25 MB for the widest table."""
+"""The largest number of rows that are sorted at once: about 25 MB for the widest table."""
 _BELOW_ALL, _ABOVE_ALL = -(1 << 64), 1 << 64
 
 
@@ -30,7 +30,7 @@ def _lead(table: Table) -> Column:
 
 
 class TablePart(NamedTuple):
-    """Some rows in a file or in memory, with the range of their first column; 0 to 0 for words."""
+    """Rows in a file or in memory, with the range of their first column (0 to 0 if it is text)."""
 
     low: int
     high: int
@@ -49,7 +49,7 @@ class TablePart(NamedTuple):
 
 
 class SortRange(NamedTuple):
-    """A range of the first column, without its `end`, and the parts that meet it."""
+    """A range of the first column, with `end` excluded, and the parts that overlap it."""
 
     begin: int
     end: int
@@ -65,9 +65,9 @@ class SortRange(NamedTuple):
 
 
 def _ranges(parts: Sequence[TablePart], begin: int, most: int) -> Iterator[SortRange]:
-    """Yield all from `begin` on in ascending ranges, in each of which about `most` rows begin.
+    """Yield ascending ranges that cover all rows from `begin` on, with about `most` rows each.
 
-    A part is read about twice, however many there are.
+    Each part is read about twice, however many parts there are.
     """
     met, height = list[TablePart](), 0
     for part in sorted((each for each in parts if each.high >= begin), key=lambda each: each.low):
@@ -109,13 +109,13 @@ def canonical_pieces(
 
 
 class TableWriter:
-    """Takes the parts of one table; its pieces wait in the folder `staging` until all are there."""
+    """Sorts the parts of one table into pieces, which wait in `staging` until `finish`."""
 
     def __init__(self, table: Table, staging: Path, piece_rows: int = PIECE_ROWS) -> None:
         self._table, self._staging, self._piece_rows = table, staging, piece_rows
         self.parts: list[TablePart] = []
         self._in_order = True
-        """False once a part has come too late: then nothing is written before the end."""
+        """False once a part has arrived out of order; nothing is then written before the end."""
         self._start_over()
 
     def _start_over(self) -> None:
@@ -124,7 +124,7 @@ class TableWriter:
         """The pieces have all rows whose first column is below this."""
 
     def add(self, part: TablePart) -> None:
-        """Take a part; if it belongs into pieces that are written, drop all of those."""
+        """Add a part. If its rows belong into pieces that are already written, start over."""
         self.parts.append(part)
         if part.low < self._written:
             self._in_order = False
@@ -132,7 +132,7 @@ class TableWriter:
             self._start_over()
 
     def write_ahead(self) -> None:
-        """Write the next range, if it is full and the two newest parts lie behind it."""
+        """Write the next range, if it is full and the two newest parts begin after it."""
         if self._in_order:
             due = next(_ranges(self.parts, self._written, self._piece_rows))
             if all(due.end <= part.low for part in self.parts[-2:]):
@@ -152,10 +152,10 @@ class TableWriter:
         self._written = due.end
 
     def finish(self, path: Path) -> TableDigest:
-        """Write the rest and return the digest of all; the last call.
+        """Write the remaining rows and return the digest of the table. Call this last.
 
         `path` becomes one Parquet file, or a folder of them where the table took several pieces;
-        either way it appears at once, whole. Nothing is written for a table without rows.
+        either way it appears atomically. Nothing is written for a table without rows.
         """
         parts, self.parts = self.parts, []
         if parts:

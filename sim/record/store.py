@@ -5,9 +5,11 @@ A file is written under a temporary name, synced and renamed, so it is complete 
 
 from __future__ import annotations
 
+import errno
 import io
 import json
 import os
+import re
 import sys
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
@@ -18,12 +20,15 @@ import polars as pl
 
 
 def sync_folder(folder: Path) -> None:
-    """Make renames in a folder durable; Windows has no means to, and goes without."""
+    """Make the renames in a folder durable, where the system and the file system support that."""
     if sys.platform == "win32":
         return
     handle = os.open(folder, os.O_RDONLY)
     try:
         os.fsync(handle)
+    except OSError as error:
+        if error.errno not in (errno.EINVAL, errno.ENOSYS, errno.ENOTSUP):
+            raise
     finally:
         os.close(handle)
 
@@ -47,30 +52,33 @@ def whole_file(path: Path) -> Iterator[Path]:
         yield temporary
         _publish(path)
         sync_folder(path.parent)
-    except Exception:  # Polars reports a full disk as its own kind of error
+    except Exception as error:
         temporary.unlink(missing_ok=True)
+        # Polars wraps errors of the system, such as a full disk, in exceptions of its own.
+        if found := re.search(r"\(os error (\d+)\)", str(error)):
+            raise OSError(int(found[1]), os.strerror(int(found[1])), str(path)) from error
         raise
 
 
 def write_text(path: Path, text: str) -> None:
-    """Write a text file whole or not at all; replaces what was there."""
+    """Write a text file atomically, replacing any file of that name."""
     with whole_file(path) as temporary:
         temporary.write_text(text, encoding="utf-8", newline="\n")
 
 
 def write_json(path: Path, value: Any) -> None:
-    """Write JSON with sorted keys, whole or not at all."""
+    """Write JSON with sorted keys atomically."""
     write_text(path, json.dumps(value, indent=2, sort_keys=True, ensure_ascii=False) + "\n")
 
 
 def write_frame(path: Path, frame: pl.DataFrame, codec: Literal["zstd", "lz4"] = "zstd") -> None:
-    """Write a Parquet file whole or not at all. lz4 is quicker, for files that do not stay."""
+    """Write a Parquet file atomically. lz4 is the quicker codec, for temporary files."""
     with whole_file(path) as temporary:
         frame.write_parquet(temporary, compression=codec, statistics=True)
 
 
 def write_small_frames(folder: Path, frames: Iterable[tuple[str, pl.DataFrame]]) -> None:
-    """Write Parquet files by name into one folder, each whole or not at all.
+    """Write Parquet files by name into one folder, each of them atomically.
 
     All are written before the first is synced, so a journal commits once and not once per file.
     If one cannot be written, those before it are kept, and no more are taken from `frames`.

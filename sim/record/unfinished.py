@@ -1,4 +1,4 @@
-"""What a run left unfinished: blocks that are not committed, a wait for the next, a backlog.
+"""Measure what a run left unfinished: uncommitted blocks, a stalled chain, a backlog.
 
 The tables show that commits have stopped, but not whether they can resume: `sim.engine.halts`
 decides that.
@@ -21,7 +21,7 @@ _USUAL_GAPS = 10
 
 
 def commits_ns(tables: Tables) -> list[int]:
-    """Return when the blocks that lasted were committed first, in order."""
+    """Return the time of the first commit of each block in the final chain, in order."""
     times = tables("blocks").filter(status="committed").select("committed_ns")
     return sorted(few(times).to_series().to_list())
 
@@ -36,8 +36,8 @@ def longest_gap_ns(tables: Tables) -> int | None:
 def stalled_since_ns(tables: Tables) -> int | None:
     """Return the last commit of a chain whose commits have stopped; None if they go on.
 
-    As the run ends it has waited for longer than nearly ever before, and for many usual gaps. A
-    chain that never committed anything has stalled since 0.
+    A chain has stalled if its wait at the end of the run exceeds both the 99th percentile and ten
+    times the median of its gaps between commits. One that never committed has stalled since 0.
     """
     end_ns, times = ended_ns(tables), commits_ns(tables)
     if end_ns is None:
@@ -51,9 +51,10 @@ def stalled_since_ns(tables: Tables) -> int | None:
 
 
 def owed_ns(tables: Tables, since_ns: int, share_ppm: int) -> int:
-    """Return the wait that a stopped chain has had for more than a share of the run; else 0.
+    """Return the commit gap that a stalled chain suffered for more than a share of the run, or 0.
 
-    `since_ns`: its last commit. Long gaps before that count too: a chain may crawl before it stops.
+    `since_ns` is its last commit. Long gaps before that count too, because a chain may crawl
+    before it stops.
     """
     end_ns = ended_ns(tables) or 0
     gaps = sorted(b - a for a, b in pairwise([0, *commits_ns(tables)]))
@@ -64,10 +65,10 @@ def owed_ns(tables: Tables, since_ns: int, share_ppm: int) -> int:
 
 
 def block_times(tables: Tables) -> tuple[dict[int, int], dict[int, int]]:
-    """Return how long proposed blocks took (time -> how many), and how old the open ones are.
+    """Return the latencies of proposed blocks and the ages of open ones, each as time -> count.
 
-    Until a quorum had the block; of an orphan, the one that came in its place. The empty blocks
-    that close an epoch are not there to be committed.
+    A latency ends when a quorum has committed the block or, for an orphan, the block that replaced
+    it. The empty blocks that close an epoch are left out: they are not meant to be committed.
     """
     end_ns = ended_ns(tables) or 0
     blocks = tables("blocks").filter(pl.col("status") != "tail")
@@ -77,14 +78,14 @@ def block_times(tables: Tables) -> tuple[dict[int, int], dict[int, int]]:
     )
     times = few(both.select("proposed_ns", pl.col("had_ns").fill_null(-1)))
     proposed_ns, had_ns = (column.to_numpy() for column in times)
-    # What was proposed after its height was committed came too late to count.
+    # A block that was proposed after its height had been committed does not count.
     ended = (had_ns - proposed_ns)[had_ns >= proposed_ns]
     waiting = end_ns - proposed_ns[(had_ns < 0) & (proposed_ns <= end_ns)]
     return Counter(ended.tolist()), Counter(waiting.tolist())
 
 
 def backlog(tables: Tables, kind: str) -> tuple[dict[int, int], list[int]]:
-    """Return how many requests were offered by second, and how many waited as each one ended."""
+    """Return the requests offered in each second, and those waiting at the end of each second."""
     requests = Outcomes(tables).of(kind)
     offered = {second: n for second, n in enumerate(requests.offered.tolist()) if n}
     return offered, requests.backlog

@@ -22,11 +22,12 @@ from sim.analysis.formatting import clock, compact, join, plural
 if TYPE_CHECKING:
     from sim.engine.phases import Phase
     from sim.engine.run import Progress
-    from sim.study.runner import StudyProgress
+    from sim.study.schedule import StudyProgress
 
 PLAIN_EVERY_S = 5.0
 """Wall-clock time between two plain progress lines, seconds."""
 _FRAMES_PER_S = 10
+_WAITING = "waiting for workers"
 _HELD_S = 0.5
 """Kernels compile one after the other: gaps shorter than this are not shown."""
 
@@ -252,13 +253,13 @@ class StudyStatus:
     def __call__(self, progress: StudyProgress) -> None:
         """Record how far the study has advanced."""
         self._progress = progress
-        if phase_of(progress) in ("starting", "compiling") or _builds_alone(progress):
+        if phase_of(progress) in ("starting", "compiling", _WAITING) or _builds_alone(progress):
             self._pace.restart()
         # A replicate that has just ended, or whose worker died, reports nothing for a moment.
         self._reached = max(self._reached, runs_done(progress))
         if not _builds_alone(progress):
             self._pace.see(time.monotonic(), self._reached)
-        if progress.done + progress.failed >= progress.units:
+        if progress.ended >= progress.units:
             self.ended(self.line())
 
     @property
@@ -310,7 +311,7 @@ def study_line(progress: StudyProgress, pace: Pace) -> str:
     points = sum(has >= wanted for has, wanted in progress.by_point)
     return join(
         phase_of(progress),
-        f"{progress.done + progress.failed}/{progress.units} runs",
+        f"{progress.ended}/{progress.units} runs",
         *(
             f"{each.simulated_ns / 1e9:.0f} of {each.duration_ns / 1e9:g} s"
             for each in progress.in_hand
@@ -318,19 +319,23 @@ def study_line(progress: StudyProgress, pace: Pace) -> str:
         ),
         f"{points}/{progress.points} points" if progress.points > 1 else "",
         time_left(pace.left_s(progress.units)),
-        f"{len(progress.in_hand)}/{progress.workers} workers busy",
+        f"{len(progress.in_hand)}/{progress.workers} workers busy" if progress.workers else "",
         f"{progress.kept} kept" if progress.kept else "",
         f"{progress.failed} failed" if progress.failed else "",
-        f"{plural(progress.broken, 'worker')} replaced" if progress.broken else "",
+        f"{progress.paused} paused" if progress.paused else "",
+        f"{plural(progress.broken, 'worker')} lost" if progress.broken else "",
+        f"{plural(progress.refused, 'worker')} refused" if progress.refused else "",
     )
 
 
 def phase_of(progress: StudyProgress) -> str:
     """Return the phase of a study: that of its first replicates, until one simulates."""
-    if progress.done + progress.failed >= progress.units:
+    if progress.ended >= progress.units:
         return "writing"
+    if not progress.workers:
+        return _WAITING
     phases = [each.phase for each in progress.in_hand]
-    begun = progress.done + progress.failed > progress.kept
+    begun = progress.ended > progress.kept
     for phase in ("compiling", "simulating", "writing", "building"):
         if phase in phases:
             return phase
@@ -340,4 +345,4 @@ def phase_of(progress: StudyProgress) -> str:
 def runs_done(progress: StudyProgress) -> float:
     """Return how many replicates have ended, plus the simulated fractions of running ones."""
     parts = (each.simulated_ns / each.duration_ns for each in progress.in_hand)
-    return progress.done + progress.failed + sum(parts)
+    return progress.ended + sum(parts)

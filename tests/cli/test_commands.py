@@ -260,7 +260,7 @@ def test_a_file_where_a_folder_is_needed(call: Callable[..., Result], here: Path
     (here / "blocked").touch()
     result = call("run", "small", "--out", "blocked/x")
     assert result.exit_code == 2
-    assert "a file stands where a folder is needed" in result.stderr
+    assert "this is a file, but a folder is needed" in result.stderr
 
 
 def test_check_goes_on_after_a_bad_one(call: Callable[..., Result], here: Path) -> None:

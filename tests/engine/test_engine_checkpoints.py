@@ -14,7 +14,7 @@ import sim
 from sim.analysis.headlines import headlines
 from sim.engine import checkpoints
 from sim.engine.image import read_image, write_image
-from sim.engine.run import ReplicateIndex, StopRequest, replicate
+from sim.engine.run import ReplicateIndex, StopRequest, replicate, run
 from sim.study.runner import WorkerPool, resume_study
 from sim.world.pages import fresh_bytes
 from tests.release.facts import ROOT, STORED, read
@@ -44,7 +44,7 @@ def interrupted(scenario, out, at_ns):
         if reached.simulated_ns == at_ns:
             os.kill(os.getpid(), signal.SIGINT)
 
-    return sim.run(scenario, out, progress=progress)
+    return run(scenario, out, progress=progress)
 
 
 @pytest.mark.parametrize(
@@ -132,12 +132,12 @@ def test_time_limits_add_up_to_the_whole_run(limit_s, tmp_path, monkeypatch):
     scenario = seven_nodes("duration=1500 ms")
     whole, ticks = sim.run(scenario, tmp_path), iter(range(1000))
     clock = SimpleNamespace(monotonic=lambda: next(ticks), monotonic_ns=time.monotonic_ns)
-    monkeypatch.setattr("sim.study.runner.time", clock)
+    monkeypatch.setattr("sim.study.units.time", clock)
     pool = WorkerPool(count=0, time_limit_s=limit_s)
     turns = [sim.run_study(scenario, tmp_path, workers=pool)]
     while turns[-1].state != "complete" and len(turns) < 9:
         turns.append(resume_study(turns[0].path, workers=pool))
-    assert len(turns) > 1
+    assert {turn.state for turn in turns[:-1]} == {"paused"}
     assert turns[-1].digest == whole.digest
 
 

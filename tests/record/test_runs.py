@@ -193,7 +193,7 @@ def test_open_run_says_what_is_wrong(tmp_path: Path) -> None:
         open_run(writer.path)
 
 
-@pytest.mark.parametrize("state", ["complete", "interrupted", "failed"])
+@pytest.mark.parametrize("state", ["complete", "paused", "interrupted", "failed"])
 def test_each_ending_is_told(tmp_path: Path, state: str) -> None:
     writer = start(tmp_path)
     writer.finish(state, error="at sea" if state == "failed" else None)
@@ -306,7 +306,7 @@ def test_a_run_that_cannot_start_leaves_nothing(
     def no_space(*_: Any) -> None:
         raise OSError(28, "No space left on device")
 
-    monkeypatch.setattr("sim.record.machine.hold_lock", no_space)
+    monkeypatch.setattr("sim.record.runs.write_json", no_space)
     with pytest.raises(OSError, match="No space left"):
         start(tmp_path)
     assert list((tmp_path / "seven_nodes").iterdir()) == []

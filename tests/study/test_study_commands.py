@@ -19,7 +19,7 @@ from sim.cli.results import settings_cell, supervision_line
 from sim.cli.terminal import amount
 from sim.engine.run import Progress, ReplicateIndex
 from sim.record.runs import RunError, open_run
-from sim.study import runner as sweep
+from sim.study import units
 from sim.study.progress import Pace, phase_of, runs_done, study_line, study_progress
 from sim.study.runner import InHand, StudyProgress, WorkerPool, run_study
 from tests.study.studies import silent_address, study, study_file
@@ -190,7 +190,7 @@ def test_bad_studies_are_refused_before_anything_is_written(
     ("options", "said"),
     [
         (["--time-limit", "5"], "--time-limit 5: "),
-        (["--time-limit", "0 s"], "a run takes longer than no time"),
+        (["--time-limit", "0 s"], "the limit must be above zero"),
         (["--workers", "1", "--scheduler", "ADDRESS"], "--scheduler and --workers"),
     ],
 )
@@ -206,21 +206,22 @@ def test_bad_options_are_said_so(
     assert not (tmp_path / "out").exists()
 
 
-def test_a_failed_unit_shows_in_the_exit_code(call: Callable[..., Result], tmp_path: Path) -> None:
+def test_a_paused_unit_shows_in_the_exit_code(call: Callable[..., Result], tmp_path: Path) -> None:
     path = study_file(tmp_path, sweep={"grid": {"duration": ["200 ms", "2 h"]}})
     out = ("--out", tmp_path / "out")
-    result = call("run", path, *out, *SERIAL, "--time-limit", "5 s")
+    result = call("run", path, *out, *SERIAL, "--time-limit", "2 s")
     assert result.exit_code == 3
-    assert "verdict: inconclusive (the run did not finish)" in result.stdout
-    assert "not finished: point 1, replicate 0: longer than its time limit" in result.stdout
-    assert "to go on: creto-sim resume" in result.stdout
+    assert "verdict: inconclusive (the run is paused)" in result.stdout
+    assert "not finished: point 1, replicate 0: paused at " in result.stdout
+    *_, hint, run = result.stdout.splitlines()
+    assert hint == f"to continue: creto-sim resume {run} --workers 0 --time-limit '2 s'"
 
 
 def test_a_single_run_has_a_time_limit_too(call: Callable[..., Result], tmp_path: Path) -> None:
     path = study_file(tmp_path, duration="2 h")
     result = call("run", path, "--out", tmp_path / "out", *SERIAL, "--time-limit", "500 ms")
     assert result.exit_code == 3
-    assert "longer than its time limit, 0.5 s" in result.stdout
+    assert "simulated by its time limit, 0.5 s" in result.stdout
     shown = call("show", result.stdout.splitlines()[-1]).stdout
     assert "1 checkpoint to go on from" in shown
     assert "verdicts" not in shown
@@ -259,12 +260,12 @@ def _progress(**changes: Any) -> StudyProgress:
 def test_the_progress_line_tells_time_left_from_the_pace_of_the_last_seconds() -> None:
     line = "simulating  11/40 runs  1/2 points  {}1/2 workers busy  4 kept  1 failed  {}"
     pace = Pace()
-    assert study_line(_progress(), pace) == line.format("", "1 worker replaced")
+    assert study_line(_progress(), pace) == line.format("", "1 worker lost")
     # A run in ten seconds, and a fifth of one is in hand: 28.8 take 288 s.
     pace.see(0, 10.2)
     pace.see(10, runs_done(_progress()))
     shown = study_line(_progress(broken=2), pace)
-    assert shown == line.format("4:48 left  ", "2 workers replaced")
+    assert shown == line.format("4:48 left  ", "2 workers lost")
 
 
 def test_a_study_says_what_its_units_are_busy_with() -> None:
@@ -275,7 +276,12 @@ def test_a_study_says_what_its_units_are_busy_with() -> None:
     assert phase("starting") == "simulating"  # between two units
     assert phase("building", "simulating") == "simulating"
     assert phase("simulating", "compiling") == "compiling"
-    assert phase(done=39) == "writing"
+    assert phase(done=39) == phase(done=38, paused=1) == "writing"
+
+
+def test_the_progress_line_of_a_cluster_without_usable_workers() -> None:
+    line = study_line(_progress(workers=0, in_hand=[], refused=2, kept=0, failed=0), Pace())
+    assert line == "waiting for workers  10/40 runs  1/2 points  1 worker lost  2 workers refused"
 
 
 def test_a_terminal_shows_what_each_worker_has_in_hand() -> None:
@@ -298,8 +304,7 @@ def test_the_last_line_on_workers_tells_what_they_cost() -> None:
         "units_overdue": 2,
     }
     assert supervision_line(spent) == (
-        "2 workers, busy 99.7 % of the time, 1,500 runs here, 30 kept, 1 worker replaced, "
-        "2 over time"
+        "2 workers, busy 99.7 % of the time, 1,500 runs here, 30 kept, 1 worker lost, 2 over time"
     )
 
 
@@ -324,16 +329,17 @@ def test_lists_among_the_settings_are_shown_as_they_are(capsys: pytest.CaptureFi
 
 def test_a_worker_says_at_once_what_its_unit_is_busy_with(tmp_path: Path) -> None:
     place = ReplicateIndex(0, 1, 0, 1)
-    asked = sweep.StudyTask(study(tmp_path), place, tmp_path, Path("replicate=000"))
-    asked.progress_file.parent.mkdir()
-    assert sweep.state_of(asked) == ("starting", 0)
-    report = sweep._Reporter(asked)
-    report.phase("simulating")
-    report(Progress(*place, 250_000_000, 10**9, 0, 0, 0))
-    assert sweep.state_of(asked) == ("simulating", 0)  # once a second is enough
-    report.phase("compiling")
-    assert sweep.state_of(asked) == ("compiling", 250_000_000)
-    report.phase("simulating")
-    report.last -= 2
-    report(Progress(*place, 500_000_000, 10**9, 0, 0, 0))
-    assert sweep.state_of(asked) == ("simulating", 500_000_000)
+    asked = units.StudyTask(study(tmp_path), place, units.Session(tmp_path), tmp_path / "unit")
+    asked.session.open()
+    assert units.state_of(asked) == ("starting", 0)
+    attempt = units._Attempt(asked)
+    asked.claim_file.write_text(attempt.id)
+    attempt.phase("simulating")
+    attempt.progress(Progress(*place, 250_000_000, 10**9, 0, 0, 0))
+    assert units.state_of(asked) == ("simulating", 0)  # Once per second is enough.
+    attempt.phase("compiling")
+    assert units.state_of(asked) == ("compiling", 250_000_000)
+    attempt.phase("simulating")
+    attempt._reported_s -= 2
+    attempt.progress(Progress(*place, 500_000_000, 10**9, 0, 0, 0))
+    assert units.state_of(asked) == ("simulating", 500_000_000)

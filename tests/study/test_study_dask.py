@@ -61,13 +61,15 @@ def test_a_cluster_runs_a_file_of_ones_own(cluster: Any, tmp_path: Path) -> None
     )
 
 
-def test_a_unit_over_its_time_fails_and_is_resumed_elsewhere(cluster: Any, tmp_path: Path) -> None:
+def test_a_unit_over_its_time_is_paused_and_is_resumed_elsewhere(
+    cluster: Any, tmp_path: Path
+) -> None:
     scenario = study(tmp_path, sweep={"grid": {"duration": ["500 ms", "5 min"]}})
     workers = WorkerPool(scheduler=cluster.scheduler_address, time_limit_s=2.5)
     outcome = run_study(scenario, tmp_path / "out", workers=workers)
-    assert outcome.state == "failed"
+    assert outcome.state == "paused"
     states = {result.point: result.state for result in outcome.results}
-    assert states == {0: "complete", 1: "failed"}
+    assert states == {0: "complete", 1: "paused"}
     resumed = resume_study(outcome.path, workers=WorkerPool(count=0))
     assert resumed.state == "complete"
     assert open_run(outcome.path).summary["supervision"]["units_kept"] == 1

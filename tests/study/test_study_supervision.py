@@ -190,3 +190,24 @@ def test_this_process_can_be_a_slot() -> None:
     assert source.results == {0: os.getpid(), 2: os.getpid()}
     assert list(source.reasons) == [1]
     assert account.tasks == 2
+
+
+class DyingSlot(HereSlot):
+    """A slot whose worker dies on each of its first five tasks."""
+
+    deaths = 0
+
+    def submit(self, work: Any, task: Any) -> Any:
+        self.deaths += 1
+        return super().submit(work, Task(0, "raise") if self.deaths <= 5 else task)
+
+    def broken_by(self, error: BaseException) -> bool:
+        return True
+
+
+def test_deaths_count_only_while_a_task_saves_no_new_checkpoint() -> None:
+    stuck, advancing, slot = Listed([Task(0)]), Listed([Task(0)]), DyingSlot()
+    supervise(stuck, [DyingSlot()], checkpoint=lambda _: "the same")
+    supervise(advancing, [slot], checkpoint=lambda _: slot.deaths)
+    assert stuck.reasons == {0: "its worker died 3 times"}
+    assert list(advancing.results) == [0]

@@ -13,7 +13,7 @@ from typer.main import get_command
 from sim.analysis.results import overview, results_of
 from sim.cli.main import app
 from sim.engine.run import RunOutcome, run
-from sim.record.machine import lock_is_held
+from sim.record.locks import lock_is_held
 from sim.record.runs import RunError, open_run
 from sim.study.runner import STAGING, StudyProgress, WorkerPool, resume_study, run_study
 from tests.study.studies import kill, start, study, study_file, wait_until, whole_units, workers_of
@@ -59,25 +59,25 @@ def test_progress_tells_of_every_point(tmp_path: Path) -> None:
     assert (seen[-1].done, seen[-1].failed, seen[-1].in_hand) == (4, 0, [])
 
 
-def _failed_unit(outcome: RunOutcome, reason: str) -> None:
-    assert outcome.state == "failed"
+def _paused_unit(outcome: RunOutcome, reason: str) -> None:
+    assert outcome.state == "paused"
     assert outcome.exit_code == 3
     states = {(r.point, r.replicate): r.state for r in outcome.results}
-    assert states == {(0, 0): "complete", (1, 0): "failed"}
+    assert states == {(0, 0): "complete", (1, 0): "paused"}
     opened = open_run(outcome.path)
     assert reason in opened.manifest["error"]
-    assert opened.table("runs").collect().get_column("state").to_list() == ["complete", "failed"]
+    assert opened.table("runs").collect().get_column("state").to_list() == ["complete", "paused"]
     assert opened.table("blocks", point=0).collect().height > 0
 
 
-def test_a_unit_over_its_time_fails_alone_and_resumes(tmp_path: Path) -> None:
+def test_a_unit_over_its_time_is_paused_alone(tmp_path: Path) -> None:
     sweep = {"grid": {"duration": ["500 ms", "2 h"]}}
     scenario = study(tmp_path, sweep=sweep)
-    outcome = run_study(scenario, tmp_path / "out", workers=WorkerPool(count=0, time_limit_s=5.0))
-    _failed_unit(outcome, "point 1, replicate 0: longer than its time limit, 5 s: at")
+    outcome = run_study(scenario, tmp_path / "out", workers=WorkerPool(count=0, time_limit_s=2.0))
+    _paused_unit(outcome, "point 1, replicate 0: paused at ")
 
 
-def test_interrupted_units_are_given_up_and_resumed(tmp_path: Path) -> None:
+def test_interrupted_units_are_saved_and_resumed(tmp_path: Path) -> None:
     path = study_file(tmp_path, replicates=9, sweep=GRID)
     process = start("run", path, "--out", tmp_path / "out", "--workers", 2)
     try:
@@ -93,7 +93,7 @@ def test_interrupted_units_are_given_up_and_resumed(tmp_path: Path) -> None:
     assert f"creto-sim resume {tmp_path}" in said
     kept = len(results_of(left).by_place)
     assert 2 <= kept < 18
-    assert left.table("runs").collect().height == kept
+    assert left.table("runs").filter(state="complete").collect().height == kept
     outcome = resume_study(left.path, workers=SERIAL)
     assert outcome.state == "complete"
     assert open_run(outcome.path).summary["supervision"]["units_kept"] == kept
@@ -169,7 +169,7 @@ def test_a_running_study_is_left_alone(tmp_path: Path) -> None:
     process = start("run", path, "--out", tmp_path / "out", "--workers", 1)
     try:
         folder = tmp_path / "out" / "study"
-        wait_until(lambda: any(folder.glob("*/RUNNING")))
+        wait_until(lambda: any(folder.glob("*/manifest.json")))
         (found,) = (each for each in folder.iterdir() if each.name != "latest")
         wait_until(lambda: lock_is_held(found / "RUNNING"))
         with pytest.raises(RunError, match="is running; there is nothing to resume"):

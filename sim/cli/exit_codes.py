@@ -15,6 +15,8 @@ from typing import ParamSpec
 import typer
 from rich.markup import escape
 
+from sim.escapes import printable
+
 MET, FAILED, USAGE, INCONCLUSIVE, INTERNAL, INTERRUPTED = 0, 1, 2, 3, 70, 130
 
 P = ParamSpec("P")
@@ -36,7 +38,7 @@ def invocation() -> list[str]:
 
 def print_error(text: str) -> None:
     """Print a line to standard error."""
-    print(text, file=sys.stderr)
+    print(printable(text), file=sys.stderr)
 
 
 def with_exit_code(command: Callable[P, int | None]) -> Callable[P, None]:

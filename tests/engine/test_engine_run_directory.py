@@ -13,6 +13,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
+import psutil
 import pytest
 
 from sim.engine.build import Replicate
@@ -20,6 +21,7 @@ from sim.engine.run import run
 from sim.monitor.verdict import EXIT_CODES
 from sim.record.runs import Run, open_run
 from tests.engine.worlds import SECOND, on_disk, scenario, scenario_text, written
+from tests.study.studies import wait_until
 
 ROOT = Path(__file__).parents[2]
 LONG: dict[str, Any] = {
@@ -111,7 +113,9 @@ def test_ctrl_c_finishes_the_slice_and_flushes(tmp_path: Path) -> None:
 def test_a_second_ctrl_c_stops_at_once(tmp_path: Path) -> None:
     """Not at the end of the slice, which is ten simulated minutes away; what is held is kept."""
     with running(tmp_path, str(600 * SECOND)) as (process, path):
-        time.sleep(0.5)
+        cpu_times = psutil.Process(process.pid).cpu_times
+        began_s = cpu_times().user
+        wait_until(lambda: cpu_times().user > began_s + 0.5)
         process.send_signal(signal.SIGINT)
         time.sleep(0.5)
         assert process.poll() is None

@@ -19,7 +19,7 @@ from sim.engine.build import Replicate
 from sim.engine.faults.resolve import fault_injections
 from sim.engine.faults.rollouts import RolloutState
 from sim.engine.validators.impairment import Machine
-from sim.engine.validators.node import Chained, Core, Node
+from sim.engine.validators.node import Core, Node
 from sim.faults.machine import Disk
 from sim.protocol.hosting.replica import Replica
 from sim.protocol.types import EpochParameters
@@ -111,7 +111,7 @@ class _Losses:
         attacks = world.resolved.validator_attacks
         owned = {node for node in attacks if any(a.end_ns > world.now_ns for a in attacks[node])}
         down = {node for node in faults.down if not world.nodes[node].up}
-        in_conflict = {node.id for node in world.nodes if _saw_conflict(world, node)} - owned
+        in_conflict = {node.id for node in world.nodes if _saw_conflict(node)} - owned
         self.absent = (down | in_conflict) - self.movable
         no_disk = {node for node, disk in faults.disks.items() if disk.never_writes}
         self.unsigned = (faults.without_keys | no_disk) - owned
@@ -184,12 +184,10 @@ def _core(node: Node) -> Core:
     return core.core if isinstance(core, AttackedCore | Machine) else core
 
 
-def _saw_conflict(world: Replicate, node: Node) -> bool:
+def _saw_conflict(node: Node) -> bool:
     """Return whether a validator has stopped for good because it saw two conflicting commits."""
     core = _core(node)
-    if isinstance(core, Replica):
-        return core.halted
-    return world.ledger is not None and cast("Chained", core).chain.halted
+    return isinstance(core, Replica | Validator) and core.halted
 
 
 def _keeps_holding(world: Replicate, trigger: Trigger, node: int, views_stop: bool) -> bool:
@@ -251,8 +249,8 @@ def _epochs(world: Replicate) -> Sequence[EpochParameters]:
     """Return the newest epoch, and after a fork also the epochs of the other branches."""
     known = world.chain_rows.epochs()
     found = {known[-1].root: known[-1]}
-    for node in world.nodes if world.ledger is not None else ():
-        own = cast("Chained", node.validator).chain.epoch
+    cores = [core for core in map(_core, world.nodes) if isinstance(core, Validator)]
+    for own in (core.chain.epoch for core in cores):
         recorded = world.chain_rows.epoch_of(own.epoch)
         if recorded is not None and recorded.root != own.root:
             found[own.root] = own

@@ -1,10 +1,11 @@
-"""Store anew what the release's tests compare with: `python -m tests.release.renew [NAME...]`.
+"""Renew the facts that the release tests compare with: `python -m tests.release.renew [NAME...]`.
 
-One may do so where results change on purpose, and the commit says which and why: a model is
-corrected, a table gains a column, a shipped scenario changes, a world is added here. Never to make
-a faster engine or a refactoring pass: those give equal digests, or are wrong. `commands`, `keys`
-and `names` are what people write against (`interface.py`): they are renewed when something is added
-that has to last. Without names, only worlds that have no facts yet get theirs.
+Renew a scenario's facts only if its results change on purpose, and say in the commit which and why:
+a corrected model, a new column, a changed shipped scenario. A faster engine or a refactoring must
+give equal digests. Without names, only scenarios that have no facts yet get theirs.
+
+The names `commands`, `keys` and `names` stand for the interface (`interface.py`). Renewing these
+adds what is new, and never changes or removes a stored fact.
 """
 
 from __future__ import annotations
@@ -23,7 +24,8 @@ def renew(names: list[str]) -> None:
     for name in names or [name for name in WORLDS if not (STORED / f"{name}.json").exists()]:
         if name in INTERFACE:
             path = STORED_INTERFACE / f"{name}.json"
-            write(path, INTERFACE[name](read(path)))
+            stored = read(path)
+            write(path, INTERFACE[name](stored) | stored)
             continue
         with tempfile.TemporaryDirectory() as out:
             found, missing = facts_of(WORLDS[name], Path(out))

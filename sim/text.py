@@ -1,8 +1,8 @@
-"""Text files that people wrote, in whatever way their editor saved them.
+"""Decodes users' text files, whichever editor saved them.
 
-Owns: which encoding a file is in, and what is said of one that is no text. Nothing is guessed: a
-byte-order mark, nulls beside ASCII (YAML 1.2, section 5.2) or UTF-8.
-Must not know: what the text is about.
+The encoding is never guessed. It follows from a byte-order mark or from null bytes beside ASCII
+characters (YAML 1.2, section 5.2), and is UTF-8 otherwise. A file that is not text gets an error
+that says where and why.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ UNMARKED = (
     (re.compile(rb"[^\0]\0[^\0]\0"), "utf-16-le"),
     (re.compile(rb"\0[^\0]\0[^\0]"), "utf-16-be"),
 )
-"""How two ASCII characters begin a file without a mark."""
+"""The first two ASCII characters of a file without a byte-order mark, in each wide encoding."""
 KINDS = (
     (b"PK\x03\x04", "a ZIP archive or an Office file"),
     (b"\xd0\xcf\x11\xe0", "an Office file"),
@@ -44,14 +44,14 @@ CODE_PAGES = {
     "GBK": "gbk",
     "EUC-KR": "cp949",
 }
-"""What files were saved in before UTF-8; only to show how a word reads in each."""
+"""Legacy encodings. They are used only to show in an error how a word would read in each."""
 LINE_END = re.compile(r"\r\n|\r|\n")
 _PAST_LATIN = "\u0250"
 _HALF_WIDTH = re.compile(r"[\uff61-\uff9f]")
 _WIDEST = 4
-"""Bytes that a character takes in any of the encodings, at most."""
+"""The most bytes that one character takes in any of the encodings."""
 _PATIENCE = 10
-"""Tenths of a second that a pipe's writer has to turn up."""
+"""How long to wait for a process to write to a pipe, in tenths of a second."""
 _MOST_LINES = 20
 _CODING = re.compile(rb"(?:.*\n)?[ \t\f]*#.*?coding[:=]")
 """The encoding declaration of a Python file (PEP 263)."""
@@ -60,7 +60,7 @@ _BROKEN = re.compile(r"[\udc80-\udcff]")
 
 @dataclass(frozen=True, slots=True)
 class Flaw:
-    """What keeps a file from being read as text, and where; line and column count from 1."""
+    """A reason why a file cannot be read as text, with its line and column, counted from 1."""
 
     line: int
     column: int
@@ -71,7 +71,7 @@ class Flaw:
 
 
 class TextError(ValueError):
-    """A file that is no text, or none that can be read for certain."""
+    """A file is not text, or its encoding is not certain."""
 
     def __init__(self, *flaws: Flaw) -> None:
         super().__init__("\n".join(str(flaw) for flaw in flaws))
@@ -79,17 +79,17 @@ class TextError(ValueError):
 
 
 def read_text(path: str | os.PathLike[str], most: int) -> str:
-    """Return the text of a file of at most so many characters.
+    """Return the text of a file that has at most `most` characters.
 
-    Reads no more than such a file can have. A pipe is read if somebody writes to it. Raises
-    TextError, and OSError where the file cannot be opened.
+    No more bytes are read than such a file can have. A pipe is read if a process writes to it.
+    Raises TextError, or OSError if the file cannot be opened.
     """
     mode = os.stat(path).st_mode
     if stat.S_ISDIR(mode):
         raise IsADirectoryError(errno.EISDIR, os.strerror(errno.EISDIR), os.fspath(path))
     if stat.S_ISCHR(mode) or stat.S_ISBLK(mode) or stat.S_ISSOCK(mode):
         raise TextError(Flaw(1, 1, "a device or a socket, not a file"))
-    # Without O_NONBLOCK, a pipe without writer would be waited for.
+    # Without O_NONBLOCK, opening a pipe that has no writer would block forever.
     handle = os.open(path, os.O_RDONLY | getattr(os, "O_NONBLOCK", 0) | getattr(os, "O_BINARY", 0))
     with open(handle, "rb") as file:
         content = _first_of_pipe(handle) if stat.S_ISFIFO(mode) else b""
@@ -101,7 +101,7 @@ def read_text(path: str | os.PathLike[str], most: int) -> str:
 
 
 def _first_of_pipe(handle: int) -> bytes:
-    """Return what can be read at once, and let what follows be waited for."""
+    """Wait briefly for the first byte of a pipe and return it. Later reads will block."""
     content = b""
     for _ in range(_PATIENCE):
         try:
@@ -130,7 +130,9 @@ def decoded(content: bytes) -> str:
         if encoding == "utf-8":
             raise TextError(*_broken_lines(content)) from None
         line, column = _place(content[: error.start].decode(encoding))
-        flaw = Flaw(line, column, f"begins as {encoding.upper()} text, but is none from here on")
+        flaw = Flaw(
+            line, column, f"begins as {encoding.upper()} text, but is not valid from here on"
+        )
         raise TextError(flaw) from None
 
 
@@ -152,24 +154,26 @@ def _refuse_binary(content: bytes) -> None:
     null = content.find(b"\0")
     if null >= 0:
         place = _place(content[:null].decode("utf-8", "replace"))
-        raise TextError(Flaw(*place, "a null byte: this is no text file"))
+        raise TextError(Flaw(*place, "a null byte: this is not a text file"))
 
 
 def _place(before: str) -> tuple[int, int]:
-    """Return line and column of what follows `before`."""
+    """Return the line and column of the character that follows `before`."""
     lines = LINE_END.split(before)
     return len(lines), len(lines[-1]) + 1
 
 
 def _broken_lines(content: bytes) -> list[Flaw]:
-    """Return the first byte of each line that is not UTF-8, with what it may have been."""
+    """Return a flaw for the first invalid byte of each line, with possible readings of its word."""
     flaws: list[Flaw] = []
     for number, line in enumerate(LINE_END.split(content.decode("utf-8", "surrogateescape")), 1):
         broken = _BROKEN.search(line)
         if broken is None:
             continue
         if len(flaws) == _MOST_LINES:
-            flaws.append(Flaw(number, broken.start() + 1, "not UTF-8 text, nor is what follows"))
+            flaws.append(
+                Flaw(number, broken.start() + 1, "not UTF-8 text; further lines are not listed")
+            )
             break
         begin = max(line.rfind(blank, 0, broken.start()) for blank in " \t") + 1
         word = line[begin:].split(maxsplit=1)[0][:40]
@@ -180,15 +184,15 @@ def _broken_lines(content: bytes) -> list[Flaw]:
             Flaw(
                 number,
                 broken.start() + 1,
-                f"not UTF-8 text: byte {byte:02X} is of an older code page{was}. Save the file as "
-                "UTF-8, which editors offer beside its name",
+                f"not UTF-8 text: byte {byte:02X} comes from an older code page{was}. Save the "
+                "file as UTF-8; editors offer that in the Save As dialog",
             )
         )
     return flaws
 
 
 def _readings(word: bytes) -> str:
-    """Return how a word reads in each code page in which it is one."""
+    """Return how a word reads in each legacy encoding in which it is plausible."""
     found: dict[str, str] = {}
     for name, encoding in CODE_PAGES.items():
         try:
@@ -201,7 +205,7 @@ def _readings(word: bytes) -> str:
 
 
 def _is_word(text: str) -> bool:
-    """Return whether a text may be one word: no half-width kana, nor Latin among other letters."""
+    """Return whether a text is a plausible word, without half-width kana or a mix of scripts."""
     strange = [letter for letter in text if not letter.isascii()]
     if _HALF_WIDTH.search(text) or not all(letter.isalpha() for letter in strange):
         return False

@@ -1,5 +1,6 @@
-# A small network to start from. Times, rates and sizes carry their unit; what is left out has a
-# default: creto-sim show FILE prints them all, creto-sim check FILE finds every mistake at once.
+# A small network to start from. Times, rates and sizes are written with their unit.
+# creto-sim check FILE finds every mistake at once, creto-sim show FILE prints all settings with
+# their defaults, and creto-sim explain KEY describes one.
 schema: creto-sim/1
 title: My first network
 question: Do seven validators keep committing while one of them is down?
@@ -10,29 +11,29 @@ network: {bandwidth: 10 Gbit/s}
 
 validators:
   count: 7
-  placement: [aws:us-gov-west-1, aws:us-gov-east-1]   # dealt out in turn
+  placement: [aws:us-gov-west-1, aws:us-gov-east-1]   # spread evenly
 
 consensus:
-  timer_base: 1 s             # how long a leader is waited for
+  timer_base: 1 s             # how long validators wait for a leader
   min_block_interval: 200 ms
-  epoch_blocks: 20            # blocks under one table of weights
+  epoch_blocks: 20            # weights change only between epochs
 
 faults:
   - {kind: crash, nodes: {ids: [6]}, at: 5 s, until: 12 s}
 
-# What has to be so for the verdict `met`.
+# The verdict is `met` if all of these hold.
 expect:
   - safety: held
   - liveness: {commit_within: 10 s}
   - {metric: blocks_committed, at_least: 30}
 
 # To try next:
-#   --set duration='1 min' --seed 2      on the command line, in place of an edit
-#   --replicates 5                       the same with other chance: means with intervals
-#   creto-sim report RUN                 a run as one page, with figures
-#   creto-sim run threats/double_voting  somebody cheats; creto-sim list threats has more
+#   --set duration='1 min' --seed 2      change settings without editing this file
+#   --replicates 5                       repeat with other random numbers, for confidence intervals
+#   creto-sim report RUN                 write an HTML report with figures
+#   creto-sim run threats/double_voting  run an attack; creto-sim list threats has more
 #
-# Agents that write to one another and submit transactions; take the # away:
+# To add agents that exchange messages and submit transactions, uncomment these lines:
 # agents:
 #   count: 1000
 #   placement: {aws:us-gov-west-1: 60 %, aws:us-gov-east-1: 40 %}
@@ -40,7 +41,7 @@ expect:
 #     messages: {arrivals: {kind: poisson, rate: 1 /s}}
 #     transactions: {arrivals: {kind: poisson, rate: 0.2 /s}}
 #
-# A study: every combination of what is listed, each a run of its own.
+# To run every combination of some values, uncomment these lines:
 # sweep:
 #   grid:
 #     quorum.initial_level: [0, 1, 2]

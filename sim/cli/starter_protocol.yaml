@@ -4,7 +4,7 @@ question: How long does a transaction take, and what does a crash cost?
 duration: 20 s
 
 protocol:
-  kind: my_protocol.py:MyProtocol  # counted from this file's folder
+  kind: my_protocol.py:MyProtocol  # relative to this file
   settings: {timeout: 500 ms}
 
 validators:

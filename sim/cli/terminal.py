@@ -1,4 +1,4 @@
-"""The terminal: consoles, tables, number formats, and streams that survive a closed pipe."""
+"""The terminal: consoles, tables, and streams that survive a closed pipe."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ from sim.analysis.formatting import rounded as rounded
 from sim.escapes import printable
 
 WIDEST = 110
-"""Lines longer than this are hard to read, whatever the terminal is."""
+"""The widest output. Longer lines are hard to read, however wide the terminal is."""
 COLOURS = {"met": "green", "missed": "yellow", "violated": "red", "inconclusive": "magenta"}
 COLOURS["not tested"] = "cyan"
 _BEFORE_UNIT = re.compile(r"(?<=\d) (?=%|(?:[num]?s|min|h)\b)")
@@ -80,15 +80,15 @@ def figures(*heads: str) -> list[Column]:
 _ERRORS = "creto-sim"
 """Name of the handler of characters that a stream cannot encode."""
 _PLAIN = {"±": "+-", "µ": "u", "…": ".", "\u2013": "-", "\u2019": "'"}
-"""What reads better than a question mark."""
+"""ASCII replacements for characters that a terminal may lack."""
 _CLOSED = (errno.EPIPE, errno.EIO)
 """Errors of a pipe without a reader, and of a terminal that hung up."""
 
 
 def _replacement(error: UnicodeError) -> tuple[str | bytes, int]:
-    """Return a replacement, as wide, for the first character that cannot be encoded.
+    """Return an equally wide replacement for the first character that cannot be encoded.
 
-    A byte of a file's name that is no text is written as it was read.
+    A byte of a file name that is not valid text is written unchanged.
     """
     if not isinstance(error, UnicodeEncodeError):
         raise error
@@ -144,7 +144,7 @@ def protect_output() -> None:
 
 
 def print_data(text: str) -> None:
-    """Print text that programs read: UTF-8 in files and pipes, what a terminal can show on it."""
+    """Print text for other programs: as UTF-8 to a file or pipe, and printably to a terminal."""
     stream = sys.stdout
     buffer = getattr(stream, "buffer", None)
     if buffer is None or stream.isatty():
@@ -159,4 +159,4 @@ def print_data(text: str) -> None:
 
 
 WIDE = 100
-"""Columns of a terminal from which on tables have a last column with explanations."""
+"""On a terminal with at least this many columns, tables get a last column of explanations."""

@@ -1,11 +1,8 @@
-"""A run as OpenMetrics: what alert rules were shown each second, with time stamps.
+"""Exports the metrics that a run's alert rules saw each second, as OpenMetrics text.
 
-Owns: the second run that yields the figures, the proof that it is the same run, and the text. Must
-not know: how figures are measured, how rules are evaluated.
-
-Figures are not kept by runs, because they follow from the scenario and the seed. Names, labels and
-units are those that exported rules and dashboards ask for (`sim.monitor.alerts.exported_name`).
-Source: OpenMetrics 1.0 (prometheus.io/docs/specs/om/open_metrics_spec).
+Runs do not store these samples, so the replicate is simulated again and its digests are compared
+with the stored ones. Names, labels and units are those that the exported rules and dashboards
+query. The format is OpenMetrics 1.0 (prometheus.io/docs/specs/om/open_metrics_spec).
 """
 
 from __future__ import annotations
@@ -27,13 +24,13 @@ from sim.scenario.model import Scenario
 from sim.settings.alerting import METRICS, Metric
 
 NO_VALUE = "NaN"
-"""Of a gauge in a second in which there was nothing to state; no comparison with it holds."""
+"""The value of a gauge in a second without a sample. Every comparison with it is false."""
 _UNITS = {"duration": "seconds", "share": "ratio"}
 
 
 @dataclass(frozen=True, slots=True)
 class Series:
-    """One metric under one value of its label: what it was, second by second."""
+    """The values, second by second, of one metric with one value of its label."""
 
     metric: Metric
     series: str
@@ -42,9 +39,10 @@ class Series:
 
 @dataclass(frozen=True, slots=True)
 class Figures:
-    """Inputs of the alert rules in a replicate.
+    """The samples that the alert rules saw in one replicate.
 
-    `ends_ns`: ends of its seconds; `silent`: metrics that the scenario has and the run never gave.
+    `ends_ns` holds the end of each second. `silent` lists the scenario's metrics that had no
+    sample.
     """
 
     ends_ns: tuple[int, ...]
@@ -71,15 +69,18 @@ def figures(
     progress: Callable[[Progress], None] | None = None,
     phase: Callable[[Phase], None] | None = None,
 ) -> Figures:
-    """Simulate a replicate of `run` again and return what its rules were shown.
+    """Simulate a replicate of `run` again, and return the samples that its alert rules saw.
 
-    Raises RunError where the run is not complete, evaluates no rules, or comes out otherwise here
-    and now: other versions, other machine.
+    Raises RunError if the run is not complete, has no alert rules, or gives other results here, as
+    it may with other versions or on another machine.
     """
     scenario = scenario_to_simulate(run)
     points = scenario.points()
     if run.state != "complete" or run.replay_of is not None:
-        raise RunError(f"{run.path.name}: only a whole run that is complete has all its figures")
+        raise RunError(
+            f"{run.path.name}: metrics can be exported only from a complete run, not from a part "
+            "or a replay"
+        )
     if (point, number) not in run.replicates():
         raise RunError(f"{run.path.name}: no replicate {number} of point {point}")
     one = points[point].scenario
@@ -108,8 +109,9 @@ def figures(
     other = [name for name in kept if result.tables.get(name) != kept[name]]
     if other:
         raise RunError(
-            f"{run.path.name}: run again it comes out otherwise ({', '.join(sorted(other))}), so "
-            "its figures can't be had here: see creto-sim verify"
+            f"{run.path.name}: simulating it again gives other results "
+            f"({', '.join(sorted(other))}), so its metrics cannot be exported here: see creto-sim "
+            "verify"
         )
     return _arranged(one, shown)
 
@@ -117,7 +119,7 @@ def figures(
 def _arranged(
     scenario: Scenario, shown: Sequence[tuple[int, dict[str, dict[str, int]]]]
 ) -> Figures:
-    """Turn seconds into series; a counter is nought until it is first heard of."""
+    """Rearrange samples by second into series. A counter is zero until its first sample."""
     series, silent = [], []
     for metric in metrics_of(scenario):
         labels = dict.fromkeys(_labels(scenario, metric))
@@ -137,7 +139,7 @@ def _arranged(
 
 
 def _labels(scenario: Scenario, metric: Metric) -> Iterator[str]:
-    """Yield the series of a counter that are there from the start: those that rules ask for."""
+    """Yield the series of a counter that exist from the start, because rules name them."""
     if not metric.counter:
         return
     if not metric.label:
@@ -148,7 +150,7 @@ def _labels(scenario: Scenario, metric: Metric) -> Iterator[str]:
 
 
 def exposition(found: Figures, started: datetime) -> str:
-    """Write figures as OpenMetrics text; the run's first instant is `started`."""
+    """Return the samples as OpenMetrics text, with time stamps that count from `started`."""
     begin_ns = round(started.timestamp()) * GRID_NS
     stamps = [exported_value("duration", begin_ns + end_ns) for end_ns in found.ends_ns]
     lines: list[str] = []
@@ -164,7 +166,7 @@ def exposition(found: Figures, started: datetime) -> str:
             text = NO_VALUE if value is None else exported_value(metric.dimension, value)
             lines.append(f"{name}{label} {text} {stamp}")
     for metric in found.silent:
-        lines += _head(metric, " (nothing of it in this run)")
+        lines += _head(metric, " (no samples in this run)")
     return "\n".join([*lines, "# EOF", ""])
 
 

@@ -1,1 +1,1 @@
-"""YAML in, validated Scenario out, or every error at file:line:column."""
+"""Turns a file or a dict into a checked Scenario, or reports every error with its place."""

@@ -1,12 +1,12 @@
-# The alert rules that ship, written as rules are in a scenario under `alerts: {rules: ...}`.
-# A scenario changes one, or leaves it out, under `changes`: `{rule: commits_slow, off: true}`.
+# The built-in alert rules, in the form that a scenario uses under `alerts: {rules: ...}`.
+# A scenario changes one, or turns it off, under `changes`: `{rule: commits_slow, off: true}`.
 #
-# `reason` says why the threshold is what it is, `runbook` what to do first: dashboards and exported
-# rules show both. Windows are of seconds, where operators' are of minutes: runs are short, and
-# simulated clusters decide several times a second.
+# `reason` explains the threshold, and `runbook` gives the first step to take. Exported rules carry
+# both. Windows last seconds rather than the minutes that operators use, because runs are short and
+# simulated clusters commit several times per second.
 #
 # The times are written for a block interval of at most 500 ms. In a scenario with a slower pace,
-# those that stand for a number of blocks grow in proportion: see sim/docs/alerts.md.
+# those that stand for a number of blocks grow in proportion: see sim/docs/model/alerts.md.
 
 # Validators.
 
@@ -14,8 +14,8 @@
   severity: critical
   metric: commit_age
   threshold: 3 s
-  reason: 3 s, or six block intervals if longer; one lost leader costs 2.3 s with 150 validators
-  runbook: "creto-sim replay the gap: who did not vote, who did not propose"
+  reason: 3 s, or six block intervals if that is longer; with 150 validators, one failed leader costs 2.3 s
+  runbook: replay the gap with creto-sim replay to see who did not vote or propose
 
 - name: commits_slow
   metric: blocks_committed
@@ -24,15 +24,15 @@
   when: below
   threshold: 2
   reason: a healthy chain commits ten blocks or more in the window, even between continents
-  runbook: compare view timeouts and latency of blocks over the same time
+  runbook: compare view timeouts and block latency over the same period
 
 - name: view_timeouts
   metric: view_timeouts
   over: increase
   window: 5 s
   threshold: 2
-  reason: one crashed leader of seven costs at most two views in a row
-  runbook: "see whose views time out: leaders down, slow, or cut off"
+  reason: one crashed leader among seven costs at most two views in a row
+  runbook: find the leaders whose views time out; they may be down, slow or partitioned
 
 - name: view_timeout_storm
   severity: critical
@@ -40,8 +40,8 @@
   over: increase
   window: 10 s
   threshold: 7
-  reason: with timers that grow by half, more means that nobody makes progress for long
-  runbook: look for a partition, or for timeouts that are spoken too early
+  reason: each timeout lengthens the timer by half, so this many mean a long time without progress
+  runbook: look for a partition, or for validators that send timeouts too early
 
 - name: timeouts_per_block
   metric: view_timeouts
@@ -49,7 +49,7 @@
   over: increase
   window: 5 s
   threshold: 20 %
-  reason: what calls for quorum level 1 by default (quorum.timeouts_per_block)
+  reason: the default threshold for quorum level 1 (quorum.timeouts_per_block)
   runbook: expect the level to rise; find the leaders that fail
 
 - name: timeouts_per_block_high
@@ -59,34 +59,34 @@
   over: increase
   window: 5 s
   threshold: 50 %
-  reason: what calls for quorum level 2 by default (quorum.timeouts_per_block)
-  runbook: weigh the liveness that level 2 costs against the attack
+  reason: the default threshold for quorum level 2 (quorum.timeouts_per_block)
+  runbook: weigh the attack against the liveness that level 2 costs
 
 - name: block_latency_high
   metric: block_latency_p99
   threshold: 2 s
   for: 2 s
-  reason: four times what 150 validators on two continents need, or four block intervals
-  runbook: compare wait for processors, uplinks and certificate latency
+  reason: four times the latency of 150 validators on two continents, or four block intervals
+  runbook: compare the wait for CPUs, the load of uplinks and the certificate latency
 
 - name: certificate_latency_high
   metric: certificate_latency_p99
   threshold: 1 s
   for: 2 s
-  reason: twice what 150 validators on two continents need
+  reason: twice the certificate latency of 150 validators on two continents
   runbook: look for slow voters and a busy collector
 
 - name: quorum_raised
   metric: quorum_rise
   threshold: 0
-  reason: the level rises for instability or offences only
-  runbook: read the reason in the table of levels
+  reason: the level rises only after instability or offences
+  runbook: read the reason in the table levels
 
 - name: quorum_raised_twice
   severity: critical
   metric: quorum_rise
   threshold: 1
-  reason: from 67 % to 82 %, where a silence of 18 % halts the chain
+  reason: the quorum has gone from 67 % to 82 %, where just over 18 % of silent weight halts the chain
   runbook: keep validators up; take none down for maintenance
 
 - name: fork_by_equivocation
@@ -96,7 +96,7 @@
   over: increase
   window: 5 s
   threshold: 0
-  reason: no honest leader signs two blocks of a view
+  reason: no honest leader signs two blocks in one view
   runbook: collect the evidence; expect slashing
 
 - name: fork_finality
@@ -115,8 +115,8 @@
   over: increase
   window: 5 s
   threshold: 0
-  reason: commits were undone
-  runbook: tell who relied on the orphaned branch
+  reason: committed blocks were undone
+  runbook: notify everyone who relied on the orphaned branch
 
 - name: invariant_broken
   severity: critical
@@ -124,7 +124,7 @@
   over: increase
   window: 5 s
   threshold: 0
-  reason: monitors stay silent in a correct system
+  reason: no invariant is ever broken in a correct system
   runbook: creto-sim replay RUN shows the first violation
 
 - name: offence_proved
@@ -134,7 +134,7 @@
   window: 5 s
   threshold: 0
   reason: honest validators are never accused
-  runbook: watch that the evidence is committed; isolate the offender
+  runbook: check that the evidence is committed, and isolate the offender
 
 - name: offence_punished
   severity: info
@@ -151,33 +151,33 @@
   over: increase
   window: 5 s
   threshold: 0
-  reason: stake is burned for offences only
-  runbook: check that the amount is what the offence costs
+  reason: stake is burned only for offences
+  runbook: check that the amount matches the penalty for the offence
 
 - name: byzantine_weight
   metric: proven_weight
   threshold: 1 %
-  reason: what calls for quorum level 1 by default (quorum.byzantine)
-  runbook: find out whether the offenders belong together
+  reason: the default threshold for quorum level 1 (quorum.byzantine)
+  runbook: find out whether the offenders act together
 
 - name: byzantine_weight_high
   severity: critical
   metric: proven_weight
   threshold: 5 %
-  reason: what calls for quorum level 2 by default (quorum.byzantine)
-  runbook: treat it as one coalition; freeze its withdrawals
+  reason: the default threshold for quorum level 2 (quorum.byzantine)
+  runbook: treat the offenders as one coalition, and freeze their withdrawals
 
 - name: votes_missed
   metric: missed_weight
   threshold: 10 %
-  reason: what calls for quorum level 1 by default (quorum.missed)
-  runbook: "see who missed: down, slow, or robbed of late votes"
+  reason: the default threshold for quorum level 1 (quorum.missed)
+  runbook: find who missed votes; they may be down or slow, or leaders may be dropping their late votes
 
 - name: votes_missed_high
   severity: critical
   metric: missed_weight
   threshold: 20 %
-  reason: what calls for quorum level 2 by default (quorum.missed)
+  reason: the default threshold for quorum level 2 (quorum.missed)
   runbook: bring validators back before the level rises
 
 - name: halted_by_one
@@ -185,34 +185,34 @@
   metric: halting_coalition
   when: below
   threshold: 2
-  reason: no single validator may be able to halt the chain
+  reason: no single validator should be able to halt the chain
   runbook: spread stake; lower the cap on weight
 
 - name: members_lost
   metric: members_lost
   threshold: 0
-  reason: a validator that did not unbond leaves only by jail or by losing its stake
+  reason: a validator that did not unbond leaves only if it is jailed or loses its stake
   runbook: see who left and why
 
 - name: validators_down
   metric: validators_down
   threshold: 0
-  reason: all are up in a healthy cluster
-  runbook: restart it; check that it kept what it persisted
+  reason: all validators are up in a healthy cluster
+  runbook: restart the validator, and check that its persistent state is intact
 
 - name: weight_down
   severity: critical
   metric: weight_down
   threshold: 18 %
-  reason: the highest level stands a silence of 18 %
-  runbook: restart the heaviest first
+  reason: the highest quorum level tolerates only 18 % of silent weight
+  runbook: restart the heaviest validators first
 
 - name: validators_behind
   metric: validators_behind
   threshold: 0
   for: 2 s
-  reason: who is up is at most the blocks in flight behind; two seconds let a restart catch up
-  runbook: see whether it syncs; a store too short cannot help it
+  reason: a running validator lags only by the blocks in flight; two seconds let a restarted one catch up
+  runbook: check that it is syncing; peers that keep too few blocks (consensus.store_blocks) cannot help it
 
 - name: operations_refused
   severity: info
@@ -220,8 +220,8 @@
   over: increase
   window: 5 s
   threshold: 0
-  reason: operators see that an operation had no effect
-  runbook: read the reason in the table of operations
+  reason: operators need to know that an operation had no effect
+  runbook: read the reason in the table operations
 
 - name: invalid_signatures
   severity: critical
@@ -229,8 +229,8 @@
   over: increase
   window: 5 s
   threshold: 0
-  reason: links repair bit errors; what does not verify was forged or altered
-  runbook: drop the sender's connections; look at the processors' load
+  reason: links repair bit errors, so a message that does not verify was forged or altered
+  runbook: drop the sender's connections, and check the CPU load
 
 - name: proposals_refused
   severity: critical
@@ -238,8 +238,8 @@
   over: increase
   window: 5 s
   threshold: 0
-  reason: honest leaders propose what the vote rule allows
-  runbook: "replay the view: what was wrong with the proposal"
+  reason: honest leaders propose only blocks that the voting rule allows
+  runbook: replay the view to see what was wrong with the proposal
 
 - name: old_epoch_active
   metric: old_epoch_timeouts
@@ -255,8 +255,8 @@
   over: increase
   window: 5 s
   threshold: 50
-  reason: batches arrive before the blocks that name them, but for single stragglers
-  runbook: "look at dissemination: uplinks of gateways, cut links"
+  reason: batches normally arrive before the blocks that refer to them, with few exceptions
+  runbook: check the gateways' uplinks, and look for partitioned links
 
 - name: queue_overflow
   metric: queue_overflows
@@ -272,23 +272,23 @@
   over: increase
   window: 5 s
   threshold: 1 %
-  reason: "transports repair loss: a hundredth is a broken link"
-  runbook: find the link rule or the region
+  reason: transport protocols repair ordinary loss, so losing 1 % means a broken link
+  runbook: find the link rule or the region that causes the loss
 
 - name: partition_suspected
   severity: critical
   metric: silent_region_pairs
   threshold: 0
   for: 1 s
-  reason: regions that send always hear something within two seconds
-  runbook: check routes and security groups between the two
+  reason: between connected regions, some message always arrives within two seconds
+  runbook: check routes and security groups between the two regions
 
 - name: cpu_saturated
   metric: cpu_utilisation
   threshold: 80 %
   for: 1 s
-  reason: waits grow without bound towards full load (M/M/c)
-  runbook: more workers, or fewer signatures a certificate
+  reason: waiting times grow without bound as the load nears 100 % (M/M/c queue)
+  runbook: add workers, or reduce the signatures per certificate
 
 - name: uplink_saturated
   metric: uplink_utilisation
@@ -301,29 +301,29 @@
   metric: downlink_utilisation
   threshold: 80 %
   for: 1 s
-  reason: votes of 150 come in at once
+  reason: the votes of all validators arrive at once
   runbook: raise the bandwidth or the share of consensus
 
 - name: batches_saturated
   metric: batch_utilisation
   threshold: 90 %
   for: 1 s
-  reason: every batch of transactions goes to every validator, and waits grow towards full load
-  runbook: spread the agents over more gateways, or widen the lane; creto-sim capacity names it
+  reason: every transaction batch goes to every validator, and waiting times grow as the load nears 100 %
+  runbook: spread the agents over more gateways, or give batches more bandwidth; creto-sim capacity names the bottleneck
 
 - name: verification_backlog
   metric: verification_wait
   threshold: 200 ms
   for: 1 s
-  reason: half of the shortest view timer in the scenarios
+  reason: half of the shortest view timer in the shipped scenarios
   runbook: look for a flood of signatures
 
 - name: keys_out_of_reach
   severity: critical
   metric: keys_out_of_reach
   threshold: 0
-  reason: "who cannot sign cannot vote: it is as good as down"
-  runbook: check the key service's status; count the weight that is left
+  reason: a validator that cannot sign cannot vote, so it is effectively down
+  runbook: check the key service's status, and add up the weight that can still sign
 
 - name: signatures_slow
   metric: signature_wait
@@ -335,22 +335,22 @@
 - name: disks_struck
   metric: disks_struck
   threshold: 0
-  reason: who cannot persist must not vote
-  runbook: see whether it is slow, failing or full; make room
+  reason: a validator that cannot write to its disk must not vote
+  runbook: check whether the disk is slow, failing or full
 
 - name: replication_behind
   metric: replication_age
   threshold: 5 min
   for: 10 s
-  reason: a third of what may be lost is lost already (RPO of 15 min)
-  runbook: compare what the region writes with what its stream carries; look for cut links
+  reason: replication lag has used a third of the recovery point objective of 15 min
+  runbook: compare the region's write rate with the bandwidth of its replication stream, and look for partitions
 
 - name: recovery_point_missed
   severity: critical
   metric: replication_age
   threshold: 15 min
-  reason: a loss of the region now would cost more than the RPO of 15 min
-  runbook: widen the stream or write less; lose no region before it has caught up
+  reason: losing the region now would miss the recovery point objective of 15 min
+  runbook: give replication more bandwidth or write less, and avoid a failover until it has caught up
 
 - name: access_denied
   metric: audit_records
@@ -358,7 +358,7 @@
   over: increase
   window: 5 s
   threshold: 5
-  reason: staff is denied now and then; many denials are somebody who tries
+  reason: staff are denied access now and then, but many denials suggest that somebody is probing
   runbook: read the audit records of the actor
 
 - name: privileged_act_failed
@@ -367,8 +367,8 @@
   over: increase
   window: 5 s
   threshold: 0
-  reason: what was allowed should have been done
-  runbook: "read the record's detail: which replica, which step"
+  reason: an action that was authorised should succeed
+  runbook: read the audit record to see which replica and which step failed
 
 # Agents.
 
@@ -376,8 +376,8 @@
   severity: critical
   metric: gateways_down
   threshold: 0
-  reason: its agents are on their secondary gateway
-  runbook: restart it; watch the load of the others
+  reason: the agents of a failed gateway are using their secondary gateway
+  runbook: restart the gateway, and watch the load of the others
 
 - name: agent_messages_dropped
   metric: agent_dropped
@@ -385,8 +385,8 @@
   over: increase
   window: 5 s
   threshold: 2 %
-  reason: what the network loses for good stays below a hundredth in the committed scenarios
-  runbook: read the reasons in the table of traffic
+  reason: the network drops less than 1 % of the messages in the shipped scenarios
+  runbook: read the reasons in the table traffic
 
 - name: agents_rate_limited
   metric: agent_drops
@@ -395,8 +395,8 @@
   over: increase
   window: 5 s
   threshold: 1 %
-  reason: a planned load stays within the buckets
-  runbook: find who sends so much
+  reason: a planned load stays within the rate limits
+  runbook: find the agents that send so much
 
 - name: agent_retries_high
   metric: agent_retries
@@ -404,7 +404,7 @@
   over: increase
   window: 5 s
   threshold: 10 %
-  reason: each retry is load; a tenth feeds a storm
+  reason: each retry adds load, and 10 % of retries can start a retry storm
   runbook: look at gateways that are down, and at links
 
 - name: queues_full
@@ -414,20 +414,20 @@
   window: 5 s
   threshold: 0
   reason: queues are sized for bursts of the offered load
-  runbook: add servers, or admit less
+  runbook: add servers, or admit fewer requests
 
 - name: station_saturated
   metric: station_utilisation
   threshold: 90 %
   for: 1 s
-  reason: waits grow without bound towards full load (M/M/c)
-  runbook: the capacity study names the station to relieve
+  reason: waiting times grow without bound as the load nears 100 % (M/M/c queue)
+  runbook: creto-sim capacity names the station that needs relief
 
 - name: station_queue_long
   metric: station_queue
   threshold: 20000
   for: 1 s
-  reason: at 20 us a message it is nearly half a second of work
+  reason: at 20 us per message, such a queue holds nearly half a second of work
   runbook: find the burst; add servers
 
 - name: request_latency_high
@@ -435,16 +435,16 @@
   series: [lookup_id, lookup_capability, transaction]
   threshold: 5 s
   for: 2 s
-  reason: ten times what a region pair takes, or ten block intervals; retries begin before
-  runbook: "see which stage waits: the table of stations"
+  reason: ten times the latency between two regions, or ten block intervals; agents start to retry before that
+  runbook: look in the table stations for the stage at which requests wait
 
 - name: message_latency_high
   metric: request_latency_p50
   series: [message]
   threshold: 1 s
   for: 2 s
-  reason: three times what the farthest regions take; the p99 counts time in store
-  runbook: "see which stage waits: the table of stations"
+  reason: three times the latency between the farthest regions; the 99th percentile includes time stored for offline agents
+  runbook: look in the table stations for the stage at which requests wait
 
 - name: lookups_failing
   metric: lookups_failed
@@ -453,8 +453,8 @@
   over: increase
   window: 5 s
   threshold: 2 %
-  reason: a healthy DHT finds all but a hundredth
-  runbook: look for churn, cut links, or nodes that lie
+  reason: in a healthy DHT, fewer than 1 % of the lookups fail
+  runbook: look for churn, partitions or malicious DHT nodes
 
 - name: lookups_poisoned
   severity: critical
@@ -463,8 +463,8 @@
   over: increase
   window: 5 s
   threshold: 0
-  reason: an answer that was made up comes from an attacker
-  runbook: raise the number of disjoint paths; evict the ids
+  reason: a forged answer can only come from an attacker
+  runbook: raise the number of disjoint paths, and evict the attacker's nodes
 
 - name: lookup_timeouts_high
   metric: lookup_timeouts
@@ -472,7 +472,7 @@
   over: increase
   window: 5 s
   threshold: 20 %
-  reason: a fifth of stale contacts is what refreshing allows
+  reason: refreshing routing tables normally keeps stale contacts below 20 %
   runbook: refresh tables more often; look at churn
 
 - name: answers_stale
@@ -481,7 +481,7 @@
   over: increase
   window: 5 s
   threshold: 5 %
-  reason: replication lag shows in a few of a hundred reads at most
+  reason: replication lag normally affects only a few percent of the reads
   runbook: read from a quorum, or find the slow replica
 
 - name: registry_without_quorum
@@ -491,7 +491,7 @@
   window: 5 s
   threshold: 0
   reason: shards have replicas in other regions
-  runbook: bring replicas back; shards are unavailable meanwhile
+  runbook: bring replicas back; their shards are unavailable until then
 
 - name: registrations_refused
   metric: registrations_limited
@@ -500,7 +500,7 @@
   window: 5 s
   threshold: 5 %
   reason: limits are set above the planned rate
-  runbook: find the gateways; a flood comes through few
+  runbook: find the gateways concerned; a flood usually comes through a few
 
 - name: registrations_lost
   severity: critical
@@ -508,8 +508,8 @@
   over: increase
   window: 5 s
   threshold: 0
-  reason: what was acknowledged must outlive a host
-  runbook: ask the agents to register again; raise replicas
+  reason: an acknowledged registration must survive the loss of a host
+  runbook: ask the agents to register again, and add replicas
 
 - name: shards_taken_over
   severity: info
@@ -517,7 +517,7 @@
   over: increase
   window: 5 s
   threshold: 0
-  reason: a host is gone or back
+  reason: shards move only when a host fails or returns
   runbook: watch the load of the new hosts
 
 - name: agents_move
@@ -534,5 +534,5 @@
   severity: critical
   metric: unaccounted_messages
   threshold: 0
-  reason: every message ends or is under way
-  runbook: "an error of the simulator: report it"
+  reason: every message is delivered, dropped or still in flight
+  runbook: this is a bug in the simulator; please report it

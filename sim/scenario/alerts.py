@@ -1,8 +1,4 @@
-"""The `alerts` section, and the rules that a scenario has in force.
-
-Owns: switching alerting off, changing what ships, adding rules. Must not know: how rules are
-evaluated.
-"""
+"""The `alerts` section, which changes the built-in alert rules and adds further ones."""
 
 from __future__ import annotations
 
@@ -19,7 +15,7 @@ from sim.settings.alerting import AlertRule, DurationRule, ShareRule
 from sim.settings.fields import ByKey, Count, Flag, OneOf, duration, settings, share
 
 RULES_FILE = Path(__file__).with_name("alert_rules.yaml")
-"""The rules that ship: what a scenario could write under `rules`."""
+"""The built-in rules, in the form that a scenario uses under `alerts.rules`."""
 WRITTEN_FOR_NS = 500_000_000
 """The longest block interval for which the shipped rules hold as they are written."""
 _PACED = {
@@ -29,12 +25,12 @@ _PACED = {
     "certificate_latency_high": ("for_ns",),
     "request_latency_high": ("threshold_ns",),
 }
-"""By shipped rule: its times that stand for a number of blocks, and grow with a slower pace."""
+"""The times in each built-in rule that stand for a number of blocks, and grow with the interval."""
 
 
 @cache
 def shipped_rules() -> Mapping[str, AlertRule]:
-    """Return the rules that ship, by name. Reading takes 0.2 s, so nobody asks at import."""
+    """Return the built-in rules by name. Reading them takes 0.2 s, so it is not done at import."""
     from pydantic import TypeAdapter
     from ruamel.yaml import YAML
 
@@ -45,43 +41,45 @@ def shipped_rules() -> Mapping[str, AlertRule]:
 
 @settings
 class Change:
-    """Another threshold or wait for a rule that ships."""
+    """A change to a built-in alert rule: another threshold, another waiting time, or turning it
+    off."""
 
-    # Annotations are text until a scenario has changes: only then is the file of rules read.
+    # Annotations are evaluated lazily, so the file of rules is read only if a scenario has changes.
     rule: Annotated[str, OneOf(tuple(shipped_rules()), "rule")]
-    """Name of the rule."""
+    """Name of the built-in rule."""
     for_ns: Annotated[int, duration("0 s", "1 h")] | None = None
-    """How long its condition must hold, in whole seconds; by default as it ships."""
+    """How long the condition must hold before the rule fires, in whole seconds. Default: as in the
+    built-in rule."""
     off: Annotated[bool, Flag()] = False
-    """Leave the rule out."""
+    """Turn the rule off. This cannot be combined with `threshold` or `for`."""
 
 
 @settings
 class CountChange(Change):
-    """A change of a rule about a count."""
+    """A change to a built-in alert rule whose threshold is a count."""
 
     threshold: Annotated[int, Count(0, 2**53)] | None = None
-    """Another threshold."""
+    """The new threshold. Default: that of the built-in rule."""
 
 
 @settings
 class DurationChange(Change):
-    """A change of a rule about a duration."""
+    """A change to a built-in alert rule whose threshold is a duration."""
 
     threshold_ns: Annotated[int, duration("0 s", "365 d")] | None = None
-    """Another threshold."""
+    """The new threshold. Default: that of the built-in rule."""
 
 
 @settings
 class ShareChange(Change):
-    """A change of a rule about a share."""
+    """A change to a built-in alert rule whose threshold is a share."""
 
     threshold_ppm: Annotated[int, share("0 %", "100000 %")] | None = None
-    """Another threshold."""
+    """The new threshold. Default: that of the built-in rule."""
 
 
 def _change_kind(value: Mapping[str, Any]) -> type[Change] | None:
-    """Return the class of a change, given as a map of YAML values: that of its rule's threshold."""
+    """Return the class for a change given as YAML values. It depends on the rule's threshold."""
     if "rule" not in value:
         return None
     rule = shipped_rules().get(value["rule"]) if isinstance(value["rule"], str) else None
@@ -97,14 +95,14 @@ AlertChange: TypeAlias = Annotated[
 
 @settings
 class Alerts:
-    """Alert rules that are evaluated each simulated second while the run goes on."""
+    """Alert rules, which are evaluated once per simulated second during the run."""
 
     enabled: Annotated[bool, Flag()] = True
-    """Whether rules are evaluated at all."""
+    """Whether any alert rules are evaluated."""
     changes: tuple[AlertChange, ...] = ()
-    """Other thresholds for rules that ship."""
+    """Changes to built-in rules."""
     rules: tuple[AlertRule, ...] = ()
-    """Rules beside those that ship."""
+    """Rules of your own, in addition to the built-in ones."""
 
 
 def block_interval_ns(consensus: Consensus, protocol: Protocol) -> int:
@@ -135,7 +133,7 @@ def rules_in_force(alerts: Alerts | None, interval_ns: int = 0) -> tuple[AlertRu
 
 
 def _paced(rule: AlertRule, interval_ns: int) -> AlertRule:
-    """Return a shipped rule for a chain of this pace, with its times rounded up to seconds."""
+    """Return a built-in rule fitted to a block interval, with its times rounded up to seconds."""
     if interval_ns <= WRITTEN_FOR_NS:
         return rule
     longer: dict[str, Any] = {
@@ -146,6 +144,6 @@ def _paced(rule: AlertRule, interval_ns: int) -> AlertRule:
 
 
 def _changed(rule: AlertRule, change: AlertChange) -> AlertRule:
-    """Return a rule with what a change states of its fields."""
+    """Return a rule with the fields that a change states replaced."""
     stated = {item.name: getattr(change, item.name, None) for item in fields(rule)}
     return replace(rule, **{name: value for name, value in stated.items() if value is not None})

@@ -1,7 +1,7 @@
-"""The section `expect`: expectations of a run, and the metrics that they may name.
+"""The `expect` section: what a run is expected to show.
 
-Owns: the metrics (`metrics.csv`), their dimensions, and what a scenario needs for each.
-Must not know: how they are measured.
+`metrics.csv` lists the metrics that an expectation may name, the dimension of each, and the part of
+a scenario that it needs.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from sim.settings.fields import ByKey, Count, OneOf, duration, settings, share, 
 with Path(__file__).with_name("metrics.csv").open(encoding="utf-8") as _file:
     _TABLE = list(csv.DictReader(_file))
 DIMENSION: dict[str, str] = {row["metric"]: row["dimension"] for row in _TABLE}
-"""Metrics that may be named, as `sim.record.summary` names them, but for units at their end."""
+"""The dimension of each metric, by its name in `sim.record.summary` without the unit suffix."""
 METRICS = tuple(DIMENSION)
 
 
@@ -26,7 +26,7 @@ def _metrics(dimension: str) -> tuple[str, ...]:
 
 
 def needing(*parts: str) -> tuple[str, ...]:
-    """Return the metrics that say nothing about a scenario without one of these parts."""
+    """Return the metrics that are measured only if a scenario has one of these parts."""
     return tuple(row["metric"] for row in _TABLE if row["needs"] in parts)
 
 
@@ -42,28 +42,30 @@ TRAIL_COUNTS, TRAIL_DURATIONS = needing("trails"), needing()
 
 @settings
 class Safety:
-    """`held`: no two honest validators commit conflicting blocks. `violated`: some do."""
+    """An expectation about safety."""
 
     safety: Literal["held", "violated"]
-    """The expected outcome."""
+    """`held`: no two honest validators commit conflicting blocks. `violated`: some do, as an attack
+    is meant to show."""
 
 
 @settings
 class LivenessBound:
-    """When the network counts as live."""
+    """The bound within which the network must commit in order to count as live."""
 
     commit_within_ns: Annotated[int, duration("1 ms", "1 d")]
-    """Longest time without a commit, time under faults and attacks included."""
+    """Longest allowed time without a commit. Time under faults and attacks counts too."""
     after_ns: Annotated[int, duration("0 s", "365 d")] | None = None
-    """The bound holds from this time on, such as that of a heal; by default from the start."""
+    """Time from which the bound applies, such as the end of a partition. Default: the start of the
+    run."""
 
 
 @settings
 class Liveness:
-    """Commits keep coming."""
+    """An expectation that blocks keep being committed."""
 
     liveness: LivenessBound
-    """The bound."""
+    """How long the network may go without a commit, and from when."""
 
 
 @settings
@@ -71,65 +73,66 @@ class LevelCourse:
     """Expected course of the quorum level. Levels: 0 (67 %), 1 (75 %), 2 (82 %)."""
 
     reached: Annotated[int, Count(0, 2)] | None = None
-    """Some epoch ran at this level or above."""
+    """At least one epoch must run at this level or above. Default: not checked."""
     returned: Annotated[int, Count(0, 2)] | None = None
-    """The last epoch ran at this level or below, after a higher one."""
+    """The last epoch must run at this level or below, after an epoch at a higher level. Default:
+    not checked."""
 
 
 @settings
 class Level:
-    """The course of the quorum level."""
+    """An expectation about how the quorum level rises and falls."""
 
     level: LevelCourse
-    """The expected course."""
+    """The level that must be reached, the level to which the quorum must return, or both."""
 
 
 @settings
 class CountCheck:
-    """A count between two bounds, inclusive."""
+    """An expectation that a count lies within bounds, inclusive."""
 
     metric: Annotated[str, OneOf(METRICS, "metric")]
     """Name of the metric."""
     at_least: Annotated[int, Count(0, 2**53)] | None = None
-    """Least value that meets the expectation."""
+    """Smallest value that meets the expectation. Default: no lower bound."""
     at_most: Annotated[int, Count(0, 2**53)] | None = None
-    """Greatest value that meets the expectation."""
+    """Largest value that meets the expectation. Default: no upper bound."""
 
 
 @settings
 class DurationCheck:
-    """A duration between two bounds, inclusive."""
+    """An expectation that a duration lies within bounds, inclusive."""
 
     metric: Annotated[str, OneOf(DURATION_METRICS, "metric")]
-    """Name of the metric, without the unit."""
+    """Name of the metric, without its unit suffix `_ns` or `_ppm`."""
     at_least_ns: Annotated[int, duration("0 s", "365 d")] | None = None
-    """Least value that meets the expectation."""
+    """Smallest value that meets the expectation. Default: no lower bound."""
     at_most_ns: Annotated[int, duration("0 s", "365 d")] | None = None
-    """Greatest value that meets the expectation."""
+    """Largest value that meets the expectation. Default: no upper bound."""
 
 
 @settings
 class SizeCheck:
-    """A number of bytes between two bounds, inclusive."""
+    """An expectation that a number of bytes lies within bounds, inclusive."""
 
     metric: Annotated[str, OneOf(SIZE_METRICS, "metric")]
     """Name of the metric."""
     at_least_bytes: Annotated[int, size("0 B", "1000000 GB")] | None = None
-    """Least value that meets the expectation."""
+    """Smallest value that meets the expectation. Default: no lower bound."""
     at_most_bytes: Annotated[int, size("0 B", "1000000 GB")] | None = None
-    """Greatest value that meets the expectation."""
+    """Largest value that meets the expectation. Default: no upper bound."""
 
 
 @settings
 class ShareCheck:
-    """A share between two bounds, inclusive."""
+    """An expectation that a share lies within bounds, inclusive."""
 
     metric: Annotated[str, OneOf(SHARE_METRICS, "metric")]
-    """Name of the metric, without the unit."""
+    """Name of the metric, without its unit suffix `_ns` or `_ppm`."""
     at_least_ppm: Annotated[int, share()] | None = None
-    """Least value that meets the expectation."""
+    """Smallest value that meets the expectation. Default: no lower bound."""
     at_most_ppm: Annotated[int, share()] | None = None
-    """Greatest value that meets the expectation."""
+    """Largest value that meets the expectation. Default: no upper bound."""
 
 
 MetricCheck: TypeAlias = CountCheck | DurationCheck | SizeCheck | ShareCheck

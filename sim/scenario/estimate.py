@@ -1,8 +1,7 @@
-"""What a run will need, before it starts.
+"""Estimates the CPU time and memory of a run before it starts.
 
-Owns: lower bounds of memory from the scenario's sizes, so that what is refused could not have run;
-and estimates of CPU time and memory for people, on which nothing of a run depends.
-Must not know: how the parts are built; it reads the widths of the agents' columns from their types.
+The lower bound on memory is strict, so a scenario that it refuses could not have run. The other
+estimates are only advice, and no result depends on them.
 """
 
 from __future__ import annotations
@@ -28,7 +27,7 @@ from sim.world.memory import machine_memory_bytes
 from sim.world.network.regions import custom_region, round_trip
 
 PROCESS_BYTES = 160 << 20
-"""Python with the libraries of a run loaded: 165 to 190 MiB resident (CPython 3.11, x86-64)."""
+"""Memory of Python with the libraries of a run: 165 to 190 MiB resident (CPython 3.11, x86-64)."""
 
 
 @cache
@@ -47,10 +46,10 @@ def agent_bytes() -> int:
 
 
 def least_memory_bytes(scenario: Scenario) -> int:
-    """Return the memory that a run needs at the very least: the process and its agents.
+    """Return a lower bound on the memory of a run: that of the process and of its agents.
 
-    Messages under way, validators and tables come on top; they are bounded and far smaller at the
-    sizes where memory runs out.
+    Messages in flight, validators and tables need more. They are bounded, and far smaller than the
+    agents at the sizes where memory runs out.
     """
     agents = 0 if scenario.agents is None else scenario.agents.count
     return PROCESS_BYTES + agents * agent_bytes()
@@ -64,8 +63,8 @@ def memory_shortage(scenario: Scenario, available_bytes: int) -> str | None:
         return None
     agents = 0 if largest.agents is None else largest.agents.count
     return (
-        f"agents.count: {agents:,} agents need at least {needed / 2**30:.1f} GiB, this machine has "
-        f"{available_bytes / 2**30:.1f} GiB: run fewer agents, or a larger machine"
+        f"agents.count: {agents:,} agents need at least {needed / 2**30:.1f} GiB, this machine "
+        f"has {available_bytes / 2**30:.1f} GiB: run fewer agents, or use a larger machine"
     )
 
 
@@ -74,22 +73,23 @@ def memory_shortage(scenario: Scenario, available_bytes: int) -> str | None:
 # Fitted to runs of 4 to 2,000 validators and up to a million agents on one core of a shared Xeon.
 _RUN_S = 0.1
 _SECOND_S = 1e-3
-"""Of a simulated second in which nothing happens."""
+"""CPU seconds for a simulated second in which nothing happens."""
 _MESSAGE_S, _MEMBER_S = 35e-6, 0.11e-6
-"""Of a consensus message, and what each validator adds to it through certificates and tables."""
+"""CPU seconds for a consensus message, and what each validator adds to that through
+certificates."""
 _BROADCAST_S = 15e-6
-"""Of one copy of a vote or timeout that goes to all."""
+"""CPU seconds for one copy of a vote or timeout that is sent to all validators."""
 _INTERPRETED = 2.2
 _AGENTS_SECOND_S, _AGENT_S, _OFFERED_S, _DHT_OFFERED_S = 0.02, 1e-6, 0.5e-6, 1.8e-6
 _PAIR_BYTES, _COPY_BYTES, _BLOCK_BYTES = 75, 300, 1_000
-"""Of a pair of validators, of a message under way, of a block that one validator keeps."""
+"""Bytes for a pair of validators, a message in flight, and a block that one validator keeps."""
 _KERNELS_BYTES, _AGENT_BYTES, _RATE_BYTES = 215 << 20, 80, 100
-"""Of the agents' machine code, of an agent with its tables, and of one request per second. Fitted
-to runs of 100,000 to 10 million agents, from 3 s to an hour."""
+"""Bytes for the compiled agent kernels, for an agent with its tables, and for one request per
+second. Fitted to runs of 100,000 to 10 million agents, from 3 s to an hour."""
 _NODE_BYTES = 150
-"""Of an agent that is a node of the DHT."""
+"""Further bytes for an agent that is a node of the DHT."""
 _ROWS_BYTES, _REQUEST_ROWS_BYTES = 100 << 20, 10
-"""Of the recorder's buffers when they are full, and what one request adds to them until then."""
+"""Bytes of the recorder's buffers when they are full, and what each request adds until then."""
 _STORED_BYTES = 48
 _NS = 1e9
 _FAR_ABOVE = 1.5
@@ -131,7 +131,7 @@ def view_s(scenario: Scenario) -> float:
     spread = consensus.dissemination
     quorum, lane = 0.67 * n, network.bandwidth_bits_per_s * network.consensus_share_ppm / 1e6
     copies = quorum if isinstance(spread, Star) else spread.fanout * log(n, spread.fanout)
-    # The leader's own, the vote that answers it, and the certificate.
+    # A view carries the leader's signature, the vote that answers it, and the certificate.
     bare = sizes.aggregated or scenario.protocol.kind in ("pbft", "tendermint")
     signatures = 2 + (0 if bare else quorum)
     sending_s = copies * signatures * sizes.signature * 8 / lane
@@ -148,7 +148,7 @@ def estimate(scenario: Scenario) -> Estimate:
         scenario.duration_ns / _NS,
     )
     views = seconds / view_s(scenario)
-    # Rounds in which each sends to all: votes of some baselines, timeouts of views that are late.
+    # All-to-all rounds are the votes of some baselines, and the timeouts of views that run late.
     rounds = views * {"creto": 0, "hotstuff": 0, "streamlet": 1}.get(scenario.protocol.kind, 2)
     timers = scenario.duration_ns // consensus.timer_base_ns
     rounds += timers if timers > views else 0
@@ -213,7 +213,8 @@ def memory_excess(scenario: Scenario) -> str | None:
 
 
 def estimate_text(scenario: Scenario) -> str:
-    """Return CPU time of all replicates, memory of the largest, and whose costs count."""
+    """Describe the CPU time of all replicates, the memory of the largest, and the signature
+    costs."""
     points = [point.scenario for point in scenario.points()]
     each = [estimate(point) for point in points]
     cpu_s = max(1, sum(one.cpu_s for one in each) * scenario.replicates)
@@ -237,6 +238,6 @@ def _signer(scenario: Scenario) -> str:
 
 
 def _rough(value: float, units: dict[str, int]) -> str:
-    """Return two digits at most, in the largest unit of which there are two."""
+    """Format a value with two digits, in the largest unit in which it is at least 2."""
     unit = next((name for name in reversed(units) if value >= 2 * units[name]), next(iter(units)))
     return f"{float(f'{value / units[unit]:.2g}'):,.0f} {unit}"

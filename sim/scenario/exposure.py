@@ -1,8 +1,7 @@
-"""How much voting weight at genesis is in bad hands, as far as the scenario settles it.
+"""Computes how much voting weight is Byzantine or unavailable at genesis, before a run starts.
 
-Owns: lower bounds of Byzantine and of unavailable weight, and the limits of the quorum.
-Must not know: draws. Where chance decides who is chosen, the lightest choice counts, so that what
-is refused is refused rightly.
+The results are lower bounds. Where validators are chosen at random, the lightest possible choice
+counts, so a scenario is refused only if every replicate would exceed a limit.
 """
 
 from __future__ import annotations
@@ -69,10 +68,11 @@ def liveness_limit_ppm(level: int) -> int:
 
 
 def byzantine_ppm(validators: Validators, weights: Weights, adversaries: Any, faults: Any) -> int:
-    """Return the least share of the weight that may sign twice, adversaries and amnesia together.
+    """Return a lower bound on the share of weight that may sign conflicting messages.
 
-    Amnesia makes a validator forget what it voted for, so it may vote twice in good faith. A
-    version that signs twice may be called off before anybody runs it.
+    Validators with amnesia count, since they forget their votes and may vote twice in good faith.
+    An attack by a software version does not, since its rollout may be aborted before anyone runs
+    it.
     """
     attacks = [item for item in adversaries if isinstance(item, ValidatorAttack)]
     bad = [item.nodes for item in attacks if item.signs_twice and not _by_version(item)]
@@ -86,19 +86,19 @@ def byzantine_ppm(validators: Validators, weights: Weights, adversaries: Any, fa
 
 
 def _for_good(fault: Any) -> bool:
-    """Return whether a fault lasts to the end of the run, for all whom it names."""
+    """Return whether a fault lasts until the end of the run on all validators that it selects."""
     partial = isinstance(fault, FailingDisk) and fault.share_ppm < _WHOLE
     drawn = fault.every is not None or fault.lasting is not None
     return fault.until_ns is None and not drawn and not partial
 
 
 def _by_version(adversary: Any) -> bool:
-    """Return whether an adversary owns a version, hence nobody for certain."""
+    """Return whether an attack controls a software version, and so no validator for certain."""
     return isinstance(adversary.nodes, RunningVersion)
 
 
 def unavailable_ppm(validators: Validators, weights: Weights, adversaries: Any, faults: Any) -> int:
-    """Return the least share of the weight that is Byzantine, or down, to the end of the run."""
+    """Return a lower bound on the share of weight that stays Byzantine or down until the end."""
     bad = [
         item.nodes
         for item in adversaries
@@ -116,7 +116,8 @@ def unavailable_ppm(validators: Validators, weights: Weights, adversaries: Any, 
 
 
 def genesis_stakes(validators: Validators) -> list[int]:
-    """Return the genesis stakes; Zipf and lognormal ones sorted, before they are dealt out."""
+    """Return the genesis stakes. Zipf and lognormal stakes are sorted, not yet assigned at
+    random."""
     rule, count = validators.stake, validators.count
     if isinstance(rule, EqualStake):
         return [rule.amount] * count
@@ -135,9 +136,10 @@ def genesis_stakes(validators: Validators) -> list[int]:
 def genesis_weights(
     validators: Validators, weights: Weights, stakes: Sequence[int] | None = None
 ) -> WeightTable:
-    """Return the voting weights at genesis, of `stakes` or in the order of `genesis_stakes`.
+    """Return the voting weights at genesis for `stakes`, which default to `genesis_stakes`.
 
-    Parts that don't add up to the whole are refused by another rule; here stake counts alone.
+    If the three shares of weight do not add up to 100 %, which another rule reports, only stake
+    counts.
     """
     parts = (weights.stake_ppm, weights.reputation_ppm, weights.uptime_ppm)
     stake_ppm, reputation_ppm, uptime_ppm = parts if sum(parts) == _WHOLE else (_WHOLE, 0, 0)
@@ -156,7 +158,7 @@ def genesis_weights(
 
 
 def named(selection: Any, validators: Validators, weights: Weights) -> list[int] | None:
-    """Return whom a selection names for certain, None where chance or a rollout decides."""
+    """Return the validators that a selection chooses, or None if a draw or a rollout decides."""
     if isinstance(selection, RunningVersion):
         return None
     if isinstance(selection, Ids):
@@ -170,7 +172,7 @@ def named(selection: Any, validators: Validators, weights: Weights) -> list[int]
 
 
 def _least_share(validators: Validators, weights: Weights, selections: list[Any]) -> int:
-    """Return the least share, in ppm, that the union of the selections can own."""
+    """Return the smallest share of weight, in ppm, that the selections can hold together."""
     if not selections or not any(genesis_stakes(validators)):
         return 0
     stakes, table = genesis_stakes(validators), genesis_weights(validators, weights)
@@ -205,7 +207,7 @@ def _fewest(
 def _named(
     selection: Any, validators: Validators, stakes: list[int], weights: tuple[int, ...]
 ) -> list[int] | None:
-    """Return whom a selection names, None where chance decides."""
+    """Return the validators that a selection chooses, or None if a random draw decides."""
     if isinstance(selection, ByStake | ByWeight):
         values = stakes if isinstance(selection, ByStake) else list(weights)
         many = selection.by_stake if isinstance(selection, ByStake) else selection.by_weight

@@ -1,7 +1,7 @@
-"""Load a scenario: read its file and its parents, apply overrides, check, resolve.
+"""Loads a scenario: reads its file and its parents, applies overrides, and checks the result.
 
-Owns: files, `extends`, `--set`, and the place of every finding.
-Must not know: what fields mean.
+This module handles `extends` and `--set`, and finds the place in a file of every error. The meaning
+of the settings is in `model` and `rules`.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ __all__ = ["Point", "Scenario", "ScenarioError", "ScenarioErrors", "load_scenari
 
 MAX_PARENTS = 16
 NOT_INHERITED = ("name", "title", "question", "sweep")
-"""Keys that every scenario states itself."""
+"""Keys that a scenario does not inherit through `extends`."""
 Overrides: TypeAlias = Sequence[str] | Mapping[str, Any]
 """Texts of the form `a.b.c=value`, or values by dotted path, where None removes a setting."""
 _IN_PYTHON = SourcePlace("<scenario>", 0, 0)
@@ -131,7 +131,7 @@ def _resolved(
         root.content.setdefault("shortened_from", stated)
         scenario, found = _checked(root, errors)
     elif found and is_set:
-        # What the file plans for later is no error beside those of the command line.
+        # Events that the shorter duration cuts off must not be reported beside the real errors.
         root.content.setdefault("shortened_from", stated)
         still = _checked(root, errors)[1]
         found = [error for error in found if error.file == "--set" or error in still]
@@ -147,7 +147,7 @@ def _is_stored(path: FilePath) -> bool:
 
 
 def _own_errors(root: YamlNode, scenario: Scenario | None) -> list[ScenarioError]:
-    """Return what is wrong with the user's own classes, at every point if the scenario is valid."""
+    """Return the errors in user-defined classes, at every point of the sweep if there is one."""
     axes = scenario.sweep.axes if scenario and scenario.sweep else ()
     varies = scenario and any(path.partition(".")[0] in own.BASES for path, _ in axes)
     plains = scenario.plain_points() if scenario and varies else [root.plain()]
@@ -162,8 +162,12 @@ def _checked(
     assert isinstance(root.content, dict)
     scenario, findings = validate(root.plain())
     if "extends" in root.content:
-        # What is missing here may be there in the parent that could not be read.
-        findings = [each for each in findings if not each[1].endswith(MISSING)]
+        # A key that is missing here may be in the parent that could not be read.
+        findings = [
+            (path, message)
+            for path, message in findings
+            if path != ("extends",) and not message.endswith(MISSING)
+        ]
     errors = earlier + _placed(root, findings)
     if scenario is not None and not errors and scenario.sweep is not None:
         errors += _sweep_errors(root, scenario)
@@ -176,7 +180,7 @@ def _file_order(path: str) -> Any:
 
 
 def _read(file: str, children: tuple[str, ...], errors: list[ScenarioError]) -> YamlNode | None:
-    """Return a file's tree with what it inherits. Raises OSError where it cannot be opened."""
+    """Return a file's tree with what it inherits. Raises OSError if the file cannot be opened."""
     try:
         text = read_text(file, MAX_CHARACTERS)
     except TextError as error:
@@ -219,10 +223,10 @@ def _inherited(
 
 
 def _merged(child: YamlNode, parent: YamlNode, annotation: Any) -> YamlNode:
-    """Return the child's tree completed from the parent's; neither is changed.
+    """Return the child's tree completed from the parent's, without changing either.
 
-    Maps of settings merge key by key. Lists, unions and placements are one value each, and replace
-    the parent's.
+    Maps of settings merge key by key. A list, a union or a placement is one value, and replaces the
+    parent's.
     """
     annotation = without_none(annotation)
     mergeable = is_settings(annotation) or typing.get_origin(annotation) is dict
@@ -241,7 +245,7 @@ def _parent(
     extends: YamlNode, file: str, family: tuple[str, ...], errors: list[ScenarioError]
 ) -> YamlNode | None:
     if not isinstance(extends.content, str):
-        errors.append(extends.place.error("`extends` names one file"))
+        errors.append(extends.place.error("`extends` must be one file or one scenario name"))
         return None
     path = os.path.normpath(os.path.join(os.path.dirname(file), extends.content))
     seen = [os.path.realpath(member) for member in family]
@@ -257,7 +261,9 @@ def _parent(
         errors.append(extends.place.error(f"`{extends.content}` extends this file in turn"))
         return None
     if len(family) > MAX_PARENTS:
-        errors.append(extends.place.error(f"more than {MAX_PARENTS} generations"))
+        errors.append(
+            extends.place.error(f"`extends` is nested more than {MAX_PARENTS} levels deep")
+        )
         return None
     try:
         return _read(path, family, errors)
@@ -331,7 +337,7 @@ def _put(
 
 
 def _placed(root: YamlNode, findings: list[Finding]) -> list[ScenarioError]:
-    """Return findings with their places; what is inside a refused value was reported already."""
+    """Return findings as errors with places. Those inside a value that was refused are dropped."""
     placed = []
     for path, message in findings:
         place = _place(root, path)
@@ -342,7 +348,7 @@ def _placed(root: YamlNode, findings: list[Finding]) -> list[ScenarioError]:
 
 
 def _place(root: YamlNode, path: Path) -> SourcePlace | None:
-    """Return the place of the value at `path`, of its key where unknown, or of the nearest map."""
+    """Return the place of the value or key at `path`, or else that of the nearest map around it."""
     at = root
     place = root.place
     for step in path:
@@ -364,7 +370,7 @@ def _place(root: YamlNode, path: Path) -> SourcePlace | None:
 
 
 def _sweep_errors(root: YamlNode, scenario: Scenario) -> list[ScenarioError]:
-    """Check every point; a finding about a setting that varies stands at its value."""
+    """Check every point of a sweep. An error in a varied setting is placed at its value."""
     assert scenario.sweep is not None
     assert isinstance(root.content, dict)
     sweep = scenario.sweep
@@ -382,7 +388,7 @@ def _sweep_errors(root: YamlNode, scenario: Scenario) -> list[ScenarioError]:
     axes, ranks = [("sweep", kind, path) for path, _ in sweep.axes], list(sweep.indices())
     mistakes: dict[tuple[SourcePlace, Path, str], list[tuple[int, str]]] = {}
     for index, paths, findings in wrong:
-        # The values of a range are drawn: all of them stand where its two ends do.
+        # Values drawn from a range have no place of their own, so they take that of the range.
         pairs = zip(axes, ranks[index], strict=True)
         nodes: list[Path] = [axis if kind == "sobol" else (*axis, rank) for axis, rank in pairs]
         for path, message in findings:
@@ -399,7 +405,7 @@ def _sweep_errors(root: YamlNode, scenario: Scenario) -> list[ScenarioError]:
 def _swept_place(
     root: YamlNode, path: Path, paths: list[Path], nodes: list[Path]
 ) -> SourcePlace | None:
-    """Return the place in a sweep of a finding at `path`; `nodes`: where the point's values are."""
+    """Return the place in the sweep of a finding at `path`. `nodes` lead to the point's values."""
     for swept, node in zip(paths, nodes, strict=True):
         if path and isinstance(path[-1], Key) and swept[: len(path)] == path:
             # The name of the setting is wrong, whatever its value.

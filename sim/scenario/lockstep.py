@@ -1,4 +1,4 @@
-"""The section `lockstep`: a beginning in rounds, in which a story of `explore` is repeated."""
+"""The `lockstep` section, which starts a run in rounds to replay a counterexample of `explore`."""
 
 from __future__ import annotations
 
@@ -12,42 +12,47 @@ from sim.settings.fields import Count, duration, settings
 
 @settings
 class Deed:
-    """What a validator does in a round, or from it on."""
+    """A deviation by one validator, in one round or from that round on."""
 
     round: Annotated[int, Count(1, 10**6)]
-    """The round; the first is 1."""
+    """The round in which the deviation begins. The first round is 1."""
     node: Annotated[int, Count(0, 10**6)]
-    """The validator."""
+    """Identity number of the validator."""
     does: Literal["early", "two_faced", "withhold", "stale", "rewrite", "forge", "invent", "flood"]
-    """`early`: its clock jumps to its next timer. The others are lies, which last;
-    `invent` and `flood` act in the main protocol only."""
+    """With `early`, the validator's clock jumps to its next timer. The other values are Byzantine
+    actions that last until `honest_from`. `invent` and `flood` act only in the main protocol."""
     victim: Annotated[int, Count(0, 10**6)] | None = None
-    """Whom `two_faced` and `withhold` concern."""
+    """Identity number of the validator against which `two_faced` or `withhold` is aimed. Other
+    actions have no victim."""
 
 
 @settings
 class Lockstep:
-    """Validators act only at whole rounds: on all that has come, in one order, then on timers."""
+    """Validators act only at the end of each round: first on all messages, in a fixed order, and
+    then on their timers."""
 
     round_ns: Annotated[int, duration("100 us", "1 h")]
     """Length of a round."""
     rounds: Annotated[int, Count(1, 10**6)]
-    """Number of rounds, after which validators act as things come."""
+    """Number of rounds. After them, validators handle each event when it happens."""
     deeds: tuple[Deed, ...] = ()
-    """Early timers and lies."""
+    """Early timers and Byzantine actions, each with its round and validator."""
     honest_from: Annotated[int, Count(1, 10**6)] | None = None
-    """Round from which nobody lies. Default: when the rounds end."""
+    """Round from which all validators behave honestly. Default: when the rounds end."""
 
 
 @needs("lockstep!", "validators", "crypto", "adversaries", "agents", "clients", "clouds")
 def _by_itself(lockstep: Lockstep, validators: Any, crypto: Any, *others: Any) -> Iterator[Finding]:
     if any(others) or crypto.signatures == "real":
-        yield ("lockstep",), "goes without adversaries, agents, clients, clouds and real signatures"
+        yield (
+            ("lockstep",),
+            "cannot be combined with adversaries, agents, clients, clouds or real signatures",
+        )
     for path, deed in each("deeds", lockstep.deeds):
         if max(deed.node, deed.victim or 0) >= validators.count or deed.round > lockstep.rounds:
-            yield ("lockstep", *path), "names a validator or a round that there is not"
+            yield ("lockstep", *path), "names a validator or a round that does not exist"
         if (deed.victim is not None) != (deed.does in AGAINST_ONE):
             yield (
                 ("lockstep", *path),
-                f"`victim` goes with {' and '.join(AGAINST_ONE)}, and no other",
+                f"`victim` is required for {' and '.join(AGAINST_ONE)}, and not allowed otherwise",
             )

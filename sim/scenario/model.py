@@ -1,6 +1,6 @@
 """The scenario: one question and all settings of the runs that answer it, as frozen values.
 
-Its sections have modules of their own, and so have the rules between them. `load` reads files.
+The sections and the rules between them have modules of their own. `load` reads files.
 """
 
 from __future__ import annotations
@@ -52,72 +52,76 @@ class Scenario:
     """One question, and everything that a run needs to answer it."""
 
     schema_version: Literal["creto-sim/1"] = "creto-sim/1"
-    """Version of this format."""
+    """Version of the file format. A file that states none has version `creto-sim/1`."""
     name: Annotated[
-        str, Text(60, r"[a-z0-9][a-z0-9_-]*", "a name of small letters, digits, _ and -")
+        str, Text(60, r"[a-z0-9][a-z0-9_-]*", "a name of lower-case letters, digits, _ and -")
     ]
-    """Name of the results. Default: the name of the file."""
+    """Name of the scenario, which also names its folder of results. Default: the name of the file,
+    or `scenario` for a dict."""
     title: Annotated[str, Text(100)] = "Untitled scenario"
-    """Title in a few words."""
+    """Title in a few words, shown in lists and reports."""
     question: Annotated[str, Text(600)] = "Does the network stay safe and keep committing?"
-    """Question that the run answers."""
+    """The question that the run answers, shown in lists and reports."""
     seed: Annotated[int, Count(0, 2**63 - 1)] = 1
-    """Seed of all random numbers."""
+    """Seed of all random numbers. The same scenario and seed always give the same results."""
     replicates: Annotated[int, Count(1, 10_000)] = 1
-    """Number of runs with independent random numbers."""
+    """Number of runs with independent random numbers. In a sweep, each point gets this many."""
     until: Until | None = None
-    """Add replicates until a confidence interval is narrow enough. `replicates` is then the size of
-    the pilot."""
+    """Add replicates until a confidence interval is narrow enough. `replicates` is then the number
+    that always run. Default: a fixed number of replicates."""
     duration_ns: Annotated[int, duration("100 ms", "365 d")] = DURATION_NS
     """Simulated time of a run."""
     shortened_from_ns: Annotated[int, duration("100 ms", "365 d")] | None = None
-    """Duration that the scenario was written for, where `--set duration=...` ends the run before
-    some of its events. What depends on them is not tested. Default: not shortened."""
+    """The duration that the scenario was written for. It is filled in when `--set duration=...`
+    ends the run before some of its events, and what depends on those events is reported as not
+    tested. Default: not shortened."""
     record: Record = STANDARD
-    """Tables and samples that are kept."""
+    """How much detail the run records in its tables."""
     network: Network = Network()
-    """Links between validators."""
+    """Bandwidth, delay and loss of the links between validators."""
     validators: Validators
-    """Validators at genesis, and candidates."""
+    """The validators at genesis, and candidates that may join later."""
     consensus: Consensus = Consensus()
-    """Timers, blocks and dissemination."""
+    """View timers, leaders, block sizes and how messages are disseminated."""
     protocol: Protocol = CRETO
-    """Protocol of the validators: the main one, a published one, or your own."""
+    """The consensus protocol: the main one (`creto`), a published one, or a class of your own."""
     weights: Weights = Weights()
-    """Voting weights."""
+    """How stake, reputation and uptime combine into voting weight."""
     quorum: Quorum = Quorum()
-    """Adaptive quorum."""
+    """When the quorum rises from 67 % to 75 % or 82 %, and when it comes back down."""
     ledger: Ledger = Ledger()
-    """Rules of stake and reputation."""
+    """Rules for staking, slashing, jail and reputation."""
     operations: tuple[Operation, ...] = ()
-    """Operations that validators' operators submit."""
+    """Changes of stake and membership that validators' operators submit during the run."""
     crypto: Crypto = Crypto()
-    """Signatures."""
+    """Whether signatures are modelled or real, and how much CPU time they take."""
     signatures: Scheme | None = None
     """Signature scheme of the messages between validators. Default: ML-DSA-87."""
     clients: Clients | None = None
-    """A simple load of transactions, in place of agents. Default: none."""
+    """A steady stream of transactions, as a simpler load in place of `agents`. Default: none."""
     agents: Agents | None = None
     """Agents that use the network. Default: none."""
     clouds: Clouds | None = None
     """Cloud services around the validators. By default every link is open, and deployment plans use
     default values."""
     faults: tuple[AnyFault, ...] = ()
-    """Faults that occur."""
+    """Faults to inject, such as crashes, partitions, slow disks and rollouts."""
     adversaries: tuple[Attack, ...] = ()
-    """Attacks that are carried out."""
+    """Attacks by Byzantine validators, agents or DHT nodes."""
     monitors: tuple[OwnMonitor, ...] | None = None
-    """Invariants of your own, beside those that are always watched."""
+    """Invariants of your own, in addition to the built-in ones. Default: none."""
     lockstep: Lockstep | None = None
-    """A beginning in rounds, as `creto-sim explore` writes it. Default: none."""
+    """Start the run in lockstep rounds. `creto-sim explore` writes this section for a
+    counterexample. Default: none."""
     alerts: Alerts | None = None
     """Changes to the built-in alert rules, and further rules. By default the built-in rules are
     evaluated."""
     storage: Literal["memory", "rocksdb"] | None = None
-    """Storage of stakes, reputations and the audit log. Default: memory."""
+    """Where stakes, reputations and the audit log are stored. With `rocksdb` they stay in the run's
+    folder, so that a later run can use `start_from`. Default: `memory`."""
     start_from: Annotated[str, Text(300, what="the path of a run")] | None = None
-    """Path of an earlier run with `storage: rocksdb`, from the working folder or else the
-    scenario's. Its final stakes and reputations are used at genesis, and its audit log is
+    """Path of an earlier run that had `storage: rocksdb`, relative to the working folder or else to
+    the scenario file. Its final stakes and reputations are used at genesis, and its audit log is
     continued. Default: none."""
     compliance: Compliance | None = None
     """Audit log, access control and personal data. Default: none of it."""
@@ -126,7 +130,8 @@ class Scenario:
     safety holds, and `longest_commit_gap` is at most ten times `consensus.timer_max` or the
     duration, whichever is shorter. A chain that halts misses the second one."""
     sweep: Sweep | None = None
-    """Settings that take several values, with one point for each combination that is run."""
+    """Settings that take several values. Each combination that is run is a point of the sweep.
+    Default: no sweep."""
 
     def __post_init__(self) -> None:
         if not self.expect or isinstance(self.expect, Derived):
@@ -149,7 +154,7 @@ class Scenario:
         return rules_in_force(self.alerts, block_interval_ns(self.consensus, self.protocol))
 
     def late_items(self) -> dict[Path, str]:
-        """Return what a shortened run ends too early for: the path of each item, and its name."""
+        """Return the name of each item that a shortened run ends too early for, by its path."""
         if self.shortened_from_ns is None:
             return {}
         sections = {yaml_key(item.name): getattr(self, item.name) for item in fields(self)}
@@ -161,7 +166,8 @@ class Scenario:
         return names
 
     def fallen_away(self) -> list[str]:
-        """Name what a shortened run ends too early for: `faults.1 (crash)`, `expect.2`."""
+        """Return the names of the items that a shortened run ends too early for, such as
+        `expect.2`."""
         return sorted(self.late_items().values())
 
     def plain_points(self) -> list[dict[str, Any]]:
@@ -170,9 +176,9 @@ class Scenario:
         return [_changed(base, values)[0] for values in _values_by_point(self)]
 
     def points(self) -> tuple[Point, ...]:
-        """Return one scenario for each point of the sweep, or this one if there is no sweep.
+        """Return one scenario for each point of the sweep, or this scenario if there is no sweep.
 
-        Raise ValueError if a point is not valid; those of a scenario from a file are.
+        Raises ValueError if a point is not valid, which cannot happen for a loaded scenario.
         """
         if self.sweep is None:
             return (Point(0, (), self),)
@@ -184,7 +190,8 @@ class Scenario:
 
 @dataclass(frozen=True, slots=True)
 class Point:
-    """One point of a sweep. `settings`: path and value, as text, of each setting that varies."""
+    """One point of a sweep. `settings` has the path and the value, as text, of each varied
+    setting."""
 
     index: int
     settings: tuple[tuple[str, str], ...]
@@ -192,7 +199,7 @@ class Point:
 
 
 class WrongPoint(NamedTuple):
-    """A point of a sweep that is not valid. `paths`: those of the settings that vary."""
+    """A point of a sweep that is not valid. `paths` are those of the varied settings."""
 
     point: int
     paths: list[Path]
@@ -201,7 +208,7 @@ class WrongPoint(NamedTuple):
 
 _Checked: TypeAlias = tuple[tuple[Point, ...], list[WrongPoint]]
 _LAST_CHECKED: list[tuple[Scenario, _Checked]] = []
-"""The sweep that was checked last: one command asks for the same points many times."""
+"""The sweep that was checked last, cached because one command asks for its points many times."""
 
 
 def checked_points(scenario: Scenario) -> _Checked:
@@ -251,9 +258,9 @@ def _copied(plain: Any) -> Any:
 def validate(
     plain: Mapping[str, Any], rest: Scenario | None = None
 ) -> tuple[Scenario | None, list[Finding]]:
-    """Return the scenario of plain YAML values, or None and everything that is wrong with them.
+    """Return the scenario for plain YAML values, or None and everything that is wrong with them.
 
-    `rest`: a scenario that supplies the sections that `plain` lacks.
+    If `rest` is given, it supplies the sections that `plain` lacks.
     """
     valid, findings = read_fields(Scenario, plain, rest)
     whole = dict(valid)

@@ -1,7 +1,7 @@
-"""Names of scenarios that state none: those of their files, in small letters, digits, _ and -.
+"""Derives the name of a scenario from the name of its file, in whatever script that is written.
 
-Owns: what becomes of a file's name, whatever script it is written in. Such a name is safe in paths,
-in a terminal of any code page and in deployment plans. Must not know: files.
+A name has only lower-case letters, digits, `_` and `-`, so it is safe in paths, in any terminal and
+in deployment plans.
 """
 
 from __future__ import annotations
@@ -17,19 +17,19 @@ _MARK = 6
 def own_name(stem: str) -> str:
     """Return the name of a scenario whose file is called `stem`.
 
-    What is not in the alphabet becomes `_`. Where letters of another script are lost, or nothing is
-    left, a mark made of the whole stem follows, or all such files would share one name.
+    Other characters become `_`. If that loses letters of another script, or leaves nothing, a short
+    hash of the stem is appended so that different files keep different names.
     """
     return marked(stem, plain_name(stem))
 
 
 def plain_name(stem: str) -> str:
-    """Return what is in the alphabet of names; empty where nothing is."""
+    """Return `stem` reduced to the characters that a name may have. The result may be empty."""
     return re.sub(r"[^a-z0-9_-]+", "_", stem.lower()).strip("_-")[:LONGEST]
 
 
 def marked(text: str, plain: str) -> str:
-    """Return `plain`, what is left of `text`, with a mark where that does not tell texts apart."""
+    """Return `plain`, the reduced form of `text`, with a hash appended if too much was lost."""
     whole, left = unicodedata.normalize("NFC", text), plain.strip("_.-")
     if not any(map(_of_another_script, whole)) and (left or whole.isascii()):
         return plain if left else "scenario"

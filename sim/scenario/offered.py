@@ -1,8 +1,6 @@
-"""How much the agents of a scenario will offer on average, before anything runs.
+"""Computes the mean load that a scenario's agents will offer, for `check` and for warnings.
 
-Owns: the means of the workload's own distributions, for `check` and for warnings. These are
-estimates for people: floats are allowed, and nothing of a run depends on them.
-Must not know: how arrivals are drawn.
+These values are estimates for people, and no result of a run depends on them.
 """
 
 from __future__ import annotations
@@ -19,7 +17,8 @@ _NANO, _MICRO = 1e9, 1e6
 def online_share(agents: Agents) -> float:
     """Return the share of the agents that are online in equilibrium.
 
-    mean session / (mean session + mean absence); a Weibull mean is scale x gamma(1 + 1 / shape).
+    It is the mean session divided by the sum of the mean session and the mean absence. The mean of
+    a Weibull distribution is scale x gamma(1 + 1 / shape).
     """
     sessions = agents.sessions
     if not isinstance(sessions, WeibullSessions):
@@ -43,7 +42,7 @@ def mean_rate_per_s(arrivals: Poisson | Bursts | Diurnal | ClosedLoop, scenario:
 
 
 def longitude_udeg(scenario: Scenario, region: str) -> int:
-    """Return how far east a region lies, known or the scenario's own."""
+    """Return the longitude of a known or user-defined region, in microdegrees east."""
     own = scenario.network.regions.get(region)
     return own.longitude_microdegrees if own else known_regions()[region].longitude_udeg
 

@@ -1,7 +1,6 @@
-"""Which protocol the validators run, its clients and monitors, and how long messages take.
+"""Settings that choose the protocol, its clients and monitors, and the model of message delays.
 
-Owns: the fields of each kind. Must not know: what a protocol does, which other sections it can do
-without (`rules/protocol.py` does).
+`rules/protocol.py` checks that the rest of a scenario fits the chosen protocol.
 """
 
 from __future__ import annotations
@@ -26,32 +25,33 @@ CRETO = Creto()
 
 @settings
 class Pbft:
-    """PBFT: each sends `prepare` and `commit` to all."""
+    """PBFT, in which every validator sends `prepare` and `commit` to all others."""
 
     kind: Literal["pbft"]
     checkpoint_interval: Annotated[int, Count(1, 10_000)] = 16
     """Number of blocks between checkpoints. The primary stays within two such intervals of the last
-    stable one (assumption: 16)."""
+    stable checkpoint. The default is an assumption."""
 
 
 @settings
 class HotStuff:
-    """Chained HotStuff: one vote in each view, final after three certificates."""
+    """Chained HotStuff, with one vote per view. A block is final after three certificates."""
 
     kind: Literal["hotstuff"]
     reign: Annotated[int, Count(1, 10**9)] = 1
     """Number of consecutive views with the same leader."""
     repeat_votes: Annotated[bool, Flag()] | None = None
-    """Whether who gives a view up tells everybody the vote that its leader was to collect. Without
-    that, as in the paper, a commit takes four leaders in a row who are up. Default: true."""
+    """Whether a validator that times out broadcasts the vote that the failed leader should have
+    collected. Without this, as in the paper, a commit needs four working leaders in a row. Default:
+    true."""
     leave_on_vote: Annotated[bool, Flag()] | None = None
-    """Whether who has voted enters the next view at once. Otherwise it waits for a certificate, and
-    a dead leader costs two timeouts. Default: true."""
+    """Whether a validator enters the next view as soon as it has voted. Otherwise it waits for a
+    certificate, and a crashed leader costs two timeouts. Default: true."""
 
 
 @settings
 class Tendermint:
-    """Tendermint: each sends prevotes and precommits to all."""
+    """Tendermint, in which every validator sends prevotes and precommits to all others."""
 
     kind: Literal["tendermint"]
     commit_wait_ns: Annotated[int, duration("0 s", "1 h")] | None = None
@@ -61,14 +61,14 @@ class Tendermint:
 
 @settings
 class Streamlet:
-    """Streamlet: epochs follow the clock and last `consensus.timer_base`."""
+    """Streamlet, whose epochs follow the clock and last `consensus.timer_base` each."""
 
     kind: Literal["streamlet"]
 
 
 @settings
 class Simplex:
-    """Simplex: each sends a vote and a finalize message to all."""
+    """Simplex, in which every validator sends a vote and a finalize message to all others."""
 
     kind: Literal["simplex"]
 
@@ -78,9 +78,11 @@ class OwnProtocol:
     """A protocol of your own: a subclass of `sim.protocol.rules.Rules`."""
 
     kind: ClassName
-    """`file.py:Class`, counted from the scenario's folder, or `package.module:Class`."""
+    """The class, as `file.py:Class` with a path relative to the scenario file, or as
+    `package.module:Class`."""
     settings: ClassSettings | None = None
-    """Values for the annotated attributes of the class."""
+    """Values for the annotated attributes of the class, by name. Default: the values in the
+    class."""
 
 
 Protocol: TypeAlias = Annotated[
@@ -103,18 +105,21 @@ class OwnMonitor:
     """An invariant of your own: a subclass of `sim.protocol.invariant.Invariant`."""
 
     kind: ClassName
-    """`file.py:Class`, counted from the scenario's folder, or `package.module:Class`."""
+    """The class, as `file.py:Class` with a path relative to the scenario file, or as
+    `package.module:Class`."""
     settings: ClassSettings | None = None
-    """Values for the annotated attributes of the class."""
+    """Values for the annotated attributes of the class, by name. Default: the values in the
+    class."""
 
 
 @settings
 class Tcp:
-    """A TCP connection from each validator to each other, with slow start, also after idleness."""
+    """A TCP connection between each pair of validators, with slow start at first and after idle
+    time."""
 
     initial_window: Annotated[int, Count(1, 10**6)] = 10
-    """Segments of 1,460 bytes that a new or idle connection sends in its first round trip (Linux:
-    10)."""
+    """Number of segments of 1,460 bytes that a new or idle connection sends in its first round
+    trip. The default is that of Linux."""
     nagle: Annotated[bool, Flag()] = True
     """Whether the end of a batch waits for the next batch or an acknowledgement, as it does without
     `TCP_NODELAY`."""
@@ -122,18 +127,21 @@ class Tcp:
 
 @settings
 class ClientBatches:
-    """Each validator sends its clients' transactions to all others in batches, on the agents' share
-    of its uplink. Blocks name batches, and a validator votes once it has them."""
+    """Each validator sends its clients' transactions to all others in batches, using the agents'
+    share of its uplink. Blocks refer to batches, and a validator votes for a block once it has
+    them."""
 
     size_bytes: Annotated[int, size("1 B", "1 GiB")]
     """Size at which a batch is closed."""
     age_ns: Annotated[int, duration("1 ms", "1 h")] | None = None
-    """Time after which a batch is closed though it is not full. Default: only full ones are."""
+    """Time after which a batch is closed even if it is not full. Default: only full batches are
+    closed."""
     acknowledged: Annotated[bool, Flag()] = False
-    """Whether a validator uses a batch of its own only once more than two thirds of the validators,
-    or all that are up, have acknowledged it."""
+    """Whether a validator proposes one of its own batches only after more than two thirds of the
+    validators, or all that are up, have acknowledged it."""
     tcp: Tcp | None = None
-    """What holds a batch back at its sender. Default: only the bandwidth."""
+    """A model of TCP that delays batches at their sender. Default: only the bandwidth delays
+    them."""
 
 
 @settings
@@ -141,12 +149,12 @@ class Clients:
     """An even stream of transactions, without agents."""
 
     rate_nhz: Annotated[int, rate("0.001 /s", "10000000 /s")]
-    """Transactions of all clients together."""
+    """Rate at which all clients together submit transactions."""
     size_bytes: Annotated[int, size("1 B", "1 MiB")] = 512
     """Size of one transaction."""
     batches: ClientBatches | None = None
-    """How transactions travel ahead of the blocks. Default: every proposer knows them at once, and
-    they travel inside the blocks."""
+    """How transactions are disseminated ahead of the blocks. Default: every proposer knows them at
+    once, and they travel inside the blocks."""
 
 
 @settings
@@ -165,7 +173,7 @@ class Constant:
 
     kind: Literal["constant"]
     delay_ns: Annotated[int, duration("1 us", "1 h")]
-    """One-way delay."""
+    """One-way delay of every message."""
 
 
 @settings
@@ -177,7 +185,8 @@ class Normal:
     mean_ns: Annotated[int, duration("1 us", "1 h")]
     """Mean one-way delay."""
     deviation_ns: Annotated[int, duration("0 s", "1 h")]
-    """Standard deviation. At most a fifth of the mean, so that no delay is negative."""
+    """Standard deviation of the delay. It may be at most a fifth of the mean, so that no delay is
+    negative."""
 
 
 Delays: TypeAlias = Annotated[Regional | Constant | Normal, ByKind()]

@@ -1,7 +1,4 @@
-"""The `record` section: what a run keeps, of all its time and of one stretch of it.
-
-Owns: these fields. Must not know: tables.
-"""
+"""The `record` section: how much detail a run keeps, overall and within one time window."""
 
 from __future__ import annotations
 
@@ -16,7 +13,8 @@ Detail: TypeAlias = Literal["rounds", "blocks", "messages"]
 
 @settings
 class RecordWindow:
-    """Part of the run that is recorded in more detail, both ends included."""
+    """A time window that is recorded in more detail than the rest of the run, both ends
+    included."""
 
     from_ns: Instant
     """Start of the window."""
@@ -31,25 +29,28 @@ class Record:
     """What a run records."""
 
     detail: Detail = "blocks"
-    """Level of detail: `rounds` only, `blocks` too, or single `messages` too."""
+    """Level of detail. `rounds` is the coarsest, `blocks` adds a row for each block, and `messages`
+    adds rows for single messages."""
     sample_ppm: Annotated[int, share()] = 1_000
-    """With `detail: messages`, share of the agents' messages whose exact times are kept. A keyed
-    hash chooses them."""
+    """With `detail: messages`, the share of the agents' messages whose exact times are kept. The
+    same messages are chosen whenever the run is repeated."""
     batches: Annotated[bool, Flag()] = False
     """Count the transaction batches between gateways, by pair of regions."""
     window: RecordWindow | None = None
-    """Part of the run with more detail. By default all of it is recorded alike."""
+    """A time window that is recorded in more detail. Default: the whole run has the same detail."""
     step_ns: Annotated[int, duration("1 s", "1 h")] | None = None
-    """For long runs: traffic, latencies and stations are summed over so many whole seconds, not
-    over each. Metrics, alerts and the verdict stay the same; peaks of load are those of a step."""
+    """Whole seconds over which each row of traffic, latencies and stations (queues with servers) is
+    summed, to keep long runs small. Metrics, alerts and the verdict stay the same, but peaks of
+    load are averaged over a step. Default: 1 s."""
 
     @property
     def step_s(self) -> int:
-        """Seconds that a row of sums covers."""
+        """The number of seconds that one row of sums covers."""
         return 1 if self.step_ns is None else self.step_ns // 1_000_000_000
 
     def at(self, detail: Detail) -> Record:
-        """Return the same with the whole run at `detail`, and no window that keeps no more."""
+        """Return these settings with the whole run at `detail`. A window that adds nothing is
+        dropped."""
         covered = self.window is not None and detail in ("messages", self.window.detail)
         return replace(self, detail=detail, window=None if covered else self.window)
 

@@ -1,10 +1,8 @@
-"""Sections of a scenario that belong to the validators: network, consensus, weights, ledger ...
+"""The sections of a scenario that describe the validators, their network and their consensus.
 
-Owns: their fields with meaning, bounds and default. A field's YAML key is its name without the unit
-(`timer_base_ns` is `timer_base: 500 ms`). Units: `_ns` nanoseconds, `_bytes`, `_bits_per_s`, `_ppm`
-and `_ppb` parts per million and billion, `_nhz` events per 10**9 seconds, `_micro` millionths of a
-bare number, `_microdegrees`.
-Must not know: YAML, pydantic, files; nor how a run is made.
+A field's YAML key is its name without the unit: `timer_base_ns` is written `timer_base: 500 ms`.
+The suffix `_ns` means nanoseconds, `_ppm` and `_ppb` parts per million and per billion, `_nhz`
+events per 10**9 seconds, and `_micro` millionths of a bare number.
 """
 
 from __future__ import annotations
@@ -64,15 +62,17 @@ class Network:
     bandwidth_bits_per_s: Annotated[int, bandwidth("1 Mbit/s", "1 Tbit/s")] = 10 * 10**9
     """Bandwidth of each validator's uplink, and of its downlink."""
     flow_limit_bits_per_s: Annotated[int, bandwidth("1 Mbit/s", "1 Tbit/s")] = 5 * 10**9
-    """Largest bandwidth of one flow between two validators (5 Gbit/s: EC2 between placement
-    groups)."""
+    """Largest bandwidth of one flow between two validators. The default is the limit of EC2 between
+    placement groups."""
     consensus_share_ppm: Annotated[int, share("1 %", "99 %")] = 500_000
-    """Share of both links that is reserved for consensus. Agents have the rest."""
-    dissemination_share_ppm: Annotated[int, share("1 %", "99 %")] = 500_000
-    """Share of the agents' part that is reserved for transaction batches. Messages have the
+    """Share of each uplink and downlink that is reserved for consensus. Agents' traffic has the
     rest."""
+    dissemination_share_ppm: Annotated[int, share("1 %", "99 %")] = 500_000
+    """Share of the agents' bandwidth that is reserved for transaction batches. Agents' messages
+    have the rest."""
     lanes: Literal["isolated", "shared"] = "isolated"
-    """With `shared`, each lane may use bandwidth that the other left unused in the previous 100
+    """How the lanes (traffic classes) divide a link. With `isolated`, each has only its reserved
+    share. With `shared`, each may also use bandwidth that the other left unused in the previous 100
     ms."""
     loss_ppb: Annotated[int, probability("0 %", "50 %")] = 10_000
     """Probability that a packet of 1,460 bytes is lost (assumption: 1e-5 on cloud backbones). A
@@ -148,9 +148,9 @@ CpuTime: TypeAlias = Annotated[int, duration("0 s", "10 s")]
 
 @settings
 class Process:
-    """Each validator as one thread that does one thing after the other, and pays for each.
+    """Models each validator as a single thread that pays CPU time for every message and block.
 
-    Defaults were measured by `creto-sim live`, with eight validators in Python on an AMD EPYC.
+    The defaults were measured by `creto-sim live`, with eight validators in Python on an AMD EPYC.
     """
 
     cores: Annotated[int, Count(1, MAX_VALIDATORS)] | None = None
@@ -165,7 +165,8 @@ class Process:
     propose_ns: CpuTime = 450_000
     """CPU time to make and encode a block."""
     storage_ns: CpuTime = 450_000
-    """Wait until an own statement is on disk, before it leaves. `0 s`: nothing is written."""
+    """Time that a validator waits for its own signed message to reach the disk before it sends it.
+    With `0 s`, nothing is written."""
     sign_ns: CpuTime | None = None
     """Mean CPU time to sign. Default: that of `signatures` or `crypto.costs`."""
     verify_ns: CpuTime | None = None
@@ -188,7 +189,8 @@ class Validators:
     count: Annotated[int, Count(1, MAX_VALIDATORS)]
     """Number of validators, at least 4."""
     placement: Annotated[Placement, Placed(Count(0, MAX_VALIDATORS))] = GOVERNMENT_REGIONS
-    """Number of validators in each region, or a list of regions to spread them evenly over."""
+    """Number of validators in each region, or a list of regions to spread them over evenly. The
+    default is the five US government regions of AWS and Azure."""
     stake: Stakes = EqualStake()
     """Distribution of stake at genesis."""
     initial_reputation_ppm: Annotated[int, share()] = 500_000
@@ -198,8 +200,9 @@ class Validators:
     workers: Workers = Workers()
     """CPU workers of each validator."""
     process: Process | None = None
-    """Fixed costs of messages and storage, and shared cores; `{}` takes measured defaults. Needs
-    `workers: {consensus: 1}`. Default: only signatures and bytes cost time."""
+    """Fixed CPU costs of messages and storage, and cores that validators share. `{}` selects the
+    measured defaults. It needs `workers: {consensus: 1}`. Default: only signatures and bytes cost
+    time."""
     candidates: Candidates | None = None
     """Validators that may join later. Default: none."""
 
@@ -236,7 +239,7 @@ class Mesh:
 
     kind: Literal["mesh"]
     fanout: Annotated[int, Count(2, 1_000)]
-    """Number of peers that each validator dials. About as many dial it."""
+    """Number of peers to which each validator connects. About as many others connect to it."""
     poll_ns: Annotated[int, duration("0 s", "1 min")] = 0
     """How often a validator looks for what a peer lacks (CometBFT's `peer_gossip_sleep_duration`).
     At each hop a message waits for a random part of it."""
@@ -253,7 +256,7 @@ class Consensus:
     """View timers, block sizes and dissemination."""
 
     timer_base_ns: Annotated[int, duration("1 ms", "1 h")] = 1_000_000_000
-    """View timer after a view that made progress."""
+    """How long validators wait for a view to make progress, if the previous view did."""
     timer_backoff_ppm: Annotated[int, decimal("1", "10")] = 1_500_000
     """Factor by which the view timer grows with each view without progress (a bare number:
     `1.5`)."""
@@ -263,12 +266,15 @@ class Consensus:
     min_block_interval_ns: Annotated[int, duration("0 s", "1 h")] = 0
     """Minimum time between a leader's block and its parent."""
     epoch_blocks: Annotated[int, Count(3, 1_000_000)] = 100
-    """Number of blocks in an epoch."""
+    """Number of blocks in an epoch. Weights, membership and the quorum level change only between
+    epochs."""
     leader: Literal["weighted", "round_robin", "shuffled"] = "weighted"
-    """How the leader of a view is chosen: at random by weight, or in turn. `round_robin` begins
-    region by region; `shuffled` keeps one random order for an epoch, as sorted public keys do."""
+    """How the leader of a view is chosen. `weighted` draws it at random by voting weight.
+    `round_robin` takes the validators in turn, beginning region by region. `shuffled` takes them in
+    turn in a random order that is fixed for an epoch, as sorted public keys would be."""
     late_vote_leaders: Annotated[int, Count(0, 100)] = 3
-    """Number of next leaders to which late votes are sent, so that they count as attendance."""
+    """Number of upcoming leaders to which a late vote is sent, so that it still counts as
+    attendance."""
     max_block_transactions: Annotated[int, Count(1, 10**9)] = 100_000
     """Maximum number of agents' transactions in a block."""
     max_block_refs: Annotated[int, Count(1, 10**6)] = 2_000
@@ -292,7 +298,8 @@ class Consensus:
     dissemination: Dissemination = Star()
     """How broadcasts reach all validators."""
     on_safety_violation: Literal["halt", "reconcile"] = "halt"
-    """What honest validators do when they see two conflicting commits."""
+    """What an honest validator does when it sees two conflicting commits: `halt` stops it, and
+    `reconcile` makes it settle on one of the branches."""
 
     @property
     def longest_timer_ns(self) -> int:
@@ -328,24 +335,27 @@ class Quorum:
     of level 1 and of level 2."""
 
     initial_level: Annotated[int, Count(0, 2)] = 0
-    """Level in the first epoch."""
+    """Quorum level in the first epoch: 0 (67 %), 1 (75 %) or 2 (82 %)."""
     window_epochs: Annotated[int, Count(1, 1_000)] = 2
     """Number of past epochs over which the thresholds are evaluated."""
     cooldown_epochs: Annotated[int, Count(1, 1_000)] = 2
     """Minimum number of epochs between a change of level and a step down."""
     byzantine_ppm: Pair = (10_000, 50_000)
-    """Thresholds for the weight that was proven Byzantine, summed over the window."""
+    """Shares of weight proven Byzantine, summed over the window, that call for level 1 and for
+    level 2."""
     timeouts_per_block_ppm: tuple[
         Annotated[int, decimal("0", "1000")], Annotated[int, decimal("0", "1000")]
     ] = (200_000, 500_000)
-    """Thresholds for timeouts per committed block over the window (bare numbers)."""
+    """Numbers of timeouts per committed block, over the window, that call for level 1 and for level
+    2."""
     missed_ppm: Pair = (100_000, 200_000)
-    """Thresholds for the weight that did not vote, averaged over the window."""
+    """Shares of weight that did not vote, averaged over the window, that call for level 1 and for
+    level 2."""
     liveness_guard: Annotated[bool, Flag()] = False
     """Raise the level only if the weight that is neither proven Byzantine nor missing can still
     reach the higher quorum."""
     guard_margin_ppm: Annotated[int, share()] = 20_000
-    """Weight that the liveness guard keeps in reserve."""
+    """Share of the weight that the liveness guard requires in addition to the higher quorum."""
 
 
 @settings
@@ -353,16 +363,17 @@ class Slash:
     """Share of an offender's stake that is burned, for each offence."""
 
     double_vote_ppm: Annotated[int, share()] = 50_000
-    """For two votes in one view (5 %: Cosmos SDK, slash_fraction_double_sign)."""
+    """Share burned for two votes in one view. The default is `slash_fraction_double_sign` of the
+    Cosmos SDK."""
     double_proposal_ppm: Annotated[int, share()] = 50_000
-    """For two blocks in one view."""
+    """Share burned for proposing two blocks in one view."""
     stale_timeout_ppm: Annotated[int, share()] = 50_000
-    """For a timeout that hides a certificate on which its signer had voted."""
+    """Share burned for a timeout that hides a certificate on which its signer had voted."""
     tc_rule_ppm: Annotated[int, share()] = 50_000
-    """For a vote against the rule of the timeout certificate."""
+    """Share burned for a vote that breaks the rule of the timeout certificate."""
     downtime_ppm: Annotated[int, share()] = 10_000
-    """For signing less than `min_signed` of an epoch's blocks (1 %: Cosmos SDK,
-    slash_fraction_downtime)."""
+    """Share burned for signing less than `min_signed` of an epoch's blocks. The default is
+    `slash_fraction_downtime` of the Cosmos SDK."""
 
 
 @settings
@@ -374,18 +385,20 @@ class Reputation:
     half_life_epochs: Annotated[int, Count(1, 100_000)] = 8
     """Number of epochs in which half of the distance to `prior` is lost."""
     floor_ppm: Annotated[int, share()] = 10_000
-    """Minimum score."""
+    """Lowest reputation that a validator can have."""
     ceiling_ppm: Annotated[int, share()] = 1_000_000
-    """Maximum score."""
+    """Highest reputation that a validator can have."""
     attendance_gain_ppm: Annotated[int, share()] = 20_000
-    """Gain of a validator that attended all blocks of the epoch, in proportion if it attended some
-    (assumption, like the next three)."""
+    """Reputation gained by a validator that voted on all blocks of the epoch, and in proportion if
+    it voted on some. The default is an assumption."""
     absence_loss_ppm: Annotated[int, share()] = 40_000
-    """Loss of a validator that attended no block of the epoch, in proportion if it missed some."""
+    """Reputation lost by a validator that voted on no block of the epoch, and in proportion if it
+    missed some. The default is an assumption."""
     proposal_gain_ppm: Annotated[int, share()] = 1_000
-    """Gain for each committed proposal."""
+    """Reputation gained for each committed proposal. The default is an assumption."""
     offence_loss_ppm: Annotated[int, share()] = 500_000
-    """Fraction of the score that each proven offence takes."""
+    """Fraction of its reputation that a validator loses for each proven offence. The default is an
+    assumption."""
 
 
 @settings
@@ -401,7 +414,8 @@ class Ledger:
     slash: Slash = Slash()
     """Share of the stake that is burned, for each offence."""
     correlation_multiplier: Annotated[int, Count(0, 100)] = 3
-    """Factor on the share of all stake that is slashed at the same time (Ethereum: 3)."""
+    """Makes correlated offences cost more. It multiplies the share of all stake that is slashed
+    within `correlation_epochs`. The default is that of Ethereum."""
     correlation_epochs: Epochs = 4
     """Number of epochs within which offences count as simultaneous."""
     min_signed_ppm: Annotated[int, share()] = 0
@@ -420,18 +434,19 @@ class Operation:
     """Operation on a validator's stake or membership, submitted by its operator."""
 
     kind: Literal["register", "top_up", "unbond", "unjail"]
-    """Requested operation."""
+    """`register` makes a candidate a member, `top_up` adds stake, `unbond` withdraws stake, and
+    `unjail` asks to return from jail."""
     validator: ValidatorIndex
     """Identity of the validator. Candidates follow the genesis validators."""
     amount: Annotated[int, Count(0, 10**15)] = 0
-    """Amount in stake units. `unjail` has none."""
+    """Amount of stake, in stake units. It is required for every operation except `unjail`."""
     at_ns: Instant
-    """Time at which it is submitted."""
+    """Time at which the operation is submitted."""
 
 
 @settings
 class Crypto:
-    """Signatures (ML-DSA-87)."""
+    """How ML-DSA-87 signatures are simulated, and what they cost."""
 
     signatures: Literal["modelled", "real"] = "modelled"
     """`modelled` simulates sizes and costs only. `real` signs and verifies every message."""
@@ -439,7 +454,8 @@ class Crypto:
     """Library that signs when signatures are real. It also selects the costs in a file that has
     those of several suites."""
     costs: Annotated[str, Text(200, what="a cost table or a path to one")] = "pycryptodome"
-    """Simulated time of each operation: the name of a cost table, or the path of a file written by
-    `creto-sim calibrate`, from the working folder or else the scenario's. The default is the faster
-    of the two suites that are checked against test vectors: 0.48 ms to sign, 0.16 ms to verify, on
-    one Zen 5 core. `pqcrypto`, an unoptimised reference, takes 13.3 ms and 0.26 ms."""
+    """The simulated CPU time of signing, verifying and hashing: the name of a built-in cost table,
+    or the path of a file written by `creto-sim calibrate`, relative to the working folder or else
+    to the scenario file. The default is the faster of the two suites that are checked against test
+    vectors, with 0.48 ms to sign and 0.16 ms to verify on one Zen 5 core. `pqcrypto`, an
+    unoptimised reference, takes 13.3 ms and 0.26 ms."""

@@ -1,8 +1,7 @@
-"""Rewrites what a file says in the spelling of its field: `Yes`, `1e6`, `10 sec`, `Max-Delay`.
+"""Rewrites each value in the canonical spelling of its field: `Yes`, `1e6`, `10 sec`, `Max-Delay`.
 
-Owns: finding the field of each value in a tree, and the canonical spelling of keys, words, numbers,
-quantities and places, so that everything after it knows one spelling only. What could mean two
-things is refused. Must not know: which fields exist, bounds.
+Later steps then see only one spelling of keys, words, numbers, quantities and places. An ambiguous
+spelling is refused.
 """
 
 from __future__ import annotations
@@ -34,10 +33,10 @@ from sim.settings.spellings import one_of, unwrapped
 
 @dataclass(slots=True)
 class Settler:
-    """Change a tree in place, and collect what could mean two things.
+    """Rewrites a tree in place, and collects errors for what is ambiguous.
 
-    `own`: the names of the scenario's own regions; None leaves names of places as they are, as long
-    as not all regions are known.
+    `own` holds the names of the regions that the scenario defines. It is None while inheritance is
+    not yet resolved, and names of places and nulls are then left as they are.
     """
 
     root: YamlNode
@@ -108,7 +107,8 @@ class Settler:
         self._rename(node, {key: self._place(_text(key)) for key in node.content})
 
     def _place(self, text: str) -> str:
-        """Return the name of a known region, zone or provider as it is known."""
+        """Return the canonical name of a known region, zone or provider, or else the text
+        itself."""
         name = unwrapped(text).lower()
         if name == text or self.own is None or text in self.own:
             return text
@@ -121,7 +121,7 @@ class Settler:
         return text
 
     def _rename(self, node: YamlNode, names: Mapping[str, str]) -> None:
-        """Rename the keys of a map; two spellings of one key are there twice."""
+        """Rename the keys of a map, and report two spellings of one key as a duplicate."""
         assert isinstance(node.content, dict)
         if all(key is name for key, name in names.items()):
             return
@@ -130,7 +130,7 @@ class Settler:
         for key, value in node.content.items():
             name = names[key]
             if name in content:
-                message = f"`{key}` is `{name}`, which stands at line {keys[name].line} already"
+                message = f"`{key}` is `{name}`, which already appears at line {keys[name].line}"
                 self.errors.append(node.keys.get(key, value.place).error(message))
                 continue
             content[name] = value
@@ -138,7 +138,7 @@ class Settler:
         node.content, node.keys = content, keys
 
     def _sweep(self, node: YamlNode, path: Path) -> None:
-        """Settle the values of a sweep as the settings are that they are for."""
+        """Settle each value of a sweep like the setting for which it stands."""
         assert isinstance(node.content, dict)
         found = {key: self.locate(key.split(".")) for key in node.content}
         self._rename(node, {key: ".".join(names) for key, (names, _) in found.items()})
@@ -149,7 +149,7 @@ class Settler:
                     self.settle(value, annotation, (*path, ".".join(names), index))
 
     def locate(self, names: Iterable[str]) -> tuple[list[str], Any]:
-        """Return the canonical spelling of a path in the tree, and what is there; None: unknown."""
+        """Return the canonical spelling of a path, and the annotation there or None if unknown."""
         at: YamlNode | None = self.root
         annotation: Any = Scenario
         found: list[str] = []
@@ -173,7 +173,7 @@ class Settler:
 def settled(root: YamlNode, errors: list[ScenarioError], *, whole: bool) -> None:
     """Rewrite all values of a tree in the spelling of their fields.
 
-    `whole`: nothing is inherited any more, so that all regions of the scenario's own are known.
+    `whole` is true once inheritance is resolved, so that all regions of the scenario are known.
     """
     own = None
     if whole:
@@ -234,7 +234,7 @@ def _chosen(node: YamlNode | None, annotation: Any) -> Any:
 
 
 def _words(annotation: Any) -> tuple[str, ...]:
-    """Return the words of which a field takes one."""
+    """Return the words among which a field chooses."""
     annotation = without_none(annotation)
     if typing.get_origin(annotation) is typing.Literal:
         return typing.get_args(annotation)

@@ -1,7 +1,6 @@
-"""Sweeps: settings that take several values: all combinations, side by side, or a Sobol design.
+"""The `sweep` section and its points: all combinations, lists side by side, or a Sobol design.
 
-Owns: the `sweep` section and the enumeration of its points.
-Must not know: which settings exist (the checks of a point find those that do not).
+A path that names no setting is reported when the points are checked.
 """
 
 from __future__ import annotations
@@ -31,7 +30,7 @@ End: TypeAlias = str | int | Decimal
 Range: TypeAlias = tuple[str, tuple[End, End]]
 """A setting and the two ends between which all its values are equally likely."""
 _DIGITS = 6
-"""Of a quantity that is drawn: as many as people read, and 1e-6 of it at most."""
+"""Significant digits of a quantity that is drawn from a range."""
 _MICRO = Decimal("0.000001")
 
 
@@ -68,7 +67,8 @@ class Grid:
     """All combinations of the values. The last setting varies fastest."""
 
     grid: Annotated[tuple[Axis, ...], Axes()]
-    """Values of each setting, by its path: `validators.count: [50, 100, 150]`."""
+    """The values of each setting, by its dotted path: `validators.count: [50, 100, 150]`. A number
+    in a path is an index into a list, as in `faults.0.at`."""
 
     @property
     def axes(self) -> tuple[Axis, ...]:
@@ -107,7 +107,7 @@ class Zip:
 
 
 def _dimension(low: object, high: object) -> Dimension | None:
-    """Return the first dimension that both texts are of; None where one is a bare number."""
+    """Return the first dimension that fits both values, or None if there is none."""
     for dimension in DIMENSIONS:
         try:
             dimension.parse(low)
@@ -119,7 +119,7 @@ def _dimension(low: object, high: object) -> Dimension | None:
 
 
 def _amounts(ends: tuple[End, End]) -> tuple[Decimal, Decimal]:
-    """Return both ends as numbers in one unit; QuantityError where they are not comparable."""
+    """Return both ends as numbers in one unit. Raises QuantityError if they are not comparable."""
     dimension = _dimension(*ends)
     if dimension is not None:
         return Decimal(dimension.parse(ends[0])), Decimal(dimension.parse(ends[1]))
@@ -129,9 +129,9 @@ def _amounts(ends: tuple[End, End]) -> tuple[Decimal, Decimal]:
 
 
 def value_at(ends: tuple[End, End], share: float) -> Value:
-    """Return the value at a share of the way from the low to the high end.
+    """Return the value that lies a share of the way from the low end to the high end.
 
-    Quantities come out with six digits, bare integers as integers, each equally likely.
+    Quantities are rounded to six digits. Between two integers, every integer is equally likely.
     """
     low, high = _amounts(ends)
     dimension = _dimension(*ends)
@@ -171,7 +171,7 @@ class Ranges(Marker):
             raise QuantityError("expected two quantities or two numbers")
         low, high = _amounts((ends[0], ends[1]))
         if low >= high:
-            raise QuantityError(f"goes from a low to a higher end, not from {ends[0]} to {ends[1]}")
+            raise QuantityError(f"the first end, {ends[0]}, must be below the second, {ends[1]}")
 
     def plain(self, value: tuple[Range, ...]) -> dict[str, object]:
         return {path: list(ends) for path, ends in value}
@@ -194,11 +194,13 @@ class Sobol:
     """
 
     sobol: Annotated[tuple[Range, ...], Ranges()]
-    """Range of each setting, by its path: `consensus.timer_base: [200 ms, 2 s]`."""
+    """The low and high end of each setting, by its dotted path: `consensus.timer_base: [200 ms, 2
+    s]`. Values are spread uniformly between them."""
     base: Annotated[int, Count(2, 4_096)] = 64
-    """Number of points in each sample. A power of two, for which Sobol points are balanced."""
+    """Number of points in each of the two samples. It must be a power of two, because Sobol points
+    are balanced only then."""
     draw: Annotated[int, Count(0, 2**63 - 1)] = 1
-    """Number of the scrambled design, independent of the replicates' seeds."""
+    """Seed that scrambles the design. It is independent of the scenario's `seed`."""
 
     @property
     def axes(self) -> tuple[Axis, ...]:
@@ -236,7 +238,7 @@ def sobol_design(settings: int, base: int, draw: int) -> Any:
     from sim.world.chance import Chance
 
     if settings < 1 or base < 2 or base & (base - 1):
-        raise ValueError(f"a design takes settings and a power of two of base points: {base}")
+        raise ValueError(f"a design needs at least one setting, and a power of two as base: {base}")
     stream = Chance(draw, 0).stream("study/sobol")
     points = qmc.Sobol(2 * settings, scramble=True, rng=stream).random(base)
     a, b = points[:, :settings], points[:, settings:]
@@ -257,7 +259,7 @@ def _balanced(sweep: Any) -> Iterator[Finding]:
         above = 1 << sweep.base.bit_length()
         yield (
             ("sweep", "base"),
-            f"{sweep.base} is not a power of two, for which Sobol points are balanced: "
+            f"{sweep.base} is not a power of two, which balanced Sobol points need; use "
             f"{above // 2} or {above}",
         )
 

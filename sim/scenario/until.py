@@ -1,7 +1,4 @@
-"""When replicates are enough: a metric's interval that has become narrow.
-
-Owns: the `until` section. Must not know: how intervals are computed.
-"""
+"""The `until` section, which adds replicates until a confidence interval is narrow enough."""
 
 from __future__ import annotations
 
@@ -11,22 +8,23 @@ from sim.scenario.checks import METRICS, measured_name
 from sim.settings.fields import Count, OneOf, settings, share
 
 LEAST_PILOT = 30
-"""Replicates before the first look: with fewer, a lucky small variance stops too early (Law,
-"Simulation Modeling and Analysis", 5th ed., section 9.4.1: sequential procedures)."""
+"""The fewest replicates before an interval is judged. With fewer, a variance that is small by luck
+would stop the study too early (Law, "Simulation Modeling and Analysis", 5th ed., section 9.4.1)."""
 
 
 @settings
 class Until:
-    """Add replicates, point by point, until the interval of a metric's mean is narrow enough.
+    """Add replicates to each point until the confidence interval of a metric's mean is narrow
+    enough.
 
-    `replicates` is the pilot, which always runs.
+    The scenario's `replicates` are the pilot sample, which always runs and must have at least 30.
     """
 
     metric: Annotated[str, OneOf(METRICS, "metric")]
     """Metric whose mean over replicates is estimated."""
     relative_width_ppm: Annotated[int, share("0.01 %", "100 %")]
-    """Width of the confidence interval divided by the mean at which no more replicates are
-    added."""
+    """Target width of the confidence interval, as a share of the mean. No more replicates are added
+    once it is reached."""
     confidence_ppm: Annotated[int, share("50 %", "99.99 %")] = 950_000
     """Confidence level of the interval."""
     max_replicates: Annotated[int, Count(LEAST_PILOT, 10_000)]

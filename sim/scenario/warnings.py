@@ -1,7 +1,4 @@
-"""What a researcher should know of a scenario that is sound but may not do what it seems to.
-
-Owns: the texts of warnings. Must not know: how they are shown.
-"""
+"""Warnings about a scenario that is valid but may not do what its author expects."""
 
 from __future__ import annotations
 
@@ -18,34 +15,34 @@ from sim.scenario.protocols import Creto
 from sim.settings.quantities import SHARE
 
 SIGMAS = 6
-"""What is expected above the mean by more standard deviations (of Poisson arrivals) than this will
-not be reached: one run in a billion."""
+"""A count that is more standard deviations than this above the mean of Poisson arrivals is reached
+in less than one run in a billion."""
 OF = {
     "messages_offered": "messages",
     "messages_delivered": "messages",
     "transactions_committed": "transactions",
 }
-"""What a metric cannot exceed."""
+"""The offered load that limits each metric."""
 
 
 def warnings_of(scenario: Scenario) -> list[str]:
-    """Return one sentence for each thing to know, in a fixed order."""
+    """Return one sentence for each warning, in a fixed order."""
     found = [*_look_alikes("title", scenario.title), *_look_alikes("question", scenario.question)]
     if isinstance(scenario.protocol, Creto):
-        # The others have stakes for weights and a quorum of n - f.
+        # The other protocols use stakes as weights, and a quorum of n - f.
         found += [*_effective_cap(scenario), *_liveness(scenario)]
     return found + _demand(scenario)
 
 
 def _look_alikes(key: str, text: str) -> list[str]:
-    """Find what makes a text, and so the digest, another one than it seems to be."""
+    """Warn of invisible differences in a text, which change the digest."""
     if re.search(r"[^\W\d_]\u00a0[^\W\d_]", text):
         what = "no-break spaces (U+00A0) between words"
     elif unicodedata.normalize("NFC", text) != text:
         what = "accents as characters of their own (Unicode's NFD)"
     else:
         return []
-    return [f"{key}: has {what}; typed anew it looks the same, but the digest is another"]
+    return [f"{key}: has {what}; if it is retyped it looks the same, but gives another digest"]
 
 
 def _effective_cap(scenario: Scenario) -> list[str]:
@@ -79,14 +76,14 @@ def _liveness(scenario: Scenario) -> list[str]:
     if away <= limit:
         return []
     return [
-        f"expect: liveness is expected, but validators that are Byzantine or down to the end own "
-        f"{SHARE.format(away)} of the voting weight at genesis; at this level the chain is sure to "
-        f"stay live only up to {SHARE.format(limit)} (1 - q)"
+        "expect: liveness is expected, but validators that are Byzantine or down until the end "
+        f"hold {SHARE.format(away)} of the voting weight at genesis; at this level the chain is "
+        f"sure to stay live only up to {SHARE.format(limit)} (1 - q)"
     ]
 
 
 def _demand(scenario: Scenario) -> list[str]:
-    """Find counts that are expected although the agents do not offer that many."""
+    """Warn of expected counts that exceed what the agents offer."""
     supply = offered(scenario)
     found = []
     for index, check in enumerate(scenario.expect):

@@ -1,1 +1,1 @@
-"""Units, field markers and selections of scenarios: every package may use them."""
+"""The building blocks of scenarios: units, field markers, selections and the YAML reader."""

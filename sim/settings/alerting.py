@@ -1,7 +1,6 @@
-"""Alert rules as data: the metrics that they may name, their fields, the `alerts` section.
+"""The settings of an alert rule, and the metrics that a rule may watch.
 
-Owns: the vocabulary (`data/alert_metrics.csv`), in integers, and what a rule says.
-Must not know: how metrics are measured or rules evaluated, and which rules ship.
+The metrics are listed in `data/alert_metrics.csv`. The package `monitor` evaluates the rules.
 """
 
 from __future__ import annotations
@@ -20,11 +19,12 @@ Part: TypeAlias = Literal["", "agents", "compliance", "clouds"]
 
 @dataclass(frozen=True, slots=True)
 class Metric:
-    """Something that is known once a second while a run goes on.
+    """A value that is sampled once per simulated second during a run.
 
-    `counter`: a sum since the start, always a count; else a gauge. Durations are in ns, shares in
-    ppm. `label`: name of what each series is about; empty if there is one series. `part`: section
-    that a scenario needs for it; empty if every scenario has it.
+    A `counter` is a count since the start of the run, and every other metric is a gauge. Durations
+    are in nanoseconds and shares in parts per million. `label` names what tells the metric's series
+    apart, and is empty if there is only one. `part` is the section that a scenario needs for the
+    metric, and is empty if every scenario has it.
     """
 
     name: str
@@ -43,69 +43,74 @@ def _metric(row: Mapping[str, Any]) -> Metric:
 
 _TABLE = Path(__file__).with_name("data") / "alert_metrics.csv"
 METRICS = tuple(map(_metric, csv.DictReader(_TABLE.read_text(encoding="utf-8").splitlines())))
-"""All metrics that a rule may name. Their kind: a counter, or the dimension of a gauge."""
+"""All metrics that a rule may watch."""
 
 METRIC: dict[str, Metric] = {metric.name: metric for metric in METRICS}
 NAMES = tuple(METRIC)
 
-RULE_NAME = Text(60, r"[a-z][a-z0-9_]*", "a name of small letters, digits and _")
+RULE_NAME = Text(60, r"[a-z][a-z0-9_]*", "a name of lower-case letters, digits and _")
 Severity: TypeAlias = Literal["info", "warning", "critical"]
 
 
 @settings
 class Rule:
-    """Fields of every rule. It fires once its condition has held for a while, series by series."""
+    """An alert rule. It fires, separately for each series, when its condition has held long
+    enough."""
 
     name: Annotated[str, RULE_NAME]
-    """Name of the rule, also in the table of alerts."""
+    """Name of the rule, as it appears in the table `alerts`."""
     severity: Severity = "warning"
-    """Severity of its alerts."""
+    """Severity of the rule's alerts."""
     metric: Annotated[str, OneOf(NAMES, "metric")]
     """The metric that the rule watches."""
     over: Literal["last", "max", "min", "increase"] = "last"
-    """Last, greatest or least value of a gauge in the window, or the increase of a counter."""
+    """How the samples in the window become one value: the `last`, `max` or `min` of a gauge, or the
+    `increase` of a counter."""
     window_ns: Annotated[int, duration("1 s", "1 h")] = 1_000_000_000
     """Length of the window, in whole seconds."""
     per: Annotated[str, OneOf(NAMES, "metric")] | None = None
-    """Divide by the increase of this counter, at least 1; the threshold is then a share."""
+    """A second counter. The value is divided by its increase in the window, or by 1 if it did not
+    increase, and the threshold is then a share. Default: no division."""
     when: Literal["above", "below"] = "above"
-    """The condition: strictly beyond the threshold on this side."""
+    """Whether the rule fires when the value is strictly `above` or strictly `below` the
+    threshold."""
     for_ns: Annotated[int, duration("0 s", "1 h")] = 0
-    """How long the condition must hold, in whole seconds."""
+    """How long the condition must hold before the rule fires, in whole seconds."""
     series: tuple[Annotated[str, Text(60)], ...] = ()
-    """Watch only these values of the metric's label; by default each of them."""
+    """Values of the metric's label to watch, such as the kinds of fork. If the list is empty, all
+    are watched."""
     reason: Annotated[str, Text(300)] = "no reason is stated"
-    """Reason for the threshold."""
+    """Why the threshold has this value. It becomes the summary of the exported Prometheus rule."""
     runbook: Annotated[str, Text(300)] = "no step is stated"
     """First step to take when an alert fires."""
 
 
 @settings
 class CountRule(Rule):
-    """A rule about a count."""
+    """An alert rule whose threshold is a count."""
 
     threshold: Annotated[int, Count(0, 2**53)]
-    """An alert fires beyond this value."""
+    """The rule fires when the value is beyond this threshold, on the side that `when` gives."""
 
 
 @settings
 class DurationRule(Rule):
-    """A rule about a duration."""
+    """An alert rule whose threshold is a duration."""
 
     threshold_ns: Annotated[int, duration("0 s", "365 d")]
-    """An alert fires beyond this value."""
+    """The rule fires when the value is beyond this threshold, on the side that `when` gives."""
 
 
 @settings
 class ShareRule(Rule):
-    """A rule about a share, or about one counter in proportion to another."""
+    """An alert rule whose threshold is a share, or the ratio of two counters."""
 
     threshold_ppm: Annotated[int, share("0 %", "100000 %")]
-    """An alert fires beyond this value."""
+    """The rule fires when the value is beyond this threshold, on the side that `when` gives."""
 
 
 def dimension_of(metric: Any, per: Any) -> Dimension:
-    """Return the dimension of what a rule compares."""
+    """Return the dimension of the value that a rule compares with its threshold."""
     if per is not None:
         return "share"
     return METRIC[metric].dimension if metric in METRIC else "count"

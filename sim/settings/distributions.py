@@ -1,7 +1,7 @@
-"""Distributions of durations: those that a scenario states, and committed ones from the literature.
+"""Distributions of durations, such as the time between two faults.
 
-Owns: their fields, their draws, and the figures with their sources (`data/lifetimes.csv`). All are
-in ns and at least 1 ns long.
+A scenario either states the parameters or names a built-in distribution. Those are listed with
+their sources in `data/lifetimes.csv`. Every draw is in nanoseconds and is at least 1.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ Stretch: TypeAlias = Annotated[int, duration("1 ms", "36500 d")]
 
 @settings
 class Fixed:
-    """Always the same."""
+    """A duration that is always the same."""
 
     kind: Literal["fixed"]
     value_ns: Stretch
@@ -40,17 +40,17 @@ class Fixed:
         return self.value_ns
 
     def draw_ns(self, stream: np.random.Generator) -> int:
-        """Return the value; nothing is drawn."""
+        """Return the fixed duration, without using a random number."""
         return self.value_ns
 
 
 @settings
 class Exponential:
-    """Exponential: events that know no past, such as crashes of single machines."""
+    """An exponential distribution, for memoryless events such as crashes of single machines."""
 
     kind: Literal["exponential"]
     mean_ns: Stretch
-    """Mean."""
+    """Mean duration."""
 
     def draw_ns(self, stream: np.random.Generator) -> int:
         """Draw one duration."""
@@ -59,13 +59,14 @@ class Exponential:
 
 @settings
 class Lognormal:
-    """Lognormal: most are short, some are very long, such as partitions and incidents."""
+    """A lognormal distribution, for mostly short durations with a long tail, such as those of
+    incidents."""
 
     kind: Literal["lognormal"]
     median_ns: Stretch
-    """Median."""
+    """Median duration."""
     sigma_micro: Annotated[int, decimal("0", "5")]
-    """Standard deviation of the logarithm."""
+    """Standard deviation of the natural logarithm of the duration."""
 
     @property
     def mean_ns(self) -> int:
@@ -80,13 +81,14 @@ class Lognormal:
 
 @settings
 class Weibull:
-    """Weibull: with a shape below 1, what has lasted will last."""
+    """A Weibull distribution of durations."""
 
     kind: Literal["weibull"]
     scale_ns: Stretch
-    """Scale: 63 % are shorter."""
+    """Scale parameter: 63 % of the durations are shorter than this."""
     shape_micro: Annotated[int, decimal("0.2", "10")]
-    """Shape."""
+    """Shape parameter. With 1 the distribution is exponential. Below 1, the longer something has
+    lasted, the longer it is likely to go on."""
 
     @property
     def mean_ns(self) -> int:
@@ -99,11 +101,11 @@ class Weibull:
 
 @dataclass(frozen=True, slots=True)
 class CommittedDistribution:
-    """A committed distribution: what of, how sure (measured or assumption), and who says so."""
+    """A built-in distribution, with what it describes, its source, and whether it was measured."""
 
     distribution: str
     middle_ns: int
-    """Its mean, median or scale."""
+    """The mean, median or scale, depending on the distribution."""
     shape_micro: int
     what: str
     confidence: str
@@ -121,7 +123,7 @@ class CommittedDistribution:
 
 @cache
 def figures() -> Mapping[str, CommittedDistribution]:
-    """Return the committed distributions by name."""
+    """Return the built-in distributions by name."""
     path = resources.files("sim.settings") / "data" / "lifetimes.csv"
     return {
         row["name"]: CommittedDistribution(
@@ -138,13 +140,13 @@ def figures() -> Mapping[str, CommittedDistribution]:
 
 @settings
 class Known:
-    """A distribution from the literature, with its source in `sim/settings/data`."""
+    """A built-in distribution. `sim/settings/data/lifetimes.csv` lists each with its source."""
 
     kind: Literal["known"]
     figure: Annotated[str, Text(64, what="the name of a distribution")]
-    """Its name, such as `wan_partition_software` or `incident_aws`."""
+    """Name of the distribution, such as `wan_partition_software` or `incident_aws`."""
     faster_micro: Annotated[int, decimal("1", "1000000000")] = 1_000_000
-    """All its times are divided by this, so that years of faults fit into a run."""
+    """Factor by which all durations are divided, so that years of faults fit into a short run."""
 
     @property
     def mean_ns(self) -> int:

@@ -1,7 +1,4 @@
-"""What is wrong with a scenario, each error with the place of the value that it is about.
-
-Owns: the form `file:line:column: message`. Must not know: how errors are found.
-"""
+"""Errors in a scenario, each printed as `file:line:column: message`."""
 
 from __future__ import annotations
 
@@ -11,13 +8,13 @@ from typing import TypeAlias
 from sim.escapes import printable
 
 Path: TypeAlias = tuple[str | int, ...]
-"""Where a value stands in a scenario: keys and indices."""
+"""The keys and indices that lead to a value in a scenario."""
 Finding: TypeAlias = tuple[Path, str]
 """The path of a value, and what is wrong with it."""
 
 
 class Key(str):
-    """The last step of a path that means the key itself, not the value under it."""
+    """Marks the last step of a path as meaning the key itself, not the value under it."""
 
     __slots__ = ()
 
@@ -41,7 +38,7 @@ class ScenarioError:
 
 
 class ScenarioErrors(ValueError):
-    """All errors of a scenario at once, file by file in the order of their places."""
+    """All errors of a scenario, ordered by file and by place."""
 
     def __init__(self, errors: list[ScenarioError]) -> None:
         self.errors = tuple(dict.fromkeys(errors))

@@ -1,8 +1,8 @@
-"""How to declare settings: the class decorator, the markers of fields, the unions of variants.
+"""Tools to declare settings: the class decorator, field markers, and unions of variants.
 
-A marker turns a YAML value into the integer or text that a field keeps: it parses, checks bounds,
-prints and describes the value in JSON Schema. pydantic is imported only when a schema is built.
-Must not know: which settings exist.
+A marker turns a YAML value into the integer or text that a field stores. It parses the value,
+checks its bounds, writes it back, and describes it in JSON Schema. pydantic is imported only when a
+validator or a schema is built.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ UNIT_SUFFIXES = (
     "_ppm",
     "_ppb",
 )
-"""A field's YAML key is its name without the unit: the unit stands in the value."""
+"""A field's YAML key is its name without one of these suffixes, since the value has the unit."""
 
 RENAMED = {
     "source": "from",
@@ -54,23 +54,24 @@ def yaml_key(name: str) -> str:
 
 
 STRICT: Any = {"extra": "forbid", "alias_generator": yaml_key}
-"""`__pydantic_config__` of every class of settings: unknown keys refused, keys without units."""
+"""The pydantic configuration of all settings: unknown keys are refused, and keys have no units."""
 
 
 @dataclass_transform(frozen_default=True, kw_only_default=True)
 def settings(kind: type[Kind]) -> type[Kind]:
-    """Make a class one of settings: a frozen dataclass that a map of a scenario file becomes."""
+    """Turn a class into settings: a frozen dataclass that is read from a map in a scenario file."""
     kind.__pydantic_config__ = STRICT  # type: ignore[attr-defined]
     return dataclass(frozen=True, slots=True, kw_only=True)(kind)
 
 
 class Marker:
-    """Base of what stands in `Annotated[...]`: `parse` a YAML value, `plain` it back."""
+    """Base class of the markers in `Annotated[...]`. `parse` reads a value and `plain` writes
+    it."""
 
     def spelled(self, value: Scalar) -> Scalar:
-        """Return the YAML value that `value` is another spelling of, else `value` itself.
+        """Return the canonical spelling of `value`, or `value` itself if it has none.
 
-        Raises QuantityError where it could be one of two.
+        Raises QuantityError if the value is ambiguous.
         """
         return value
 
@@ -97,10 +98,10 @@ def _bounded(marker: Quantity | Count | FixedPoint, number: int, written: object
     """Return `number`, or raise QuantityError if it is outside the marker's bounds."""
     if number < marker.minimum:
         limit = marker.plain(marker.minimum)
-        raise QuantityError(f"{written} is below the least value, {limit}")
+        raise QuantityError(f"{written} is below the minimum, {limit}")
     if number > marker.maximum:
         limit = marker.plain(marker.maximum)
-        raise QuantityError(f"{written} is above the greatest value, {limit}")
+        raise QuantityError(f"{written} is above the maximum, {limit}")
     return number
 
 
@@ -152,7 +153,7 @@ def size(low: str, high: str) -> Quantity:
 
 
 def bandwidth(low: str, high: str) -> Quantity:
-    """Mark a bandwidth kept in bits a second."""
+    """Mark a bandwidth kept in bits per second."""
     return _quantity(quantities.BANDWIDTH, low, high)
 
 
@@ -198,7 +199,7 @@ class Count(Marker):
 
 @dataclass(frozen=True, slots=True)
 class FixedPoint(Marker):
-    """A bare decimal of no dimension, kept as an integer of millionths."""
+    """A decimal number without a unit, kept as an integer number of millionths."""
 
     minimum: int
     maximum: int
@@ -252,7 +253,7 @@ class Flag(Marker):
 
 @dataclass(frozen=True, slots=True)
 class Text(Marker):
-    """One line of text."""
+    """Text of at most `maximum` characters, which must match `pattern` if there is one."""
 
     maximum: int
     pattern: str = ""
@@ -310,19 +311,19 @@ class OneOf(Marker):
 
 @dataclass(frozen=True, slots=True)
 class Placement:
-    """Where a population lives: an amount a region, or evenly over regions in the order written.
+    """How validators or agents are spread over regions.
 
-    `amounts`: None means evenly, the remainder going to the first regions.
+    If `amounts` is None they are spread evenly, and the remainder goes to the first regions.
     """
 
     regions: tuple[str, ...]
     amounts: tuple[int, ...] | None = None
 
     def counts(self, total: int) -> tuple[int, ...]:
-        """Return how many of `total` live in each region.
+        """Return how many of `total` are in each region.
 
-        Amounts that don't add up to `total` are shares: by largest remainder, ties to the first
-        region.
+        Amounts that do not add up to `total` are treated as shares. They are rounded by largest
+        remainder, and ties go to the earlier region.
         """
         if self.amounts is None:
             share, rest = divmod(total, len(self.regions))
@@ -338,7 +339,7 @@ class Placement:
         return tuple(floors)
 
     def each(self, total: int) -> list[str]:
-        """Return the region of each of `total`, region by region."""
+        """Return the region of each of `total` members, which are numbered region by region."""
         pairs = zip(self.regions, self.counts(total), strict=True)
         return [region for region, count in pairs for _ in range(count)]
 
@@ -416,14 +417,14 @@ TAG = "?"
 
 
 class Choice:
-    """Base of the markers of unions: which of its classes a map of settings becomes."""
+    """Base class of the markers that decide which class of a union a map of settings becomes."""
 
     def kinds_of(self, union: Any) -> Mapping[str, Any]:
-        """Return the classes of the union that is marked, by what decides for them."""
+        """Return the classes of the marked union, by the tag that selects each."""
         raise NotImplementedError
 
     def tag(self, value: Mapping[str, Any], kinds: Iterable[str]) -> Any:
-        """Return which of `kinds` a map of settings decides for; None if for nothing."""
+        """Return the tag among `kinds` that a map of settings selects, or None."""
         raise NotImplementedError
 
     def _schema(self, source: Any, handler: Any, error: str, message: str, names: str = "") -> Any:
@@ -441,9 +442,10 @@ class Choice:
 
 @dataclass(frozen=True, eq=False)
 class ByKey(Choice):
-    """`Annotated[A | B, ByKey("a thing")]`: the class decides whose first key a map has.
+    """In `Annotated[A | B, ByKey("a thing")]`, selects the class whose first key is in the map.
 
-    Where keys alone don't decide, `choose` returns the class; `keys` are those that it goes by.
+    If keys alone cannot decide, `choose` returns the class, and `keys` lists the keys that it
+    reads.
     """
 
     what: str
@@ -468,7 +470,7 @@ class ByKey(Choice):
 
 @dataclass(frozen=True, slots=True)
 class ByKind(Choice):
-    """`Annotated[A | B, ByKind()]`: the key `kind` decides."""
+    """In `Annotated[A | B, ByKind()]`, selects the class by the value of the key `kind`."""
 
     def kinds_of(self, union: Any) -> Mapping[str, Any]:
         return {
@@ -486,7 +488,7 @@ class ByKind(Choice):
 
 
 OWN = "file.py:Class"
-"""Stands for all kinds that name a class of a user's own."""
+"""The tag of every `kind` that names a user-defined class."""
 
 
 def _names(kind: Any) -> tuple[str, ...]:
@@ -520,7 +522,7 @@ def marker_of(annotation: Any, kind: type[Kind]) -> Kind | None:
 
 
 def kinds_of(annotation: Any) -> Mapping[str, Any]:
-    """Return the classes that a map of settings may become, by what decides for them."""
+    """Return the classes that a map of settings may become, by the tag that selects each."""
     annotation = without_none(annotation)
     choice = marker_of(annotation, Choice)
     if choice is not None:
@@ -529,7 +531,8 @@ def kinds_of(annotation: Any) -> Mapping[str, Any]:
 
 
 def item_of(annotation: Any, key: str | int) -> Any:
-    """Return the annotation of what is at `key` in a value; None if nothing can be there."""
+    """Return the annotation of the item at `key` in a value, or None if there can be no such
+    item."""
     annotation = without_none(annotation)
     placed = marker_of(annotation, Placed)
     if placed is not None:
@@ -555,9 +558,10 @@ class Derived(tuple[Any, ...]):
 
 
 def to_plain(value: Any, annotation: Any = None) -> Any:
-    """Return the YAML values of settings, absent optional parts left out.
+    """Return the YAML values of settings, without the optional parts that are absent.
 
-    Values are str, int, bool, Decimal, list and dict. `annotation`: the field that `value` is of.
+    Values are str, int, bool, Decimal, list and dict. `annotation` is that of the field that holds
+    `value`.
     """
     marker = marker_of(annotation, Marker)
     if marker is not None:

@@ -1,7 +1,6 @@
-"""Quantity strings: `80 ms`, `5 Gbit/s`, `256 KiB`, `0.2 /s`, `15 %`, parsed and printed exactly.
+"""Parses and prints quantities exactly: `80 ms`, `5 Gbit/s`, `256 KiB`, `0.2 /s`, `15 %`.
 
-Owns: the units a scenario may use and the integer each dimension is kept in.
-Must not know: YAML, pydantic, which field wants which dimension.
+This module defines the units that a scenario may use, and the integer base unit of each dimension.
 """
 
 from __future__ import annotations
@@ -20,9 +19,10 @@ _BARE = re.compile(r"[0-9]+(?:\.[0-9]+)?", re.ASCII)
 
 
 class QuantityError(ValueError):
-    """A value that its field cannot take; the message says what it can.
+    """A value that its field does not accept. The message says what would be accepted.
 
-    `parts`: where a value is a map or a list, the (key or index, message) of each bad item.
+    If the value is a map or a list, `parts` holds the key or index and the message of each bad
+    item.
     """
 
     def __init__(self, message: str, parts: tuple[tuple[str | int, str], ...] = ()) -> None:
@@ -40,9 +40,9 @@ class Dimension:
     rounded: bool = False
     """Whether a value between two integers is rounded (half to even) instead of refused."""
     spellings: Mapping[str, str] = field(default_factory=dict)
-    """Other ways to write a unit: in small letters where letter case says nothing."""
+    """Other spellings of units. They are in lower case where letter case makes no difference."""
     unclear: Mapping[str, str] = field(default_factory=dict)
-    """What is no unit because it could be two, and what to write instead."""
+    """Ambiguous units, each with advice on what to write instead."""
 
     def parse(self, text: object) -> int:
         """Return the integer in base units. Raises QuantityError."""
@@ -62,13 +62,13 @@ class Dimension:
         return self._integer(Fraction(match["number"]) * scale, text)
 
     def unit(self, spelling: str) -> str:
-        """Return the unit that people also write like this, or `spelling` where there is none."""
+        """Return the canonical unit for a spelling, or the spelling itself if it is not known."""
         if spelling in self.units or spelling in self.unclear:
             return spelling
         return self.spellings.get(spelling, self.spellings.get(spelling.lower(), spelling))
 
     def format(self, value: int) -> str:
-        """Return an exact text: whole numbers before decimals, then the shortest.
+        """Return an exact text, preferring whole numbers to decimals and then the shortest form.
 
         A dimension that rounds is printed in its first unit, the only one that is sure to be exact.
         """
@@ -84,7 +84,7 @@ class Dimension:
         return min(texts, key=lambda text: ("." in text, len(text)))
 
     def approximate(self, value: int, digits: int = 6) -> str:
-        """Return a text for people: so many digits, in the largest decimal unit that fits."""
+        """Return a text with `digits` significant digits, in the largest decimal unit that fits."""
         rounded = round(value, min(0, digits - len(str(abs(value)))))
         scales = [
             (scale, unit) for unit, scale in self.units.items() if set(str(scale)) <= set("01/")
@@ -108,7 +108,7 @@ class Dimension:
         if value.denominator != 1:
             if not self.rounded:
                 raise QuantityError(
-                    f"`{text}` is finer than the least step of {self.phrase}, {self.format(1)}"
+                    f"`{text}` is finer than the smallest step of {self.phrase}, {self.format(1)}"
                 )
             value = Fraction(round(value))
         if value > MAX_INTEGER:
@@ -117,7 +117,7 @@ class Dimension:
 
     def _bad_unit(self, unit: str) -> str:
         if unit in self.unclear:
-            return f"is not clear: {self.unclear[unit]}"
+            return f"is ambiguous: {self.unclear[unit]}"
         for known in self.units:
             if known.lower() == unit.lower():
                 return f"is not a unit; did you mean `{known}`?"
@@ -137,7 +137,7 @@ def _decimal(value: Fraction) -> str | None:
 
 
 def _words(**words: str) -> dict[str, str]:
-    """Return the unit of each word that is listed after it."""
+    """Return the unit for each word, given the words for each unit."""
     return {word: unit for unit, listed in words.items() for word in listed.split()}
 
 
@@ -197,7 +197,7 @@ BANDWIDTH = Dimension(
         )
     },
 )
-"""Kept in bits a second."""
+"""Kept in bits per second."""
 
 RATE = Dimension(
     "rate",
@@ -215,7 +215,7 @@ RATE = Dimension(
         **dict.fromkeys(("/hour", "per h", "per hour"), "/h"),
         **dict.fromkeys(("/day", "per d", "per day"), "/d"),
     },
-    unclear={"/m": "once a minute is `1 /min`, once a month is no unit"},
+    unclear={"/m": "per minute is `/min`, and there is no unit for per month"},
 )
 """Kept in nanohertz (events per 10**9 seconds), rounded to the nearest."""
 

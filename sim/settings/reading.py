@@ -1,7 +1,7 @@
-"""Make settings of plain YAML values, and say in the domain's words what is wrong with them.
+"""Turns plain YAML values into settings, and words pydantic's errors for users.
 
-Owns: what pydantic checks: types, bounds, unions, unknown and missing keys. All errors are found in
-one pass. Must not know: files and places (errors name the path of the value), rules between fields.
+Types, bounds, unions, and unknown or missing keys are all checked in one pass. An error names the
+path of the value; `scenario.load` finds its place in a file.
 """
 
 from __future__ import annotations
@@ -26,17 +26,17 @@ from sim.settings.quantities import QuantityError
 from sim.settings.spellings import hint
 
 MISSING = "is missing"
-"""How the message of a finding ends whose key is not there."""
+"""The end of the message for a required key that is absent."""
 _EXPECTED = {
     **dict.fromkeys(("tuple_type", "list_type"), "expected a list"),
     **dict.fromkeys(("dict_type", "dataclass_type"), "expected a map of settings"),
 }
-"""By pydantic's type of an error."""
+"""Messages by pydantic's error type."""
 
 
 @cache
 def _reader(kind: Any, key: str) -> Any:
-    """Return pydantic's validator of one field: only those of keys that a file has are built."""
+    """Return pydantic's validator for one field. It is built only when a file uses that key."""
     from pydantic import TypeAdapter
 
     return TypeAdapter(members_of(kind)[key])
@@ -47,7 +47,7 @@ def read_fields(
 ) -> tuple[dict[str, Any], list[Finding]]:
     """Return the valid values of a class of settings by key, and what is wrong with the others.
 
-    `rest`: an instance that supplies the keys that `plain` lacks, in place of the defaults.
+    If `rest` is given, it supplies the keys that `plain` lacks, in place of the defaults.
     """
     from pydantic import ValidationError
 
@@ -72,10 +72,10 @@ def read_fields(
 
 
 def _completed(plain: Mapping[str, Any], kind: Any) -> dict[str, Any]:
-    """Fill up each map of settings that is there from the default of the field it is of.
+    """Complete each nested map of settings from the default of the field that holds it.
 
-    `{age: 1 s}` for a field whose default is a batch of 2,000 items keeps the 2,000 items, not
-    the default of any batch.
+    For a field whose default is a batch of 2,000 items, `{age: 1 s}` keeps the 2,000 items rather
+    than taking the default of the batch class.
     """
     completed = dict(plain)
     for key, (inner, default) in _inner_settings(kind).items():

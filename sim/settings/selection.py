@@ -1,7 +1,7 @@
-"""Who a link rule, fault or adversary concerns: validators by identity, chance, rank or place.
+"""Settings that select validators, agents, DHT nodes and the ends of links.
 
-Owns: the selection unions, of validators, of agents, of DHT nodes, and the ends of links.
-Must not know: weights, stakes, chance (the engine resolves them).
+They only say how to choose. The engine makes the choice, since it has the stakes, the weights and
+the random numbers.
 """
 
 from __future__ import annotations
@@ -15,17 +15,18 @@ MAX_VALIDATORS = 10_000
 REGION_NAME = Text(maximum=64, what="the name of a region", place=True)
 ZONE_NAME = Text(72, r"[^/]+/[1-9][0-9]*", "a zone: a region, `/` and a number from 1", place=True)
 PROVIDER_NAME = Text(maximum=32, what="the name of a provider", place=True)
-ROLLOUT_NAME = Text(40, r"[a-z][a-z0-9_-]*", "a name of small letters, digits, _ and -")
+ROLLOUT_NAME = Text(40, r"[a-z][a-z0-9_-]*", "a name of lower-case letters, digits, _ and -")
 ValidatorIndex: TypeAlias = Annotated[int, Count(0, MAX_VALIDATORS - 1)]
 Some: TypeAlias = Annotated[int, Count(1, MAX_VALIDATORS)]
 
 
 @settings
 class Ids:
-    """Validators by identity."""
+    """Validators given by their identity numbers."""
 
     ids: tuple[ValidatorIndex, ...]
-    """Identities, from 0. Candidates follow the genesis validators."""
+    """Identity numbers of the validators, from 0. Candidates are numbered after the genesis
+    validators."""
 
 
 @settings
@@ -38,7 +39,7 @@ class Random:
 
 @settings
 class ByCount:
-    """A number of genesis validators, drawn at random in each replicate. It equals `random`."""
+    """A number of genesis validators, drawn at random in each replicate, exactly like `random`."""
 
     count: Some
     """Number of validators."""
@@ -89,7 +90,7 @@ class ByWeight:
 
 @settings
 class Heaviest:
-    """Heaviest genesis validators that together own at most a share of the voting weight."""
+    """The heaviest genesis validators that together hold at most a share of the voting weight."""
 
     heaviest_ppm: Annotated[int, share()]
     """Share of all voting weight at genesis. Validators are added in order of weight until the next
@@ -98,10 +99,11 @@ class Heaviest:
 
 @settings
 class Lightest:
-    """Lightest genesis validators that together own at most a share of the voting weight."""
+    """The lightest genesis validators that together hold at most a share of the voting weight."""
 
     lightest_ppm: Annotated[int, share()]
-    """Share of all voting weight at genesis. Ties go to the lower identity."""
+    """Share of all voting weight at genesis. Validators are added from the lightest up until the
+    next one would exceed it. Ties go to the lower identity."""
 
 
 @settings
@@ -109,7 +111,7 @@ class InRegion:
     """Everything in one region: genesis validators, agents or DHT nodes."""
 
     region: Annotated[str, REGION_NAME]
-    """Name of the region."""
+    """Name of the region, such as `aws:us-gov-west-1`."""
 
 
 @settings
@@ -138,14 +140,14 @@ Selection: TypeAlias = Annotated[Named, ByKey("a selection of validators")]
 
 @settings
 class RunningVersion:
-    """Validators that run the new version of a rollout, as long as they run it."""
+    """The validators that run the new version of a rollout, for as long as they run it."""
 
     rollout: Annotated[str, ROLLOUT_NAME]
-    """Name of the rollout."""
+    """The `name` of a fault of kind `rollout`."""
 
 
 Owned: TypeAlias = Annotated[Named | RunningVersion, ByKey("a selection of validators")]
-"""Whom an adversary may own."""
+"""The validators that an attack may control."""
 
 
 @settings
@@ -161,7 +163,7 @@ class ZoneEnd:
     """All validators in some zones."""
 
     zones: tuple[Annotated[str, ZONE_NAME], ...]
-    """Names of the zones."""
+    """Names of the zones, such as `aws:us-gov-west-1/2`."""
 
 
 @settings
@@ -169,15 +171,15 @@ class ProviderEnd:
     """All validators at some cloud providers."""
 
     providers: tuple[Annotated[str, PROVIDER_NAME], ...]
-    """Names of the providers."""
+    """Names of the providers: `aws`, `az`, `gcp` or `custom`."""
 
 
 @settings
 class IdsEnd:
-    """Validators by identity."""
+    """Validators given by their identity numbers."""
 
     ids: tuple[ValidatorIndex, ...]
-    """Identities, from 0."""
+    """Identity numbers of the validators, from 0."""
 
 
 AnyEnd: TypeAlias = RegionEnd | ZoneEnd | ProviderEnd | IdsEnd
@@ -188,7 +190,7 @@ SomeAgents: TypeAlias = Annotated[int, Count(1, 100_000_000)]
 
 @settings
 class AgentIds:
-    """Agents by number."""
+    """Agents given by their numbers."""
 
     ids: tuple[AgentNumber, ...]
     """Numbers of agents, from 0. Agents are numbered region by region."""
@@ -208,15 +210,15 @@ class AgentShare:
     the smaller ones."""
 
     share_ppm: Annotated[int, share("0.0001 %", "100 %")]
-    """Share of all."""
+    """Share of all agents, or of all DHT nodes."""
 
 
 @settings
 class AtGateways:
-    """All that some gateways serve: agents by their home gateway, DHT nodes by their host."""
+    """The agents whose home is one of some gateways, or the DHT nodes that these gateways host."""
 
     gateways: tuple[ValidatorIndex, ...]
-    """Identities of the gateways."""
+    """Identity numbers of the validators that are these gateways."""
 
 
 @settings
@@ -224,9 +226,9 @@ class NearKey:
     """DHT nodes nearest to an agent's key, without the agent's own node."""
 
     near: AgentNumber
-    """Number of the agent."""
+    """The agent whose key it is, by its number from 0."""
     nodes: SomeAgents
-    """Number of nodes."""
+    """Number of DHT nodes to select."""
 
 
 AgentSelection: TypeAlias = Annotated[
@@ -261,9 +263,10 @@ def fill_share(amounts: Sequence[int], share_ppm: int, order: Iterable[int]) -> 
 
 
 def up_to_share(weights: Sequence[int], share_ppm: int, *, heaviest: bool) -> tuple[int, ...]:
-    """Return who is chosen, ascending, until the next in order would exceed the share.
+    """Return the heaviest or lightest validators that fit into a share, in ascending order.
 
-    In order of weight, ties to the lower identity; who has no weight is never chosen.
+    Validators are added in order of weight until the next one would exceed the share. Ties go to
+    the lower identity, and a validator without weight is never chosen.
     """
     order = sorted(range(len(weights)), key=lambda i: (-weights[i] if heaviest else weights[i], i))
     chosen, limit, held = list[int](), sum(weights) * share_ppm // 1_000_000, 0

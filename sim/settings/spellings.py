@@ -1,8 +1,8 @@
-"""The ways in which people write words and numbers, each read only where it has one meaning.
+"""Reads the ways in which people spell words and numbers, where a spelling has only one meaning.
 
-`Round-Robin` is `round_robin`, `1,000,000` is 1000000, and `1,500` is unclear. Text copied from web
-pages, chats and word processors brings characters that look like blanks, like nothing or like
-quotes: they are taken for what they look like. Must not know: fields.
+`Round-Robin` is `round_robin` and `1,000,000` is 1000000, but `1,500` is ambiguous. Text copied
+from web pages, chats and word processors has special spaces, invisible characters and typographic
+quotes. Each of these is read as what it looks like.
 """
 
 from __future__ import annotations
@@ -32,10 +32,10 @@ _LOOKS: dict[int, int | str] = {**_LETTERS, 0x2212: "-", 0x00B5: "u", 0x03BC: "u
 
 
 def plainer(text: str) -> tuple[str, dict[int, list[int]]]:
-    """Return a document with plain blanks and quotes, and what was dropped: columns by line.
+    """Return a document with plain spaces and quotes, and the dropped columns of each line.
 
-    Both count from 0. Quotes are only taken for quotes where they enclose a whole value. The lines
-    that fence code in Markdown are left empty.
+    Lines and columns count from 0. Typographic quotes count as quotes only where they enclose a
+    whole value. The lines of a Markdown code fence are emptied.
     """
     text = _ODD_BLANK.sub(" ", text)
     dropped: dict[int, list[int]] = {}
@@ -56,7 +56,7 @@ def _with_plain_quotes(match: re.Match[str]) -> str:
 
 
 def unwrapped(text: str) -> str:
-    """Return a word, a name or a number without the blanks and quotes that came along."""
+    """Return a word, a name or a number without surrounding spaces and quotes."""
     text = _INVISIBLE.sub("", _ODD_BLANK.sub(" ", text)).translate(_LOOKS).strip()
     if len(text) > 2 and text[0] in _QUOTES and text[-1] in _QUOTES:
         text = text[1:-1].strip()
@@ -64,7 +64,7 @@ def unwrapped(text: str) -> str:
 
 
 def unseen(text: str) -> bool:
-    """Return whether a character in `text` looks like a blank or like nothing, but is neither."""
+    """Return whether `text` has a special space or an invisible character."""
     return _SEEN.search(text) is not None
 
 
@@ -98,12 +98,12 @@ _SCIENTIFIC = re.compile(r"([0-9]+\.?[0-9]*|\.[0-9]+)[eE]([-+]?[0-9]{1,2})", re.
 
 
 def folded(word: str) -> str:
-    """Return a word without letter case and without what stands between its parts."""
+    """Return a word in lower case, without hyphens, underscores and spaces."""
     return re.sub(r"[-_ ]", "", unwrapped(word).casefold())
 
 
 def one_of(word: str, names: Iterable[str]) -> str:
-    """Return the name that a word spells, or the word where that is none or not just one."""
+    """Return the one name that a word spells, or the word itself if it spells none or several."""
     names = list(names)
     if word in names:
         return word
@@ -114,7 +114,8 @@ def one_of(word: str, names: Iterable[str]) -> str:
 def hint(
     name: str, known: Iterable[str], otherwise: str | None = None, *, cutoff: float = 0.5
 ) -> str:
-    """Return what `name` was meant to be, else `otherwise`; left out, all that is known."""
+    """Suggest the known name closest to `name`. If none is close, return `otherwise` or list
+    all."""
     names = list(known)
     close = difflib.get_close_matches(name, names, n=1, cutoff=cutoff)
     if close:
@@ -129,7 +130,7 @@ def flag(word: str) -> bool | None:
 
 
 def number(text: str) -> Decimal | None:
-    """Return the number that a text spells, or None. Raises QuantityError where it spells two."""
+    """Return the number that a text spells, or None. Raises QuantityError if it is ambiguous."""
     text = unwrapped(text)
     if len(text) > MAX_LENGTH:
         return None
@@ -140,7 +141,7 @@ def number(text: str) -> Decimal | None:
 
 def _unsigned(text: str) -> Decimal | None:
     if _PLAIN.fullmatch(text):
-        # A leading zero is octal to some.
+        # A leading zero means octal in YAML 1.1.
         return None if re.match(r"0[0-9]", text) else Decimal(text)
     if _UNCLEAR.fullmatch(text):
         raise unclear(text, _decimal(text.replace(",", ".")), text.replace(",", ""))
@@ -161,7 +162,7 @@ def _decimal(text: str) -> str:
 
 
 def unclear(text: object, *readings: str) -> QuantityError:
-    """Return the error of a text that could be either."""
+    """Return the error for a text that has several readings."""
     either = " or ".join(f"`{reading}`" for reading in readings)
     return QuantityError(f"`{text}` could be {either}; write one of these")
 
@@ -173,9 +174,9 @@ def plain_decimal(value: Decimal) -> Decimal | int:
 
 
 def quantity(text: str, dimension: Dimension) -> str | Decimal | int:
-    """Return a quantity with a unit that its dimension has, a bare number, or `text` itself.
+    """Return a quantity in its canonical unit, a bare number, or `text` itself if it is neither.
 
-    Raises QuantityError where the number or the unit could be two things.
+    Raises QuantityError if the number or the unit is ambiguous.
     """
     typed = unwrapped(text)
     if len(typed) > MAX_LENGTH:

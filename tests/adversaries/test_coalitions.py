@@ -70,15 +70,19 @@ def refusals(folder: Path, *adversaries: dict[str, Any], **sections: Any) -> lis
 @pytest.mark.parametrize(
     ("first", "second", "words"),
     [
-        (owned("silent", 1, 2), owned("double_vote", 2), "validator 2 is in two minds"),
-        (owned("twins", 1), owned("timeout_spam", 1), "everything that leaves it"),
-        (owned("equivocate", 1), owned("delay_proposals", 1), "both decide on its proposals"),
-        (owned("lazy_vote", 1, amount="1 ms"), owned("double_vote", 1), "on its votes"),
-        (owned("double_vote", 1), owned("double_vote", 1), "on its votes"),
+        (
+            owned("silent", 1, 2),
+            owned("double_vote", 2),
+            "validator 2 is under conflicting attacks",
+        ),
+        (owned("twins", 1), owned("timeout_spam", 1), "everything that it sends"),
+        (owned("equivocate", 1), owned("delay_proposals", 1), "both control its proposals"),
+        (owned("lazy_vote", 1, amount="1 ms"), owned("double_vote", 1), "control its votes"),
+        (owned("double_vote", 1), owned("double_vote", 1), "control its votes"),
         (
             owned("double_vote", 1),
             {"kind": "silent", "nodes": {"random": 1}},
-            "a validator may be in two minds",
+            "a validator may be under conflicting attacks",
         ),
         (owned("silent", 0), {"kind": "equivocate", "nodes": {"by_weight": 1}}, "validator 0 is"),
     ],
@@ -130,7 +134,7 @@ def test_minds_that_agree_are_let_through(
         (
             owned("level_then_silence", 1, 2, provokers=2),
             "adversaries.0.provokers",
-            "nobody is left to fall silent",
+            "none is left to fall silent",
         ),
         (
             owned("twins", 1, sides=[{"ids": [0, 2]}, {"ids": [2]}]),

@@ -141,12 +141,12 @@ def test_defaults_are_the_providers_figures() -> None:
 
 
 REFUSED = (
-    ({"kind": "kms_outage", "nodes": {"provider": "az"}}, "hold their keys themselves"),
+    ({"kind": "kms_outage", "nodes": {"provider": "az"}}, "hold their own keys"),
     ({"kind": "kms_outage", "nodes": {"ids": [0, 5]}}, f"validators of {AZURE} hold"),
     ({"kind": "kms_outage", "nodes": {"random": 2}}, f"may choose validators of {AZURE}"),
     (
         {"kind": "kms_throttle", "nodes": {"ids": [0]}, "quota": "1 /s", "per": "region"},
-        "strikes 1 of 3 validators",
+        "affects 1 of 3 validators",
     ),
     ({"kind": "kms_throttle", "nodes": {"region": WEST}, "quota": "1 /s"}, "`per: region`"),
 )
@@ -165,7 +165,7 @@ def test_figures_of_services_that_nobody_uses_are_refused(tmp_path: Path) -> Non
     bound = [{"metric": "signature_max", "at_most": "1 s"}]
     local = {"custody": {"aws": {"kind": "local"}}}
     for clouds in (None, local):
-        with pytest.raises(ScenarioErrors, match="no validator's key lies in one"):
+        with pytest.raises(ScenarioErrors, match="no validator keeps its key in one"):
             scenario(tmp_path, **SIX, clouds=clouds, expect=bound)
     assert scenario(tmp_path, **SIX, clouds=service(), expect=bound)
 

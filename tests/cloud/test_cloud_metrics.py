@@ -85,7 +85,7 @@ def test_everything_that_rules_and_panels_ask_for_is_there(
         for panel in dashboard["panels"]
         for target in panel["targets"]
     ]
-    said = {family.name for family in parsed(text) if "nothing of it" in family.documentation}
+    said = {family.name for family in parsed(text) if "no samples" in family.documentation}
     absent = {metric.name for metric in METRICS if metric not in metrics_of(asked)}
     for name in (name for each in (*entries, *panels) for name in names_in(each)):
         plain = name.removesuffix("_total")
@@ -217,7 +217,7 @@ def test_a_run_that_comes_out_otherwise_is_refused(tmp_path: Path) -> None:
     file = done.path / "manifest.json"
     blocks = done.digests()[0, 0, "blocks"].digest
     file.write_text(file.read_text().replace(blocks, "0" * 64))
-    with pytest.raises(RunError, match=r"comes out otherwise \(blocks\)"):
+    with pytest.raises(RunError, match=r"gives other results \(blocks\)"):
         figures(open_run(done.path))
 
 

@@ -61,29 +61,29 @@ REFUSED = (
     ("networks: {aws:us-gov-west-1: 10.0.0.0/27}", "does not hold 2 validators in 3 zones"),
     ("networks: {aws:us-gov-west-1: 10.17.0.0/16}", "share addresses"),
     ("networks: {aws:us-gov-west-1: 10.0.0.1/16}", "has host bits set"),
-    ("allow: [{kind: validators, from: [gcp]}]", "refers to nobody"),
+    ("allow: [{kind: validators, from: [gcp]}]", "has no validators"),
     ("allow: [{kind: agents}]", "no validator may talk"),
     (
         "allow: [{kind: validators}, {kind: operators, networks: [0.0.0.0/0]}]",
         "never open to the world",
     ),
-    ("ports: {agents: 7000}", "two services listen at one port"),
-    ("keys: {rotation: 30 d}", "below the least value, 90 d"),
+    ("ports: {agents: 7000}", "two services use the same port"),
+    ("keys: {rotation: 30 d}", "below the minimum, 90 d"),
     ("replicas: {aws:us-gov-west-1: aws:us-gov-west-1}", "name another region"),
     ("replicas: {aws:us-gov-west-1: az:usgovtexas}", "not copied across separate clouds"),
     ("replicas: {az:usgovtexas: aws:us-gov-west-1}", "leave it out"),
-    ("replicas: {aws:us-gov-west-1: aws:eu-north-1}", "refers to nobody"),
+    ("replicas: {aws:us-gov-west-1: aws:eu-north-1}", "has no validators"),
     ("custody: service", "custody"),
-    ("custody: {gcp: {kind: service}}", "refers to nobody"),
+    ("custody: {gcp: {kind: service}}", "has no validators"),
     ("custody: {aws:us-gov-west-2: {kind: local}}", "did you mean `aws:us-gov-west-1`?"),
     (
         "custody: {aws: {kind: service, quota: 0 /s}}",
-        "0 /s is below the least value, 0.000277778 /s",
+        "0 /s is below the minimum, 0.000277778 /s",
     ),
-    ("custody: {aws: {kind: service, burst: 0}}", "0 is below the least value, 1"),
+    ("custody: {aws: {kind: service, burst: 0}}", "0 is below the minimum, 1"),
     ("custody: {aws: {kind: hsm}}", "one of: local, service"),
     ("custody: {aws: {kind: local, quota: 5 /s}}", "`quota` is not known"),
-    ("audit: {delivery: {gcp: {kind: fixed, value: 1 s}}}", "refers to nobody"),
+    ("audit: {delivery: {gcp: {kind: fixed, value: 1 s}}}", "has no validators"),
     (
         "audit: {delivery: {aws: {kind: known, figure: cloudtrail_deliver}}}",
         "did you mean `cloudtrail_delivery`?",
@@ -122,5 +122,5 @@ def test_regions_of_no_provider_are_refused(tmp_path: Path) -> None:
     )
     file = tmp_path / "bad.yaml"
     file.write_text(f"{text}\nclouds: {{}}\n", encoding="utf-8")
-    with pytest.raises(ScenarioErrors, match="no provider that plans are written for"):
+    with pytest.raises(ScenarioErrors, match="a provider for which deployment plans"):
         load_scenario(file)

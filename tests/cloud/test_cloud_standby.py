@@ -358,11 +358,11 @@ REFUSED = (
     ("sites: {az:usgovtexas: EAST}", "no validator is in `az:usgovtexas`"),
     ("survives: provider, sites: {WEST: EAST}", "must survive a provider"),
     ("sites: {EAST: WEST}", "without aws:us-gov-west-1 60 % of the weight is left"),
-    ("sites: {WEST: EAST}, standby: none", "nothing stands ready there"),
-    ("survives: provider", "is of sites, and there are none"),
-    ("records: [{at: 0 s, rate: 1 Mbit/s}]", "is of sites, and there are none"),
-    ("fail_back: {kind: fixed, value: 1 min}", "is of sites, and there are none"),
-    ("stream: 1 Mbit/s", "is of sites, and there are none"),
+    ("sites: {WEST: EAST}, standby: none", "the sites have no standby"),
+    ("survives: provider", "applies to recovery sites, and there are none"),
+    ("records: [{at: 0 s, rate: 1 Mbit/s}]", "applies to recovery sites, and there are none"),
+    ("fail_back: {kind: fixed, value: 1 min}", "applies to recovery sites, and there are none"),
+    ("stream: 1 Mbit/s", "applies to recovery sites, and there are none"),
     (
         "sites: {WEST: EAST}, records: [{at: 9 s, rate: 1 Mbit/s}, {at: 9 s, rate: 2 Mbit/s}]",
         "put them in order of time",
@@ -394,7 +394,7 @@ def test_a_topology_that_breaks_its_own_rules_is_refused(
     ("change", "said"),
     [
         ({"adversaries": [{"kind": "silent", "nodes": {"ids": [0]}}]}, "leave `adversaries` out"),
-        ({"consensus": {"min_block_interval": "0 s"}}, "state a `consensus.min_block_interval`"),
+        ({"consensus": {"min_block_interval": "0 s"}}, "set a `consensus.min_block_interval`"),
         ({"clouds": {}}, "needs `sites` in `clouds.recovery`"),
     ],
 )

@@ -245,7 +245,7 @@ def test_bad_policies_are_refused_with_their_place() -> None:
             Engine(**{**read_policies(None, None), "policies": policies})
     with pytest.raises(PolicyError, match="schema: "):
         Engine(text, "entity ;")
-    with pytest.raises(ValueError, match="0 is below the least value, 1"):
+    with pytest.raises(ValueError, match="0 is below the minimum, 1"):
         TypeAdapter(Access).validate_python({"failures": 0})
     made = controller(ada=())
     with pytest.raises(ValueError, match="principal 'ada' exists"):

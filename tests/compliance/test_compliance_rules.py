@@ -19,20 +19,23 @@ CASES: dict[str, tuple[dict[str, Any], str]] = {
         {"audit": {"witnesses": {"random": 6}}},
         "6 witnesses beside the keeper, of 6 validators: ask for at most 5",
     ),
-    "rotate_at": ({"audit": {"rotate_at": "50 %"}}, "State `capacity` too"),
+    "rotate_at": ({"audit": {"rotate_at": "50 %"}}, "add `capacity`"),
     "archived": (
         {"audit": {"retention": "1 s"}, "insiders": [{"kind": "edit", "at": "1 s"}]},
-        "no tree can be rebuilt over contents that are archived",
+        "cannot rebuild the Merkle tree over archived records",
     ),
     "conflict": (
         {"people": [*PEOPLE, {"name": "bad", "roles": ["auditor", "operator"]}]},
-        "who is auditor cannot be operator (separation of duties)",
+        "cannot be both auditor and operator (separation of duties)",
     ),
     "nobody": (
         {"people": [{"name": "ada", "roles": ["operator"]}], "data": DATA},
-        "nobody is data_officer, who handles requests of data subjects",
+        "the role data_officer, which handles requests of data subjects",
     ),
-    "twice": ({"people": [PEOPLE[2], PEOPLE[2]]}, "`uma` is the name of somebody else"),
+    "twice": (
+        {"people": [PEOPLE[2], PEOPLE[2]]},
+        "`uma` is already the name of another person or service",
+    ),
     "no duty": (
         {"people": [*PEOPLE, {"name": "lea", "roles": ["legal"], "rate": "1 /s"}]},
         "only operators and auditors have routine duties",
@@ -45,7 +48,7 @@ CASES: dict[str, tuple[dict[str, Any], str]] = {
         {"data": {**DATA, "regions": ["az:usgovtexas"]}},
         "no genesis validator lives in `az:usgovtexas`",
     ),
-    "no data": ({"services": [SERVICE]}, "process what? State `data` too"),
+    "no data": ({"services": [SERVICE]}, "services process personal data: add `data`"),
     "withdrawn purpose": (
         {
             "data": DATA,
@@ -59,7 +62,7 @@ CASES: dict[str, tuple[dict[str, Any], str]] = {
     ),
     "told for nothing": (
         {"data": DATA, "events": [{"kind": "breach", "at": "1 s", "subjects_after": "1 s"}]},
-        "subjects are told of a high risk (article 34)",
+        "notified only of a high risk (GDPR article 34)",
     ),
     "too late": (
         {"insiders": [{"kind": "delete", "at": "5 s"}]},
@@ -71,14 +74,14 @@ CASES: dict[str, tuple[dict[str, Any], str]] = {
     ),
     "evasion": (
         {"insiders": [{"kind": "erasure_evasion", "at": "1 s", "region": EAST}]},
-        "evades the erasure of what? State `data` too",
+        "evades the erasure of personal data: add `data`",
     ),
     "backups": (
         {"data": {**DATA, "backups": {"every": "1 s", "kept": "1 h"}}},
         "3,600 backups at a time; at most 1,000",
     ),
     "unknown key": ({"audit": {"keepr": 1}}, "did you mean `keeper`?"),
-    "no policies": ({"access": {"policies": "nowhere.cedar"}}, "access.policies: No such file"),
+    "no policies": ({"access": {"policies": "nowhere.cedar"}}, "`nowhere.cedar`: No such file"),
 }
 
 

@@ -104,7 +104,7 @@ def test_what_does_not_fit_is_refused(first: Ran, tmp_path: Path) -> None:
         scenario(tmp_path, **PLACES, start_from=str(tmp_path))
     with pytest.raises(RunError, match="has accounts of 6 validators, the scenario has 4"):
         on_disk(tmp_path, start_from=str(first.outcome.path))
-    with pytest.raises(ScenarioErrors, match="stakes are those of `start_from`"):
+    with pytest.raises(ScenarioErrors, match="the stakes come from `start_from`"):
         scenario(
             tmp_path,
             validators={**PLACES["validators"], "stake": {"kind": "zipf", "largest": 10_000_000}},

@@ -226,18 +226,21 @@ def test_a_changed_threshold_is_what_fires(tmp_path: Path) -> None:
         ({"changes": [{"rule": "commits_stalled", "threshold": 1}]}, "is a bare number"),
         (
             {"changes": [{"rule": "commits_stalled"}]},
-            "state a `threshold`, a `for`, or `off: true`",
+            "give either a `threshold` or a `for`",
         ),
         (
             {"changes": [{"rule": "reconciled", "off": True, "threshold": 2}]},
-            "`off: true`, which excludes the others",
+            "`off: true` alone",
         ),
         (
             {"changes": [{"rule": "reconciled", "off": True}] * 2},
             "`reconciled` is changed twice",
         ),
         ({"enabled": False, "changes": [{"rule": "reconciled", "off": True}]}, "would be ignored"),
-        ({"rules": [{"name": "reconciled", "metric": "reconciliations", "threshold": 1}]}, "ships"),
+        (
+            {"rules": [{"name": "reconciled", "metric": "reconciliations", "threshold": 1}]},
+            "is built in",
+        ),
         ({"rules": [{"name": "a", "metric": "reconciliation", "threshold": 1}]}, "did you mean"),
         ({"rules": [{"name": "a", "metric": "forks", "threshold": 1}]}, "only grows"),
         (
@@ -246,15 +249,15 @@ def test_a_changed_threshold_is_what_fires(tmp_path: Path) -> None:
                     {"name": "a", "metric": "commit_age", "over": "increase", "threshold": "1 s"}
                 ]
             },
-            "is no sum",
+            "is not a counter",
         ),
         (
             {"rules": [{"name": "a", "metric": "commit_age", "series": ["x"], "threshold": "1 s"}]},
-            "has one series",
+            "has only one series",
         ),
         (
             {"rules": [{"name": "a", "metric": "commit_age", "for": "1.5 s", "threshold": "1 s"}]},
-            "state whole ones",
+            "use whole seconds",
         ),
         (
             {"rules": [{"name": "a", "metric": "gateways_down", "threshold": 1}]},

@@ -101,7 +101,7 @@ def test_messages_expire_though_their_agents_never_return(tmp_path):
 
 
 def test_a_step_is_whole_seconds():
-    with pytest.raises(ValueError, match="no whole number of seconds"):
+    with pytest.raises(ValueError, match="not a whole number of seconds"):
         sim.load_scenario(SCENARIOS / "smoke.yaml", ["record.step=1500ms"])
 
 

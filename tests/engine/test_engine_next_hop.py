@@ -88,7 +88,10 @@ def test_figures_know_how_many_workers_a_relay_has(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("sections", "words"),
     [
-        ({"validators": {"count": 4, "placement": [WEST]}}, "nothing enters another: use `direct`"),
+        (
+            {"validators": {"count": 4, "placement": [WEST]}},
+            "no message enters another: use `direct`",
+        ),
         (
             {"validators": {"count": 4, "placement": [WEST, EAST]}, "gateways": {"ids": [0, 3]}},
             "2 gateways in 2 regions: a message enters a region at the only gateway",
@@ -104,7 +107,7 @@ def test_figures_know_how_many_workers_a_relay_has(tmp_path: Path) -> None:
                 "record": {"detail": "rounds"},
                 "expect": [{"metric": "batches_across", "at_most": 5}],
             },
-            "`batches_across` is not counted: state `record: {batches: true}`",
+            "`batches_across` is not counted: add `record: {batches: true}`",
         ),
         ({"agents": None}, "there are no messages between gateways"),
     ],

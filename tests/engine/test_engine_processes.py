@@ -74,6 +74,6 @@ def test_a_full_shared_core_is_the_busiest_station(tmp_path):
 
 
 def test_a_process_has_one_worker():
-    with pytest.raises(ScenarioErrors, match="is one thread") as refused:
+    with pytest.raises(ScenarioErrors, match="models a single thread") as refused:
         plan(4, 0, True, 2, "validators.process={}")
     assert len(refused.value.errors) == 1  # None for the bound that the short run cannot test.

@@ -60,25 +60,25 @@ def refusals(tmp_path: Path) -> Callable[..., list[str]]:
         (
             f"kind: crash, {ONE}, at: 0 s, every: {{kind: exponential, mean: 1 s}}",
             "",
-            "never goes: state `lasting`",
+            "never ends: add `lasting`",
         ),
         (
             f"kind: crash, {ONE}, at: 0 s, lasting: {{kind: exponential, mean: 0 s}}",
             "lasting.mean",
-            "below the least value, 1 ms",
+            "below the minimum, 1 ms",
         ),
         (
             f"kind: crash, nodes: {{random: 7}}, at: 0 s, strikes: each, {RATES}",
             "every",
             "about 17,500 times in the run; at most 10,000",
         ),
-        (f"kind: crash, {ONE}, strikes: each, {WHEN}", "strikes", "for faults by rates"),
+        (f"kind: crash, {ONE}, strikes: each, {WHEN}", "strikes", "only to recurring faults"),
         (
             f"kind: crash, {ONE}, at: 0 s, lasting: {{kind: known, figure: vm_restrat}}",
             "lasting.figure",
             "did you mean `vm_restart`?",
         ),
-        (f"kind: crash, name: 1, {ONE}, {WHEN}", "name", "expected a name of lower-case letters"),
+        (f"kind: crash, name: 1, {ONE}, {WHEN}", "name", "expected a name of"),
         (
             f"kind: crash, nodes: {{region: aws:us-east-1}}, {WHEN}",
             "nodes.region",
@@ -100,7 +100,7 @@ def refusals(tmp_path: Path) -> Callable[..., list[str]]:
             "nodes.provider",
             "no validator runs at `gcp`; providers: aws, az",
         ),
-        (f"kind: amnesia_crash, {ONE}, at: 1 s", "", "nothing to forget: state `until`"),
+        (f"kind: amnesia_crash, {ONE}, at: 1 s", "", "nothing to forget: add `until`"),
         (f"kind: amnesia_crash, {ONE}, at: 1 s, until: 10 s", "until", "nothing to forget"),
         ("kind: partition, groups: [{ids: [1]}], at: 1 s", "", "never heals: set `until`"),
         (
@@ -120,7 +120,7 @@ def refusals(tmp_path: Path) -> Callable[..., list[str]]:
             "has 1 zone(s)",
         ),
         (f"kind: partition, groups: [{{zones: []}}], {WHEN}", "groups.0.zones", "names nobody"),
-        (f"kind: link_loss, {WHEN}", "", "names no links: state `between`, `from` or `to`"),
+        (f"kind: link_loss, {WHEN}", "", "names no links: add `between`, `from` or `to`"),
         (
             f"kind: link_loss, between: [{{ids: [1]}}, {{ids: [2]}}], to: {{ids: [3]}}, {WHEN}",
             "",
@@ -130,7 +130,7 @@ def refusals(tmp_path: Path) -> Callable[..., list[str]]:
         (
             f"kind: link_loss, from: {{ids: [1]}}, probability: 0 %, {WHEN}",
             "probability",
-            "0 % is below the least value",
+            "0 % is below the minimum",
         ),
         (f"kind: link_delay, from: {{ids: [1]}}, {WHEN}", "", "`amount` is missing"),
         (f"kind: zone_outage, zones: [], {WHEN}", "zones", "names no place"),
@@ -154,7 +154,7 @@ def refusals(tmp_path: Path) -> Callable[..., list[str]]:
         ),
         (f"kind: kms_throttle, {ONE}, {WHEN}", "", "limits nothing: set `quota`"),
         (f"kind: kms_throttle, {ONE}, delay: 1 s, burst: 2, {WHEN}", "", "need a `quota`"),
-        (f"kind: slow_disk, {ONE}, write: 0 s, {WHEN}", "write", "0 s is below the least value"),
+        (f"kind: slow_disk, {ONE}, write: 0 s, {WHEN}", "write", "0 s is below the minimum"),
         (
             f"{ROLLOUT}, downtime: 1 s, strategy: {{kind: rolling, pause: 1 s}}",
             "strategy",
@@ -163,14 +163,14 @@ def refusals(tmp_path: Path) -> Callable[..., list[str]]:
         (
             f"{ROLLOUT}, downtime: 1 ms, strategy: {{kind: rolling, wave: 8}}",
             "strategy.wave",
-            "8 of 7 validators",
+            "more than the 7",
         ),
         (
             f"{ROLLOUT}, until: 2 s, downtime: 1 ms, strategy: {{kind: blue_green}}",
             "until",
             "`until` is not known here",
         ),
-        (f"{SWITCH}, abort_on: {{}}", "abort_on", "nothing would call it off: state `alerts`"),
+        (f"{SWITCH}, abort_on: {{}}", "abort_on", "nothing would abort the rollout: add `alerts`"),
         (
             f"{SWITCH}, abort_on: {{alerts: [offence_prove]}}",
             "abort_on.alerts.0",
@@ -199,7 +199,7 @@ def refusals(tmp_path: Path) -> Callable[..., list[str]]:
         (
             f"{SWITCH}, abort_on: {{no_commit_for: 500 ms}}",
             "abort_on.no_commit_for",
-            "500 ms is below the least value, 1 s",
+            "500 ms is below the minimum, 1 s",
         ),
     ],
 )
@@ -224,7 +224,7 @@ def test_two_crashes_of_one_validator_at_one_time(refusals: Callable[..., list[s
         "kind: crash, nodes: {ids: [0, 1]}, at: 1 s, until: 3 s",
         "kind: crash, nodes: {by_weight: 1}, at: 2 s",
     )
-    assert error.startswith(f"{FIRST + 1}:faults.1.at: validator 0 is down then already")
+    assert error.startswith(f"{FIRST + 1}:faults.1.at: validator 0 is already down at that time")
     assert error.endswith("fault 0 (crash) lasts from 1 s to 3 s")
 
 
@@ -254,4 +254,4 @@ def test_who_is_gone_for_good_is_warned_of(tmp_path: Path, faults: list[str], go
     path = tmp_path / "case.yaml"
     path.write_text(text + "".join(f"  - {{{f}}}\n" for f in faults), encoding="utf-8")
     loaded: Scenario = load_scenario(path)
-    assert any("down to the end" in warning for warning in warnings_of(loaded)) is gone
+    assert any("down until the end" in warning for warning in warnings_of(loaded)) is gone

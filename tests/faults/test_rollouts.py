@@ -258,8 +258,12 @@ def test_a_probe_counts_who_ran_the_version_and_no_others() -> None:
     ("adversary", "fault", "message"),
     [
         ("v3", {}, "no rollout is called `v3`; did you mean `v2`?"),
-        ("v2", {"bad_version": {}}, "`v2` does not come up, so nobody runs it: state its `factor`"),
-        ("other", {"name": None}, "no rollout is called `other`; give one that `name`"),
+        (
+            "v2",
+            {"bad_version": {}},
+            "`v2` fails to start, so no validator runs it: give its `bad_version` a `factor`",
+        ),
+        ("other", {"name": None}, "no rollout is called `other`; give a rollout that `name`"),
     ],
 )
 def test_a_version_that_nobody_runs_is_refused(
@@ -283,7 +287,9 @@ def test_a_version_cuts_no_links(tmp_path: Path) -> None:
     path.write_text(
         scenario_text(**TEN, faults=[rollout(CANARY, None)], adversaries=[twins]), encoding="utf-8"
     )
-    with pytest.raises(ScenarioErrors, match="a version cuts no links: state `cut: false`"):
+    with pytest.raises(
+        ScenarioErrors, match="a software version cannot cut links: set `cut: false`"
+    ):
         load_scenario(path)
 
 

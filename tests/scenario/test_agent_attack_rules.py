@@ -30,9 +30,9 @@ def fault(stated: str) -> str:
 @pytest.mark.parametrize(
     ("override", "words"),
     [
-        (attack(f"{SPAM}, agents: {{random: 5}}"), "`agent_spam` strikes agents, and there are"),
-        (attack(f"{DROP}, nodes: {{random: 5}}"), "`lookup_drop` strikes agents, and there are"),
-        (fault(AWAY), "`mass_disconnect` strikes agents, and there are none: state `agents`"),
+        (attack(f"{SPAM}, agents: {{random: 5}}"), "`agent_spam` affects agents, and there are"),
+        (attack(f"{DROP}, nodes: {{random: 5}}"), "`lookup_drop` affects agents, and there are"),
+        (fault(AWAY), "`mass_disconnect` affects agents, and there are none: add `agents`"),
     ],
 )
 def test_without_agents_there_is_nobody_to_strike(
@@ -45,8 +45,8 @@ def test_without_agents_there_is_nobody_to_strike(
 @pytest.mark.parametrize(
     ("override", "words"),
     [
-        (attack(f"{SPAM}, agents: {{share: 120 %}}"), "120 % is above the greatest value, 100 %"),
-        (attack(f"{SPAM}, agents: {{share: 0.01 %}}"), "0.01 % of 1,000 agents is nobody"),
+        (attack(f"{SPAM}, agents: {{share: 120 %}}"), "120 % is above the maximum, 100 %"),
+        (attack(f"{SPAM}, agents: {{share: 0.01 %}}"), "0.01 % of 1,000 agents is less than one"),
         (attack(f"{SPAM}, agents: {{random: 1001}}"), "1,001 of 1,000 agents"),
         (attack(f"{SPAM}, agents: {{ids: [1000]}}"), "there is no agent 1000: 1,000 agents, 0 to"),
         (attack(f"{SPAM}, agents: {{ids: []}}"), "names nobody"),
@@ -54,7 +54,7 @@ def test_without_agents_there_is_nobody_to_strike(
             attack(f"{SPAM}, agents: {{region: aws:us-gov-east-1}}"),
             "no agent lives in `aws:us-gov-east-1`: they live in aws:us-gov-west-1",
         ),
-        (attack(f"{SPAM}, agents: {{gateways: [9]}}"), "validator 9 is no gateway of agents"),
+        (attack(f"{SPAM}, agents: {{gateways: [9]}}"), "validator 9 is not a gateway for agents"),
         (attack(f"{SPAM}, agents: {{by_stake: 3}}"), "expected a selection of agents: one of"),
         (
             attack(f"{SPAM}, agents: {{random: 5}}, what: transactions, to: {{random: 2}}"),
@@ -66,8 +66,8 @@ def test_without_agents_there_is_nobody_to_strike(
         ),
         (
             attack(f"{DROP}, nodes: {{share: 10 %}}"),
-            "a `one_hop` directory asks hosts directly and has no nodes to own: state "
-            "`agents.directory.routing` as `kademlia` or `hierarchical`",
+            "a `one_hop` directory asks hosts directly and has no DHT nodes to attack: set "
+            "`agents.directory.routing` to `kademlia` or `hierarchical`",
         ),
         (
             attack("kind: table_poisoning, nodes: {share: 10 %}, contacts: 20 %"),
@@ -76,7 +76,7 @@ def test_without_agents_there_is_nobody_to_strike(
         (attack(f"{FLOOD}, shard: 4"), "there is no shard 4: 4 shards, 0 to 3"),
         (
             attack("kind: lying_host, hosts: {ids: [0]}, lie: stale"),
-            "records have no older version that a host could show: state `agents.directory.repl",
+            "records have no older version that a host could show: set `agents.directory.repl",
         ),
         (attack("kind: lying_host, hosts: {ids: [7]}, lie: deny"), "there is no validator 7"),
         (
@@ -84,15 +84,19 @@ def test_without_agents_there_is_nobody_to_strike(
                 "kind: lying_host, hosts: {ids: [0]}, lie: deny",
                 "kind: lying_host, hosts: {random: 1}, lie: stale",
             ),
-            "a host of the registry may be in two minds: adversaries 0 (lying_host) and 1",
+            "a host of the registry may be under conflicting attacks: adversaries 0 (lying_host) "
+            "and 1",
         ),
-        (fault(f"{AWAY}, share: 0 %"), "0 % is below the least value"),
+        (fault(f"{AWAY}, share: 0 %"), "0 % is below the minimum"),
         (fault(f"{AWAY}, region: az:usgovtexas"), "no agent lives in `az:usgovtexas`"),
         (fault(f"{AWAY}, gateways: {{ids: [9]}}"), "there is no validator 9"),
         (fault("kind: mass_disconnect, at: 2 s, until: 1 s"), "`until` must be after `at`"),
         (fault(f"{BURST}, kinds: [renewals]"), "the agents' workload has no `renewals` to multi"),
-        (fault("kind: overload_burst, at: 1 s, factor: 0.5"), "0.5 is below the least value, 1"),
-        (fault("kind: shard_loss, at: 1 s"), "loses everything everywhere: state `hosts` or"),
+        (fault("kind: overload_burst, at: 1 s, factor: 0.5"), "0.5 is below the minimum, 1"),
+        (
+            fault("kind: shard_loss, at: 1 s"),
+            "would lose every shard on every host: add `hosts` or",
+        ),
         (fault("kind: shard_loss, at: 1 s, shards: [4]"), "there is no shard 4: 4 shards"),
     ],
 )
@@ -109,7 +113,7 @@ def test_refused(
         (attack(f"{DROP}, nodes: {{random: 1001}}"), "1,001 of 1,000 nodes of the DHT"),
         (attack(f"{DROP}, nodes: {{ids: [1]}}"), "expected a selection of DHT nodes: one of"),
         (attack(f"{DROP}, nodes: {{near: 1000, nodes: 3}}"), "there is no agent 1000"),
-        (attack(f"{DROP}, nodes: {{near: 1, nodes: 1000}}"), "leave nobody honest"),
+        (attack(f"{DROP}, nodes: {{near: 1, nodes: 1000}}"), "leave no honest node"),
         (attack(f"{FLOOD}, shard: 1"), "a `kademlia` directory has no shards"),
         (fault("kind: shard_loss, at: 1 s, shards: [1]"), "a `kademlia` directory has no shards"),
         (
@@ -117,11 +121,12 @@ def test_refused(
                 "kind: table_poisoning, nodes: {random: 9}, contacts: 1 %",
                 "kind: table_poisoning, nodes: {random: 9}, contacts: 2 %",
             ),
-            "the tables of the DHT are in two minds: adversaries 0 (table_poisoning) and 1",
+            "the tables of the DHT are under conflicting attacks: adversaries 0 "
+            "(table_poisoning) and 1",
         ),
         (
             attack(f"{DROP}, nodes: {{random: 9}}", "kind: lookup_misroute, nodes: {random: 9}"),
-            "a node of the DHT may be in two minds: adversaries 0 (lookup_drop) and 1",
+            "a node of the DHT may be under conflicting attacks: adversaries 0 (lookup_drop) and 1",
         ),
     ],
 )

@@ -93,11 +93,11 @@ def test_errors_stand_in_the_file_that_made_them(family: Callable[..., Path]) ->
     with pytest.raises(ScenarioErrors) as caught:
         load_scenario(path, ["replicates=0"])
     assert [str(error) for error in caught.value.errors] == [
-        f"{path}:5:27: consensus.epoch_blocks: 1 is below the least value, 3",
+        f"{path}:5:27: consensus.epoch_blocks: 1 is below the minimum, 3",
         f"{parent}:9:7: `0123` has a leading zero, which means octal in YAML 1.1; drop the zero, "
         "or quote it if it is text",
         f"{parent}:10:1: weights: stake, reputation and uptime add up to 110 %, not 100 %",
-        "--set:1:12: replicates: 0 is below the least value, 1",
+        "--set:1:12: replicates: 0 is below the minimum, 1",
     ]
 
 
@@ -114,7 +114,7 @@ def test_cycles_and_missing_parents_are_errors_at_their_place(tmp_path: Path) ->
     with pytest.raises(ScenarioErrors, match=r"a\.yaml:4:10: `parent\.yaml`: No such file"):
         load_scenario(a)
     a.write_text(CHILD.replace("parent.yaml", "[b.yaml]"))
-    with pytest.raises(ScenarioErrors, match=r"a\.yaml:4:10: `extends` names one file"):
+    with pytest.raises(ScenarioErrors, match=r"a\.yaml:4:10: `extends` must be one file"):
         load_scenario(a)
 
 
@@ -122,5 +122,5 @@ def test_generations_are_bounded(tmp_path: Path) -> None:
     for rank in range(20):
         text = CHILD.replace("parent", f"g{rank + 1}")
         (tmp_path / f"g{rank}.yaml").write_text(text)
-    with pytest.raises(ScenarioErrors, match="more than 16 generations"):
+    with pytest.raises(ScenarioErrors, match="more than 16 levels deep"):
         load_scenario(tmp_path / "g0.yaml")

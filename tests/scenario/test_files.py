@@ -95,7 +95,7 @@ def test_each_line_with_a_stray_byte_is_named(saved: Callable[[bytes], Path], mi
     assert [error.split(": ")[0] for error in _errors(saved(content))] == ["9:3", "11:5"]
     many = _errors(saved(b"# \xfc\n" * 1_000))
     assert len(many) == 21
-    assert many[-1] == "21:3: not UTF-8 text, nor is what follows"
+    assert many[-1] == "21:3: not UTF-8 text; further lines are not listed"
 
 
 @pytest.mark.parametrize(
@@ -103,8 +103,11 @@ def test_each_line_with_a_stray_byte_is_named(saved: Callable[[bytes], Path], mi
     [
         (b"PK\x03\x04\x14\x00", "1:1: a ZIP archive or an Office file, not a text file"),
         (b"\x1f\x8b\x08\x00", "1:1: a gzip archive, not a text file"),
-        (b"title: a\nb\x00", "2:2: a null byte: this is no text file"),
-        ("a: b\nc".encode("utf-16")[:-1], "2:1: begins as UTF-16-LE text, but is none from here"),
+        (b"title: a\nb\x00", "2:2: a null byte: this is not a text file"),
+        (
+            "a: b\nc".encode("utf-16")[:-1],
+            "2:1: begins as UTF-16-LE text, but is not valid from here",
+        ),
         (b"", "1:1: empty"),
     ],
 )

@@ -74,7 +74,7 @@ expect: []
         "3:11: question: expected text; quote it if it is meant as text",
         "4:11: duration: 10 is a bare number; a duration needs a unit, such as `10 ms`",
         "5:11: network.bandwith: `bandwith` is not known here; did you mean `bandwidth`?",
-        "5:37: network.loss: 60 % is above the greatest value, 50 %",
+        "5:37: network.loss: 60 % is above the maximum, 50 %",
         "8:3: validators.placement: places 3 validators, `count` is 4",
         "10:15: `on` is a boolean in YAML 1.1 and text in YAML 1.2; write `true` or `false`, or "
         "quote it",
@@ -90,11 +90,11 @@ expect: []
 @pytest.mark.parametrize(
     ("line", "found"),
     [
-        ("seed: -1", "9:7: seed: -1 is below the least value, 0"),
+        ("seed: -1", "9:7: seed: -1 is below the minimum, 0"),
         ("seed: 1.5", "9:7: seed: expected a whole number"),
         ("seed: true", "9:7: seed: expected a whole number"),
-        ("replicates: 0", "9:13: replicates: 0 is below the least value, 1"),
-        ("duration: 10 ms", "9:11: duration: 10 ms is below the least value, 100 ms"),
+        ("replicates: 0", "9:13: replicates: 0 is below the minimum, 1"),
+        ("duration: 10 ms", "9:11: duration: 10 ms is below the minimum, 100 ms"),
         ("record: {detail: all}", "9:18: record.detail: `all` is not one of: rounds, blocks or"),
         ("record: blocks", "9:9: record: expected a map of settings"),
         ("record: [1]", "9:9: record: expected a map of settings"),
@@ -102,9 +102,9 @@ expect: []
         ("quorum: {byzantine: [1 %]}", "9:21: quorum.byzantine"),
         ("quorum: {byzantine: [5 %, 1 %]}", "9:21: quorum.byzantine: the threshold of level 1"),
         ("quorum: {liveness_guard: 1}", "9:26: quorum.liveness_guard: expected `true` or `false`"),
-        ("name: Has Space", "9:7: name: `Has Space` is not a name of small letters"),
+        ("name: Has Space", "9:7: name: `Has Space` is not a name of lower-case letters"),
         ("crypto: {costs: nowhere}", "9:17: crypto.costs: costs nowhere: neither a file nor"),
-        ("agents: {count: 1}", "9:17: agents.count: 1 is below the least value, 2"),
+        ("agents: {count: 1}", "9:17: agents.count: 1 is below the minimum, 2"),
         ("adversaries: [{kind: silent}]", "9:15: adversaries.0: `nodes` is missing"),
         ("adversaries: [{nodes: {random: 1}}]", "9:15: adversaries.0: `kind` is missing"),
         (
@@ -113,7 +113,7 @@ expect: []
         ),
         (
             "adversaries: [{kind: silent, nodes: {random: 5}}]",
-            "9:46: adversaries.0.nodes.random: 5 of 4 validators",
+            "9:46: adversaries.0.nodes.random: cannot choose 5 of 4",
         ),
         (
             "adversaries: [{kind: silent, nodes: {random: 1, ids: [1]}}]",
@@ -225,7 +225,7 @@ def test_seed_and_replicates_override(tmp_path: Path, minimal: str) -> None:
     path.write_text(minimal)
     scenario = load_scenario(path, seed=7, replicates=3)
     assert (scenario.seed, scenario.replicates) == (7, 3)
-    with pytest.raises(ScenarioErrors, match="replicates: 0 is below the least value, 1"):
+    with pytest.raises(ScenarioErrors, match="replicates: 0 is below the minimum, 1"):
         load_scenario(path, replicates=0)
 
 
@@ -233,8 +233,8 @@ def test_seed_and_replicates_override(tmp_path: Path, minimal: str) -> None:
     ("line", "found"),
     [
         ("  access: [{share: 50 %}]", "agents.access: the shares of the classes add up to 50 %"),
-        ("  directory: {shards: 5}", "agents.directory.shards: 5 shards on 4 validators"),
-        ("  directory: {lease: 1 min}", "agents.directory.lease: leases run out and nobody"),
+        ("  directory: {shards: 5}", "agents.directory.shards: 5 shards are more than"),
+        ("  directory: {lease: 1 min}", "agents.directory.lease: leases expire and no agent"),
         ("  directory: {registered: 90 %}", "agents.directory.registered: some agents are not"),
         ("  retries: {max: 1 s}", "agents.retries.max: is below `timeout`"),
         ("  transaction_fanout: 4", "agents.transaction_fanout: 4 is not below the number"),

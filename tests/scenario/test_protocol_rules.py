@@ -26,23 +26,31 @@ def refusals(folder: Path, kind: str, **sections: object) -> str:
     ("kind", "sections", "words"),
     [
         ("pbft", {"consensus": {"epoch_blocks": 10}}, "`pbft` has no epochs"),
-        ("pbft", {"agents": AGENTS, "clients": {"rate": "1 /s"}}, "in place of `agents`"),
+        ("pbft", {"agents": AGENTS, "clients": {"rate": "1 /s"}}, "combined with `agents`"),
         ("hotstuff", {"quorum": {"initial_level": 1}}, "`hotstuff` has one quorum, n - f"),
-        ("hotstuff", {"weights": {"cap": "20 %"}}, "`hotstuff` has stakes for weights"),
+        (
+            "hotstuff",
+            {"weights": {"cap": "20 %"}},
+            "`hotstuff` has voting weights equal to the stakes",
+        ),
         ("tendermint", {"ledger": {"min_stake": 7}}, "`tendermint` has no ledger"),
-        ("pbft", {"signatures": {"kind": "bls"}, "crypto": {"signatures": "real"}}, "only ML-DSA"),
+        (
+            "pbft",
+            {"signatures": {"kind": "bls"}, "crypto": {"signatures": "real"}},
+            "only for ML-DSA",
+        ),
         ("pbft", {"validators": {"initial_reputation": "60 %"}}, "has no reputation"),
         ("streamlet", {"consensus": {"timer_backoff": 2}}, "`streamlet` has epochs of one length"),
-        ("streamlet", {"consensus": {"min_block_interval": "9 ms"}}, "one block an epoch"),
+        ("streamlet", {"consensus": {"min_block_interval": "9 ms"}}, "one block per epoch"),
         (
             "pbft",
             {"adversaries": [{"kind": "timeout_spam", "nodes": {"ids": [0]}}]},
-            "not known for `pbft`: any_message",
+            "not available for `pbft`, which supports: any_message",
         ),
         (
             "tendermint",
             {"adversaries": [{"kind": "forking", "nodes": {"ids": [0]}}]},
-            "what HotStuff has not locked",
+            "blocks that HotStuff has not locked",
         ),
         (
             "hotstuff",
@@ -51,7 +59,7 @@ def refusals(folder: Path, kind: str, **sections: object) -> str:
                     {"kind": "silent", "nodes": {"ids": [0]}, "when": {"reputation": "10 %"}}
                 ]
             },
-            "`hotstuff` has views only",
+            "`hotstuff` has no epochs or quorum levels",
         ),
         (
             "pbft",
@@ -60,13 +68,13 @@ def refusals(folder: Path, kind: str, **sections: object) -> str:
                     {"kind": "amnesia_crash", "nodes": {"ids": [0]}, "at": "1 s", "until": "2 s"}
                 ]
             },
-            "all it knows on disk: use `crash`",
+            "its whole state safely on disk: use `crash`",
         ),
         ("pbft", {"expect": [{"level": {"reached": 1}}]}, "`pbft` has one quorum"),
         (
             "pbft",
             {"faults": [{"kind": "full_disk", "nodes": {"ids": [0]}, "at": "1 s"}]},
-            "all it knows on disk",
+            "its whole state safely on disk",
         ),
         ("pbft", {"storage": "rocksdb"}, "`pbft` has no ledger to keep"),
         ("streamlet", {"start_from": "results/x"}, "`streamlet` has no ledger to start from"),
@@ -94,7 +102,7 @@ def test_all_of_it_at_once_each_with_its_place(tmp_path: Path) -> None:
 
 def test_forking_is_not_for_the_main_protocol(tmp_path: Path) -> None:
     text = scenario_text(adversaries=[{"kind": "forking", "nodes": {"ids": [0]}}])
-    with pytest.raises(ScenarioErrors, match="overwrites what HotStuff has not locked"):
+    with pytest.raises(ScenarioErrors, match="overwrites blocks that HotStuff has not locked"):
         load_scenario(written(tmp_path, text))
 
 

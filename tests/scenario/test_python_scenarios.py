@@ -132,7 +132,7 @@ def test_names_work_anywhere(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) ->
     assert load_scenario({"extends": "smoke", "agents": {"count": 9}}).validators.count == 4
     with pytest.raises(FileNotFoundError, match="did you mean smoke"):
         load_scenario("smok")
-    with pytest.raises(ScenarioErrors, match="did you mean smoke"):
+    with pytest.raises(ScenarioErrors, match=r"^`smok`: no such scenario; did you mean smoke.*$"):
         load_scenario({"extends": "smok"})
     Path("smoke.yaml").write_text("extends: smoke\nagents: {count: 9}\n")
     assert load_scenario("smoke").agents.count == 9

@@ -54,7 +54,7 @@ def test_too_many_double_signers_cannot_leave_safety(
     overrides = [*TEN, f"quorum.initial_level={level}"]
     if refused:
         (error,) = errors_of(text, overrides)
-        assert error.startswith("8:13: expect.0.safety: validators that may sign twice own ")
+        assert error.startswith("8:13: expect.0.safety: validators that may sign twice hold ")
         # Who expects the violation, or only keeps silent, is let through.
         loaded(text, [*overrides, "expect.0.safety=violated"])
         loaded(text, [*overrides, "adversaries.0.kind=silent"])
@@ -71,7 +71,7 @@ def test_adversaries_and_amnesia_count_together_and_once(
     )
     loaded(text, TEN)
     (error,) = errors_of(text, [*TEN, "faults.0.nodes.ids=[3]"])
-    assert "own 40 % of the voting weight" in error
+    assert "hold 40 % of the voting weight" in error
 
 
 def test_stake_decides_who_owns_how_much(
@@ -202,6 +202,6 @@ def test_validators_by_name_are_told_apart_whatever_stake_they_are_dealt(
 
     loaded(attacks("{ids: [3]}"), overrides)
     (error,) = errors_of(attacks("{ids: [2]}"), overrides)
-    assert "validator 2 is in two minds" in error
+    assert "validator 2 is under conflicting attacks" in error
     (error,) = errors_of(attacks("{by_stake: 1}"), overrides)
-    assert "a validator may be in two minds" in error
+    assert "a validator may be under conflicting attacks" in error

@@ -130,8 +130,8 @@ def test_what_has_one_meaning_gives_the_same_digest(
         ("duration: 10", "1:11: duration: 10 is a bare number; a duration needs a unit"),
         ("duration: '10'", "1:11: duration: 10 is a bare number; a duration needs a unit"),
         ("duration: 10:30", "1:11: duration: `10:30` could be `630 min` or `630 s`"),
-        ("duration: 10 m", "1:11: duration: `m` is not clear: minutes are `min`, millisec"),
-        ("duration: 10 M", "1:11: duration: `M` is not clear: minutes are `min`, millisec"),
+        ("duration: 10 m", "1:11: duration: `m` is ambiguous: minutes are `min`, millisec"),
+        ("duration: 10 M", "1:11: duration: `M` is ambiguous: minutes are `min`, millisec"),
         ("duration: 10 MS", "1:11: duration: `MS` is not a unit; did you mean `ms`?"),
         ("network: {bandwidth: 1 GB/s}", "1:22: network.bandwidth: `GB/s` is not a unit"),
         ("network: {bandwidth: 1 gbps}", "1:22: network.bandwidth: `gbps` is not a unit"),
@@ -139,10 +139,10 @@ def test_what_has_one_meaning_gives_the_same_digest(
         ("title: True", "1:8: `True` is written `true` or `false` here"),
         ("quorum: {liveness_guard: 1}", "1:26: quorum.liveness_guard: expected `true` or"),
         ("expect: [{safety: held.}]", "1:19: expect.0.safety: `held.` is not one of: held or"),
-        ("seed: 1\nSeed: 1", "2:1: `Seed` is `seed`, which stands at line 1 already"),
+        ("seed: 1\nSeed: 1", "2:1: `Seed` is `seed`, which already appears at line 1"),
         (
             "validators: {count: 4, placement: {aws:us-gov-west-1: 2, AWS:US-GOV-WEST-1: 2}}",
-            "1:58: `AWS:US-GOV-WEST-1` is `aws:us-gov-west-1`, which stands at line 1 already",
+            "1:58: `AWS:US-GOV-WEST-1` is `aws:us-gov-west-1`, which already appears at line 1",
         ),
         ("quorum: {unknown: on}", "1:19: `on` is a boolean in YAML 1.1 and text in YAML 1.2"),
     ],
@@ -220,7 +220,7 @@ def test_errors_in_pasted_text_stand_where_an_editor_shows_them(
     pasted = (
         "\u200b\u200b" + _nbsp(minimal).replace("count", "\u200bco\u2060unt") + "seed:\u00a0-1\n"
     )
-    assert errors_of(pasted) == ["9:7: seed: -1 is below the least value, 0"]
+    assert errors_of(pasted) == ["9:7: seed: -1 is below the minimum, 0"]
     pasted = pasted.replace("4", "four").replace("seed:\u00a0-1", "seed: 1")
     assert [error.split(": ")[0] for error in errors_of(pasted)] == ["5:23"]
 

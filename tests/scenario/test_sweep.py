@@ -108,7 +108,7 @@ def test_a_sobol_sweep_is_saltellis_design(loaded: Load, minimal: str) -> None:
         ),
         ("{sobol: {seed: [1, 2]}}", "9:17: sweep.sobol.seed: a sweep cannot vary `seed`"),
         ("{sobol: {consensus.timer_base: [1 s]}}", "expected two ends, `[low, high]`"),
-        ("{sobol: {consensus.timer_base: [2 s, 10 ms]}}", "goes from a low to a higher end"),
+        ("{sobol: {consensus.timer_base: [2 s, 10 ms]}}", "must be below the second"),
         ("{sobol: {consensus.timer_base: [1 s, 10 MiB]}}", "are not two quantities of one kind"),
         ("{sobol: {quorum.liveness_guard: [false, true]}}", "are not two quantities of one kind"),
         ("{sobol: {validators.count: [4, 7]}, base: 6}", "sweep.base: 6 is not a power of two"),

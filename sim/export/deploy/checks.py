@@ -1,7 +1,6 @@
-"""Look plans over before they are written: checks of what a deployment must never lack.
+"""Checks deployment plans for what they must never lack, before they are written.
 
-Owns: the checks, each with what it found and where. They read the templates as a deployer would, so
-that they also judge plans that somebody has edited. Must not know: how templates are made, files.
+The checks read the finished templates, so they also apply to plans that were edited by hand.
 """
 
 from __future__ import annotations
@@ -36,7 +35,7 @@ def _check(function: Check) -> Check:
 
 
 def _check_each(function: RegionCheck) -> RegionCheck:
-    """Make a check of all plans of a check of one region's."""
+    """Register a check of one region's plan as a check of all plans."""
 
     @wraps(function)
     def check(deployment: CloudDeployment, plans: Plans) -> Iterator[str]:
@@ -53,9 +52,10 @@ def _check_each(function: RegionCheck) -> RegionCheck:
 
 
 def _at(plan: Plan, *paths: str) -> list[Any]:
-    """Return all that is at some paths, `KIND KEY KEY ...`: keys from a resource's properties on.
+    """Return all values at some paths of the form `KIND KEY KEY ...`.
 
-    Lists on the way are gone through. A kind is of one provider, so each plan has its own paths.
+    The keys start at the properties of each resource of that kind, and lists on the way are
+    flattened. A kind belongs to one provider, so only that provider's paths match in a plan.
     """
     resources = plan.get("Resources", plan.get("resources", {}))
     every = list(resources.values() if isinstance(resources, Mapping) else resources)
@@ -75,7 +75,7 @@ def _at(plan: Plan, *paths: str) -> list[Any]:
 
 
 def _openings(plan: Plan) -> Iterator[tuple[str, int, int]]:
-    """Yield (block, first port, last port) of everything that is let in."""
+    """Yield the address block, first port and last port of every rule that admits traffic."""
     for rule in _at(plan, "AWS::EC2::SecurityGroup SecurityGroupIngress"):
         everything = rule["IpProtocol"] == "-1"
         ports = (0, 65_535) if everything else (int(rule["FromPort"]), int(rule["ToPort"]))
@@ -105,7 +105,7 @@ def _network(plan: Plan) -> IPv4Network | None:
 
 @_check
 def every_region_planned(deployment: CloudDeployment, plans: Plans) -> Iterator[str]:
-    """Each region of the scenario has one template, and no other has."""
+    """Each region of the scenario has one template, and there are no other templates."""
     regions = [site.region for site in deployment.sites]
     yield from (f"{region} has no plan" for region in regions if region not in plans)
     yield from (
@@ -137,7 +137,7 @@ def zones_have_subnets(_: CloudDeployment, site: Site, plan: Plan) -> Iterator[s
 
 @_check_each
 def administration_closed(_: CloudDeployment, site: Site, plan: Plan) -> Iterator[str]:
-    """Nobody reaches an administrative port from anywhere."""
+    """No administrative port is open to the whole Internet."""
     for port in ADMINISTRATIVE_PORTS:
         if "0.0.0.0/0" in _let_in(plan, port):
             yield f"port {port} is open to the world"
@@ -167,7 +167,7 @@ def gateways_reached_by_agents(
 
 @_check_each
 def keys_rotate(deployment: CloudDeployment, site: Site, plan: Plan) -> Iterator[str]:
-    """Keys at rest rotate as often as asked."""
+    """Keys for data at rest rotate as often as the scenario states."""
     days = deployment.key_rotation_days
     keys = _at(plan, "AWS::KMS::Key", "Microsoft.KeyVault/vaults/keys")
     at_rest = [key for key in keys if "KeySpec" not in key]
@@ -187,7 +187,7 @@ def _rotates(key: Mapping[str, Any], days: int) -> bool:
 
 @_check_each
 def votes_signed_as_simulated(_: CloudDeployment, site: Site, plan: Plan) -> Iterator[str]:
-    """Where a key service signs, each validator has a key of the suite, and nobody else uses it."""
+    """If a key service signs votes, each validator has an ML-DSA-87 key that only it can use."""
     keys = [key for key in _at(plan, "AWS::KMS::Key") if "KeySpec" in key]
     wanted = 0 if site.custody is None else site.validators
     good = [key for key in keys if key["KeySpec"] == KEY_SPEC]
@@ -199,7 +199,7 @@ def votes_signed_as_simulated(_: CloudDeployment, site: Site, plan: Plan) -> Ite
 
 
 def _signers(key: Mapping[str, Any]) -> Iterator[str]:
-    """Yield whose pod may sign with a key; empty for everybody."""
+    """Yield the pods that may sign with a key. An empty name means any pod."""
     for statement in key["KeyPolicy"]["Statement"]:
         actions = statement["Action"]
         named = [actions] if isinstance(actions, str) else actions
@@ -222,7 +222,7 @@ def disks_encrypted(_: CloudDeployment, site: Site, plan: Plan) -> Iterator[str]
 
 @_check_each
 def trail_on(_: CloudDeployment, site: Site, plan: Plan) -> Iterator[str]:
-    """The cloud records who did what, and records can be told from forged ones."""
+    """The cloud's audit trail is on, and forged records can be detected."""
     trails = _at(plan, "AWS::CloudTrail::Trail", "Microsoft.Insights/diagnosticSettings logs")
     if not any(
         trail.get("enabled") or (trail.get("IsLogging") and trail.get("EnableLogFileValidation"))
@@ -233,7 +233,7 @@ def trail_on(_: CloudDeployment, site: Site, plan: Plan) -> Iterator[str]:
 
 @_check_each
 def trail_kept(deployment: CloudDeployment, site: Site, plan: Plan) -> Iterator[str]:
-    """Records of the trail can't be changed or deleted for as long as asked."""
+    """Records of the audit trail cannot be changed or deleted during the retention period."""
     days = deployment.audit_retention_days
     locks = _at(plan, "AWS::S3::Bucket ObjectLockConfiguration Rule DefaultRetention")
     kept = [lock.get("Days", 0) for lock in locks if lock.get("Mode") == "COMPLIANCE"]
@@ -248,7 +248,7 @@ def trail_kept(deployment: CloudDeployment, site: Site, plan: Plan) -> Iterator[
 
 @_check_each
 def trail_copied(_: CloudDeployment, site: Site, plan: Plan) -> Iterator[str]:
-    """A region's trail is copied to another region where one takes it."""
+    """A region's audit trail is copied to another region if it has a replica."""
     copies = _at(plan, "AWS::S3::Bucket ReplicationConfiguration")
     kinds = _at(plan, "Microsoft.Storage/storageAccounts sku name")
     copied = copies or any("GRS" in kind or "GZRS" in kind for kind in kinds)
@@ -258,7 +258,7 @@ def trail_copied(_: CloudDeployment, site: Site, plan: Plan) -> Iterator[str]:
 
 @_check_each
 def backups_planned(deployment: CloudDeployment, site: Site, plan: Plan) -> Iterator[str]:
-    """Disks are backed up, and backups are kept as long as asked."""
+    """Disks are backed up, and backups are kept as long as the scenario states."""
     days = deployment.backup_keep_days
     rules = "Microsoft.DataProtection/backupVaults/backupPolicies policyRules"
     kept = _at(plan, f"{rules} lifecycles deleteAfter duration")

@@ -1,8 +1,4 @@
-"""Prometheus rules and Grafana dashboards: the rules and metrics that a scenario's runs evaluate.
-
-Owns: how typed rules become files for operators. Must not know: how metrics are measured, which
-rules ship.
-"""
+"""Builds Prometheus rules and Grafana dashboards from the alert rules that a scenario evaluates."""
 
 from __future__ import annotations
 
@@ -14,15 +10,15 @@ from sim.scenario.model import Scenario
 from sim.settings.alerting import METRICS, AlertRule, Metric, Part, dimension_of, threshold_of
 
 GRID_COLUMNS, PANEL_COLUMNS, PANEL_ROWS = 24, 8, 8
-"""Grafana's grid is 24 columns wide: three panels a row."""
+"""Grafana's grid is 24 columns wide, which gives three panels per row."""
 SCHEMA_VERSION = 39
-"""Of dashboards as Grafana 11 writes them; later ones migrate them."""
+"""The dashboard schema of Grafana 11. Later versions migrate it."""
 _UNITS = {"count": "short", "duration": "s", "share": "percentunit"}
 _COLOURS = {"info": "blue", "warning": "orange", "critical": "red"}
 
 
 def prometheus_rules(scenario: Scenario) -> dict[str, Any]:
-    """Return a Prometheus rule file: one group a severity, evaluated every second as in a run."""
+    """Return a Prometheus rule file with one group per severity, evaluated every second."""
     rules = scenario.alert_rules()
     severities = dict.fromkeys(rule.severity for rule in rules)
     return {
@@ -70,7 +66,7 @@ def _dashboard(
 
 
 def _panel(place: int, metric: Metric, rules: Iterable[AlertRule]) -> dict[str, Any]:
-    """Return one metric's panel, with the thresholds of the rules that compare it as it is."""
+    """Return a metric's panel, with the thresholds of the rules that compare its plain value."""
     across = GRID_COLUMNS // PANEL_COLUMNS
     name = exported_name(metric.name)
     lines = [

@@ -1,7 +1,6 @@
-"""Deployment plans of a scenario: the same topology, rules and settings that a run simulates.
+"""Writes deployment plans with the topology, rules and settings that a scenario simulates.
 
-Owns: what of a scenario goes into plans, which files there are, and that nothing is written that an
-inspection refuses. Must not know: how templates look, how results are printed.
+Nothing is written unless all plans pass the checks in `checks`.
 """
 
 from __future__ import annotations
@@ -41,7 +40,7 @@ _NOT_CHECKED = (
 
 @dataclass(frozen=True, slots=True)
 class PlanFile:
-    """One file of a deployment. `text`: all of it."""
+    """One file of a deployment: its relative path, what it is for, and its content."""
 
     path: str
     what: str
@@ -49,7 +48,7 @@ class PlanFile:
 
 
 class PlanRefused(Exception):
-    """Plans that an inspection found wanting. `findings`: (check, what is wrong) each."""
+    """Plans that failed their checks. Each of the `findings` names a check and what is wrong."""
 
     def __init__(self, findings: list[tuple[str, str]]) -> None:
         super().__init__(f"{len(findings)} findings")
@@ -57,10 +56,10 @@ class PlanRefused(Exception):
 
 
 def deployment(scenario: Scenario) -> CloudDeployment:
-    """Return what a scenario's deployment consists of; without `clouds`, with their defaults.
+    """Return the deployment of a scenario, with default cloud settings if it has no `clouds`.
 
-    Raises ValueError for a region of a provider that no plans are written for, and where a key
-    service is to sign that has no keys of the suite.
+    Raises ValueError for a region of an unsupported provider, and for a key service that should
+    sign votes but has no ML-DSA-87 keys.
     """
     clouds = scenario.clouds or Clouds()
     regions = placed_regions(scenario.validators)
@@ -101,14 +100,14 @@ def _signing(clouds: Clouds, region: str) -> Custody | None:
     if custody is not None and not custody.offer.signs:
         raise ValueError(
             f"{region}: {custody.offer.service} has no ML-DSA-87 keys, so no plan can let it sign "
-            "votes, though a run can ask what it would be like: state `kind: local` for it in "
+            "votes, although a run can simulate that: set `kind: local` for it in "
             "`clouds.custody`"
         )
     return custody
 
 
 def _settings(scenario: Scenario) -> dict[str, str]:
-    """Return what validators were simulated with, as text for their configuration."""
+    """Return the simulated consensus settings, as text for the validators' configuration."""
     consensus, weights, quorum = scenario.consensus, scenario.weights, scenario.quorum
     return {
         "scenario": scenario.digest,
@@ -166,7 +165,7 @@ def _yaml(value: Any) -> str:
 
 
 def monitoring(scenario: Scenario) -> Iterator[PlanFile]:
-    """Yield what watches a deployment: the alert rules that runs evaluate, and dashboards."""
+    """Yield the monitoring files of a deployment: alert rules and dashboards."""
     yield PlanFile("prometheus/rules.yaml", "Prometheus", _yaml(prometheus_rules(scenario)))
     for name, dashboard in dashboards(scenario).items():
         text = json.dumps(dashboard, indent=2) + "\n"
@@ -198,10 +197,10 @@ def _read_me(scenario: Scenario, made: Sequence[PlanFile]) -> PlanFile:
 
 
 def write(scenario: Scenario, folder: Path) -> list[PlanFile]:
-    """Write the plans of a scenario below `folder`; return them.
+    """Write the plans of a scenario below `folder`, and return them.
 
-    Raises PlanRefused or ValueError before anything is written, FileExistsError where a file is
-    there already with another content; a README.md that is there stays.
+    Raises PlanRefused or ValueError before anything is written, and FileExistsError if a file
+    exists with other content. An existing README.md is left alone.
     """
     made = [*plans(deployment(scenario)), *monitoring(scenario)]
     guide = _read_me(scenario, made)
@@ -211,7 +210,9 @@ def write(scenario: Scenario, folder: Path) -> list[PlanFile]:
     for plan in made:
         file = folder / plan.path
         if file.exists() and file.read_text(encoding="utf-8") != plan.text:
-            raise FileExistsError(f"{file} is there already and differs: choose another folder")
+            raise FileExistsError(
+                f"{file} already exists with other content: choose another folder"
+            )
     for plan in made:
         file = folder / plan.path
         file.parent.mkdir(parents=True, exist_ok=True)

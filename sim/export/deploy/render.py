@@ -1,8 +1,7 @@
-"""Deployment plans of one region: CloudFormation or ARM, Kubernetes objects, Helm values.
+"""Renders the deployment plans of one region: CloudFormation or ARM, Kubernetes, and Helm values.
 
-Owns: what templates are given. The templates beside this module are in the providers' own notation,
-as YAML with Jinja. Each value that one inserts is written as JSON, which is YAML too: so text stays
-text, whatever is in it. Must not know: scenarios, where plans are written.
+The templates beside this module are YAML with Jinja, in each provider's own notation. Every
+inserted value is written as JSON, which is valid YAML, so text cannot change the structure.
 """
 
 from __future__ import annotations
@@ -29,27 +28,27 @@ MACHINES = {
     ),
     "az": ("Dsv5", {size: f"Standard_D{size}s_v5" for size in (2, 4, 8, 16, 32, 48, 64, 96)}),
 }
-"""By provider: a family of machines, and its members by virtual processors."""
+"""For each provider, a family of machines and its members by number of virtual processors."""
 MOST_RESOURCES = 500
-"""Limit of a template (AWS CloudFormation user guide, "Quotas")."""
+"""The most resources in one template (AWS CloudFormation user guide, "Quotas")."""
 FIGURES = {
     "kubernetes_version": "1.33",
     # Disk of a validator's machine: chain, ledger and audit segments of some months (assumption).
     "disk_gib": 200,
-    # Of a validator's claim; its machine's disk holds images and logs besides.
+    # A validator's volume claim. The machine's disk also holds images and logs.
     "chain_gib": 100,
-    # Placeholders: the plan names them, whoever deploys provides them.
+    # These images are placeholders, which the operator must provide.
     "images": {
         "validator": "creto/validator:phase7",
         "metrics": "creto/validator-metrics:phase7",
         "audit": "creto/audit-shipper:phase7",
     },
 }
-"""What several templates name."""
+"""Values that several templates use."""
 
 
 def machine(provider: str, workers: int) -> str:
-    """Return the smallest machine with a virtual processor a worker."""
+    """Return the smallest machine that has one virtual processor per worker."""
     family, sizes = MACHINES[provider]
     largest = max(sizes)
     if workers > largest:

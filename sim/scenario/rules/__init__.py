@@ -1,1 +1,1 @@
-"""Rules between the fields of a scenario, by section."""
+"""Checks that involve more than one setting of a scenario, with one module for each section."""

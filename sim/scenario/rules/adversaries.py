@@ -1,7 +1,6 @@
-"""Rules of `adversaries`, and of faults on agents: what contradicts, and what could not act.
+"""Refuses attacks that contradict each other, and attacks or faults on agents that cannot act.
 
-What an attack demands of its own settings stands in its class (`findings`).
-Must not know: YAML, places in files, how attacks and faults are carried out.
+The checks of an attack's own settings are in its class, in the method `findings`.
 """
 
 from __future__ import annotations
@@ -39,7 +38,7 @@ _WHOLE = 1_000_000
 
 @needs("adversaries", "validators", "weights")
 def _attacks_agree(adversaries: Any, validators: Validators, weights: Weights) -> Iterator[Finding]:
-    """Refuse two attacks that decide on one aspect of one validator at one time."""
+    """Refuse two attacks that control the same behaviour of one validator at the same time."""
     amounts = validators.placement.amounts
     if amounts is not None and sum(amounts) != validators.count:
         return
@@ -50,14 +49,14 @@ def _attacks_agree(adversaries: Any, validators: Validators, weights: Weights) -
         whom = None if shared is None else _both(*owned)
         if whom is None:
             return None
-        return whom, f" both decide on {shared}; give them other validators or other times", "nodes"
+        return whom, f" both control {shared}; give them other validators or other times", "nodes"
 
     yield from _contradictions(adversaries, ValidatorAttack, contradiction)
 
 
 @needs("adversaries", "agents")
 def _attacks_on_agents_agree(adversaries: Any, agents: Any) -> Iterator[Finding]:
-    """Refuse attacks at one time that disagree on a node, a table or a host of the directory."""
+    """Refuse simultaneous attacks that disagree about a DHT node, a routing table or a host."""
 
     def contradiction(first: Any, second: Any) -> tuple[str, str, str] | None:
         key, what = "nodes", "a node of the DHT may be"
@@ -76,13 +75,16 @@ def _attacks_on_agents_agree(adversaries: Any, agents: Any) -> Iterator[Finding]
     yield from _contradictions(adversaries, AgentAttack, contradiction)
 
 
-_OTHERS = "; give them other ones or other times"
+_OTHERS = "; give them other targets or other times"
 
 
 def _contradictions(
     adversaries: Any, kind: type[Any], find: Callable[[Any, Any], tuple[str, str, str] | None]
 ) -> Iterator[Finding]:
-    """Yield what `find` says of two attacks at one time: on whom, how it ends, and which key."""
+    """Yield a finding for each pair of simultaneous attacks in which `find` sees a conflict.
+
+    `find` returns the subject of the message, its ending, and the key at which it is reported.
+    """
     for (path, first), (other, second) in combinations(each("adversaries", adversaries, kind), 2):
         before = first.end_ns is not None and first.end_ns <= second.start_ns
         after = second.end_ns is not None and second.end_ns <= first.start_ns
@@ -90,19 +92,19 @@ def _contradictions(
         if found is not None:
             whom, rest, key = found
             pair = f"adversaries {path[1]} ({first.kind}) and {other[1]} ({second.kind})"
-            yield (*other, key), f"{whom} in two minds: {pair}{rest}"
+            yield (*other, key), f"{whom} under conflicting attacks: {pair}{rest}"
 
 
 def _shared_aspect(first: tuple[str, ...], second: tuple[str, ...]) -> str | None:
     if EVERYTHING in (first, second):
-        return "everything that leaves it"
+        return "everything that it sends"
     return next((f"its {aspect}" for aspect in first if aspect in second), None)
 
 
 def _both(first: list[int] | None, second: list[int] | None) -> str | None:
-    """Return who is owned by both, in words; None if nobody is."""
+    """Return the subject of a message about a validator in both lists, or None if there is none."""
     if first is None or second is None:
-        # A draw may hit whom the other one owns: refused, or a replicate would fail by chance.
+        # A random draw may overlap the other attack, and some replicates would then fail.
         return "a validator may be"
     common = min((i for i in first if i in second), default=None)
     return None if common is None else f"validator {common} is"
@@ -137,7 +139,7 @@ def _selections_choose_somebody(
                 "share": f"{share} of {validators.count} validators is less than one",
                 "stake": f"every validator holds more than {share} of the stake",
                 "weight": f"every validator holds more than {share} of the weight",
-            }.get(key, f"the {key} validator owns more than {share} of the weight")
+            }.get(key, f"the {key} validator holds more than {share} of the weight")
             yield (*path, key), f"chooses nobody: {reason}"
 
 
@@ -146,11 +148,14 @@ def _triggers_can_fire(adversaries: Any) -> Iterator[Finding]:
     for path, adversary in each("adversaries", adversaries):
         when = adversary.when
         if isinstance(when, ByLevel) and when.level.at_least > when.level.at_most:
-            yield (*path, "when", "level"), "`at_least` is above `at_most`: it would never act"
+            yield (
+                (*path, "when", "level"),
+                "`at_least` is above `at_most`: the attack would never act",
+            )
         for place, numbers in inside((*path, "when"), when):
             last = numbers.highest if isinstance(numbers, Range) else None
             if last is not None and last < numbers.lowest:
-                yield place, "`to` is before `from`: it would never act"
+                yield place, "`to` is before `from`: the attack would never act"
 
 
 @needs("adversaries", "validators", "weights", "ledger")
@@ -166,14 +171,14 @@ def _attacks_can_be(
                 yield (
                     (*path, "until_reputation"),
                     f"{SHARE.format(reputation_ppm)} is above the ceiling of reputation, "
-                    f"{SHARE.format(ceiling_ppm)}: it would never wake",
+                    f"{SHARE.format(ceiling_ppm)}: the sleeper would never wake",
                 )
         elif isinstance(attack, LevelThenSilence):
             members = named(attack.nodes, validators, weights)
             if members is not None and attack.provokers >= len(members):
                 yield (
                     (*path, "provokers"),
-                    f"{attack.provokers} of {len(members)} members provoke: nobody is left to "
+                    f"{attack.provokers} of {len(members)} attackers provoke: none is left to "
                     "fall silent",
                 )
 
@@ -182,7 +187,7 @@ def _attacks_can_be(
 
 
 def _struck(adversaries: Any, faults: Any) -> Iterator[tuple[Path, Any]]:
-    """Yield what strikes agents, with its path."""
+    """Yield the attacks and faults that affect agents, with their paths."""
     yield from each("adversaries", adversaries, AgentAttack)
     yield from each("faults", faults, AgentFault)
 
@@ -190,7 +195,7 @@ def _struck(adversaries: Any, faults: Any) -> Iterator[tuple[Path, Any]]:
 @needs("agents", maybe=("adversaries", "faults"))
 def _there_are_agents(agents: Any, adversaries: Any, faults: Any) -> Iterator[Finding]:
     for path, item in _struck(adversaries, faults) if agents is None else ():
-        yield (*path, "kind"), f"`{item.kind}` strikes agents, and there are none: state `agents`"
+        yield (*path, "kind"), f"`{item.kind}` affects agents, and there are none: add `agents`"
 
 
 @needs("agents!", "validators", maybe=("adversaries", "faults"))
@@ -232,13 +237,13 @@ def _chosen(
                 yield (*path, "gateways"), "names nobody"
             for rank, gateway in enumerate(gateways):
                 if gateway not in known:
-                    message = f"validator {gateway} is no gateway of agents"
+                    message = f"validator {gateway} is not a gateway for agents"
                     yield (*path, "gateways", rank), message
         case selection.AgentShare(share_ppm=share_ppm) if count * share_ppm < _WHOLE:
             yield (
                 (*path, "share"),
-                f"{SHARE.format(share_ppm)} of {count:,} {what} is nobody: state `random: 1` or "
-                "more",
+                f"{SHARE.format(share_ppm)} of {count:,} {what} is less than one: use `random: 1` "
+                "or more",
             )
 
 
@@ -247,8 +252,8 @@ def _nodes(path: Path, who: Any, agents: Any, validators: Any) -> Iterator[Findi
     if isinstance(routing, OneHop):
         yield (
             path,
-            "a `one_hop` directory asks hosts directly and has no nodes to own: state "
-            "`agents.directory.routing` as `kademlia` or `hierarchical`",
+            "a `one_hop` directory asks hosts directly and has no DHT nodes to attack: set "
+            "`agents.directory.routing` to `kademlia` or `hierarchical`",
         )
         return
     count = dht_nodes(agents, validators)
@@ -259,7 +264,7 @@ def _nodes(path: Path, who: Any, agents: Any, validators: Any) -> Iterator[Findi
         if who.near >= agents.count:
             yield (*path, "near"), f"there is no agent {who.near}: {agents.count:,} agents"
         if who.nodes >= count:
-            yield (*path, "nodes"), f"{who.nodes:,} of {count:,} nodes leave nobody honest"
+            yield (*path, "nodes"), f"{who.nodes:,} of {count:,} nodes would leave no honest node"
     else:
         yield from _chosen(path, who, agents, validators, count, "nodes of the DHT")
 
@@ -288,16 +293,16 @@ def _there_is_an_aim(
             case LyingHost(lie="stale") if not versions:
                 yield (
                     (*path, "lie"),
-                    "records have no older version that a host could show: state "
-                    "`agents.directory.replicas` of 2 or more, or lie with `deny`",
+                    "records have no older version that a host could show: set "
+                    "`agents.directory.replicas` to 2 or more, or use `lie: deny`",
                 )
             case OverloadBurst():
                 yield from _bursts(path, item, agents.workload)
             case ShardLoss(shards=shards):
                 if item.hosts is None and shards is None:
-                    yield path, "loses everything everywhere: state `hosts` or `shards`"
+                    yield path, "would lose every shard on every host: add `hosts` or `shards`"
                 if shards == ():
-                    yield (*path, "shards"), "names none"
+                    yield (*path, "shards"), "names no shard"
                 where = (*path, "kind" if shards is None else "shards")
                 yield from _shards(where, shards or (0,), agents, validators)
 
@@ -326,6 +331,6 @@ def _bursts(path: Path, fault: OverloadBurst, load: Any) -> Iterator[Finding]:
         elif isinstance(flows[kind].arrivals, ClosedLoop):
             yield (
                 where,
-                "agents in a closed loop wait for their commits, so their rate is no setting: use "
-                "open arrivals (`poisson`)",
+                "agents in a closed loop wait for their commits, so their rate cannot be "
+                "multiplied: use open arrivals (`poisson`)",
             )

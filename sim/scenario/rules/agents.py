@@ -1,7 +1,4 @@
-"""Rules of the `agents` section: shares that add up, loads that can be, a directory that fits.
-
-Owns: what no single field of the agents can say. Must not know: YAML, places in files.
-"""
+"""Checks of the `agents` section: shares add up, loads are possible, and the directory fits."""
 
 from __future__ import annotations
 
@@ -16,9 +13,9 @@ from sim.world.agents.settings import Bursts, Diurnal, EntryGateway, WeibullSess
 
 _YEAR_NS = 365 * 86_400 * 10**9
 _FARTHEST_TAIL = 30
-"""No table of sessions reaches lengths that are as rare as exp(-30)."""
+"""The tables of session lengths end before lengths that are as rare as exp(-30)."""
 DEFAULT_ALPHA = 3
-"""Questions in flight (Maymounkov and Mazieres, "Kademlia", 2002, section 2.3)."""
+"""Concurrent queries of a lookup (Maymounkov and Mazieres, "Kademlia", 2002, section 2.3)."""
 COLLISIONS_PER_RUN = 2_000
 """2^id_bits >= n^2 x 1,000 keeps the chance that two of n ids are equal below 1 / 2,000."""
 _WHOLE = 1_000_000
@@ -43,7 +40,10 @@ def _shares_add_up(agents: Any) -> Iterator[Finding]:
 def _fits_the_validators(agents: Any, validators: Any) -> Iterator[Finding]:
     shards, fanout = agents.directory.shards, agents.transaction_fanout
     if shards is not None and shards > validators.count:
-        yield (*_WHERE, "shards"), f"{shards} shards on {validators.count} validators"
+        yield (
+            (*_WHERE, "shards"),
+            f"{shards} shards are more than the {validators.count} validators that can host them",
+        )
     if fanout is not None and fanout >= validators.count:
         message = f"{fanout} is not below the number of validators, {validators.count}"
         yield ("agents", "transaction_fanout"), message
@@ -56,15 +56,15 @@ def _next_hop(agents: Any, validators: Any) -> Iterator[Finding]:
     where = ("agents", "next_hop")
     gateways, regions = gateways_and_regions(agents, validators)
     if regions < 2:
-        yield where, "all gateways are in one region, so nothing enters another: use `direct`"
+        yield where, "all gateways are in one region, so no message enters another: use `direct`"
     elif gateways <= regions:
         yield (
             where,
             f"{gateways} gateways in {regions} regions: a message enters a region at the only "
-            "gateway there, and is not sent on: use `direct`, or more gateways",
+            "gateway there, and is not forwarded: use `direct`, or more gateways",
         )
     if agents.workload.messages is None:
-        yield where, "there are no messages: state `workload.messages`, or leave it out"
+        yield where, "there are no messages: add `workload.messages`, or leave it out"
 
 
 @needs("agents")
@@ -76,7 +76,7 @@ def _sessions(agents: Any) -> Iterator[Finding]:
         scale_ns = getattr(agents.sessions, f"{side}_scale_ns")
         if scale_ns * _FARTHEST_TAIL ** (1 / shape) < 2 * _YEAR_NS:
             continue
-        # Only near the limit: the tables take NumPy, and a tenth of a second.
+        # Build the tables only near the limit, since that imports NumPy and takes 0.1 s.
         from sim.world.agents.draws import weibull_residual_table, weibull_table
 
         try:
@@ -93,7 +93,7 @@ def _batches(agents: Any, record: Any) -> Iterator[Finding]:
 
 
 def flows_of(load: Any) -> Mapping[tuple[str, ...], Any]:
-    """Return what agents send by kind, None where they don't, by its path in the workload."""
+    """Return each flow of a workload by its path, with None for flows that are absent."""
     flows: dict[tuple[str, ...], Any] = {}
     flows |= {(key,): getattr(load, key) for key in ("messages", "transactions")}
     flows |= {("lookups", key): getattr(load.lookups, key) for key in ("by_id", "by_capability")}
@@ -104,12 +104,15 @@ def flows_of(load: Any) -> Mapping[tuple[str, ...], Any]:
 def _arrivals(agents: Any) -> Iterator[Finding]:
     flows = flows_of(agents.workload)
     if all(flow is None for flow in flows.values()):
-        yield ("agents", "workload"), "the agents do nothing; state a workload or leave them out"
+        yield ("agents", "workload"), "the agents do nothing; add a workload or leave them out"
     for path, flow in flows.items():
         where = ("agents", "workload", *path)
         arrivals = getattr(flow, "arrivals", None)
         if isinstance(arrivals, Bursts) and arrivals.burst_rate_nhz <= arrivals.rate_nhz:
-            message = f"a burst must be above the calm, {RATE.format(arrivals.rate_nhz)}"
+            message = (
+                "the rate of a burst must be above the normal rate, "
+                f"{RATE.format(arrivals.rate_nhz)}"
+            )
             yield (*where, "arrivals", "burst_rate"), message
         if isinstance(arrivals, Diurnal) and arrivals.peak_ns >= arrivals.period_ns:
             message = f"must be below the period, {DURATION.format(arrivals.period_ns)}"
@@ -127,13 +130,13 @@ def _waits(agents: Any) -> Iterator[Finding]:
     if agents.directory.lease_ns and not renewals and not returns:
         yield (
             (*_WHERE, "lease"),
-            "leases run out and nobody renews them: state `workload.renewals`, or "
+            "leases expire and no agent renews them: add `workload.renewals`, or "
             "`sessions.renew_within`",
         )
     if agents.directory.registered_ppm < _WHOLE and agents.workload.registrations is None:
         yield (
             (*_WHERE, "registered"),
-            "some agents are not registered and never will be: state `workload.registrations`",
+            "some agents are not registered and never will be: add `workload.registrations`",
         )
 
 
@@ -178,14 +181,14 @@ def _replicas(agents: Any, validators: Any) -> Iterator[Finding]:
             ("record_size", moves, "no record moves to another host"),
         ):
             if stated:
-                yield (*_WHERE, name), f"{why}: state `replicas` of 2 or more, or leave it out"
+                yield (*_WHERE, name), f"{why}: set `replicas` to 2 or more, or leave it out"
     elif directory.writes == "quorum" and directory.replication_lag_ns:
         yield (
             (*_WHERE, "replication_lag"),
-            "copies that a quorum waits for leave at once: use `writes: one`, or leave it out",
+            "a quorum write sends its copies without lag: use `writes: one`, or leave it out",
         )
     if directory.re_home and gateways < 2:
-        yield (*_WHERE, "re_home"), "there is one gateway only, nobody can move to another"
+        yield (*_WHERE, "re_home"), "there is only one gateway, so agents cannot move to another"
 
 
 @needs("agents!")
@@ -194,12 +197,12 @@ def _limits(agents: Any) -> Iterator[Finding]:
     if limits is None:
         return
     if limits.gateway_rate_nhz is None and limits.rate_nhz is None:
-        yield where, "limits nothing: state `gateway_rate` or `rate`"
+        yield where, "limits nothing: add `gateway_rate` or `rate`"
     for rate, burst in (("gateway_rate", "gateway_burst"), ("rate", "burst")):
         if getattr(limits, burst) is not None and getattr(limits, f"{rate}_nhz") is None:
-            yield (*where, burst), f"bursts of what? State `{rate}` too"
+            yield (*where, burst), f"a burst needs a rate: add `{rate}`"
     if agents.workload.registrations is None:
-        yield where, "nobody registers: state `workload.registrations`, or leave the limits out"
+        yield where, "no agent registers: add `workload.registrations`, or leave the limits out"
 
 
 @needs("agents!", "validators")
@@ -210,20 +213,24 @@ def _routing(agents: Any, validators: Any) -> Iterator[Finding]:
     if agents.directory.shards is not None:
         yield (
             (*_WHERE, "shards"),
-            f"a `{routing.kind}` directory has no shards, hosts hold what lies nearest to their "
-            "nodes' ids: leave it out, or use `one_hop`",
+            f"a `{routing.kind}` directory has no shards, since each host stores the records "
+            "nearest to its nodes' ids: leave it out, or use `one_hop`",
         )
     if routing.style == "recursive" and routing.alpha is not None:
         yield (
             (*where, "alpha"),
-            "a recursive lookup has one question in flight: use `iterative`, or leave it out",
+            "a recursive lookup has only one query in flight: use `iterative`, or leave it out",
         )
     if (routing.alpha or 1) > routing.k:
-        yield (*where, "alpha"), f"{routing.alpha} is above k, {routing.k}: a bucket has no more"
+        yield (
+            (*where, "alpha"),
+            f"{routing.alpha} is above k, {routing.k}: a bucket has only k contacts",
+        )
     if routing.disjoint_paths > routing.k:
         yield (
             (*where, "disjoint_paths"),
-            f"{routing.disjoint_paths} is above k, {routing.k}: paths start at different contacts",
+            f"{routing.disjoint_paths} is above k, {routing.k}: each path must start at a "
+            "different contact",
         )
     nodes = dht_nodes(agents, validators)
     needed = (nodes * nodes * COLLISIONS_PER_RUN // 2 - 1).bit_length()
@@ -231,7 +238,7 @@ def _routing(agents: Any, validators: Any) -> Iterator[Finding]:
         yield (
             (*where, "id_bits"),
             f"{routing.id_bits} bits are too few for {nodes:,} nodes: 2^id_bits must reach 1,000 "
-            f"times the square of that, so state {needed} or more",
+            f"times the square of that, so use {needed} or more",
         )
 
 

@@ -1,7 +1,4 @@
-"""Rules of the `alerts` section: conditions that can be evaluated, names that tell rules apart.
-
-Must not know: YAML, places in files.
-"""
+"""Checks of the `alerts` section: conditions can be evaluated, and names are unique."""
 
 from __future__ import annotations
 
@@ -28,7 +25,7 @@ def _rules_can_be_evaluated(
         path = ("alerts", "rules", index)
         if rule.name in names:
             ships = rule.name in names[:shipped]
-            what = "ships: change it under `changes`" if ships else "is there twice"
+            what = "is built in: change it under `changes`" if ships else "is defined twice"
             yield (*path, "name"), f"a rule `{rule.name}` {what}"
         names.append(rule.name)
         yield from _condition(path, rule)
@@ -42,20 +39,27 @@ def _condition(path: Path, rule: Any) -> Iterator[Finding]:
     if metric.counter and rule.over != "increase":
         yield (*path, "over"), f"`{metric.name}` only grows: use `increase`"
     if not metric.counter and rule.over == "increase":
-        yield (*path, "over"), f"`{metric.name}` is no sum: use `last`, `max` or `min`"
+        yield (*path, "over"), f"`{metric.name}` is not a counter: use `last`, `max` or `min`"
     if rule.per is not None:
         for key, name in (("metric", rule.metric), ("per", rule.per)):
             if not METRIC[name].counter:
-                yield (*path, key), f"`{name}` is no sum: only sums are put in proportion"
+                yield (
+                    (*path, key),
+                    f"`{name}` is not a counter: `per` divides one counter by another",
+                )
     if rule.series and not metric.label:
-        yield (*path, "series"), f"`{metric.name}` has one series"
+        yield (*path, "series"), f"`{metric.name}` has only one series"
     yield from _whole((*path, "window"), rule.window_ns)
     yield from _whole((*path, "for"), rule.for_ns)
 
 
 def _whole(path: Path, span_ns: int | None) -> Iterator[Finding]:
     if span_ns is not None and span_ns % SECOND_NS:
-        yield path, f"{DURATION.format(span_ns)}: rules are evaluated each second, state whole ones"
+        yield (
+            path,
+            f"{DURATION.format(span_ns)}: rules are evaluated once per second, so use whole "
+            "seconds",
+        )
 
 
 @needs("alerts!")
@@ -70,4 +74,4 @@ def _changes_change_something(alerts: Any) -> Iterator[Finding]:
             yield (*path, "rule"), f"`{change.rule}` is changed twice"
         stated = to_plain(change).keys() - {"rule", "off"}
         if change.off == bool(stated):
-            yield path, "state a `threshold`, a `for`, or `off: true`, which excludes the others"
+            yield path, "give either a `threshold` or a `for`, or else `off: true` alone"

@@ -1,6 +1,6 @@
-"""All rules between settings, applied to the sections of a scenario.
+"""Applies all rules between settings to the sections of a scenario.
 
-A module's rules are in force once it is imported: a new one is listed here.
+A module's rules take effect when it is imported, so a new module must be listed here.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from sim.settings.fields import Derived
 
 
 def broken_rules(valid: Mapping[str, Any]) -> list[Finding]:
-    """Return what all rules find in the sections that are valid by themselves."""
+    """Return the findings of all rules on the sections that are valid by themselves."""
     if isinstance(valid.get("expect"), Derived):
         # The rules judge what the user expects. Default expectations fit every scenario.
         valid = {**valid, "expect": ()}

@@ -1,8 +1,4 @@
-"""Rules of the `clouds` section: networks that fit, keys that sign, sites that outlast a loss.
-
-Owns: what no single field of the clouds can say. Must not know: YAML, places in files, templates,
-how keys sign, how anybody is moved.
-"""
+"""Checks of the `clouds` section: networks, firewall rules, key custody and recovery sites."""
 
 from __future__ import annotations
 
@@ -35,7 +31,7 @@ from sim.world.network.regions import provider_of, zones_of
 
 
 def placed_regions(validators: Any) -> dict[str, int]:
-    """Return how many genesis validators are in each region that has any, zones put together."""
+    """Return the number of genesis validators in each region that has any, over all its zones."""
     return Counter(_regions(validators))
 
 
@@ -44,12 +40,12 @@ def _regions(validators: Validators) -> list[str]:
 
 
 def refers_to_nobody(name: str, regions: dict[str, int]) -> str | None:
-    """Return what is wrong with a name that is no region with validators, nor its provider."""
+    """Return an error message unless `name` is a region with validators, or the provider of one."""
     names = [*regions, *dict.fromkeys(region.partition(":")[0] for region in regions)]
     if name in names:
         return None
     meant = hint(name, names, f"validators are in {', '.join(regions)}", cutoff=0.6)
-    return f"`{name}` refers to nobody: no validator is there; {meant}"
+    return f"`{name}` has no validators; {meant}"
 
 
 @needs("clouds", "validators")
@@ -60,8 +56,9 @@ def _providers(clouds: Any, validators: Any) -> Iterator[Finding]:
         if region.partition(":")[0] not in PROVIDERS:
             yield (
                 ("validators", "placement"),
-                f"{region} is a region of no provider that plans are written for "
-                f"({', '.join(PROVIDERS)}): place validators elsewhere, or leave `clouds` out",
+                f"{region} does not belong to a provider for which deployment plans can be "
+                f"written ({', '.join(PROVIDERS)}): place validators elsewhere, or leave `clouds` "
+                "out",
             )
 
 
@@ -114,8 +111,8 @@ def _allowances(clouds: Any, validators: Any) -> Iterator[Finding]:
                 if block == ANYWHERE:
                     yield (
                         (*where, "networks", place),
-                        f"{each.kind} from everywhere: administrative ports are never open to the "
-                        "world; name the networks that they come from",
+                        f"{each.kind} may not come from everywhere: administrative ports are "
+                        "never open to the world; name the networks that they come from",
                     )
     if not any(isinstance(each, ValidatorTraffic) for each in clouds.allow):
         yield (
@@ -126,7 +123,7 @@ def _allowances(clouds: Any, validators: Any) -> Iterator[Finding]:
     ports = clouds.ports
     taken = (ports.validators, ports.agents, ports.metrics, ports.administration)
     if len(set(taken)) < len(taken):
-        yield ("clouds", "ports"), f"two services listen at one port: {', '.join(map(str, taken))}"
+        yield ("clouds", "ports"), f"two services use the same port: {', '.join(map(str, taken))}"
 
 
 @needs("clouds", "validators")
@@ -138,7 +135,7 @@ def _replicas(clouds: Any, validators: Any) -> Iterator[Finding]:
         where = ("clouds", "replicas", region)
         unknown = refers_to_nobody(region, regions) or refers_to_nobody(target, regions)
         if unknown or region not in regions or target not in regions:
-            yield where, unknown or "copies go from a region to a region"
+            yield where, unknown or "both the source and the target of a copy must be regions"
         elif region.startswith("az:"):
             yield (
                 where,
@@ -172,7 +169,7 @@ def _trails_have_records(
     if not wrong and not faults and not signed and compliance is None:
         yield (
             ("clouds", "audit", "delivery"),
-            "nothing in this run is recorded, so there is nothing to deliver: state faults, keys "
+            "nothing in this run is recorded, so there is nothing to deliver: add faults, keys "
             "in a service (`clouds.custody`) or `compliance`, or leave it out",
         )
 
@@ -183,7 +180,7 @@ def _trails_are_measured(clouds: Any, expect: Any) -> Iterator[Finding]:
         for path, metric in expecting(expect, needing("trails")):
             yield (
                 path,
-                f"`{metric}` is of the clouds' trails, and none is followed: state "
+                f"`{metric}` measures the clouds' audit trails, and none is simulated: add "
                 "`clouds: {audit: {delivery: ...}}`, or leave it out",
             )
 
@@ -205,7 +202,7 @@ def _services_are_used(clouds: Clouds | None, validators: Validators) -> Iterato
             yield (
                 (*where, "latency_p99"),
                 f"{DURATION.format(custody.latency_p99_ns)} is less than the median, "
-                f"{DURATION.format(custody.latency_ns)}: state `latency_p99` of at least that",
+                f"{DURATION.format(custody.latency_ns)}: set `latency_p99` to at least that",
             )
 
 
@@ -213,7 +210,7 @@ def _services_are_used(clouds: Clouds | None, validators: Validators) -> Iterato
 def _key_faults_meet_services(
     clouds: Clouds | None, validators: Validators, weights: Weights, faults: Any
 ) -> Iterator[Finding]:
-    """Once a scenario says who holds keys, faults of key services strike those that it says."""
+    """Refuse faults of key services on validators that hold their own keys, by `clouds.custody`."""
     if clouds is None or not clouds.custody:
         return
     homes = validators.placement.each(validators.count)
@@ -231,7 +228,7 @@ def _key_faults_meet_services(
                 local = ", ".join(region for region, held in remote.items() if not held)
                 yield (
                     where,
-                    f"may choose validators of {local}, who hold their keys themselves: select by "
+                    f"may choose validators of {local}, which hold their own keys: select by "
                     "`region` or `provider`",
                 )
             struck = []
@@ -239,21 +236,21 @@ def _key_faults_meet_services(
             if not remote[region]:
                 yield (
                     where,
-                    f"validators of {region} hold their keys themselves, so there is no service "
-                    "that could fail them: select others, or change `clouds.custody`",
+                    f"validators of {region} hold their own keys, so they have no key service "
+                    "that could fail: select others, or change `clouds.custody`",
                 )
             elif isinstance(fault, KmsThrottle):
                 inside, all_of = sum(homes[n] == region for n in struck), homes.count(region)
                 if inside < all_of:
                     yield (
                         where,
-                        f"strikes {inside} of {all_of} validators of {region}, who share one key "
-                        "service: select the whole region",
+                        f"affects {inside} of {all_of} validators of {region}, which share one "
+                        "key service: select the whole region",
                     )
         if isinstance(fault, KmsThrottle) and fault.quota_nhz and fault.per != "region":
             yield (
                 ("faults", index),
-                "the quota is that of an account in a region, shared by its validators: state "
+                "the quota belongs to an account in a region, and its validators share it: add "
                 "`per: region`",
             )
 
@@ -262,7 +259,7 @@ def _key_faults_meet_services(
 def _services_are_measured(
     clouds: Clouds | None, validators: Validators, expect: Any
 ) -> Iterator[Finding]:
-    """Refuse to expect something of key services where no validator's key lies in one."""
+    """Refuse expectations about key services if no validator keeps its key in one."""
     held = clouds is not None and any(
         isinstance(entry_at(clouds.custody, region), ServiceKeys)
         for region in placed_regions(validators)
@@ -271,7 +268,7 @@ def _services_are_measured(
         for path, metric in expecting(expect, needing("keys")):
             yield (
                 path,
-                f"`{metric}` is of key services, and no validator's key lies in one: state "
+                f"`{metric}` measures key services, and no validator keeps its key in one: add "
                 "`clouds: {custody: {aws: {kind: service}}}`, or leave it out",
             )
 
@@ -300,13 +297,13 @@ def _nothing_to_copy_to(clouds: Any) -> Iterator[Finding]:
     if recovery.sites and recovery.standby == "none":
         yield (
             (*_RECOVERY, "sites"),
-            "sites, but nothing stands ready there: state `standby: warm` or `standby: backup`",
+            "the sites have no standby: add `standby: warm` or `standby: backup`",
         )
     for name, key in _ONLY_WITH_SITES:
         if not recovery.sites and getattr(recovery, name) != getattr(Recovery(), name):
             yield (
                 (*_RECOVERY, key),
-                "is of sites, and there are none: state `sites`, or leave it out",
+                "applies to recovery sites, and there are none: add `sites`, or leave it out",
             )
     times = [each.at_ns for each in recovery.records]
     for place, (earlier, later) in enumerate(pairwise(times)):
@@ -336,7 +333,7 @@ def _sites_are_elsewhere(clouds: Any, validators: Validators) -> Iterator[Findin
         elif clouds.recovery.survives == "provider" and provider_of(region) == provider_of(site):
             yield (
                 where,
-                f"{site} is lost with {region} where {provider_of(region)} fails, and the copies "
+                f"{site} is lost with {region} if {provider_of(region)} fails, and the copies "
                 "must survive a provider: name a region of another one",
             )
 
@@ -345,10 +342,10 @@ def _sites_are_elsewhere(clouds: Any, validators: Validators) -> Iterator[Findin
 def _copies_outlast_what_they_are_for(
     clouds: Any, validators: Validators, weights: Any, quorum: Any
 ) -> Iterator[Finding]:
-    """Yield each region without a site of a place whose loss leaves no quorum."""
+    """Refuse a region without a recovery site if losing it, or its provider, leaves no quorum."""
     sites = _sites(clouds)
     if not sites or isinstance(validators.stake, DEALT_STAKES):
-        # Stakes that are dealt out by chance settle no region's weight.
+        # If stakes are assigned at random, the weight of a region is not known yet.
         return
     table = genesis_weights(validators, weights)
     needed = quorum_weight(table.total, quorum.initial_level)
@@ -366,8 +363,9 @@ def _copies_outlast_what_they_are_for(
                 share = SHARE.format(left * _WHOLE // table.total)
                 yield (
                     (*_RECOVERY, "sites"),
-                    f"without {lost} {share} of the weight is left, which is no quorum, and "
-                    f"{region} has no site: name one, or place validators so that the rest is one",
+                    f"without {lost} {share} of the weight is left, which is not a quorum, and "
+                    f"{region} has no site: name one, or place the validators so that the rest is "
+                    "a quorum",
                 )
 
 
@@ -377,8 +375,8 @@ def _keys_move(clouds: Any) -> Iterator[Finding]:
         if isinstance(entry_at(clouds.custody, region), ServiceKeys):
             yield (
                 (*_RECOVERY, "sites", region),
-                f"the keys of {region} lie in its own key service, and nobody could sign with them "
-                f"in {site}: let its validators hold them, or leave its site out",
+                f"the keys of {region} are in its own key service, and cannot be used in {site}: "
+                "let its validators hold them, or leave its site out",
             )
 
 
@@ -390,11 +388,21 @@ def _only_validators_move(
         return
     where = (*_RECOVERY, "sites")
     if agents is not None:
-        yield where, "validators that come up elsewhere take no agents along: leave `agents` out"
+        yield (
+            where,
+            "agents are not moved to a recovery site with their validators: leave `agents` out",
+        )
     if adversaries:
-        yield where, "whom an adversary owns comes up nowhere else: leave `adversaries` out"
+        yield (
+            where,
+            "Byzantine validators cannot be moved to a recovery site: leave `adversaries` out",
+        )
     if compliance is not None:
-        yield where, "compliance does not move with its validators: leave `compliance` out"
+        yield (
+            where,
+            "compliance is not moved to a recovery site with its validators: leave `compliance` "
+            "out",
+        )
 
 
 @needs("clouds", "consensus", "duration")
@@ -404,11 +412,11 @@ def _copies_are_whole(clouds: Any, consensus: Any, duration: int) -> Iterator[Fi
     interval, kept = consensus.min_block_interval_ns, consensus.store_blocks
     if interval * kept < duration:
         blocks = f"{-(-duration // interval):,}" if interval else "any number"
-        remedy = "state a `consensus.min_block_interval`"
+        remedy = "set a `consensus.min_block_interval`"
         if interval:
-            remedy = f"state `consensus.store_blocks: {-(-duration // interval)}`"
+            remedy = f"set `consensus.store_blocks: {-(-duration // interval)}`"
         yield (
             (*_RECOVERY, "sites"),
-            f"who comes up elsewhere is given all blocks of the run, {blocks} may come in "
-            f"{DURATION.format(duration)}, and validators keep {kept:,}: {remedy}",
+            f"a validator at a recovery site needs all blocks of the run, but {blocks} may be "
+            f"committed in {DURATION.format(duration)}, and validators keep {kept:,}: {remedy}",
         )

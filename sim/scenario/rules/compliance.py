@@ -1,7 +1,7 @@
-"""Rules of the `compliance` section: people who can act, data that can be kept, acts that can be.
+"""Checks of the `compliance` section: roles, personal data, events and insiders.
 
-Owns: what no single field of it can say. Policies are read and checked against their schema here,
-so that a scenario whose policies do not fit never runs. Must not know: YAML, places in files.
+Policies are read and validated against their schema here, so that a scenario with invalid policies
+never starts.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from sim.world.compliance.settings import Compliance, Data
 
 _WHERE = "compliance"
 MOST_BACKUPS = 1_000
-"""Backups of the keys that are kept at a time."""
+"""The most backups of the keys that may be kept at one time."""
 
 
 @needs("compliance", "validators")
@@ -39,14 +39,14 @@ def _audit(compliance: Compliance | None, validators: Any) -> Iterator[Finding]:
                 f"validators: ask for at most {validators.count - 1}",
             )
     if audit.rotate_at_ppm is not None and audit.capacity_bytes is None:
-        yield (*path, "rotate_at"), "share of what? State `capacity` too"
+        yield (*path, "rotate_at"), "is a share of the log's capacity: add `capacity`"
     for index, insider in enumerate(compliance.insiders):
         archived = audit.rotate_at_ppm is not None or audit.retention_ns is not None
         if isinstance(insider, events.Tampering | events.SplitView) and archived:
             yield (
                 (_WHERE, "insiders", index),
-                "cannot be together with `rotate_at` or `retention`: no tree can be rebuilt over "
-                "contents that are archived; leave out one of them",
+                "cannot be combined with `rotate_at` or `retention`: the insider cannot rebuild "
+                "the Merkle tree over archived records; leave out one of them",
             )
 
 
@@ -55,8 +55,8 @@ def _epochs_there(compliance: Compliance | None, protocol: Any) -> Iterator[Find
     if compliance is not None and protocol.kind != "creto":
         yield (
             (_WHERE,),
-            f"`{protocol.kind}` has no epochs, at whose beginning heads of the audit log are "
-            "signed: leave the section out, or use `protocol: {kind: creto}`",
+            f"`{protocol.kind}` has no epochs, and the head of the audit log is signed at the "
+            "start of each epoch: leave the section out, or use `protocol: {kind: creto}`",
         )
 
 
@@ -82,7 +82,7 @@ def _stores(
             "`storage: rocksdb`, and no sweep",
         )
     if not isinstance(validators.stake, EqualStake):
-        yield ("validators", "stake"), "stakes are those of `start_from`: leave one of them out"
+        yield ("validators", "stake"), "the stakes come from `start_from`: leave one of them out"
 
 
 @needs("compliance")
@@ -124,15 +124,18 @@ def _people(compliance: Compliance | None) -> Iterator[Finding]:
     for key, items in everybody:
         for index, item in enumerate(items):
             if item.name in names:
-                yield (_WHERE, key, index, "name"), f"`{item.name}` is the name of somebody else"
+                yield (
+                    (_WHERE, key, index, "name"),
+                    f"`{item.name}` is already the name of another person or service",
+                )
             names[item.name] = None
     for index, person in enumerate(compliance.people):
         for one, other in CONFLICTS:
             if one in person.roles and other in person.roles:
                 yield (
                     (_WHERE, "people", index, "roles"),
-                    f"who is {one} cannot be {other} (separation of duties): give one to somebody "
-                    "else",
+                    f"one person cannot be both {one} and {other} (separation of duties): give "
+                    "one role to somebody else",
                 )
         if person.rate_nhz and not any(r in person.roles for r in ("operator", "auditor")):
             yield (
@@ -140,11 +143,14 @@ def _people(compliance: Compliance | None) -> Iterator[Finding]:
                 "only operators and auditors have routine duties: leave it out",
             )
         if person.mistakes_ppm and not person.rate_nhz:
-            yield (_WHERE, "people", index, "mistakes"), "share of what? State `rate` too"
+            yield (
+                (_WHERE, "people", index, "mistakes"),
+                "is a share of the person's routine actions: add `rate`",
+            )
     roles = {role for person in compliance.people for role in person.roles}
     for role, why in _needed(compliance):
         if role not in roles:
-            yield (_WHERE, "people"), f"nobody is {role}, who {why}"
+            yield (_WHERE, "people"), f"nobody has the role {role}, which {why}"
 
 
 def _needed(compliance: Compliance) -> Iterator[tuple[str, str]]:
@@ -169,13 +175,13 @@ def _data(compliance: Compliance | None, validators: Any) -> Iterator[Finding]:
     data, path = compliance.data, (_WHERE, "data")
     if data is None:
         if compliance.services:
-            yield (_WHERE, "services"), "process what? State `data` too"
+            yield (_WHERE, "services"), "services process personal data: add `data`"
         return
     lived_in = dict.fromkeys(validators.placement.each(validators.count))
     if not data.purposes:
-        yield (*path, "purposes"), "data is kept for a purpose: name at least one"
+        yield (*path, "purposes"), "personal data needs a purpose: name at least one"
     if not data.regions:
-        yield (*path, "regions"), "data is kept somewhere: name at least one region"
+        yield (*path, "regions"), "personal data needs a place: name at least one region"
     for key, values in (("purposes", data.purposes), ("regions", data.regions)):
         for index, value in enumerate(values):
             if value in values[:index]:
@@ -232,7 +238,7 @@ def _event(path: tuple[Any, ...], event: Any, compliance: Compliance) -> Iterato
         return
     data = compliance.data
     if data is None:
-        yield path, f"`{event.kind}` of whose data? State `data` too"
+        yield path, f"`{event.kind}` concerns personal data: add `data`"
         return
     yield from _subjects(path, event, data)
     if isinstance(event, events.Withdrawal) and event.purpose not in data.purposes:
@@ -241,8 +247,8 @@ def _event(path: tuple[Any, ...], event: Any, compliance: Compliance) -> Iterato
     if told and not event.high_risk:
         yield (
             (*path, "subjects_after"),
-            "subjects are told of a high risk (article 34): state `high_risk: true`, or leave it "
-            "out",
+            "data subjects are notified only of a high risk (GDPR article 34): add `high_risk: "
+            "true`, or leave it out",
         )
 
 
@@ -265,7 +271,7 @@ def _insider(path: tuple[Any, ...], insider: Any, compliance: Compliance) -> Ite
                 yield (*path, key), _unknown("person", name, names)
     elif isinstance(insider, events.ErasureEvasion):
         if compliance.data is None:
-            yield path, "evades the erasure of what? State `data` too"
+            yield path, "evades the erasure of personal data: add `data`"
         elif insider.region not in compliance.data.regions:
             yield (
                 (*path, "region"),

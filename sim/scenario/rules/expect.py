@@ -1,7 +1,4 @@
-"""Rules of `expect` and `until`: bounds that can be met, promises that the protocol can keep.
-
-Owns: what may be expected of a scenario. Must not know: YAML, places in files.
-"""
+"""Checks of `expect` and `until`: each metric is measured, and each bound can be met."""
 
 from __future__ import annotations
 
@@ -41,12 +38,12 @@ def _rollouts_are_there(expect: Any, faults: Any) -> Iterator[Finding]:
 
 
 def _counted(path: Path, metric: str, agents: Any, clients: Any, record: Any) -> Iterator[Finding]:
-    """Yield why a metric of agents says nothing."""
+    """Yield a finding if a metric about agents would not be measured."""
     submitted = clients is not None and metric.startswith(("transactions", "commit", "overloaded"))
     if agents is None and metric in AGENT_METRICS and not submitted:
         yield (*path, "metric"), f"`{metric}` needs agents, and there are none"
     elif metric in needing("batches") and not record.batches:
-        yield (*path, "metric"), f"`{metric}` is not counted: state `record: {{batches: true}}`"
+        yield (*path, "metric"), f"`{metric}` is not counted: add `record: {{batches: true}}`"
 
 
 @needs("until!", "replicates", "agents", "clients", "record")
@@ -85,7 +82,10 @@ def _can_be_met(
 def _liveness(path: Path, check: Liveness, duration: int) -> Iterator[Finding]:
     within, after = check.liveness.commit_within_ns, check.liveness.after_ns or 0
     if after >= duration:
-        message = f"is not before the end of the run, {DURATION.format(duration)}: asks for nothing"
+        message = (
+            f"is not before the end of the run, {DURATION.format(duration)}: nothing would be "
+            "checked"
+        )
         yield (*path, "after"), message
     elif within > duration - after:
         left = "" if not after else f" of which {DURATION.format(duration - after)} are left"
@@ -109,7 +109,7 @@ def _safety_can_hold(
     quorum: Any,
     protocol: Any,
 ) -> Iterator[Finding]:
-    """Refuse `safety: held` where two quorums may share Byzantine weight only."""
+    """Refuse `safety: held` if two quorums can overlap in Byzantine weight alone."""
     stated = list(each("expect", expect, Safety))
     amounts = validators.placement.amounts
     misplaced = amounts is not None and sum(amounts) != validators.count
@@ -122,7 +122,7 @@ def _safety_can_hold(
     if share >= limit and not is_own(protocol.kind):
         yield (
             (*stated[0][0], "safety"),
-            f"validators that may sign twice own {SHARE.format(share)} of the voting weight "
-            f"at genesis; two quorums overlap in {SHARE.format(limit)} (2q - 1), and safety "
-            "holds only below that: expect `violated`, or own less",
+            f"validators that may sign twice hold {SHARE.format(share)} of the voting weight at "
+            f"genesis; two quorums overlap in {SHARE.format(limit)} (2q - 1), and safety holds "
+            "only below that: expect `violated`, or give the attackers less weight",
         )

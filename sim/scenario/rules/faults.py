@@ -1,7 +1,6 @@
-"""Rules of the `faults` section, rollouts among them: who, where and when something breaks.
+"""Checks of the `faults` section: which validators and links a fault affects, and when.
 
-Owns: what may be asked of faults, of the ends of links, and of adversaries that own a version.
-Must not know: YAML, places in files, how faults are carried out.
+Rollouts, and attacks by the software version of a rollout, are checked here too.
 """
 
 from __future__ import annotations
@@ -27,7 +26,8 @@ from sim.settings.quantities import DURATION, SHARE
 from sim.settings.selection import InZone, OfProvider, RunningVersion
 
 MOST_OCCURRENCES = 10_000
-"""Expected begins of one fault in a run; each is a row a validator, and an event or two."""
+"""The most times that one fault may be expected to occur in a run. Each occurrence costs a row for
+every validator, and an event or two."""
 _OF_AGENTS = ("no_lost_message", "no_lost_registration")
 """Monitors that have nothing to watch without agents."""
 
@@ -61,7 +61,7 @@ def homes(validators: Validators) -> list[str]:
 
 
 def nobody_there(path: Path, end: Any, regions: list[str]) -> Iterator[Finding]:
-    """Yield what is wrong with the places of an end of a link: unknown, given twice, empty."""
+    """Yield a finding for each place at an end of a link that has no validators."""
     key, names = names_of(end)
     if not names and key != "ids":
         yield (*path, key), "names nobody"
@@ -70,7 +70,7 @@ def nobody_there(path: Path, end: Any, regions: list[str]) -> Iterator[Finding]:
 
 
 def empty_place(path: Path, place: Any, regions: list[str]) -> Iterator[Finding]:
-    """Yield that nobody runs in a place; a region that is not known is another rule's finding."""
+    """Yield a finding if no validator runs in a place. Another rule reports unknown regions."""
     from sim.world.network.regions import known_regions, provider_of, zones_of
 
     if in_place(place, regions):
@@ -107,16 +107,16 @@ def _outages_strike_somebody(faults: Any, validators: Validators) -> Iterator[Fi
 def _faults_end(faults: Any, duration: int) -> Iterator[Finding]:
     for path, fault in each("faults", faults, TimedFault):
         if fault.every is not None and fault.lasting is None:
-            yield path, "comes by rates and never goes: state `lasting`"
+            yield path, "recurs at random but never ends: add `lasting`"
         if fault.every is not None or fault.lasting is not None:
             continue
         if getattr(fault, "strikes", "all") != "all":
-            yield (*path, "strikes"), "is for faults by rates: state `every` and `lasting`"
+            yield (*path, "strikes"), "applies only to recurring faults: add `every` and `lasting`"
         if fault.until_ns is None and fault.must_end:
             yield path, fault.must_end
         if isinstance(fault, AmnesiaCrash):
             if fault.until_ns is None:
-                yield path, "never restarts, so it has nothing to forget: state `until`"
+                yield path, "never restarts, so it has nothing to forget: add `until`"
             elif fault.until_ns >= duration:
                 yield (
                     (*path, "until"),
@@ -149,13 +149,13 @@ def _rates_are_bounded(
 
 
 def unknown_figure(path: Path, drawn: Any) -> Iterator[Finding]:
-    """Yield that a distribution from the literature is none that is committed."""
+    """Yield a finding if a distribution of kind `known` names no built-in distribution."""
     if isinstance(drawn, Known) and drawn.figure not in figures():
         yield (*path, "figure"), f"`{drawn.figure}` is not known; {hint(drawn.figure, figures())}"
 
 
 def _times_over(fault: Any, validators: Validators, weights: Weights) -> int:
-    """Return how many processes of its own a fault has."""
+    """Return the number of independent random processes that a fault has."""
     if getattr(fault, "strikes", "all") != "each":
         return 1
     if isinstance(fault, Outage):
@@ -164,7 +164,7 @@ def _times_over(fault: Any, validators: Validators, weights: Weights) -> int:
 
 
 def _how_many(selection: Any, validators: Validators, weights: Weights) -> int:
-    """Return how many validators a selection chooses; at most, where chance decides."""
+    """Return how many validators a selection chooses, or an upper bound if a draw decides."""
     chosen = named(selection, validators, weights)
     if chosen is not None:
         return len(chosen)
@@ -179,7 +179,7 @@ def _names_differ(faults: Any) -> Iterator[Finding]:
             first = names.index(name)
             yield (
                 ("faults", index, "name"),
-                f"`{name}` is the name of fault {first} too: they would share their draws",
+                f"`{name}` is the name of fault {first} too: they would share their random numbers",
             )
 
 
@@ -187,9 +187,10 @@ def _names_differ(faults: Any) -> Iterator[Finding]:
 def _crashes_do_not_overlap(
     faults: Any, validators: Validators, weights: Weights, duration: int
 ) -> Iterator[Finding]:
-    """Refuse a crash of who is certain to have crashed; one would say it.
+    """Refuse a crash of a validator that is certain to be down already.
 
-    Drawn ones may overlap, and count once; amnesia within a crash is a disk wiped meanwhile.
+    Random crashes may overlap, and count once. Amnesia during a crash is allowed, and means that
+    the disk was wiped in the meantime.
     """
     crashes = [
         (path, fault, named(fault.nodes, validators, weights) or [])
@@ -203,8 +204,9 @@ def _crashes_do_not_overlap(
         if first.kind == second.kind and common and together:
             yield (
                 (*other, "at"),
-                f"validator {common[0]} is down then already: fault {path[1]} ({first.kind}) lasts "
-                f"from {DURATION.format(first.at_ns)} to {DURATION.format(ends[0])}",
+                f"validator {common[0]} is already down at that time: fault {path[1]} "
+                f"({first.kind}) lasts from {DURATION.format(first.at_ns)} to "
+                f"{DURATION.format(ends[0])}",
             )
 
 
@@ -225,7 +227,7 @@ def which_links(path: Path, rule: Any) -> Iterator[Finding]:
     if rule.between is not None and one_way:
         yield path, "has both `between` and `from` or `to`"
     elif rule.between is None and not one_way:
-        yield path, "names no links: state `between`, `from` or `to`"
+        yield path, "names no links: add `between`, `from` or `to`"
 
 
 # -- rollouts: plans that fit, what can call one off, and who has a bad version -------------------
@@ -248,10 +250,16 @@ def _rollouts_can_be(
             )
         wave = getattr(fault.strategy, "wave", 1)
         if wave > nodes:
-            yield (*path, "strategy", "wave"), f"{wave} of {nodes} validators"
+            yield (
+                (*path, "strategy", "wave"),
+                f"a wave of {wave} is more than the {nodes} validators",
+            )
         share = getattr(fault.strategy, "share_ppm", None)
         if share is not None and nodes < 2:
-            yield (*path, "strategy", "share"), f"{SHARE.format(share)} of one is all of it"
+            yield (
+                (*path, "strategy", "share"),
+                f"{SHARE.format(share)} of a single validator is the whole rollout",
+            )
 
 
 @needs("faults", "alerts", "agents", "compliance", "clouds")
@@ -264,7 +272,10 @@ def _aborts_can_come(
             continue
         path, abort = (*place, "abort_on"), fault.abort_on
         if not abort.alerts and not abort.monitors and abort.no_commit_for_ns is None:
-            yield path, "nothing would call it off: state `alerts`, `monitors` or `no_commit_for`"
+            yield (
+                path,
+                "nothing would abort the rollout: add `alerts`, `monitors` or `no_commit_for`",
+            )
         for rank, name in enumerate(abort.alerts):
             problem = _cannot_fire(name, alerts, there)
             if problem:
@@ -279,7 +290,7 @@ def _aborts_can_come(
 
 
 def _cannot_fire(name: str, alerts: Any, there: Mapping[str, Any]) -> str | None:
-    """Return why no alert of a rule can fire; None if one can."""
+    """Return why an alert rule cannot fire, or None if it can."""
     rules = {rule.name: rule for rule in rules_in_force(alerts)}
     if name in rules:
         part = METRIC[rules[name].metric].part
@@ -293,7 +304,7 @@ def _cannot_fire(name: str, alerts: Any, there: Mapping[str, Any]) -> str | None
 
 @needs("adversaries", "faults")
 def _versions_come(adversaries: Any, faults: Any) -> Iterator[Finding]:
-    """Refuse an adversary that owns a version nobody rolls out, or that nobody can run."""
+    """Refuse an attack by a software version that is not rolled out, or that cannot start."""
     rollouts = {fault.name: fault for _, fault in each("faults", faults, Rollout) if fault.name}
     for path, adversary in each("adversaries", adversaries):
         nodes = getattr(adversary, "nodes", None)
@@ -301,13 +312,17 @@ def _versions_come(adversaries: Any, faults: Any) -> Iterator[Finding]:
             continue
         where, fault = (*path, "nodes", "rollout"), rollouts.get(nodes.rollout)
         if fault is None:
-            meant = hint(nodes.rollout, rollouts) if rollouts else "give one that `name`"
+            meant = hint(nodes.rollout, rollouts) if rollouts else "give a rollout that `name`"
             yield where, f"no rollout is called `{nodes.rollout}`; {meant}"
         elif fault.bad_version is not None and fault.bad_version.factor_micro is None:
             yield (
                 where,
-                f"`{nodes.rollout}` does not come up, so nobody runs it: state its `factor`",
+                f"`{nodes.rollout}` fails to start, so no validator runs it: give its "
+                "`bad_version` a `factor`",
             )
         elif isinstance(adversary, Twins) and adversary.cut:
-            message = "a version cuts no links: state `cut: false`, and a split as `network.rules`"
+            message = (
+                "a software version cannot cut links: set `cut: false`, and describe a partition "
+                "in `network.rules`"
+            )
             yield (*path, "cut"), message

@@ -1,7 +1,6 @@
-"""Rules of the `protocol` section: what a baseline has not is refused where it is asked for.
+"""Refuses settings that the chosen protocol does not support.
 
-Owns: which settings belong to the main protocol alone. A setting at its default asks for nothing.
-Must not know: YAML, places in files.
+A setting that has its default value is always accepted.
 """
 
 from __future__ import annotations
@@ -23,7 +22,7 @@ from sim.settings.quantities import DURATION
 from sim.world.crypto.schemes import figures_of
 
 OF_DISKS = (AmnesiaCrash, SlowDisk, FailingDisk, FullDisk)
-"""Faults of what a validator persists."""
+"""Faults that affect a validator's persistent state."""
 _CONSENSUS: Mapping[str, str] = {
     "epoch_blocks": "no epochs",
     "late_vote_leaders": "no attendance",
@@ -33,11 +32,11 @@ _CONSENSUS: Mapping[str, str] = {
     "mempool_operations": "no validator operations",
     "on_safety_violation": "no reconciliation: a validator that sees two conflicting commits halts",
 }
-"""Settings of the main protocol, and what the others have not."""
+"""Settings of the main protocol, each with the feature that the other protocols lack."""
 _BY_THE_CLOCK: Mapping[str, str] = {
     "timer_backoff_ppm": "epochs of one length",
     "timer_max_ns": "epochs of one length",
-    "min_block_interval_ns": "one block an epoch: set `timer_base`",
+    "min_block_interval_ns": "one block per epoch: set `timer_base`",
 }
 """Settings that Streamlet has no use for."""
 _VALIDATORS: Mapping[str, str] = {
@@ -103,7 +102,7 @@ def _no_ledger(
     for name in _asked_for(validators, Validators, _VALIDATORS):
         yield ("validators", yaml_key(name)), _only(kind, _VALIDATORS[name])
     for path, section, default, has in (
-        ("weights", weights, Weights(), "stakes for weights"),
+        ("weights", weights, Weights(), "voting weights equal to the stakes"),
         ("quorum", quorum, Quorum(), "one quorum, n - f"),
         ("ledger", ledger, Ledger(), "no ledger"),
         ("operations", operations, (), "no validator operations"),
@@ -117,23 +116,34 @@ def _foes(protocol: Protocol, faults: Any, adversaries: Any) -> Iterator[Finding
     for index, adversary in enumerate(adversaries):
         path, kind = ("adversaries", index), adversary.kind
         if kind == "forking" and not isinstance(protocol, HotStuff):
-            message = "overwrites what HotStuff has not locked: `protocol: {kind: hotstuff}`"
+            message = (
+                "this attack overwrites blocks that HotStuff has not locked; it needs `protocol: "
+                "{kind: hotstuff}`"
+            )
             yield (*path, "kind"), message
         if isinstance(protocol, Creto):
             continue
         shipped = isinstance(adversary, ValidatorAttack) and not isinstance(adversary, OwnAttack)
         if shipped and kind not in (*ON_WORDS, "forking"):
-            yield (*path, "kind"), f"not known for `{protocol.kind}`: {', '.join(ON_WORDS)}"
+            yield (
+                (*path, "kind"),
+                f"not available for `{protocol.kind}`, which supports: {', '.join(ON_WORDS)}",
+            )
         if kind == "delay_proposals" and adversary.amount_ns is None:
-            yield path, f"cannot learn the timers of `{protocol.kind}`: state `amount`"
+            yield path, f"cannot read the timers of `{protocol.kind}`: add `amount`"
         if not isinstance(adversary.when, ByProbability | ByViews | None):
-            message = f"`{protocol.kind}` has views only: use `probability` or `views`"
+            message = (
+                f"`{protocol.kind}` has no epochs or quorum levels to trigger on: use "
+                "`probability` or `views`"
+            )
             yield (*path, "when"), message
     if isinstance(protocol, Creto):
         return
     for index, fault in enumerate(faults):
         if isinstance(fault, OF_DISKS):
-            message = f"`{protocol.kind}` is modelled with all it knows on disk: use `crash`"
+            message = (
+                f"`{protocol.kind}` is modelled with its whole state safely on disk: use `crash`"
+            )
             yield ("faults", index, "kind"), message
         elif isinstance(fault, Rollout):
             yield ("faults", index, "kind"), _only(protocol.kind, "no versions")
@@ -141,19 +151,25 @@ def _foes(protocol: Protocol, faults: Any, adversaries: Any) -> Iterator[Finding
 
 @needs("clients!", "agents!")
 def _one_load(clients: Any, agents: Any) -> Iterator[Finding]:
-    yield ("clients",), "stand in place of `agents`: leave out one of the two"
+    yield ("clients",), "cannot be combined with `agents`: leave out one of the two"
 
 
 @needs("clients!")
 def _batch_size(clients: Any) -> Iterator[Finding]:
     if clients.batches is not None and clients.batches.size_bytes < clients.size_bytes:
-        yield ("clients", "batches", "size"), "holds no transaction: at least `clients.size`"
+        yield (
+            ("clients", "batches", "size"),
+            "is too small for one transaction: use at least `clients.size`",
+        )
 
 
 @needs("signatures!", "crypto")
 def _real_signatures(signatures: Any, crypto: Any) -> Iterator[Finding]:
     if crypto.signatures == "real" and figures_of(signatures) is not None:
-        yield ("signatures",), "only ML-DSA-87 is truly signed: leave out `crypto.signatures`"
+        yield (
+            ("signatures",),
+            "real signatures are available only for ML-DSA-87: leave out `crypto.signatures`",
+        )
 
 
 @needs("protocol", "clouds", "alerts", "storage", "start_from", "compliance")

@@ -1,6 +1,6 @@
-"""How a rule between settings is written: which sections it needs, and what it yields.
+"""Tools to write a rule between settings, which names the sections it needs and yields findings.
 
-A rule is in force once its module is imported; `applied` imports them all.
+A rule takes effect when its module is imported. `applied` imports them all.
 """
 
 from __future__ import annotations
@@ -17,15 +17,15 @@ __all__ = ["RULES", "Finding", "each", "expecting", "hint", "inside", "needs"]
 
 Check: TypeAlias = Callable[..., Iterator[Finding]]
 RULES: list[Callable[[Mapping[str, Any]], Iterator[Finding]]] = []
-"""Yield what is wrong, given the sections that are valid by themselves."""
+"""All rules. Each yields findings, given the sections that are valid by themselves."""
 _ABSENT: dict[str, Any] = {"agents": None, "faults": (), "adversaries": (), "operations": ()}
 
 
 def needs(*sections: str, maybe: tuple[str, ...] = ()) -> Callable[[Check], Check]:
-    """Make a rule of a check, which gets all `sections` in order, and runs if all are valid.
+    """Register a check as a rule. It receives `sections` in order, and runs only if all are valid.
 
-    One with `!` must also be stated: the rule has nothing to say where it is left out. The check
-    gets each of the `maybe` sections too, or the section's default where it is not valid.
+    A section whose name ends in `!` must also be present. The check then receives the `maybe`
+    sections, each replaced by its default if it is not valid.
     """
     names = [name.removesuffix("!") for name in sections]
     stated = [name.removesuffix("!") for name in sections if name.endswith("!")]
@@ -60,7 +60,7 @@ def inside(path: Path, value: Any) -> Iterator[tuple[Path, Any]]:
 
 
 def expecting(expect: Any, metrics: Container[str]) -> Iterator[Finding]:
-    """Yield path and name of the metric of each expectation that is of one of `metrics`."""
+    """Yield the path and the metric of each expectation that names one of `metrics`."""
     for path, check in each("expect", expect):
         metric = getattr(check, "metric", "")
         if metric in metrics:

@@ -1,8 +1,4 @@
-"""Rules between the fields of a scenario, in the domain's words: people, places, times.
-
-Owns: what no single field can say (sums, orders, identities that exist, limits of the protocol).
-Must not know: YAML, places in files. The other modules beside it hold the rest.
-"""
+"""Checks of the validators and their settings: sums, regions, identities, times and limits."""
 
 from __future__ import annotations
 
@@ -41,7 +37,10 @@ def _enough_validators(validators: Validators) -> Iterator[Finding]:
         message = f"places {sum(amounts)} validators, `count` is {validators.count}"
         yield ("validators", "placement"), message
     if validators.process is not None and validators.workers.consensus != 1:
-        yield ("validators", "process"), "is one thread: state `workers: {consensus: 1}` beside it"
+        yield (
+            ("validators", "process"),
+            "models a single thread: add `workers: {consensus: 1}` beside it",
+        )
 
 
 @needs("validators", "ledger")
@@ -93,7 +92,10 @@ def _thresholds_rise(quorum: sections.Quorum) -> Iterator[Finding]:
 @needs("consensus", "validators")
 def _consensus_fits(consensus: Consensus, validators: Validators) -> Iterator[Finding]:
     if validators.process is not None and consensus.dissemination.kind == "mesh":
-        yield ("validators", "process"), "cannot charge the relays of a `mesh`: take `gossip`"
+        yield (
+            ("validators", "process"),
+            "cannot charge CPU time for the relays of a `mesh`: use `gossip`",
+        )
     if consensus.longest_timer_ns < consensus.timer_base_ns:
         yield ("consensus", "timer_max"), "is below `timer_base`"
     if consensus.min_block_interval_ns >= consensus.timer_base_ns:
@@ -129,7 +131,10 @@ def _regions_exist(
     known = [*known_regions(), *network.regions]
     for name in network.regions:
         if name in known_regions() or "/" in name:
-            yield ("network", "regions", Key(name)), "the name is taken, or holds a `/`"
+            yield (
+                ("network", "regions", Key(name)),
+                "the name belongs to a built-in region, or contains a `/`",
+            )
     places = inside(("validators",), validators)
     for path, setting in chain(places, _that_select(network, agents, faults, adversaries)):
         for place, name in _regions_of(path, setting):
@@ -141,7 +146,7 @@ def _regions_exist(
 def _that_select(
     network: Network, agents: Any, faults: Any, adversaries: Any
 ) -> Iterator[tuple[Path, Any]]:
-    """Yield every setting of what may say which validators or regions it is about."""
+    """Yield every setting in the sections that can select validators or regions."""
     yield from inside(("network", "rules"), network.rules)
     yield from inside(("agents",), agents)
     yield from inside(("faults",), faults)
@@ -199,7 +204,7 @@ def _selection(
         case selection.Random() | selection.ByCount() | selection.ByStake() | selection.ByWeight():
             ((key, number),) = to_plain(chosen).items()
             if number > genesis:
-                yield (*path, key), f"{number} of {genesis} validators"
+                yield (*path, key), f"cannot choose {number} of {genesis} validators"
 
 
 def _listed(path: Path, ids: tuple[int, ...], genesis: int, known: int) -> Iterator[Finding]:
@@ -246,7 +251,7 @@ def _times(
 @needs("record")
 def _step(record: Record) -> Iterator[Finding]:
     if (record.step_ns or 0) % 1_000_000_000:
-        yield ("record", "step"), "is no whole number of seconds"
+        yield ("record", "step"), "is not a whole number of seconds"
 
 
 @needs("duration", "record")
@@ -256,15 +261,18 @@ def _window(duration: int, record: Record) -> Iterator[Finding]:
         return
     path = ("record", "window")
     if window.from_ns >= duration:
-        message = f"is not before the end of the run, {DURATION.format(duration)}: it keeps nothing"
+        message = (
+            f"is not before the end of the run, {DURATION.format(duration)}: the window would be "
+            "empty"
+        )
         yield (*path, "from"), message
     if window.to_ns < window.from_ns:
         yield (*path, "to"), f"is before `from`, {DURATION.format(window.from_ns)}"
     if record.detail in ("messages", window.detail):
         yield (
             (*path, "detail"),
-            f"keeps no more than the whole run at `detail: {record.detail}`: state less there, or "
-            "leave the window out",
+            f"keeps no more than the whole run at `detail: {record.detail}`: lower that detail, "
+            "or leave the window out",
         )
 
 

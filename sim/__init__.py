@@ -1,46 +1,89 @@
-"""creto-sim: Byzantine-fault-tolerant agent networks at a million agents, simulated.
+"""creto-sim simulates Byzantine-fault-tolerant networks of validators and a million agents.
 
-Python API: `load_scenario(path)`, `run(scenario, ...)`, `open_run(path)`; `run_study` and
-`resume_study` for sweeps and replicates on many workers. Nothing heavy is imported before one of
-them is used.
+Build a scenario with `load_scenario`, run it with `run` or `sweep`, and read the `Result`:
 
 >>> import sim
->>> outcome = sim.run(sim.load_scenario("scenarios/seven_nodes.yaml", ["duration=2s"]))
->>> sim.open_run(outcome.path).verdict  # its validators crash later
-'not tested'
+>>> net = sim.load_scenario({"duration": "2 s", "validators": {"count": 4}})
+>>> run = sim.run(net)
+>>> run.verdict
+'met'
+>>> figure = run.plot("latency")
+
+Each name is imported when it is first used, so `import sim` is quick.
 """
 
 from __future__ import annotations
 
+from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
 from sim.compiled.finder import install as _install_compiled
 from sim.moved import install as _install_moved
 
 if TYPE_CHECKING:
-    from sim.engine.run import run
-    from sim.record.runs import open_run
-    from sim.scenario.load import load_scenario
-    from sim.study.runner import resume_study, run_study
+    from sim import experiments, plots
+    from sim.analysis.compare import Comparison
+    from sim.api import stats
+    from sim.api.processes import Network
+    from sim.api.results import Result, compare, open_run, timeline
+    from sim.api.running import Interrupted, resume_study, run, run_study, sweep
+    from sim.api.scenarios import Scenario, load_scenario
+    from sim.record.runs import RunError
+    from sim.search.capacity.search import Capacity, open_capacity
+    from sim.settings.errors import ScenarioErrors
+    from sim.study.runner import WorkerPool
 
-__all__ = ["__version__", "load_scenario", "open_run", "resume_study", "run", "run_study"]
+__all__ = [
+    "Capacity",
+    "Comparison",
+    "Interrupted",
+    "Network",
+    "Result",
+    "RunError",
+    "Scenario",
+    "ScenarioErrors",
+    "WorkerPool",
+    "__version__",
+    "compare",
+    "experiments",
+    "load_scenario",
+    "open_capacity",
+    "open_run",
+    "plots",
+    "resume_study",
+    "run",
+    "run_study",
+    "stats",
+    "sweep",
+    "timeline",
+]
 __version__ = "0.1.0"
 
 _install_compiled()
 _install_moved()
 
+_MODULES = {"experiments": "sim.experiments", "plots": "sim.plots", "stats": "sim.api.stats"}
 _HOMES = {
-    "load_scenario": "sim.scenario.load",
-    "open_run": "sim.record.runs",
-    "resume_study": "sim.study.runner",
-    "run": "sim.engine.run",
-    "run_study": "sim.study.runner",
+    "sim.analysis.compare": ("Comparison",),
+    "sim.api.processes": ("Network",),
+    "sim.api.results": ("Result", "compare", "open_run", "timeline"),
+    "sim.api.running": ("Interrupted", "resume_study", "run", "run_study", "sweep"),
+    "sim.api.scenarios": ("Scenario", "load_scenario"),
+    "sim.record.runs": ("RunError",),
+    "sim.search.capacity.search": ("Capacity", "open_capacity"),
+    "sim.settings.errors": ("ScenarioErrors",),
+    "sim.study.runner": ("WorkerPool",),
 }
 
 
 def __getattr__(name: str) -> Any:
-    if name in _HOMES:
-        from importlib import import_module
-
-        return getattr(import_module(_HOMES[name]), name)
+    if name in _MODULES:
+        return import_module(_MODULES[name])
+    for home, names in _HOMES.items():
+        if name in names:
+            return getattr(import_module(home), name)
     raise AttributeError(f"module 'sim' has no attribute {name!r}")
+
+
+def __dir__() -> list[str]:
+    return __all__

@@ -1,7 +1,7 @@
-"""Two runs or studies, replicate against replicate: paired differences with intervals.
+"""Compare two runs or studies by the paired differences of their metrics.
 
-Owns: what is paired with what. Points are paired by their settings, replicates by their number:
-the same number means the same chance, so what both share cancels. Must not know: terminals.
+Points are paired by their settings, and replicates by their number. Replicates with the same number
+use the same random numbers, so the noise that they share cancels.
 """
 
 from __future__ import annotations
@@ -9,19 +9,39 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from statistics import fmean
+from textwrap import shorten
 
-from sim.analysis.results import Settings, metric_of, results_of
+import polars as pl
+
+from sim.analysis.card import Card, Displayed, TextTable
+from sim.analysis.formatting import amount, interval, percent, plural, rounded
+from sim.analysis.frames import shown_value, with_settings
+from sim.analysis.results import (
+    Settings,
+    metric_of,
+    plain_name,
+    readable_scenario,
+    results_of,
+    settings_text,
+    shown_name,
+)
 from sim.analysis.stats.intervals import Interval, paired_interval
 from sim.record.runs import Run, RunError
 from sim.record.summary import METRICS, RunMetric
+from sim.scenario.sweep import value_text
+from sim.settings.fields import to_plain
+
+_CARD_ROWS = 20
+_NAMED_CHANGES = 5
+_LONGEST_VALUE = 60
 
 
 @dataclass(frozen=True, slots=True)
 class Difference:
-    """A metric of one point: right less left, over the pairs where both had something to measure.
+    """The difference B - A (right minus left) of one metric at one point.
 
-    `point`: on the right side; `unmeasured`: pairs where one side or both had nothing to measure;
-    they are in no figure here.
+    `point` is the point's number in B. `unmeasured` counts the pairs that are left out because one
+    side or both had nothing to measure.
     """
 
     point: int
@@ -32,7 +52,7 @@ class Difference:
     difference: Interval
     unmeasured: int
     marks: tuple[str, str] = ("", "")
-    """`> ` before the mean of a side that may be larger."""
+    """For each side: `> ` if its mean is a lower bound, else nothing."""
 
     @property
     def clear(self) -> bool:
@@ -41,40 +61,158 @@ class Difference:
 
     @property
     def relative(self) -> float | None:
-        """The difference over the left mean; None where that is 0."""
+        """The difference divided by the mean of A; None if that is 0."""
         return self.difference.estimate / self.left_mean if self.left_mean else None
 
 
-@dataclass(frozen=True, slots=True)
-class Comparison:
-    """Differences by point and metric. `equal`: (point, metric) rows whose pairs are all equal.
+@dataclass(frozen=True, slots=True, repr=False)
+class Comparison(Displayed):
+    """The paired differences between two runs or studies, A and B. It displays as a card.
 
-    `left_only`, `right_only`: points that have no partner. `unpaired`: whole replicates that the
-    other side lacks. `caveats`: what else, beside the settings, can explain a difference.
+    Attributes:
+        differences: One entry for each point and metric that differs in some pair.
+        unchanged: One entry for each point and metric that is equal in every pair.
+        left_only: The settings of the points that only A has.
+        right_only: The settings of the points that only B has.
+        pairs: The number of paired replicates.
+        unpaired: The number of complete replicates that have no partner.
+        caveats: What can explain a difference besides the settings, such as different versions.
+        runs: A and B.
+        confidence: The confidence of the intervals.
     """
 
     differences: Sequence[Difference]
-    equal: int
+    unchanged: Sequence[Difference]
     left_only: Sequence[Settings]
     right_only: Sequence[Settings]
     pairs: int
     unpaired: int
-    caveats: Sequence[str] = ()
+    caveats: Sequence[str]
+    runs: tuple[Run, Run]
+    confidence: float
+
+    @property
+    def equal(self) -> int:
+        """The number of entries in `unchanged`."""
+        return len(self.unchanged)
+
+    def frame(self) -> pl.DataFrame:
+        """Return one row for each point and metric: both means, the difference and its interval."""
+        rows = sorted([*self.differences, *self.unchanged], key=lambda row: row.point)
+        return differences_frame(self.runs[1], rows)
+
+    def card(self, most: int = _CARD_ROWS) -> Card:
+        """Return the summary that is displayed, with at most `most` differences."""
+        heads = ["metric", "pairs", "A", "B", "B - A", "relative"]
+        rows = [_cells(row) for row in self.differences[:most]]
+        if is_swept := len(dict.fromkeys(row.settings for row in self.differences)) > 1:
+            heads.insert(0, "settings")
+            for cells, row in zip(rows, self.differences, strict=False):
+                cells.insert(0, settings_text(row.settings))
+        rest = len(self.differences) - most
+        more = [f"{plural(rest, 'more difference')} in frame()"] if rest > 0 else []
+        names = (str(run.manifest["scenario"]["name"]) for run in self.runs)
+        return Card(
+            title="Comparison of {} (A) with {} (B)".format(*names),
+            warnings=[("warning", caveat) for caveat in self.caveats],
+            lines=[("changed", text) for text in filter(None, [_changes(*self.runs)])],
+            table=TextTable(heads, rows, 1 + is_swept, [*more, *self._notes()]),
+        )
+
+    def _notes(self) -> Iterator[str]:
+        rows = self.differences
+        yield f"{plural(self.pairs, 'pair')} of replicates with the same random numbers"
+        if intervals := sum(row.difference.n > 1 for row in rows):
+            yield (
+                f"± half of the {percent(self.confidence)} interval (Student's t); *: it excludes "
+                f"0; of {plural(intervals, 'interval')}, about "
+                f"{intervals * (1 - self.confidence):.1f} miss the true difference by chance"
+            )
+        if intervals < len(rows):
+            yield "a single pair has no interval: run both with more replicates"
+        if self.equal:
+            yield f"{_are(self.equal, 'metric')} equal in every pair and not shown"
+        if self.unpaired:
+            yield f"{_are(self.unpaired, 'replicate')} complete on one side only and left out"
+        for side, points in (("A", self.left_only), ("B", self.right_only)):
+            if points:
+                yield f"in {side} only: {plural(len(points), 'point')}"
+        if any(row.unmeasured for row in rows):
+            yield "(-n): pairs in which one side had nothing to measure; they are left out"
+        if any("> " in row.marks for row in rows):
+            yield ">: a lower bound, because a run ended during a wait; B - A compares the bounds"
+
+
+def _are(count: int, noun: str) -> str:
+    return f"{plural(count, noun)} {'is' if count == 1 else 'are'}"
+
+
+def _cells(row: Difference) -> list[str]:
+    unit, share = row.metric.unit, row.relative
+    return [
+        plain_name(row.metric) + " *" * row.clear,
+        f"{row.difference.n}" + (f" (-{row.unmeasured})" if row.unmeasured else ""),
+        row.marks[0] + amount(row.left_mean, unit),
+        row.marks[1] + amount(row.right_mean, unit),
+        interval(row.difference, unit),
+        "" if share is None else f"{'+' * (share > 0)}{rounded(share * 100, 2)} %",
+    ]
+
+
+def differences_frame(run: Run, differences: Sequence[Difference]) -> pl.DataFrame:
+    """Return differences as a frame, in the unit with which each metric's name ends."""
+    rows = []
+    for row in differences:
+        name, found = row.metric.name, row.difference
+        numbers = (row.left_mean, row.right_mean, found.estimate, found.lower, found.upper)
+        values = (shown_value(name, number) for number in numbers)
+        rows.append((row.point, shown_name(name), found.n, *values, "> " in row.marks))
+    schema = {
+        "point": pl.Int64,
+        "metric": pl.String,
+        "pairs": pl.Int64,
+        **dict.fromkeys(("a", "b", "difference", "lower", "upper"), pl.Float64),
+        "has_lower_bound": pl.Boolean,
+    }
+    return with_settings(run, pl.DataFrame(rows, schema=schema, orient="row"))
+
+
+def _changes(left: Run, right: Run) -> str:
+    """Return a line for each setting in which the scenarios of two runs differ."""
+    scenarios = readable_scenario(left), readable_scenario(right)
+    if None in scenarios:
+        return ""
+    labels = dict.fromkeys(("name", "title", "question"))
+    found = list(_changed("", *(to_plain(each) | labels for each in scenarios)))
+    rest = len(found) - _NAMED_CHANGES
+    return "\n".join([*found[:_NAMED_CHANGES], *([f"and {rest} more"] if rest > 0 else [])])
+
+
+def _changed(path: str, a: object, b: object) -> Iterator[str]:
+    if isinstance(a, list) and isinstance(b, list) and len(a) == len(b):
+        a, b = dict(enumerate(a)), dict(enumerate(b))
+    if isinstance(a, dict) and isinstance(b, dict):
+        for key in a | b:
+            yield from _changed(f"{path}.{key}", a.get(key), b.get(key))
+    elif a != b:
+        texts = ("none" if each is None else value_text(each) for each in (a, b))
+        before, after = (shorten(text, _LONGEST_VALUE, placeholder=" ...") for text in texts)
+        yield f"{path[1:]}: {before} in A, {after} in B"
 
 
 def compare(
     left: Run, right: Run, metrics: Sequence[str] = (), confidence: float = 0.95
 ) -> Comparison:
-    """Compare every metric, or those named, of every point that both have.
+    """Compare all metrics, or the named ones, at every point that both runs have.
 
-    Raises RunError where the seeds differ (then replicates of one number share nothing), where no
-    point has a partner, or where no replicate is whole on both sides.
+    Raises RunError if the seeds differ, if no point has a partner, or if no replicate is complete
+    on both sides.
     """
     seeds = left.manifest["seed"], right.manifest["seed"]
     if seeds[0] != seeds[1]:
         raise RunError(
-            f"seeds {seeds[0]} and {seeds[1]}: replicates of one number share no chance, so "
-            "they make no pairs; run both scenarios with the same --seed"
+            f"seeds {seeds[0]} and {seeds[1]}: the replicates use different random numbers, so "
+            "they cannot be paired; run both scenarios with the same seed"
         )
     chosen = [metric_of(name) for name in metrics] or list(METRICS)
     ours, theirs = results_of(left), results_of(right)
@@ -82,7 +220,9 @@ def compare(
     shared = [(p, partners[s], s) for p, s in enumerate(left.settings) if s in partners]
     if not shared:
         raise RunError(f"no point in common: {_first(left)} against {_first(right)}")
-    differences, equal, pairs = [], 0, 0
+    differences: list[Difference] = []
+    unchanged: list[Difference] = []
+    pairs = 0
     for left_point, right_point, settings in shared:
         pairs += sum(
             (right_point, n) in theirs.by_place for p, n in ours.by_place if p == left_point
@@ -95,35 +235,50 @@ def compare(
             found = difference(right_point, settings, metric, *sides, confidence)
             if found is None:
                 continue
-            if found.difference.lower == found.difference.upper == 0:
-                equal += 1
-            else:
-                marks = ours.mark(left_point, metric.name), theirs.mark(right_point, metric.name)
-                differences.append(replace(found, marks=marks))
+            marks = ours.mark(left_point, metric.name), theirs.mark(right_point, metric.name)
+            is_equal = found.difference.lower == found.difference.upper == 0
+            (unchanged if is_equal else differences).append(replace(found, marks=marks))
     if not pairs:
-        raise RunError("no replicate is whole on both sides")
+        raise RunError("no replicate is complete on both sides")
     left_settings = dict.fromkeys(left.settings)
     return Comparison(
         differences,
-        equal,
+        unchanged,
         [settings for settings in left.settings if settings not in partners],
         [settings for settings in right.settings if settings not in left_settings],
         pairs,
         len(ours.by_place) + len(theirs.by_place) - 2 * pairs,
         list(_caveats(left, right)),
+        (left, right),
+        confidence,
     )
 
 
 def _caveats(left: Run, right: Run) -> Iterator[str]:
-    """Yield that two runs differ in length, and that they were made by different source code."""
+    """Yield a sentence if two runs differ in length, in version, or in what they measured."""
     lengths = [
         {stored.result.simulated_ns for stored in results_of(run).by_place.values()}
         for run in (left, right)
     ]
     if lengths[0] != lengths[1]:
         yield "A and B simulate different lengths of time, so their counts are not comparable"
-    if left.manifest["versions"].get("source") != right.manifest["versions"].get("source"):
-        yield "A and B were made by different versions of creto-sim, which can explain differences"
+    versions = [run.manifest["versions"] for run in (left, right)]
+    if versions[0].get("source") != versions[1].get("source"):
+        a, b = (f"{v.get('creto-sim')}, source {v.get('source', 'unknown')[:8]}" for v in versions)
+        yield (
+            f"A and B were made by different versions of creto-sim ({a}; {b}), which alone can "
+            "explain differences; run both with one version"
+        )
+    for state in ("halted", "stalled"):
+        a_stops, b_stops = (_stops(run, state) for run in (left, right))
+        if a_stops != b_stops:
+            yield f"the chain {state} in {plural(a_stops, 'run')} of A and in {b_stops:,} of B"
+
+
+def _stops(run: Run, state: str) -> int:
+    """Count the replicates that halted or stalled; `..._since` has a value only in those."""
+    stored = results_of(run).by_place.values()
+    return sum(each.result.metrics.get(f"{state}_since_ns") is not None for each in stored)
 
 
 def _first(run: Run) -> str:
@@ -139,7 +294,7 @@ def difference(
     right: Mapping[int, float | None],
     confidence: float,
 ) -> Difference | None:
-    """Compare one metric by the replicates' numbers; None where no pair has it on both sides."""
+    """Compare the values of one metric, by replicate number. Returns None if there is no pair."""
     shared = [(left[number], right[number]) for number in left if number in right]
     pairs = [
         (before, after) for before, after in shared if before is not None and after is not None

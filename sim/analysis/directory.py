@@ -1,7 +1,4 @@
-"""A summary of a run's directory: the state of its tables, its hottest hosts.
-
-Owns: the words and the ranking. Must not know: terminals.
-"""
+"""Summarise the agent directory of a run: its routing tables and its busiest hosts."""
 
 from __future__ import annotations
 
@@ -10,15 +7,16 @@ from dataclasses import dataclass
 
 import polars as pl
 
-from sim.record.runs import Run
+from sim.protocol.units import SECOND_NS
+from sim.record.runs import ReplicateResult, Run
 
 HOTTEST = 5
-"""Hosts that are named."""
+"""The number of hosts that a summary names."""
 
 
 @dataclass(frozen=True, slots=True)
 class HotHost:
-    """A host of the registry. `share_ppm`: of all operations; `peak_per_s`: in its worst step."""
+    """A host of the registry, with its share of all operations and its highest rate in a step."""
 
     node: int
     operations: int
@@ -27,10 +25,10 @@ class HotHost:
 
 
 def table_state(metrics: Mapping[str, int | None]) -> str | None:
-    """Declare the routing tables of a replicate; None where nothing was routed.
+    """Describe the routing tables of a replicate; return None if nothing was routed.
 
-    `stale` where lookups met contacts that were gone, else `under-filled` where they met buckets
-    with fewer contacts than k and than there were nodes for, else `converged`.
+    They are `stale` if lookups met contacts that were gone, otherwise `under-filled` if lookups met
+    buckets with fewer than k contacts although more nodes existed, and otherwise `converged`.
     """
     short, stale = metrics.get("routing_short_ppm"), metrics.get("routing_stale_ppm")
     if short is None or stale is None:
@@ -42,8 +40,19 @@ def table_state(metrics: Mapping[str, int | None]) -> str | None:
     )
 
 
+def directory_lines(run: Run, result: ReplicateResult, step_s: int) -> list[str]:
+    """Describe a replicate's routing tables and busiest hosts. `step_s` is its recorded step."""
+    step_s = min(step_s, -(-result.simulated_ns // SECOND_NS))
+    when = "at most" if step_s == 1 else f"in its busiest {step_s:,} s"
+    named = ", ".join(
+        f"{host.node} ({host.share_ppm / 10_000:.2f} %, {host.peak_per_s:,} per second {when})"
+        for host in hot_hosts(run, result.point, result.replicate, step_s=step_s)
+    )
+    return [*filter(None, [table_state(result.metrics)]), f"hottest hosts of the registry: {named}"]
+
+
 def hot_hosts(
-    run: Run, point: int, replicate: int, count: int = HOTTEST, step_s: int = 1
+    run: Run, point: int = 0, replicate: int = 0, count: int = HOTTEST, step_s: int = 1
 ) -> list[HotHost]:
     """Return the hosts that served most reads and writes, the busiest first."""
     served = (

@@ -1,13 +1,10 @@
-"""Results of a run or a study, point by point: means with intervals, and missing replicates.
-
-Owns: reading the results of replicates back, whole or not, and the table over them. Must not know:
-terminals, nor how replicates were run.
-"""
+"""Read the results of a run's replicates, and average them for each point of a sweep."""
 
 from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import cached_property
 
@@ -16,18 +13,22 @@ from sim.record.histogram import AtLeast
 from sim.record.runs import ReplicateResult, Run, RunError, StoredResult, read_result
 from sim.record.summary import METRICS, RunMetric
 from sim.scenario.checks import MetricCheck, summary_name
+from sim.scenario.load import load_scenario
 from sim.scenario.model import Scenario
 from sim.scenario.rules.rulebook import hint
+from sim.settings.errors import ScenarioErrors
 
 Settings = tuple[tuple[str, str], ...]
 
 HEADLINES = ("blocks_committed", "block_latency_p50_ns", "commit_latency_p50_ns")
-"""Metrics that are shown where nobody asked for others."""
+"""The metrics that are shown if neither the user nor the scenario names any."""
+SHOWN_UNITS = {"ns": ("s", 1e9), "ppm": ("percent", 1e4)}
+"""For a stored unit: the unit that frames use instead, and how many stored units it has."""
 
 
 @dataclass(frozen=True)
 class Results:
-    """Results of the replicates that are whole; `damaged`: the others that have a folder, why."""
+    """The complete replicates by (point, replicate). `damaged` says why others are left out."""
 
     by_place: Mapping[tuple[int, int], StoredResult]
     damaged: Mapping[tuple[int, int], str]
@@ -40,34 +41,35 @@ class Results:
         return found
 
     def of_point(self, point: int) -> Mapping[int, ReplicateResult]:
-        """Return the whole replicates of a point by number, in order."""
+        """Return the complete replicates of a point by number, in order."""
         return self._by_point.get(point, {})
 
     def by_number(self, point: int, metric: str) -> dict[int, float | None]:
-        """Return a metric of a point's whole replicates by number; None: nothing to measure."""
+        """Return a metric of a point's complete replicates by number; None if unmeasured."""
         return {
             number: None if (value := result.metrics.get(metric)) is None else float(value)
             for number, result in self.of_point(point).items()
         }
 
     def mark(self, point: int, metric: str) -> str:
-        """Return what stands before a mean that may be larger, or in place of a missing one."""
+        """Return `> ` if a point's mean is a lower bound, `not recorded` if it is missing."""
         found = [result.metrics for result in self.of_point(point).values()]
         if any(metric not in figures for figures in found):
             return "not recorded"
         return "> " * any(isinstance(figures[metric], AtLeast) for figures in found)
 
     def values(self, point: int, metric: str) -> list[float | None]:
-        """Return a metric of a point's whole replicates, in order; None: nothing to measure."""
+        """Return a metric of a point's complete replicates, in order; None if unmeasured."""
         return list(self.by_number(point, metric).values())
 
 
 @dataclass(frozen=True, slots=True)
 class PointRow:
-    """One point. `verdicts`: how many replicates came to each; `missing`: replicates not whole.
+    """One point of a sweep.
 
-    `means`: by metric; None where no replicate had anything to measure. `unmeasured`: replicates
-    that had nothing, by metric; they are in no mean, so a mean speaks of the others only.
+    `verdicts` counts the complete replicates by verdict, and `missing` counts the others. `means`
+    has each metric's mean, or None if no replicate had anything to measure. `unmeasured` counts,
+    for each metric, the replicates that had nothing to measure and are left out of its mean.
     """
 
     point: int
@@ -84,24 +86,69 @@ def plain_name(metric: RunMetric) -> str:
     return metric.name.removesuffix("_ns").removesuffix("_ppm")
 
 
+def shown_name(name: str) -> str:
+    """Return the name that a stored column or a metric has in frames: `time_ns` is `time_s`."""
+    stem, _, unit = name.rpartition("_")
+    return f"{stem}_{SHOWN_UNITS[unit][0]}" if unit in SHOWN_UNITS else name
+
+
 def metric_of(name: str) -> RunMetric:
-    """Return a metric by its name, with or without its unit; RunError with the closest name."""
+    """Return a metric by its name, with or without a unit. Raises RunError with the closest one."""
     for metric in METRICS:
-        if name in (metric.name, plain_name(metric)):
+        if name in (metric.name, plain_name(metric), shown_name(metric.name)):
             return metric
-    known = (metric.name for metric in METRICS)
-    raise RunError(f"no metric {name!r}; {hint(name, known, 'results/README.md lists all')}")
+    advice = hint(name, map(plain_name, METRICS), "`creto-sim explain metrics` lists all")
+    raise RunError(f"there is no metric {name!r}; {advice}")
+
+
+def stored_scenario(run: Run) -> Scenario:
+    """Return the scenario that a run has stored. Raises ScenarioErrors and OSError."""
+    return load_scenario(run.path / "scenario.yaml")
+
+
+def readable_scenario(run: Run) -> Scenario | None:
+    """Return the scenario that a run has stored, or None if this version cannot read it."""
+    try:
+        return stored_scenario(run)
+    except (ScenarioErrors, OSError):
+        return None
+
+
+def settings_text(settings: Sequence[tuple[str, str]]) -> str:
+    """Describe a point by its values, each with the shortest end of its path that is distinct."""
+    paths = [path.split(".") for path, _ in settings]
+    named = []
+    for parts, (_, value) in zip(paths, settings, strict=True):
+        length = 2 if parts[-1].isdigit() else 1
+        while length < len(parts) and sum(p[-length:] == parts[-length:] for p in paths) > 1:
+            length += 1
+        named.append(f"{'.'.join(parts[-length:])} {value}")
+    return ", ".join(named) or "-"
+
+
+def is_single(run: Run) -> bool:
+    """Return True if a run has one replicate of one point, and so nothing to average."""
+    return len(run.settings) == 1 and run.manifest["replicates"] == 1 and len(run.replicates()) <= 1
 
 
 def metrics_asked(scenario: Scenario) -> list[str]:
-    """Return the metrics that a scenario names, `until` before `expect`; else the headlines."""
+    """Return the metrics that a scenario names in `until` and `expect`, or else `HEADLINES`."""
     named = [] if scenario.until is None else [scenario.until.summary_name]
     named += [summary_name(check) for check in scenario.expect if isinstance(check, MetricCheck)]
     return list(dict.fromkeys(named)) or list(HEADLINES)
 
 
+def stored_results(run: Run) -> list[StoredResult]:
+    """Return the readable results of all replicates, including interrupted ones."""
+    found = []
+    for place in run.replicates():
+        with suppress(RunError):
+            found.append(read_result(run.folder(*place)))
+    return [stored for stored in found if stored is not None]
+
+
 def results_of(run: Run) -> Results:
-    """Read the results of a run's replicates; what is damaged or cut short is set apart."""
+    """Read the results of a run's replicates, and note which are damaged or incomplete."""
     by_place, damaged = {}, {}
     for place in run.replicates():
         try:
@@ -123,8 +170,8 @@ def overview(
 ) -> list[PointRow]:
     """Return a row for each point that the manifest names, in order, also of a run that died.
 
-    Replicates of a point are independent, so means have t intervals; under `until` the number of
-    replicates depended on them, which `sim.study.runner` keeps from mattering.
+    The replicates of a point are independent, so means have Student's t intervals. Under `until`
+    the number of replicates depends on their values; `sim.study.runner` limits that bias.
     """
     names = [metric_of(name).name for name in metrics]
     results = results_of(run)

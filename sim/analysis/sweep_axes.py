@@ -1,4 +1,4 @@
-"""A study as figures need it: axes of the sweep in numbers with units, and what its points gave."""
+"""A study as plots need it: the axes of its sweep as numbers with units, and its means."""
 
 from __future__ import annotations
 
@@ -7,22 +7,33 @@ from dataclasses import dataclass
 from typing import Any
 
 from sim.analysis.compare import Difference, difference
-from sim.analysis.results import PointRow, Results, metric_of, metrics_asked, overview, results_of
+from sim.analysis.formatting import percent
+from sim.analysis.results import (
+    PointRow,
+    Results,
+    metric_of,
+    metrics_asked,
+    overview,
+    results_of,
+    stored_scenario,
+)
 from sim.analysis.stats.intervals import Interval
 from sim.record.runs import Run
 from sim.record.summary import RunMetric
-from sim.scenario.load import load_scenario
 from sim.scenario.model import Scenario
 from sim.scenario.sweep import Grid, Sobol, Zip, value_text
 from sim.settings.quantities import DIMENSIONS, Dimension, QuantityError
 
 MOST_METRICS = 4
-"""Metrics that a report draws, where nobody names them."""
+"""The number of metrics that are shown if the user names none."""
+_PARTIES = {"adversaries": "attackers'", "faults": "faulty validators'"}
+_VAGUE = ("count", "kind", "rate", "size", "share", "start", "at", "until", "duration")
+"""Names of settings that say little without the name of their section."""
 
 
 @dataclass(frozen=True, slots=True)
 class Axis:
-    """One thing that varies. `numbers`: its values in `unit`; None where they are words."""
+    """One setting that varies. `numbers` has its values in `unit`, or None if they are words."""
 
     path: str
     texts: tuple[str, ...]
@@ -31,7 +42,7 @@ class Axis:
 
     @property
     def name(self) -> str:
-        """The last part of the path, for people."""
+        """The setting's name in words."""
         return path_name(self.path)
 
     @property
@@ -41,11 +52,11 @@ class Axis:
 
 
 class Study:
-    """A study that has ended, or as much of it as is whole."""
+    """The complete replicates of a study, with the means of some metrics at each point."""
 
     def __init__(self, run: Run, metrics: Sequence[str] = (), confidence: float = 0.95) -> None:
         self.run = run
-        self.scenario: Scenario = load_scenario(run.path / "scenario.yaml")
+        self.scenario: Scenario = stored_scenario(run)
         self.confidence = confidence
         names = metrics or metrics_asked(self.scenario)[:MOST_METRICS]
         self.metrics: tuple[RunMetric, ...] = tuple(metric_of(name) for name in names)
@@ -55,20 +66,20 @@ class Study:
 
     @property
     def caption(self) -> str:
-        """What every figure states: seed, replicates, kind of interval."""
+        """The seed, the number of replicates and the confidence, which every figure states."""
         counts = sorted({row.replicates for row in self.rows})
         n = f"{counts[0]}" if len(counts) == 1 else f"{counts[0]} to {counts[-1]}"
-        percent = f"{self.confidence * 100:g} %"
-        return f"seed {self.scenario.seed}, n = {n} a point, {percent} intervals"
+        intervals = f", {percent(self.confidence)} intervals" if counts[-1] > 1 else ""
+        return f"seed {self.scenario.seed}, n = {n} per point{intervals}"
 
     def words(self, point: int) -> str:
-        """Return what sets a point apart, briefly; of a zip by what its first setting says."""
+        """Describe a point by its settings; a point of a zip by its first setting only."""
         paths = [axis.path for axis in self.axes] or list(dict(self.rows[point].settings))
         parts = []
         for path in paths:
             texts = brief([dict(each.settings)[path] for each in self.rows])
             parts.append(f"{path_name(path)} {texts[point]}")
-        return ", ".join(parts)
+        return ", ".join(parts) or "all runs"
 
     def point(self, ranks: Sequence[int]) -> int:
         """Return the point at a place of the grid, by the rank of each axis's value."""
@@ -83,16 +94,20 @@ class Study:
 
 
 def path_name(path: str) -> str:
-    """Return the last part of a path, of a place or a selection the last two: `insiders 0`."""
-    parts = path.split(".")
-    last = parts[-2:] if parts[-1].isdigit() or parts[-2:-1] == ["nodes"] else parts[-1:]
-    return " ".join(last).replace("_", " ")
+    """Return a setting's name in words: `timer base`, `validators count`, `attackers' stake`."""
+    parts = path.replace("_", " ").split(".")
+    if parts[-2:-1] == ["nodes"] and parts[0] in _PARTIES:
+        return f"{_PARTIES[parts[0]]} {parts[-1]}"
+    if parts[-1].isdigit() or parts[-1] in _VAGUE or parts[-2:-1] == ["nodes"]:
+        section = [part for part in parts[:-1] if not part.isdigit()][-1:]
+        return " ".join([*section, parts[-1]])
+    return parts[-1]
 
 
 def brief(texts: Sequence[str]) -> list[str]:
-    """Return values without what they share: of maps like `{kind: edit, at: 10 s}` `edit`.
+    """Shorten flat maps to the entries in which they differ: `{kind: edit, at: 10 s}` to `edit`.
 
-    Unchanged where they are no flat maps, or would not be told apart.
+    Other values, and maps that could no longer be told apart, are returned unchanged.
     """
     inner = [text[1:-1] for text in texts]
     flat = all(
@@ -111,7 +126,7 @@ def brief(texts: Sequence[str]) -> list[str]:
 
 
 def axes_of(scenario: Scenario) -> tuple[Axis, ...]:
-    """Return what a grid varies, axis by axis; of a zip its first setting; of the rest nothing."""
+    """Return the axes of a grid, or the first setting of a zip. Other scenarios have none."""
     sweep = scenario.sweep
     if isinstance(sweep, Grid):
         return tuple(axis(path, values) for path, values in sweep.axes)

@@ -1,11 +1,8 @@
-"""The course of a threat: from attack to detection, to the level, to punishment, to recovery.
-
-Owns: what each of these instants means, from the tables of a run. Must not know: how attacks work,
-which scenario asked.
-"""
+"""The course of a threat: from the attack to its detection, punishment and the recovery."""
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import asdict, dataclass
 from itertools import pairwise
 from typing import Any
@@ -15,23 +12,27 @@ import polars as pl
 from sim.record.runs import Run, RunError
 
 BASELINE_COMMITS = 5
-"""Commits before the attack from which the usual gap is taken; with fewer there is none."""
+"""The least number of commits before an attack from which a usual gap is derived."""
 STALL = 2
-"""A gap between commits of more than so many usual ones is a stall."""
+"""A gap between commits that is more than this many times the usual one is a stall."""
 
 
 @dataclass(frozen=True, slots=True)
 class ThreatTimeline:
-    """Instants of one replicate in ns after the attack began; None where it never came to that.
+    """The instants of one replicate, in nanoseconds after the attack began; None if never.
 
-    `attack_ns`: when the first adversary or fault began, from the start of the run. `alerted_ns`:
-    first alert that fired, and `alert`, which rules did then. `detected_ns`: first accusation with
-    proof. `level_ns`: first epoch at a higher quorum level. `punished_ns`:
-    first offence punished on the committed chain. `excluded_ns`: first epoch in which everybody
-    punished so far has no vote. `usual_gap_ns`: longest time between two commits before the attack;
-    None where there were too few. `longest_gap_ns`: the same after it, up to the end of the run.
-    `recovered_ns`: end of the last stall, 0 where there was none; None where the run ended in one,
-    or where nothing says what is usual.
+    Attributes:
+        attack_ns: When the first attack or fault began, counted from the start of the run.
+        alerted_ns: When the first alert fired. `alert` names the rules that fired then.
+        detected_ns: The first accusation with proof.
+        level_ns: The start of the first epoch at a higher quorum level.
+        punished_ns: The first punishment on the committed chain.
+        excluded_ns: The start of the first epoch in which no punished validator has a vote.
+        usual_gap_ns: The longest time between two commits before the attack. None if there were
+            too few commits.
+        longest_gap_ns: The longest time without a commit from then to the end of the run.
+        recovered_ns: The end of the last stall, or 0 if there was none. None if the run ended in a
+            stall, or if there is no usual gap.
     """
 
     attack_ns: int
@@ -47,7 +48,7 @@ class ThreatTimeline:
 
 
 def course(run: Run, *, point: int = 0, replicate: int = 0) -> ThreatTimeline | None:
-    """Return the course of one replicate; None where nothing attacked."""
+    """Return the timeline of one replicate, or None if no attack or fault began."""
 
     def rows(table: str) -> list[dict[str, Any]]:
         frame = run.table(table, point=point, replicate=replicate).collect()
@@ -85,7 +86,7 @@ def course(run: Run, *, point: int = 0, replicate: int = 0) -> ThreatTimeline | 
 
 
 def _first_alerts(alerts: list[dict[str, Any]], attack_ns: int) -> list[str]:
-    """Name the rules that fired first after the attack began, the gravest before the others."""
+    """Name the rules that fired first after the attack began, the most severe first."""
     grave = ("critical", "warning", "info")
     after = [r for r in alerts if r["fired_ns"] >= attack_ns]
     earliest = min((r["fired_ns"] for r in after), default=None)
@@ -119,7 +120,7 @@ def _exclusions(
     epochs: list[dict[str, Any]],
     validators: list[dict[str, Any]],
 ) -> list[int]:
-    """List when epochs began in which everybody punished before has no vote."""
+    """Return the starts of the epochs in which no validator punished so far has a vote."""
     members = {(r["epoch"], r["validator"]) for r in validators if r["member"]}
     found = []
     for epoch in epochs:
@@ -134,7 +135,7 @@ def _exclusions(
 
 
 def courses(run: Run) -> pl.DataFrame:
-    """Return a row a replicate that was attacked, by point; all times in ns."""
+    """Return one row for each replicate that was attacked, with times in nanoseconds."""
     found = []
     for point, replicate in run.replicates():
         seen = course(run, point=point, replicate=replicate)
@@ -143,3 +144,17 @@ def courses(run: Run) -> pl.DataFrame:
     names = ["point", "replicate", *ThreatTimeline.__dataclass_fields__]
     schema = {name: pl.String if name == "alert" else pl.Int64 for name in names}
     return pl.DataFrame(found, schema=schema)
+
+
+def timeline_frame(runs: Sequence[Run]) -> pl.DataFrame:
+    """Return the `courses` of several runs, each row with its scenario's name and its settings."""
+    if not runs:
+        raise ValueError("a timeline needs at least one run")
+    frames = []
+    for run in runs:
+        rows = courses(run)
+        words = [", ".join(f"{path}={value}" for path, value in point) for point in run.settings]
+        settings = pl.Series("settings", [words[point] for point in rows["point"]], pl.String)
+        name = pl.lit(str(run.manifest["scenario"]["name"])).alias("scenario")
+        frames.append(rows.select(name, settings, pl.all()))
+    return pl.concat(frames)

@@ -1,4 +1,4 @@
-"""The commands that read stored runs, and how results are printed."""
+"""The commands `show` and `compare`, and the printing of results."""
 
 from __future__ import annotations
 
@@ -13,48 +13,26 @@ from rich.measure import Measurement
 from rich.table import Column, Table
 from rich.text import Text
 
+from sim.analysis.card import TextTable
+from sim.analysis.formatting import join, plural
 from sim.cli import options
-from sim.cli.exit_codes import (
-    INCONCLUSIVE,
-    MET,
-    command_line,
-    with_exit_code,
-)
+from sim.cli.exit_codes import INCONCLUSIVE, MET, UsageError, command_line, with_exit_code
 from sim.cli.scenarios import find
-from sim.cli.terminal import (
-    COLOURS,
-    amount,
-    console,
-    figures,
-    interval,
-    join,
-    percent,
-    plural,
-    print_data,
-    print_hanging,
-    rounded,
-    table,
-)
+from sim.cli.terminal import COLOURS, console, figures, print_data, print_hanging, table
 
 if TYPE_CHECKING:
-    from sim.analysis.compare import Comparison, Difference
-    from sim.analysis.results import PointRow, Results
-    from sim.analysis.sweep_axes import Study
+    import polars as pl
+
     from sim.engine.run import RunOutcome
     from sim.record.runs import ReplicateResult, Run
     from sim.scenario.model import Scenario
 
 app = typer.Typer()
 ROWS = 40
-"""Points that a table shows; the datasets have all."""
-ENDINGS = {
-    "died": "died",
-    "interrupted": "was interrupted",
-    "failed": "did not finish",
-    "paused": "is paused",
-}
-"""By the state of a run that is not complete: the end of a sentence that begins with "the run"."""
+"""The most points that a printed table shows."""
 TROUBLE_STYLES = {"forked": "red", "halted": "red", "stalled": "yellow", "overloaded": "yellow"}
+Csv = Annotated[bool, typer.Option("--csv", help="Print the data as CSV instead.")]
+Json = Annotated[bool, typer.Option("--json", help="Print the data as JSON instead.")]
 
 
 def _print_headlines(
@@ -81,6 +59,7 @@ def _print_labelled(screen: Console, lines: Sequence[tuple[str, str]]) -> None:
 
 def print_verdict(screen: Console, outcome: RunOutcome) -> None:
     """Print the verdict, its lines, and the time and memory that the run took."""
+    from sim.analysis.overview import ENDINGS
     from sim.monitor.verdict import tally
 
     verdict = outcome.verdict
@@ -115,10 +94,7 @@ def print_verdict(screen: Console, outcome: RunOutcome) -> None:
 
 
 def supervision_line(supervision: Mapping[str, int]) -> str:
-    """Return how many workers a study had, how busy they were, and what went wrong with them.
-
-    A worker is busy while it runs a unit.
-    """
+    """Return how many workers a study had, how busy they were, and what went wrong with them."""
     died, overdue = supervision["workers_died"], supervision["units_overdue"]
     return join(
         plural(supervision["workers"], "worker"),
@@ -145,14 +121,35 @@ def show(
     replicates: options.Replicates = None,
     metric: options.MetricNames = None,
     confidence: options.Confidence = 0.95,
+    csv: Csv = False,
+    json: Json = False,
+    table_: Annotated[
+        str | None,
+        typer.Option(
+            "--table",
+            metavar="NAME",
+            help="With --csv or --json: a recorded table, such as blocks.",
+        ),
+    ] = None,
 ) -> None:
-    """Print a scenario with all defaults, or the results of a run.
+    """Print the results of a run or a study, or a scenario with all its defaults.
 
-    Parents and overrides of the scenario are resolved. Results are printed point by point: means
-    over the replicates, with intervals.
+    Results are means over the replicates of each point, with confidence intervals. --csv and --json
+    print one row for each replicate instead, with its settings and metrics; times are in seconds
+    and shares in per cent. A scenario is printed with its `extends` and overrides resolved.
     """
-    if Path(scenario).is_dir():
-        _show_run(Path(scenario), metric or (), confidence)
+    _check_format(csv, json)
+    if table_ is not None and not (csv or json):
+        raise UsageError("--table needs --csv or --json")
+    if csv or json or Path(scenario).is_dir():
+        from sim.analysis.frames import frame_of
+        from sim.record.runs import open_run
+
+        run = open_run(scenario)
+        if csv or json:
+            _print_frame(frame_of(run, table_, metric or ()), csv)
+        else:
+            _show_run(run, metric or (), confidence)
         return
     from sim.scenario.load import load_scenario
 
@@ -165,201 +162,103 @@ def show(
         print_data(text)
 
 
-def _show_run(path: Path, metrics: Sequence[str], confidence: float) -> None:
-    from sim.analysis.sweep_axes import Study, is_sobol
-    from sim.record.runs import open_run
-    from sim.settings.errors import ScenarioErrors
+def _check_format(csv: bool, json: bool) -> None:
+    if csv and json:
+        raise UsageError("give either --csv or --json, not both")
 
-    run = open_run(path)
+
+def _print_frame(frame: pl.DataFrame, csv: bool) -> None:
+    from sim.analysis.frames import csv_text
+
+    print_data(csv_text(frame) if csv else frame.write_json() + "\n")
+
+
+def _show_run(run: Run, metrics: Sequence[str], confidence: float) -> None:
+    from sim.analysis.overview import checkpoint_count, first_directory_lines, sobol_table
+
     screen = console()
     screen.out(f"{run.path}: {run.state}, {run.verdict}")
     if "error" in run.manifest:
         screen.out(run.manifest["error"])
-    if saved := len(list(run.path.glob("checkpoints/*/world"))):
+    if saved := checkpoint_count(run):
         screen.out(f"{plural(saved, 'checkpoint')} to go on from")
     if not _is_single(run):
         _print_study_troubles(screen, run, _stored_scenario(run))
     if len(run.settings) == 1:
         _print_stored_headlines(screen, run)
     _print_points(screen, run, metrics, confidence)
-    if len(run.settings) == 1:
-        _print_directory(screen, run)
-    try:
-        study = Study(run, metrics, confidence)
-    except (ScenarioErrors, OSError):  # of another version: its points are all that can be read
-        return
-    if is_sobol(study):
-        _print_indices(screen, study, confidence)
+    for line in first_directory_lines(run) if len(run.settings) == 1 else ():
+        print_hanging(screen, "", line)
+    if (indices := sobol_table(run, metrics, confidence)) is not None:
+        _print_table(screen, indices, len(indices.heads))
 
 
 def _stored_scenario(run: Run) -> Scenario | None:
-    """Return the scenario of a run; None if it is of a version that this one cannot read."""
-    from sim.scenario.load import load_scenario
-    from sim.settings.errors import ScenarioErrors
+    from sim.analysis.results import readable_scenario
 
-    try:
-        return load_scenario(run.path / "scenario.yaml")
-    except (ScenarioErrors, OSError):
-        return None
+    return readable_scenario(run)
+
+
+def _is_single(run: Run) -> bool:
+    from sim.analysis.results import is_single
+
+    return is_single(run)
 
 
 def _print_stored_headlines(screen: Console, run: Run) -> None:
-    """Print the headlines of a run's first replicate, if it is whole and can be read."""
-    from sim.analysis.results import results_of
+    """Print the headlines of a run's first replicate, if they can be read."""
+    from sim.analysis.overview import first_headlines
 
-    stored = results_of(run).by_place.get((0, 0))
-    if stored is not None and (scenario := _stored_scenario(run)) is not None:
-        if not _is_single(run):
-            screen.out("replicate 0:", style="dim")
-        _print_headlines(screen, run, scenario, stored.result)
-
-
-def _print_directory(screen: Console, run: Run) -> None:
-    """Print the state of the first replicate's agent directory, if it has one."""
-    from sim.analysis.directory import hot_hosts, table_state
-    from sim.analysis.results import results_of
-
-    stored = results_of(run).by_place.get((0, 0))
-    if stored is None or not stored.result.metrics.get("lookups"):
-        return
-    state = table_state(stored.result.metrics)
-    if state is not None:
-        screen.out(state)
-    step_s = 1
-    if "flows" in stored.result.tables:
-        from sim.record.stored_scenario import recorded_scenario
-
-        step_s = recorded_scenario(run).points()[0].scenario.record.step_s
-        step_s = min(step_s, -(-stored.result.simulated_ns // 10**9))
-    when = "at most" if step_s == 1 else f"in its busiest {step_s:,} s"
-    named = ", ".join(
-        f"{host.node} ({host.share_ppm / 10_000:.2f} %, {host.peak_per_s:,} a second {when})"
-        for host in hot_hosts(run, 0, 0, step_s=step_s)
-    )
-    print_hanging(screen, "", f"hottest hosts of the registry: {named}")
+    if (lines := first_headlines(run)) and not _is_single(run):
+        screen.out("replicate 0:", style="dim")
+    _print_labelled(screen, lines)
 
 
 def _print_points(screen: Console, run: Run, metrics: Sequence[str], confidence: float) -> None:
-    """Print the means of each point; without `metrics`, of those that the scenario names."""
-    from sim.analysis.results import metric_of, overview, results_of
+    """Print the means of each point, and what is missing from them."""
+    from sim.analysis.overview import ENDINGS, left_out, point_table
 
-    chosen = [metric_of(name) for name in metrics or _default_metrics(run)]
-    rows = overview(run, [metric.name for metric in chosen], confidence)
-    if not metrics:
-        chosen = [m for m in chosen if any(row.means[m.name] is not None for row in rows)]
-    results = results_of(run)
-    if results.by_place or not _is_single(run):
-        _print_point_table(screen, rows, [metric.name for metric in chosen], confidence, results)
-    for (point, number), why in sorted(results.damaged.items()):
-        screen.out(f"point {point}, replicate {number} is left out: {why}")
+    _print_table(screen, point_table(run, metrics, confidence, ROWS), 4)
+    for line in left_out(run):
+        screen.out(line)
     if ended := ENDINGS.get(run.state):
         screen.out(f"the run {ended}; {command_line('resume', run.path)} runs what is missing")
 
 
-def _default_metrics(run: Run) -> Sequence[str]:
-    """Return the metrics that the scenario names, or the headlines."""
-    from sim.analysis.results import HEADLINES, metrics_asked
+def _print_table(screen: Console, text: TextTable, repeated: int) -> None:
+    """Print a table and its notes.
 
-    scenario = _stored_scenario(run)
-    return HEADLINES if scenario is None else metrics_asked(scenario)[:4]
+    A table that is too wide is split into several, which all repeat the first `repeated` columns.
+    """
 
+    def draw(chosen: Sequence[int]) -> Table:
+        places, widest = [*range(repeated), *chosen], screen.width // 3
+        labels = (Column(h, overflow="fold", max_width=widest) for h in text.heads[: text.labels])
+        drawn = table(*labels, *figures(*(text.heads[place] for place in places[text.labels :])))
+        for row in text.rows:
+            drawn.add_row(*(Text(row[place]) for place in places))
+        return drawn
 
-def settings_cell(settings: Sequence[tuple[str, str]]) -> Text:
-    """Return the values that a point sets, each with the last part of its path."""
-    named = []
-    for path, value in settings:
-        parts = path.split(".")
-        name = ".".join(parts[-2:] if parts[-1].isdigit() else parts[-1:])
-        named.append(f"{name} {value}")
-    return Text(", ".join(named) or "-")  # a Text, for lists in brackets are no markup
-
-
-def _fitting(
-    screen: Console, names: Sequence[str], draw: Callable[[Sequence[str]], Table]
-) -> Iterator[Table]:
-    """Yield tables with a column a name; each as wide as the screen at most, if that can be."""
-    wide = screen.options.update(max_width=2 * screen.width)
-    begin = 0
-    for end in range(1, len(names) + 1):
-        more = draw(names[begin : end + 1])
-        full = Measurement.get(screen, wide, more).maximum > screen.width
-        if end == len(names) or full:
-            yield draw(names[begin:end])
-            begin = end
-
-
-def _print_point_table(
-    screen: Console,
-    rows: Sequence[PointRow],
-    names: Sequence[str],
-    confidence: float,
-    results: Results,
-) -> None:
-    """Print one row a point: settings, verdicts, replicates, means with intervals."""
-    from sim.analysis.results import metric_of, plain_name
-
-    def draw(chosen: Sequence[str]) -> Table:
-        heads = figures("runs", *(plain_name(metric_of(name)) for name in chosen))
-        settings = Column("settings", overflow="fold", max_width=screen.width // 3)
-        points = table(*figures("point"), settings, "verdicts", *heads)
-        for row in rows[:ROWS]:
-            verdicts = ", ".join(f"{count} {word}" for word, count in sorted(row.verdicts.items()))
-            runs = f"{row.replicates}" + (f" (-{row.missing})" if row.missing else "")
-            means = [_mean(row, name, results.mark(row.point, name)) for name in chosen]
-            points.add_row(
-                f"{row.point}", settings_cell(row.settings), verdicts or "none", runs, *means
-            )
-        return points
-
-    for points in _fitting(screen, names, draw) if names else [draw(names)]:
-        screen.print(points)
-    notes = [f"mean ± half of the {percent(confidence)} interval (Student's t) over replicates"]
-    if any(row.missing for row in rows):
-        notes.append("(-n): replicates that are not whole")
-    if any(row.unmeasured[name] and row.means[name] for row in rows for name in names):
-        notes.append("[n]: replicates with a value, where not all had one; the others are left out")
-    if len(rows) > ROWS:
-        notes.append(f"{plural(len(rows) - ROWS, 'more point')} in the datasets")
-    for note in notes:
+    rest = range(repeated, len(text.heads))
+    if text.rows:
+        for part in _fitting(screen, rest, draw) if rest else [draw(())]:
+            screen.print(part)
+    for note in text.notes:
         print_hanging(screen, "", note, "dim")
 
 
-def _mean(row: PointRow, name: str, note: str) -> str:
-    from sim.analysis.formatting import quantity
-
-    mean = row.means[name]
-    if mean is None:
-        return note or "-"
-    half = f" ± {quantity(name, mean.half_width)}" if mean.n > 1 else ""
-    return (
-        note
-        + quantity(name, mean.estimate)
-        + half
-        + (f" [{mean.n}]" if row.unmeasured[name] else "")
-    )
-
-
-def _print_indices(screen: Console, study: Study, confidence: float) -> None:
-    """Print the Sobol indices of each metric, the most important setting first."""
-    from sim.analysis.stats.sensitivity import sobol_of
-    from sim.record.runs import RunError
-
-    indices = table("metric", "setting", *figures("by itself", "in all"))
-    for metric in study.metrics:
-        try:
-            found = sobol_of(study.run, metric.name, confidence)
-        except RunError as error:
-            screen.out(f"{metric.name}: {error}", style="dim")
-            continue
-        for rank, row in enumerate(sorted(found, key=lambda each: -each.total.estimate)):
-            cells = [f"{i.estimate:.2f} ± {i.half_width:.2f}" for i in (row.first, row.total)]
-            indices.add_row("" if rank else metric.name, row.path, *cells)
-    screen.print(indices)
-    screen.out(
-        "share of the metric's variance that a setting explains by itself, and takes part in "
-        f"(Sobol), ± half of the {percent(confidence)} bootstrap interval",
-        style="dim",
-    )
+def _fitting(
+    screen: Console, columns: Sequence[int], draw: Callable[[Sequence[int]], Table]
+) -> Iterator[Table]:
+    """Yield tables that share out the `columns`, each no wider than the screen if possible."""
+    wide = screen.options.update(max_width=2 * screen.width)
+    begin = 0
+    for end in range(1, len(columns) + 1):
+        more = draw(columns[begin : end + 1])
+        full = Measurement.get(screen, wide, more).maximum > screen.width
+        if end == len(columns) or full:
+            yield draw(columns[begin:end])
+            begin = end
 
 
 @app.command(epilog="Example: creto-sim compare results/a/latest results/b/latest")
@@ -369,82 +268,30 @@ def compare(
     b: Annotated[Path, typer.Argument(metavar="B", help="Another one.")],
     metric: options.MetricNames = None,
     confidence: options.Confidence = 0.95,
+    csv: Csv = False,
+    json: Json = False,
 ) -> int:
-    """Compare two runs or studies with the same seed: paired differences, point by point.
+    """Compare two runs or studies with the same seed by their paired differences, point by point.
 
-    Exits with 3 if they have no complete replicate in common.
+    The command warns if different versions of creto-sim made the two. The exit code is 3 if they
+    have no measured metric in common.
     """
     from sim.analysis.compare import compare as compare_runs
     from sim.record.runs import open_run
 
-    runs = open_run(a), open_run(b)
-    found = compare_runs(*runs, metric or (), confidence)
-    screen = console()
-    for side, run in zip("AB", runs, strict=True):
-        screen.out(f"{side}: {run.path} ({run.state})")
-    points = dict.fromkeys(row.settings for row in found.differences)
-    for settings in points:
-        if len(points) > 1:
-            screen.print(settings_cell(settings))
-        _print_differences(screen, [row for row in found.differences if row.settings == settings])
-    for note in _comparison_notes(found, confidence):
-        print_hanging(screen, "", note, "dim")
+    _check_format(csv, json)
+    found = compare_runs(open_run(a), open_run(b), metric or (), confidence)
+    screen, card = console(), found.card(len(found.differences))
+    if csv or json:
+        for caveat in found.caveats:
+            print(f"warning: {caveat}", file=sys.stderr)
+        _print_frame(found.frame(), csv)
+    else:
+        for side, run in zip("AB", found.runs, strict=True):
+            screen.out(f"{side}: {run.path} ({run.state})")
+        for lines, style in ((card.lines, None), (card.warnings, "yellow")):
+            for label, text in lines:
+                print_hanging(screen, f"{label}: ", text, style)
+        assert card.table is not None
+        _print_table(screen, card.table, len(card.table.heads))
     return MET if found.differences or found.equal else INCONCLUSIVE
-
-
-def _print_differences(screen: Console, rows: Sequence[Difference]) -> None:
-    """Print one row for each metric of a point with pairs that differ."""
-    from sim.analysis.results import plain_name
-
-    heads = (Column(h, justify="right", no_wrap=True) for h in ("pairs", "A", "B", "relative"))
-    pairs, left, right, relative = heads
-    differences = table("metric", pairs, left, right, *figures("B - A"), relative)
-    for row in rows:
-        unit = row.metric.unit
-        differences.add_row(
-            plain_name(row.metric),
-            f"{row.difference.n}" + (f" (-{row.unmeasured})" if row.unmeasured else ""),
-            row.marks[0] + amount(row.left_mean, unit),
-            row.marks[1] + amount(row.right_mean, unit),
-            interval(row.difference, unit),
-            ""
-            if row.relative is None
-            else f"{'+' * (row.relative > 0)}{rounded(row.relative * 100, 2)} %",
-            style="bold" if row.clear else "",
-        )
-    screen.print(differences)
-
-
-def _comparison_notes(found: Comparison, confidence: float) -> list[str]:
-    shown = [row for row in found.differences if row.difference.n > 1]
-    notes = [
-        f"{plural(found.pairs, 'pair')} of replicates with the same chance; B - A with half of the "
-        f"{percent(confidence)} interval (Student's t)"
-    ]
-    if shown:
-        missed = len(shown) * (1 - confidence)
-        notes.append(
-            f"bold: the interval leaves 0 out; of {plural(len(shown), 'interval')} about "
-            f"{missed:.1f} miss by chance"
-        )
-    if len(shown) < len(found.differences):
-        notes.append("a single pair has no interval: run both with more --replicates")
-    if found.equal:
-        are = "is" if found.equal == 1 else "are"
-        notes.append(f"{plural(found.equal, 'metric')} {are} equal in every pair and not shown")
-    if found.unpaired:
-        are = "is" if found.unpaired == 1 else "are"
-        notes.append(
-            f"{plural(found.unpaired, 'replicate')} {are} whole on one side only and left out"
-        )
-    for side, points in (("A", found.left_only), ("B", found.right_only)):
-        if points:
-            notes.append(f"in {side} only: {plural(len(points), 'point')}")
-    if any(row.unmeasured for row in found.differences):
-        notes.append("(-n): pairs where one side had nothing to measure; they are left out")
-    return [*notes, *found.caveats]
-
-
-def _is_single(run: Run) -> bool:
-    """Return whether a run has one replicate of one point: nothing to compare, or to average."""
-    return len(run.settings) == 1 and run.manifest["replicates"] == 1 and len(run.replicates()) <= 1

@@ -31,7 +31,9 @@ def timeline(
     ] = None,
     threats: Annotated[
         str | None,
-        typer.Option(metavar="DIR", help="Run every scenario of this folder first: threats ships."),
+        typer.Option(
+            metavar="DIR", help="First run each scenario in this folder, such as threats."
+        ),
     ] = None,
     out: Out = Path("results"),
     file: Annotated[
@@ -43,34 +45,25 @@ def timeline(
 ) -> int:
     """List when each attack was alerted, proven and punished, and when the network recovered.
 
-    One row for each attacked run, on the screen and as Parquet. With --threats, exits with 1 if a
-    scenario misses its expectations.
+    The table has one row for each attacked run. It is printed and written as Parquet. With
+    --threats, the exit code is 1 if a scenario does not meet its expectations.
     """
-    import polars as pl
-
-    from sim.analysis.timeline import courses
+    from sim.analysis.timeline import timeline_frame
     from sim.record.runs import open_run
 
     if bool(runs) == (threats is not None):
-        raise UsageError("name runs, or --threats with a folder of scenarios")
+        raise UsageError("name either runs, or a folder of scenarios with --threats")
     screen = console()
     missed: list[str] = []
     if threats is None:
         found = [open_run(path) for path in runs or ()]
     else:
         found = _run_folder(screen, find_folder(threats), out, missed)
-    frames = []
-    for run in found:
-        rows = courses(run)
-        words = [", ".join(f"{path}={value}" for path, value in point) for point in run.settings]
-        settings = [words[point] for point in rows["point"]]
-        name = pl.lit(str(run.manifest["scenario"]["name"])).alias("scenario")
-        frames.append(rows.select(name, pl.Series("settings", settings, dtype=pl.String), pl.all()))
-    data = pl.concat(frames)
+    data = timeline_frame(found)
     _print_timeline(screen, data)
     write_data(screen, data, file or out / "timeline.parquet", None)
     for name_missed in missed:
-        screen.out(f"not as it expects: {name_missed}")
+        screen.out(f"expectations not met: {name_missed}")
     return FAILED if missed else MET
 
 
@@ -80,7 +73,7 @@ def _run_folder(screen: Console, folder: Path, out: Path, missed: list[str]) -> 
     from sim.record.runs import open_run
 
     files = files_in(folder)
-    # All are read before the first is run: a mistake in the last would cost the others' time.
+    # All files are checked first, so that a mistake in the last one wastes no runs.
     scenarios = [load(str(file)) for file in files]
     found = []
     for file, scenario in zip(files, scenarios, strict=True):
@@ -120,8 +113,8 @@ def _print_timeline(screen: Console, data: pl.DataFrame) -> None:
         printed.add_row(name, *cells, *([row["alert"].replace("_", " ")] if wide else []))
     screen.print(printed)
     for line in (
-        "s after the attack began (attack: after the start of the run); -: it never happened",
-        "alert: first rule that fired; proof: first accusation; out: the guilty have no vote",
+        "seconds after the attack began (attack: after the start of the run); -: it never happened",
+        "alert: first rule that fired; proof: first accusation; out: offenders lost their votes",
         "recovered: end of the last stall, 0 without one",
     ):
         screen.print(line, style="dim")

@@ -8,8 +8,9 @@ from typing import TYPE_CHECKING
 import numpy as np
 import polars as pl
 
+from sim.analysis.events import disturbances
 from sim.analysis.replicate import RunData
-from sim.plots.run import disturbances
+from sim.plots.over_time import EVENT_COLOURS
 from sim.plots.style import COLOURS, FAINT, new_figure, style
 from sim.record.unfinished import commits_ns
 
@@ -70,7 +71,8 @@ def block_tree(data: RunData, most: int = 120) -> Figure | None:
     for each in disturbances(data):
         for number, (at, until) in enumerate(each.spans):
             label = "" if number else f"{each.name}: {at / _NS:g} s to {until / _NS:g} s"
-            axis.axvspan(at / _NS, until / _NS, color=each.colour, alpha=0.12, lw=0, label=label)
+            shade = EVENT_COLOURS[each.nature]
+            axis.axvspan(at / _NS, until / _NS, color=shade, alpha=0.12, lw=0, label=label)
     axis.set(xlabel="proposed (s, simulated)", ylabel="height", title="Blocks and their parents")
     axis.locator_params(axis="y", integer=True)
     axis.legend(loc="lower right", fontsize=6.5)

@@ -1,4 +1,4 @@
-"""Figures of the agents' registry in a run: what it was asked, what went wrong, who was busiest."""
+"""Draw the load of the agent registry in one replicate."""
 
 from __future__ import annotations
 
@@ -6,59 +6,43 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from sim.analysis.directory import hot_hosts
 from sim.analysis.formatting import thousands
 from sim.analysis.replicate import RunData
-from sim.plots.style import COLOURS, new_figure, style
+from sim.analysis.series import REGISTRY_EVENTS, registry_load
+from sim.plots.over_time import shade_disturbances
+from sim.plots.style import COLOURS, legend_beside, new_figure, style
 
 if TYPE_CHECKING:
+    from matplotlib.axes import Axes
     from matplotlib.figure import Figure
-
-EVENTS = {
-    "read": "reads",
-    "write": "writes",
-    "limited": "registrations over a limit",
-    "stale": "stale answers",
-    "no_quorum": "no quorum",
-    "lost_write": "lost writes",
-}
-"""The events that are drawn: requests served, then failures."""
-_TICKS = (0, 10, 1_000, 100_000, 10_000_000, 1_000_000_000)
 
 
 @style()
-def registry(data: RunData) -> Figure | None:
-    """Draw reads, writes and refusals of the registry a second, and its load by host.
-
-    None where nobody asked it.
-    """
-    if not data.has("registry"):
+def registry(data: RunData, ax: Axes | None = None) -> Figure | None:
+    """Draw the agent registry's reads, writes and failures per second, and its load by host."""
+    rows = registry_load(data)
+    if rows.is_empty():
         return None
-    rows = data.table("registry").collect()
-    hosts = hot_hosts(data.run, data.point, data.replicate, len(rows))
-    if not hosts:
-        return None
-    figure, (top, bottom) = new_figure(data.caption, 2)
-    for (event, words), colour in zip(EVENTS.items(), COLOURS, strict=False):
-        counts = data.by_second(rows.filter(event=event), "count")
-        if counts.any():
-            top.stairs(counts, data.edges, baseline=None, color=colour, lw=1.3, label=words)
+    figure, (top, bottom) = new_figure(data.caption, 2, size=(4.7, 3.3), ax=ax)
+    for (event, words), colour in zip(REGISTRY_EVENTS.items(), COLOURS, strict=False):
+        if len(rates := rows.filter(event=event)["per_s"]):
+            top.stairs(rates, data.edges, baseline=None, color=colour, lw=1.3, label=words)
+    highest = max(rows["per_s"].drop_nulls())
     top.set_yscale("symlog", linthresh=1)
-    highest = top.get_ylim()[1] * 1_000
-    top.set(ylim=(0, highest), yticks=[tick for tick in _TICKS if tick <= highest])
+    powers = range(len(str(int(highest * 4))))
+    top.set(ylim=(0, highest * 4), yticks=[0, *(10**power for power in powers)])
     top.yaxis.set_major_formatter(thousands)
     top.minorticks_off()
     data.time_axis(top)
-    top.set_ylabel("a second")
-    top.set_title("The registry, and its load by host")
-    top.legend(loc="upper right", ncols=2, fontsize=6.5)
-    share = np.array([host.share_ppm for host in hosts]) / 1e4
-    bottom.bar(np.arange(1, share.size + 1), share, width=1.0, color=COLOURS[0], linewidth=0)
-    bottom.axhline(100 / share.size, color=COLOURS[6], linewidth=0.8, linestyle="--")
-    bottom.annotate(
-        f"validator {hosts[0].node}: {share[0]:.2f} %; dashed: equal", (1, 1), (-4, -4),
-        xycoords="axes fraction", textcoords="offset points", ha="right", va="top", fontsize=6.5,
-    )  # fmt: skip
-    bottom.set(ylim=(0, share[0] * 1.35), xlabel="host, by load", ylabel="operations (%)")
+    shade_disturbances(data, [top], top)
+    top.set(ylabel="per second", title="Load of the agent registry")
+    legend_beside(top)
+    hosts = rows.drop_nulls("host")
+    share = hosts["share_percent"].to_numpy()
+    label = f"busiest: validator {hosts['host'][0]},\n{share[0]:.2f} %"
+    bottom.bar(np.arange(1, share.size + 1), share, 1.0, color=COLOURS[6], lw=0, label=label)
+    bottom.axhline(100 / share.size, color=COLOURS[0], lw=0.8, linestyle="--", label="equal shares")
+    bottom.set(xlabel="host, ranked by load", ylabel="operations (%)")
     bottom.locator_params(axis="x", integer=True)
+    legend_beside(bottom)
     return figure

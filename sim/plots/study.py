@@ -1,8 +1,6 @@
-"""The figures of a study: metrics against what is varied, shares of runs that met, what matters.
+"""Draw the plots of a study: metrics against the swept settings, verdicts and Sobol indices.
 
-Owns: what is drawn of `sim.analysis.sweep_axes`. Every figure states its seed, its
-number of replicates and
-the kind of its intervals. Must not know: HTML.
+Each function takes optionally the caller's axes, and returns None if there is nothing to draw.
 """
 
 from __future__ import annotations
@@ -10,14 +8,26 @@ from __future__ import annotations
 from collections.abc import Sequence
 from itertools import pairwise
 from math import isnan
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from sim.analysis.stats.intervals import Interval, proportion_interval
+from sim.analysis.formatting import metric_label, multiple, thousands
+from sim.analysis.stats.intervals import Interval
 from sim.analysis.stats.sensitivity import Sensitivity, sobol_of
+from sim.analysis.study_frames import shares_met
 from sim.analysis.sweep_axes import Axis, Study, against_first, path_name
-from sim.plots.style import COLOURS, FAINT, draw_curve, draw_heat_map, new_figure, style
+from sim.plots.style import (
+    COLOURS,
+    FAINT,
+    MARKERS,
+    draw_curve,
+    draw_heat_map,
+    legend_beside,
+    literal,
+    new_figure,
+    style,
+)
 from sim.record.summary import RunMetric
 
 if TYPE_CHECKING:
@@ -25,21 +35,17 @@ if TYPE_CHECKING:
     from matplotlib.figure import Figure
 
 MOST_LINES = 6
-"""Curves of one figure that stay apart."""
+"""The most curves that can be told apart in one plot."""
 MOST_BARS = 16
-"""Rows of one figure that can be read."""
-_SCALES: dict[str, tuple[tuple[float, str], ...]] = {
-    "ns": ((1e9, "s"), (1e6, "ms"), (1e3, "us"), (1, "ns")),
-    "bytes": ((1e9, "GB"), (1e6, "MB"), (1e3, "kB"), (1, "B")),
-    "ppm": ((1e4, "%"),),
-}
+"""The most rows with which a plot can be read."""
 
 
 @style()
-def curves(study: Study, metric: RunMetric) -> Figure | None:
-    """Draw a metric's means with intervals against the longest axis, a curve a value of the next.
+def curves(study: Study, metric: RunMetric, ax: Axes | None = None) -> Figure | None:
+    """Draw a metric's means with their intervals against the setting that has the most values.
 
-    Of further axes the first value is shown, which the title says. None without an axis.
+    There is one curve for each value of the next setting. Further settings are held at their first
+    value, which the title says.
     """
     if not study.axes or all(row.means[metric.name] is None for row in study.rows):
         return None
@@ -47,8 +53,8 @@ def curves(study: Study, metric: RunMetric) -> Figure | None:
     along, across = study.axes[order[0]], study.axes[order[1]] if len(order) > 1 else None
     places = along.numbers or tuple(float(i) for i in range(len(along.texts)))
     scale, unit = _scale(study, metric)
-    figure, (axes,) = new_figure(study.caption)
-    labels = [None] if across is None else [f"{across.name} {text}" for text in across.texts]
+    figure, (axes,) = new_figure(study.caption, ax=ax)
+    labels = [None] if across is None else [literal(text) for text in across.texts]
     open_ends = []
     for rank, (label, colour) in enumerate(zip(labels[:MOST_LINES], COLOURS, strict=False)):
         ranks = [0] * len(study.axes)
@@ -62,23 +68,25 @@ def curves(study: Study, metric: RunMetric) -> Figure | None:
                 points.append((place, mean))
                 if study.results.mark(study.point(ranks), metric.name):
                     open_ends.append((place, mean.estimate / scale))
-        draw_curve(axes, points, colour, label, scale)
+        draw_curve(axes, points, colour, label, scale, MARKERS[rank])
     if open_ends:
-        words = "at least: still waiting when the run ended"
-        axes.plot(*zip(*open_ends, strict=True), "^", color=FAINT, mfc="none", ms=8, label=words)
+        look: dict[str, Any] = {"color": FAINT, "mfc": "none", "ms": 8, "mew": 0.6}
+        axes.plot(*zip(*open_ends, strict=True), "o", label="lower bound", **look)
     _label_x_axis(axes, along, places)
     low, high = axes.get_ylim()
     low = 0 if 0 < low < 0.5 * high else low
     fixed = [f"{study.axes[i].name} {study.axes[i].texts[0]}" for i in order[2:]]
-    axes.set(ylim=(low, high + 0.12 * (high - low)), ylabel=_label(metric, unit))
-    axes.set_title(_title(metric) + (f" ({', '.join(fixed)})" if fixed else ""))
+    if len(labels) > MOST_LINES:
+        fixed.append(f"first {MOST_LINES} of {len(labels)} curves")
+    axes.set(ylim=(low, high + 0.05 * (high - low)), ylabel=_label(metric, unit))
+    axes.set_title(_title(metric) + literal(f"\n({', '.join(fixed)})" if fixed else ""))
     if across is not None or open_ends:
-        axes.legend(loc="best", fontsize=6.5, frameon=bool(open_ends))
+        legend_beside(axes, None if across is None else across.name)
     return figure
 
 
 @style()
-def heat_map(study: Study, metric: RunMetric) -> Figure | None:
+def heat_map(study: Study, metric: RunMetric, ax: Axes | None = None) -> Figure | None:
     """Draw the means over a grid of two settings; None for any other sweep."""
     if len(study.axes) != 2 or any(not 2 <= len(a.texts) <= MOST_BARS for a in study.axes):
         return None
@@ -91,47 +99,64 @@ def heat_map(study: Study, metric: RunMetric) -> Figure | None:
     if np.isnan(grid).all():
         return None
     scale, unit = _scale(study, metric)
-    figure, (axes,) = new_figure(study.caption)
-    draw_heat_map(figure, axes, grid / scale, ".3g", origin="lower")
-    axes.set_xticks(range(len(along.texts)), along.texts, rotation=_slant(along))
-    axes.set_yticks(range(len(down.texts)), down.texts)
-    axes.set(xlabel=along.name, ylabel=down.name, title=_label(metric, unit))
+    figure, (axes,) = new_figure(study.caption, ax=ax)
+    digits = ",.0f" if np.nanmax(np.abs(grid)) / scale >= 100 else ".3g"
+    draw_heat_map(figure, axes, grid / scale, digits, origin="lower")
+    for place, cell in zip(np.ndindex(*grid.shape), axes.texts[-grid.size :], strict=True):
+        if study.results.mark(study.point(place), metric.name) == "> ":
+            cell.set_text(f"> {cell.get_text()}")
+    axes.set_xticks(range(len(along.texts)), map(literal, along.texts), rotation=_slant(along))
+    axes.set_yticks(range(len(down.texts)), map(literal, down.texts))
+    axes.set(xlabel=literal(along.name), ylabel=literal(down.name))
+    axes.set_title(_label(metric, unit, _title(metric)))
     return figure
 
 
 @style()
-def met(study: Study) -> Figure | None:
+def met(study: Study, ax: Axes | None = None) -> Figure | None:
     """Draw the share of runs that met their expectations, with exact binomial intervals."""
-    rows = [row for row in study.rows if row.replicates][:MOST_BARS]
+    rows = list(shares_met(study).items())[:MOST_BARS]
     if len(rows) < 2:
         return None
-    shares = [
-        proportion_interval(row.verdicts.get("met", 0), row.replicates, study.confidence)
-        for row in rows
-    ]
-    figure, axes = _points(
-        study, [row.point for row in rows], shares, [COLOURS[0]] * len(rows), 0.01
-    )
+    points, shares = zip(*rows, strict=True)
+    figure, axes = _points(study, points, shares, [COLOURS[0]] * len(rows), 0.01, ax)
     left_out = f" (first {len(rows)} of {len(study.rows)} points)"
     title = "Verdicts" + (left_out if len(study.rows) > len(rows) else "")
-    axes.set(xlim=(-3, 103), xlabel="runs that met what they expect (%)", title=title)
+    axes.set(xlim=(-3, 103), xlabel="runs that met the expectations (%)", title=title)
     return figure
 
 
 @style()
-def differences(study: Study, metric: RunMetric) -> Figure | None:
-    """Draw paired differences of all points to the first one; None with a single point."""
+def differences(study: Study, metric: RunMetric, ax: Axes | None = None) -> Figure | None:
+    """Draw the paired differences between each point and the first one."""
     rows = against_first(study, metric)[:MOST_BARS]
     if not rows or not any(row.difference.estimate for row in rows):
         return None
     scale, unit = _scale(study, metric)
     colours = [COLOURS[1] if row.clear else COLOURS[6] for row in rows]
     found = [row.difference for row in rows]
-    figure, axes = _points(study, [row.point for row in rows], found, colours, scale)
+    figure, axes = _points(study, [row.point for row in rows], found, colours, scale, ax)
     axes.axvline(0, color=FAINT, linewidth=0.8)
-    axes.set_xlabel(_label(metric, unit, "difference to the first point, paired"))
+    axes.set_xlabel(_label(metric, unit, "paired difference to the first point"))
     axes.set_title(_title(metric))
     axes.locator_params(axis="x", nbins=5)
+    return figure
+
+
+@style()
+def replicates(study: Study, metric: RunMetric, ax: Axes | None = None) -> Figure | None:
+    """Draw the value of a metric in each replicate, and its mean with the interval, by point."""
+    means = {row.point: mean for row in study.rows[:MOST_BARS] if (mean := row.means[metric.name])}
+    if not means:
+        return None
+    scale, unit = _scale(study, metric)
+    figure, axes = _points(study, [*means], [*means.values()], [COLOURS[0]] * len(means), scale, ax)
+    for place, point in enumerate(reversed(means)):
+        values = [v / scale for v in study.results.values(point, metric.name) if v is not None]
+        axes.plot(values, [place - 0.25] * len(values), "|", color=COLOURS[6], ms=6)
+    is_bound = any(study.results.mark(point, metric.name) == "> " for point in means)
+    axes.set_xlabel(f"{_label(metric, unit)}; dot: mean, ticks: replicates")
+    axes.set_title(_title(metric) + " (lower bounds)" * is_bound)
     return figure
 
 
@@ -141,9 +166,12 @@ def _points(
     found: Sequence[Interval],
     colours: Sequence[str],
     scale: float,
+    ax: Axes | None,
 ) -> tuple[Figure, Axes]:
-    """Draw a row a point of the study: an estimate over `scale` with its interval."""
-    figure, (axes,) = new_figure(study.caption, size=(4.7, max(2.2, 0.9 + 0.2 * len(points))))
+    """Draw one row for each point: an estimate divided by `scale`, with its interval."""
+    figure, (axes,) = new_figure(
+        study.caption, size=(4.7, max(2.2, 0.9 + 0.2 * len(points))), ax=ax
+    )
     places = np.arange(len(points))[::-1]
     for place, each, colour in zip(places, found, colours, strict=True):
         if not isnan(each.lower):
@@ -152,29 +180,38 @@ def _points(
         axes.plot(each.estimate / scale, place, "o", color=colour, ms=4)
     words = [study.words(point) for point in points]
     names = [text if len(text) <= 44 else f"{text[:41]}..." for text in words]
-    axes.set_yticks(places, names, fontsize=6.5)
+    axes.set_yticks(places, map(literal, names), fontsize=6.5)
     axes.set_ylim(-0.7, len(points) - 0.3)
     return figure, axes
 
 
 @style()
-def sensitivity(study: Study, metric: RunMetric) -> Figure:
-    """Draw first and total Sobol indices of every setting, the one that matters most first.
+def sensitivity(study: Study, metric: RunMetric, ax: Axes | None = None) -> Figure:
+    """Draw the first-order and total Sobol indices of each setting, the most important first.
 
-    RunError where the study has no Sobol sweep, or is not whole.
+    Raises RunError if the study has no Sobol sweep, or is not complete.
     """
     found = sobol_of(study.run, metric.name, study.confidence)
-    return draw_indices(found, _title(metric), study.caption)
+    return draw_indices(found, metric.name, study.caption, ax)
 
 
 @style()
-def draw_indices(found: Sequence[Sensitivity], metric: str, caption: str) -> Figure:
-    """Draw Sobol indices with their intervals; `metric`: what they explain, for the title."""
+def draw_indices(
+    found: Sequence[Sensitivity], metric: str, caption: str = "", ax: Axes | None = None
+) -> Figure:
+    """Draw Sobol indices with their intervals.
+
+    Args:
+        found: The indices, from `sim.stats.sobol_indices` or `sim.stats.sobol_of`.
+        metric: The name of the metric that they explain, for the title.
+        caption: A line below the plot, such as the seed.
+        ax: Matplotlib axes to draw into. By default the plot gets a figure of its own.
+    """
     found = sorted(found, key=lambda row: -row.total.estimate)
-    figure, (axes,) = new_figure(caption, size=(4.7, max(2.2, 1.1 + 0.35 * len(found))))
+    figure, (axes,) = new_figure(caption, size=(4.7, max(2.2, 1.1 + 0.35 * len(found))), ax=ax)
     places = np.arange(len(found))[::-1]
     parts = (
-        ("total, interactions included", [row.total for row in found], 0.18, COLOURS[0]),
+        ("with its\ninteractions", [row.total for row in found], 0.18, COLOURS[0]),
         ("by itself", [row.first for row in found], -0.18, COLOURS[4]),
     )
     for label, indices, shift, colour in parts:
@@ -182,27 +219,32 @@ def draw_indices(found: Sequence[Sensitivity], metric: str, caption: str) -> Fig
         axes.barh(places + shift, shares, 0.32, color=colour, label=label)
         for place, index in zip(places + shift, indices, strict=True):
             axes.plot([index.lower, index.upper], [place] * 2, color=FAINT, linewidth=1.2)
-    axes.set_yticks(places, [path_name(row.path) for row in found])
+    axes.set_yticks(places, [literal(path_name(row.path)) for row in found])
     axes.axvline(0, color=FAINT, linewidth=0.8)
     axes.set_xlim(right=max(1.05, axes.get_xlim()[1]))
-    axes.set(xlabel="share of the variance", title=f"What matters for {metric}")
-    axes.legend(loc="lower right", fontsize=6.5)
+    axes.set(
+        xlabel="share of the variance", title=literal(f"What matters for {metric_label(metric)}")
+    )
+    legend_beside(axes)
     return figure
 
 
 def _label_x_axis(axes: Axes, axis: Axis, places: Sequence[float]) -> None:
     """Label the x axis; values that span two decades are drawn on a logarithmic scale."""
-    axes.set_xlabel(axis.label)
+    axes.set_xlabel(literal(axis.label))
     if axis.numbers is None:
         slant = _slant(axis)
         side = "right" if slant else "center"
-        axes.set_xticks(places, axis.texts, rotation=slant, ha=side, rotation_mode="anchor")
+        axes.set_xticks(
+            places, map(literal, axis.texts), rotation=slant, ha=side, rotation_mode="anchor"
+        )
         return
     ordered = sorted(places)
-    # Ticks at all values, where that leaves room for their numbers.
+    # Every value gets a tick if that leaves room for the numbers.
     least = (ordered[-1] - ordered[0]) / 11
     if ordered[0] > 0 and ordered[-1] / ordered[0] >= 100:
         axes.set_xscale("log")
+        axes.xaxis.set_major_formatter(thousands)
     elif len(ordered) <= 8 and all(b - a >= least for a, b in pairwise(ordered)):
         axes.set_xticks(
             ordered, [f"{place:,.0f}" if place >= 1e3 else f"{place:.4g}" for place in ordered]
@@ -214,19 +256,15 @@ def _slant(axis: Axis) -> int:
 
 
 def _scale(study: Study, metric: RunMetric) -> tuple[float, str]:
-    """Return a unit in which a metric's means read well, and its size."""
-    scales = _SCALES.get(metric.unit)
-    if scales is None:
-        return 1.0, "" if metric.unit in ("count", "level") else metric.unit
+    """Return the size and the name of a unit in which a metric's means read well."""
     means = [row.means[metric.name] for row in study.rows]
-    largest = max((abs(mean.estimate) for mean in means if mean is not None), default=0.0)
-    return next((pair for pair in scales if pair[0] <= largest), scales[-1])
+    size, unit = multiple(max((abs(m.estimate) for m in means if m), default=0), metric.unit)
+    return size, unit or ("" if metric.unit in ("count", "level") else metric.unit)
 
 
 def _title(metric: RunMetric) -> str:
-    name = metric.name.removesuffix("_ns").removesuffix("_ppm").removesuffix("_bytes")
-    return name.replace("_", " ")
+    return metric_label(metric.name).capitalize()
 
 
 def _label(metric: RunMetric, unit: str, name: str | None = None) -> str:
-    return f"{name or _title(metric)} ({unit})" if unit else name or _title(metric)
+    return (name or metric_label(metric.name)) + (f" ({unit})" if unit else "")

@@ -23,22 +23,25 @@ if TYPE_CHECKING:
 
 
 COLOURS = ("#2F86C8", "#D55E00", "#009E73", "#CC79A7", "#E69F00", "#56B4E9", "#8A8A8A")
-"""Okabe and Ito (2008) without black and yellow, which vanish on dark and light paper; their blue
-is lighter here, for dark paper."""
+"""The colour-blind safe palette of Okabe and Ito (2008). Black and yellow are left out because they
+vanish on dark and light paper, and the blue is lighter for dark paper."""
+MARKERS = ("o", "s", "^", "D", "v", "P", "X")
+"""One marker for each colour, which tells curves apart in grey print."""
 INK = "#010203"
 """Stands for the colour of text; `svg` turns it into the page's."""
 FAINT = "#0a0b0c"
 """Stands for the colour of grids and frames; `svg` turns it into the page's."""
 _CAPTION_INCHES = 0.1
 """Room for the caption below the axes."""
+_WITHOUT_DATE = {".svg": {"Date": None}, ".pdf": {"CreationDate": None}}
 _STYLE = Path(__file__).with_name("house.mplstyle")
 
 
 @contextmanager
 def style() -> Iterator[None]:
-    """Draw in the house style: a context, or `@style()` above a function that draws.
+    """Apply the shared style, as a context or as the decorator `@style()`.
 
-    Raises ModuleNotFoundError, saying what to install, without matplotlib.
+    Raises ModuleNotFoundError, which says what to install, if Matplotlib is missing.
     """
     try:
         import matplotlib as mpl
@@ -50,24 +53,71 @@ def style() -> Iterator[None]:
         yield
 
 
+def literal(text: str) -> str:
+    """Escape a user's text so that Matplotlib does not read its dollar signs as a formula."""
+    return text.replace("$", r"\$")
+
+
 def new_figure(
     caption: str,
     rows: int = 1,
     columns: int = 1,
     size: tuple[float, float] = (4.7, 2.9),
+    ax: Axes | None = None,
     **shared: Any,
 ) -> tuple[Figure, list[Axes]]:
     """Return a figure with its caption at the bottom, and its axes row by row.
 
-    `size`: in inches; `shared`: `sharex` and `sharey` of matplotlib's `subplots`.
+    `size` is in inches, and `shared` takes `sharex` and `sharey` as Matplotlib's `subplots` does.
+    With `ax`, the panels divide the place of those axes in the caller's figure, `ax` becomes the
+    first panel, and there is no caption.
     """
-    from matplotlib.figure import Figure
     from matplotlib.layout_engine import ConstrainedLayoutEngine
 
+    from sim.plots.figure import NotebookFigure
+
+    if ax is not None:
+        return ax.figure.figure, _panels(ax, rows, columns, shared)
     below = _CAPTION_INCHES / size[1]
-    figure = Figure(figsize=size, layout=ConstrainedLayoutEngine(rect=(0, below, 1, 1 - below)))
-    figure.text(0.995, 0.005, caption, fontsize=5.5, ha="right", va="bottom", alpha=0.7)
+    layout = ConstrainedLayoutEngine(rect=(0, below, 1, 1 - below))
+    figure = NotebookFigure(figsize=size, layout=layout)
+    figure.text(0.995, 0.005, literal(caption), fontsize=5.5, ha="right", va="bottom", alpha=0.7)
     return figure, list(figure.subplots(rows, columns, squeeze=False, **shared).flat)
+
+
+def _panels(ax: Axes, rows: int, columns: int, shared: dict[str, Any]) -> list[Axes]:
+    """Divide the place of `ax` into a grid of axes, of which `ax` is the first."""
+    if rows * columns == 1:
+        return [ax]
+    place = ax.get_subplotspec()
+    if place is None:
+        raise ValueError(f"this plot has {rows * columns} panels, so `ax` must be a subplot")
+    grid = place.subgridspec(rows, columns)
+    ax.set_subplotspec(grid[0])
+    linked = {name: ax for name, is_shared in shared.items() if is_shared}
+    panels = [ax, *(ax.figure.add_subplot(grid[i], **linked) for i in range(1, rows * columns))]
+    for panel in panels[:-columns] if "sharex" in linked else ():
+        panel.tick_params(labelbottom=False)
+    for panel in panels[1:]:
+        _look_like(panel, ax)
+    return panels
+
+
+def _look_like(panel: Axes, model: Axes) -> None:
+    """Give new axes the frame, grid and font sizes of the caller's axes."""
+    for side, spine in model.spines.items():
+        panel.spines[side].set(visible=spine.get_visible(), edgecolor=spine.get_edgecolor())
+    for ours, theirs in ((panel.xaxis, model.xaxis), (panel.yaxis, model.yaxis)):
+        tick = theirs.get_major_ticks()[0]
+        ours.label.set_fontsize(theirs.label.get_fontsize())
+        ours.set_tick_params(labelsize=tick.label1.get_fontsize())
+        ours.grid(tick.gridline.get_visible())
+
+
+def legend_beside(axes: Axes, title: str | None = None) -> None:
+    """Put the legend to the right of the axes, where it covers no data."""
+    sizes: dict[str, Any] = {"fontsize": 6.5, "title_fontsize": 6.5, "borderaxespad": 0.3}
+    axes.legend(loc="upper left", bbox_to_anchor=(1, 1), title=title and literal(title), **sizes)
 
 
 def draw_curve(
@@ -76,26 +126,27 @@ def draw_curve(
     colour: str,
     label: str | None = None,
     scale: float = 1.0,
+    marker: str = "o",
 ) -> None:
-    """Draw estimates over `scale` against x, with a band where they have an interval."""
+    """Draw estimates divided by `scale` against x, with error bars where they have intervals."""
     points = sorted(points, key=lambda point: point[0])
     estimates = [found.estimate / scale for _, found in points]
-    axes.plot([x for x, _ in points], estimates, "o-", ms=2.5, color=colour, label=label)
+    axes.plot([x for x, _ in points], estimates, marker=marker, ms=3, color=colour, label=label)
     known = [(x, found) for x, found in points if not isnan(found.lower)]
     lower, upper = ([getattr(i, end) / scale for _, i in known] for end in ("lower", "upper"))
-    axes.fill_between([x for x, _ in known], lower, upper, color=colour, alpha=0.2, linewidth=0)
+    axes.vlines([x for x, _ in known], lower, upper, color=colour, alpha=0.5, linewidth=1.2)
 
 
 def draw_points(
     axes: Axes, x: F64, y: F64, bars: Any, colour: str, label: str | None = None
 ) -> None:
-    """Draw points with their intervals; `bars`: as `yerr` of matplotlib."""
+    """Draw points with their intervals. `bars` is Matplotlib's `yerr`."""
     look: dict[str, Any] = {"fmt": "o", "ms": 3.5, "lw": 0.9, "capsize": 1.5}
     axes.errorbar(x, y, yerr=bars, color=colour, label=label, **look)
 
 
 def draw_heat_map(figure: Figure, axes: Axes, grid: F64, form: str, origin: Any = "upper") -> None:
-    """Draw a grid in colours with a bar that explains them; `form`: of each cell's figure."""
+    """Draw a grid of values with a colour bar. `form` is the format of the number in each cell."""
     image = axes.imshow(grid, cmap="cividis", aspect="auto", origin=origin)
     middle = (np.nanmax(grid) + np.nanmin(grid)) / 2
     for (row, column), value in np.ndenumerate(grid):
@@ -107,15 +158,18 @@ def draw_heat_map(figure: Figure, axes: Axes, grid: F64, form: str, origin: Any 
     figure.colorbar(image, ax=axes, shrink=0.8, pad=0.02)
 
 
-def save_figure(figure: Figure, folder: Path, name: str, *, png: bool = True) -> list[Path]:
-    """Write a figure on white paper as SVG, and as PNG unless not asked for; return the files.
+def save_figure(
+    figure: Figure, folder: Path, name: str, *, png: bool = True, pdf: bool = False
+) -> list[Path]:
+    """Write a figure on white paper as SVG, and as PNG and PDF if asked; return the files.
 
-    The SVG has no date: equal figures give equal bytes.
+    The files hold no date, so equal figures give equal bytes.
     """
-    files = [folder / f"{name}.{kind}" for kind in (("svg", "png") if png else ("svg",))]
+    kinds = {"svg": True, "png": png, "pdf": pdf}
+    files = [folder / f"{name}.{kind}" for kind, is_wanted in kinds.items() if is_wanted]
     with style():
         for file in files:
-            metadata = {"Date": None} if file.suffix == ".svg" else None
+            metadata = _WITHOUT_DATE.get(file.suffix)
             figure.savefig(file, dpi=160, facecolor="white", transparent=False, metadata=metadata)
     return files
 
@@ -123,13 +177,13 @@ def save_figure(figure: Figure, folder: Path, name: str, *, png: bool = True) ->
 def svg(figure: Figure) -> str:
     """Return a figure as an SVG element that takes the colours of the page around it.
 
-    Equal for equal figures: the solver of layouts differs from call to call in the last bits of a
-    place, from which ids in the SVG are made, so places are rounded.
+    Equal figures give equal text. The layout solver differs between calls in the last bits of a
+    position, from which the ids in the SVG are made, so positions are rounded.
     """
     with style():
         from matplotlib.backends.backend_svg import FigureCanvasSVG
 
-        # Laid out as it is written, for widths of text depend on the writer, but not drawn yet.
+        # Widths of text depend on the backend, so the layout is computed with the SVG one.
         FigureCanvasSVG(figure)
         figure.set_dpi(FigureCanvasSVG.fixed_dpi)
         if (engine := figure.get_layout_engine()) is not None:

@@ -11,6 +11,7 @@ import sim
 from sim.analysis.headlines import headlines
 from sim.analysis.message_trace import Stretch
 from sim.analysis.replicate import RunData
+from sim.analysis.series import utilisation
 from sim.analysis.utilisation import class_loads
 from sim.plots import run as figures
 from sim.record.digests import canonical
@@ -64,7 +65,7 @@ def test_rates_and_loads_are_still_those_of_a_second(runs):
     both = [data for data, _ in runs]
     fine, coarse = (d.by_second(d.table("traffic").collect(), "messages") for d in both)
     assert list(coarse) == [fine[at : at + 4].mean() for at in range(0, 22, 4)]
-    fine, coarse = (figures.utilisation(d).sort("class", "lane") for d in both)
+    fine, coarse = (utilisation(d).sort("class", "lane") for d in both)
     assert list(coarse["mean"]) == pytest.approx(list(fine["mean"]))
     assert coarse["largest"].is_between(fine["mean"], fine["largest"]).all()
     for one, other in zip(*(class_loads(d.run, d.scenario) for d in both), strict=True):

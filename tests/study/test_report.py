@@ -14,8 +14,10 @@ import polars as pl
 import pytest
 
 from sim import load_scenario, run
-from sim.analysis.formatting import quantity
+from sim.analysis.events import active_spans, lanes
+from sim.analysis.formatting import compact, quantity
 from sim.analysis.replicate import RunData
+from sim.analysis.series import pair_quantiles, utilisation
 from sim.cli.main import main
 from sim.export.report.page import (
     FIGURES,
@@ -27,9 +29,8 @@ from sim.export.report.page import (
     without_time_limit,
     write_report,
 )
-from sim.plots import run as figures
+from sim.plots import over_time as figures
 from sim.plots.registry import registry
-from sim.plots.run import _short, lanes, pair_quantiles, stretches, utilisation
 from sim.plots.style import svg
 from sim.record.histogram import bucket_edges
 from sim.record.runs import Run, open_run
@@ -195,7 +196,7 @@ def test_faults_and_attacks_keep_their_lanes_where_alerts_would_crowd_them_out(
     finished: Run, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     data = RunData(finished, load_scenario(finished.path / "scenario.yaml"))
-    causes = [lane.name for lane in lanes(data) if lane.group != "alerts"]
+    causes = [lane.label for lane in lanes(data) if lane.group != "alerts"]
     monkeypatch.setattr(figures, "MOST_LANES", len(causes))
     axis = figures.events(data).axes[0]
     assert [label.get_text() for label in axis.get_yticklabels()] == causes
@@ -231,12 +232,12 @@ def test_a_pair_of_regions_has_its_median_and_its_tail(finished: Run) -> None:
     data = RunData(finished, load_scenario(finished.path / "scenario.yaml"))
     middle, tail = pair_quantiles(data, 50), pair_quantiles(data, 99)
     assert middle.height == tail.height == 9
-    assert (tail["latency_ns"] >= middle["latency_ns"]).all()
+    assert (tail["latency_s"] >= middle["latency_s"]).all()
     pair = {"source_region": "aws:eu-central-1", "destination_region": "az:usgovvirginia"}
     rows = data.table("latency").filter(**pair, kind="message").sort("bucket").collect()
     samples = np.repeat(rows["bucket"].to_numpy(), rows["count"].to_numpy())
     at = samples[int(np.ceil(samples.size / 2)) - 1]
-    assert middle.filter(**pair)["latency_ns"][0] == bucket_edges(int(at))[1]
+    assert middle.filter(**pair)["latency_s"][0] == pytest.approx(bucket_edges(int(at))[1] / 1e9)
 
 
 @pytest.mark.parametrize("dark", [False, True], ids=["light", "dark"])
@@ -277,7 +278,7 @@ def test_stretches_of_a_fault_are_those_of_its_validators_together() -> None:
         (20, "begin", 1),
     ]
     frame = pl.DataFrame(rows, schema=["time_ns", "event", "node"], orient="row")
-    found = stretches(frame.with_columns(target=pl.lit("")), 30)
+    found = active_spans(frame.with_columns(target=pl.lit("")), 30)
     assert found == [(0, 8), (10, 12), (20, 30)]
 
 
@@ -304,4 +305,4 @@ def test_the_command_to_repeat_a_resumed_run_runs_to_its_end(limit: list[str]) -
 
 def test_counts_in_legends_have_no_exponent() -> None:
     counts = (999, 999_600, 12_100_000_000)
-    assert [_short(count) for count in counts] == ["999", "1 M", "12.1 G"]
+    assert [compact(count) for count in counts] == ["999", "1M", "12.1G"]

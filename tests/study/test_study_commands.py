@@ -15,7 +15,7 @@ from typer.testing import CliRunner, Result
 import sim
 from sim.analysis.compare import compare
 from sim.cli.main import app
-from sim.cli.results import settings_cell, supervision_line
+from sim.cli.results import supervision_line
 from sim.cli.terminal import amount
 from sim.engine.run import Progress, ReplicateIndex
 from sim.record.runs import RunError, open_run
@@ -89,7 +89,7 @@ def test_show_tells_what_a_study_came_to_and_what_is_missing(
 def test_show_names_the_metrics_that_there_are(call: Callable[..., Result], tmp_path: Path) -> None:
     result = call("show", ran(tmp_path, "out", replicates=2), "--metric", "speed")
     assert result.exit_code == 2
-    assert "no metric 'speed'; results/README.md lists all" in result.stderr
+    assert "no metric 'speed'; `creto-sim explain metrics` lists all" in result.stderr
 
 
 def test_compare_shows_paired_differences(call: Callable[..., Result], tmp_path: Path) -> None:
@@ -99,11 +99,11 @@ def test_compare_shows_paired_differences(call: Callable[..., Result], tmp_path:
     result = call("compare", left, right, "--metric", "blocks_committed", "--metric", "forks")
     assert result.exit_code == 0, result.output
     assert re.search(
-        r"(?s)count 7\n.* blocks_committed +3 +\d+ +\d+ +-\d+ ± \S+ +-\d+", result.stdout
+        r"(?s)count 7 +blocks_committed( \*)? +3 +\d+ +\d+ +-\d+ ± \S+ +-\d+", result.stdout
     )
-    assert "6 pairs of replicates with the same chance" in result.stdout
+    assert "6 pairs of replicates with the same random numbers" in result.stdout
     assert "2 metrics are equal in every pair and not shown" in result.stdout
-    assert "2 replicates are whole on one side only" in result.stdout
+    assert "2 replicates are complete on one side only" in result.stdout
     found = compare(open_run(left), open_run(right), ["blocks_committed"])
     means = {}
     for path in (left, right):
@@ -137,7 +137,7 @@ def test_what_makes_no_pairs_is_refused(tmp_path: Path, call: Callable[..., Resu
     other_seed = ran(tmp_path, "b", duration="200 ms", seed=2)
     result = call("compare", left, other_seed)
     assert result.exit_code == 2
-    assert "seeds 1 and 2: replicates of one number share no chance" in result.stderr
+    assert "seeds 1 and 2: the replicates use different random numbers" in result.stderr
     swept = ran(tmp_path, "c", duration="200 ms", sweep=GRID)
     with pytest.raises(
         RunError, match=r"no point in common: no sweep against validators\.count = 4"
@@ -145,7 +145,7 @@ def test_what_makes_no_pairs_is_refused(tmp_path: Path, call: Callable[..., Resu
         compare(open_run(left), open_run(swept))
     for file in swept.glob("**/result.json"):
         file.unlink()
-    with pytest.raises(RunError, match="no replicate is whole on both sides"):
+    with pytest.raises(RunError, match="no replicate is complete on both sides"):
         compare(open_run(swept), open_run(swept))
     assert "no such directory" in call("compare", left, tmp_path / "nowhere").stderr
 
@@ -315,16 +315,6 @@ def test_amounts_read_well() -> None:
     assert amount(467_000, "bytes") == "467 kB"
     assert amount(1_234_567, "count") == "1,234,567"
     assert amount(0.25, "count") == "0.25"
-
-
-def test_lists_among_the_settings_are_shown_as_they_are(capsys: pytest.CaptureFixture[str]) -> None:
-    from rich.console import Console
-    from rich.table import Table
-
-    table = Table("settings")
-    table.add_row(settings_cell((("faults.0.regions", "[az:uksouth]"),)))
-    Console(width=80).print(table)
-    assert "regions [az:uksouth]" in capsys.readouterr().out
 
 
 def test_a_worker_says_at_once_what_its_unit_is_busy_with(tmp_path: Path) -> None:

@@ -111,11 +111,11 @@ def test_every_figure_says_seed_and_replicates(grid: Run) -> None:
     drawn = [draw(found, blocks) for draw in (curves, heat_map, differences)] + [met(found)]
     for figure in drawn:
         assert figure is not None
-        assert "seed 1, n = 3 a point, 95 % intervals" in svg(figure)
+        assert "seed 1, n = 3 per point, 95 % intervals" in svg(figure)
     text = svg(drawn[0])  # type: ignore[arg-type]
     assert "min block interval (ms)" in text
     assert "validators.count" not in text
-    assert "count 7" in text
+    assert "validators count" in text
 
 
 def test_indices_are_drawn_for_a_sobol_sweep_only(sobol: Run, grid: Run) -> None:
@@ -155,7 +155,7 @@ def test_show_prints_the_indices(
     monkeypatch.setattr(sys, "argv", ["creto-sim", "show", str(sobol.path), "--metric", "forks"])
     with pytest.raises(SystemExit):
         main()
-    assert "no setting matters" in capsys.readouterr().out
+    assert "no setting matters" in " ".join(capsys.readouterr().out.split())
     monkeypatch.setattr(sys, "argv", ["creto-sim", "show", str(sobol.path)])
     with pytest.raises(SystemExit) as ended:
         main()

@@ -29,6 +29,8 @@ class Times:
     ended_count: NDArray[np.int64]
     pending: F64
     pending_count: NDArray[np.int64]
+    dropped: int = 0
+    """How many were dropped for good. No quantile includes them."""
 
     @property
     def censored(self) -> int:
@@ -132,10 +134,12 @@ def transaction_times(run: Run, point: int = 0, replicate: int = 0) -> Times:
     rows = tables("latency").filter(kind="transaction").group_by("bucket")
     latency = rows.agg(pl.col("count").sum()).sort("bucket").collect()
     upper = [bucket_edges(int(bucket))[1] for bucket in latency.get_column("bucket")]
-    ages = Outcomes(tables).of("transaction").late_ages_ns(dict(latency.iter_rows()))
+    requests = Outcomes(tables).of("transaction")
+    ages = requests.late_ages_ns(dict(latency.iter_rows()))
     return Times(
         np.array(upper, dtype=np.float64),
         latency.get_column("count").to_numpy().astype(np.int64),
         np.array(list(ages), dtype=np.float64),
         np.array(list(ages.values()), dtype=np.int64),
+        sum(int(counts.sum()) for counts in requests.dropped.values()),
     )

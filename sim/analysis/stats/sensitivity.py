@@ -12,10 +12,9 @@ from dataclasses import dataclass
 import numpy as np
 from numpy.typing import ArrayLike
 
-from sim.analysis.results import metric_of, results_of
+from sim.analysis.results import metric_of, results_of, stored_scenario
 from sim.analysis.stats.intervals import F64, Interval, checked
 from sim.record.runs import Run, RunError
-from sim.scenario.load import load_scenario
 from sim.scenario.sweep import Sobol
 from sim.world.chance import Chance
 
@@ -37,7 +36,7 @@ def sobol_indices(
     values: ArrayLike,
     paths: Sequence[str],
     *,
-    chance: Chance,
+    chance: Chance | None = None,
     confidence: float = 0.95,
     resamples: int = 999,
 ) -> list[Sensitivity]:
@@ -57,7 +56,7 @@ def sobol_indices(
     blocks = flat.reshape(count + 2, base)
     # Percentiles over resampled base points; SciPy's own bootstrap (BCa) has no answer where a
     # setting has no effect at all.
-    random = chance.stream("study/sobol/bootstrap")
+    random = (chance or Chance(1, 0)).stream("study/sobol/bootstrap")
     picks = random.integers(base, size=(resamples, base))
     around = np.array([_estimates(blocks[:, pick]) for pick in picks if np.ptp(blocks[:, pick])])
     side = (1 - checked(confidence)) / 2
@@ -98,7 +97,7 @@ def sobol_of(run: Run, metric: str, confidence: float = 0.95) -> list[Sensitivit
     is whole or nothing.
     """
     name = metric_of(metric).name
-    swept = load_scenario(run.path / "scenario.yaml").sweep
+    swept = stored_scenario(run).sweep
     if not isinstance(swept, Sobol):
         raise RunError(f"{run.path.name}: no `sweep: {{sobol: ...}}`, so it has no indices")
     results = results_of(run)

@@ -16,19 +16,20 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 import polars as pl
 
-from sim.analysis.formatting import quantity
+from sim.analysis.events import forks
+from sim.analysis.formatting import metric_label, quantity, time_text
 from sim.analysis.headlines import OUTCOME_WORDS, counted, headlines, study_headlines
 from sim.analysis.replicate import RunData
 from sim.analysis.results import PointRow
+from sim.analysis.series import utilisation
 from sim.analysis.stats.censored import survival_of, transaction_times
 from sim.analysis.stats.intervals import Interval, mean_interval
 from sim.analysis.sweep_axes import Study, against_first, is_sobol
 from sim.analysis.troubles import TROUBLES
 from sim.export.report.controls import compliance_section
 from sim.monitor.verdict import tally
-from sim.plots import run as figures
 from sim.plots import study as study_figures
-from sim.plots.registry import registry
+from sim.plots.catalogue import RUN_PLOTS
 from sim.plots.style import svg
 from sim.record.histogram import AtLeast
 from sim.record.outcomes import GROUPS, OUTCOMES
@@ -61,18 +62,7 @@ HEADLINES = (
     "longest_commit_gap_ns",
     "level_max",
 )
-FIGURES: tuple[figures.Draw, ...] = (
-    figures.throughput,
-    figures.consensus,
-    figures.events,
-    figures.latency,
-    figures.region_medians,
-    figures.region_tails,
-    figures.stations,
-    registry,
-    figures.traffic,
-    figures.weights,
-)
+FIGURES = tuple(kind.draw for kind in RUN_PLOTS.values())
 """The figures of a report, in order."""
 _MEANINGS = {metric.name: metric.meaning for metric in METRICS}
 
@@ -173,7 +163,7 @@ def without_time_limit(command: Sequence[str]) -> list[str]:
 def fork_rows(data: RunData) -> list[dict[str, Any]]:
     """Return one row a kind of fork, and one for reconciliations."""
     rows = (
-        figures.forks(data)
+        forks(data)
         .group_by("kind")
         .agg(
             count=pl.len(),
@@ -259,7 +249,7 @@ def _tiles(run: Run, entries: Sequence[dict[str, Any]], point: int) -> list[dict
         elif name == "commit_latency_p99_ns" and not isinstance(values[0], AtLeast):
             spread = _commit_spread(run, entries[0]["point"], entries[0]["replicate"])
         more = "> " if any(isinstance(value, AtLeast) for value in values) else ""
-        tile = {"name": _name(name), "value": more + quantity(name, fmean(values))}
+        tile = {"name": metric_label(name), "value": more + quantity(name, fmean(values))}
         tiles.append({**tile, "meaning": _MEANINGS[name], "spread": spread})
     return tiles
 
@@ -322,7 +312,7 @@ def biases() -> tuple[list[str], list[list[str]]]:
 def _facts(scenario: Scenario, run: Run) -> list[tuple[str, str]]:
     agents = scenario.agents
     facts = [
-        ("simulated time", f"{scenario.duration_ns / 1e9:g} s"),
+        ("simulated time", time_text(scenario.duration_ns, 6)),
         ("validators", f"{scenario.validators.count:,}"),
         ("agents", f"{agents.count:,}" if agents is not None else "none"),
         ("run", f"{run.path.parent.name}/{run.path.name}"),
@@ -337,7 +327,7 @@ def _facts(scenario: Scenario, run: Run) -> list[tuple[str, str]]:
 def _busiest(data: RunData) -> list[dict[str, Any]]:
     """Return the use of each class of stations; services that begin late end in the next second."""
     shares = pl.col("mean", "p99", "largest").clip(upper_bound=100.0)
-    return figures.utilisation(data).with_columns(shares, step=pl.lit(data.step_name)).to_dicts()
+    return utilisation(data).with_columns(shares, step=pl.lit(data.step_name)).to_dicts()
 
 
 SECTIONS: dict[str, tuple[str, Callable[[RunData], Any]]] = {
@@ -373,7 +363,7 @@ def study_section(run: Run) -> dict[str, Any] | None:
     drawn, silent = _indices(study) if is_sobol(study) else (_figures(study), "")
     return {
         "caption": study.caption,
-        "metrics": [_name(metric.name) for metric in study.metrics],
+        "metrics": [metric_label(metric.name) for metric in study.metrics],
         "points": [_point(study, row) for row in study.rows[:POINTS]],
         "more": max(0, len(study.rows) - POINTS),
         "pairs": [] if is_sobol(study) else _pairs(study),
@@ -397,7 +387,7 @@ def _indices(study: Study) -> tuple[list[Figure], str]:
         try:
             drawn.append(study_figures.sensitivity(study, metric))
         except RunError as error:
-            silent.append(f"{_name(metric.name)}: {error}")
+            silent.append(f"{metric_label(metric.name)}: {error}")
     return drawn, "; ".join(silent)
 
 
@@ -443,7 +433,3 @@ def _interval(name: str, value: Interval | None, sign: str = "") -> str:
 
 def _settings(row: PointRow) -> str:
     return ", ".join(f"{k} = {v}" for k, v in row.settings) or "all"
-
-
-def _name(name: str) -> str:
-    return name.removesuffix("_ns").removesuffix("_ppm").replace("_", " ")

@@ -1,0 +1,260 @@
+"""The data of a replicate's plots, as frames in real units.
+
+Each function returns an empty frame if the replicate has no such data.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from contextlib import suppress
+from functools import lru_cache
+
+import numpy as np
+import polars as pl
+
+from sim.analysis.directory import hot_hosts
+from sim.analysis.frames import bucket_limit_ns, in_real_units
+from sim.analysis.replicate import RunData
+from sim.analysis.stats.intervals import F64
+from sim.analysis.utilisation import station_loads
+from sim.engine.validators.stations import servers_of
+from sim.protocol.units import SECOND_NS
+from sim.record.runs import RunError
+from sim.record.unfinished import flows
+
+_LANE_NAMES = {"batches": "transaction batches", "gateways": "messages, directory"}
+REGISTRY_EVENTS = {
+    "read": "reads",
+    "write": "writes",
+    "limited": "registrations over a limit",
+    "stale": "stale answers",
+    "no_quorum": "no quorum",
+    "lost_write": "lost writes",
+}
+"""The events of the agent registry that are plotted, in words: requests served, then failures."""
+
+
+def _steps(data: RunData, **columns: F64 | str) -> pl.DataFrame:
+    """Return one row for each time step of a replicate, with the given columns."""
+    return pl.DataFrame({"from_s": data.edges[:-1], "to_s": data.edges[1:], **columns})
+
+
+def _stacked(frames: Iterable[pl.DataFrame]) -> pl.DataFrame:
+    return pl.concat([pl.DataFrame(), *frames], how="diagonal")
+
+
+def throughput(data: RunData) -> pl.DataFrame:
+    """Return messages delivered and transactions committed per second, for each time step.
+
+    `lowest_per_s` is the rate in the worst second of the step.
+    """
+    if not data.has("traffic"):
+        return pl.DataFrame()
+    rows = flows(data.table).filter(outcome="delivered").collect()
+    lengths = np.diff(np.append(np.arange(data.seconds), data.edges[-1]))
+    frames = []
+    for kind in ("message", "transaction"):
+        chosen = rows.filter(kind=kind)
+        if chosen.height:
+            counts = chosen["messages"].to_numpy()
+            each = np.bincount(chosen["second"].to_numpy(), counts, data.seconds) / lengths
+            lowest = np.minimum.reduceat(each, data.edges[:-1].astype(int))
+            rates = data.by_second(chosen, "messages")
+            frames.append(_steps(data, kind=kind, per_s=rates, lowest_per_s=lowest))
+    return _stacked(frames)
+
+
+def quorums(data: RunData) -> pl.DataFrame:
+    """Return when each epoch started, and its quorum as a share of the voting weight."""
+    share = pl.col("quorum") / pl.col("total_weight") * 100
+    rows = data.table("epochs").sort("epoch").select("epoch", "started_ns", quorum_percent=share)
+    return in_real_units(rows.collect())
+
+
+def block_latencies(data: RunData) -> pl.DataFrame:
+    """Return one row for each committed block: its latencies, and the quorum of its epoch."""
+    if not data.has("blocks"):
+        return pl.DataFrame()
+    proposed, certified = pl.col("proposed_ns"), pl.col("certified_ns")
+    blocks = (
+        data.table("blocks")
+        .filter(pl.col("quorum_committed_ns") >= 0, status="committed")
+        .select(
+            "height",
+            "epoch",
+            proposed,
+            until_certified_ns=pl.when(certified >= 0).then(certified - proposed),
+            until_committed_ns=pl.col("quorum_committed_ns") - proposed,
+        )
+        .collect()
+    )
+    needed = quorums(data).select("epoch", "quorum_percent").unique("epoch", keep="first")
+    return in_real_units(blocks).join(needed, on="epoch", how="left").sort("height")
+
+
+def latency_distribution(data: RunData) -> pl.DataFrame:
+    """Return the cumulative distribution of latency for each kind of message.
+
+    `latency_s` is the upper limit of a bucket, `count` the messages in it, and `within_percent` the
+    share of the messages of that kind which took no longer.
+    """
+    if not data.has("latency"):
+        return pl.DataFrame()
+    count = pl.col("count")
+    sums = data.table("latency").group_by("kind", "bucket").agg(count.sum())
+    rows = sums.collect(engine="streaming").sort("kind", "bucket")
+    return rows.select(
+        "kind",
+        latency_s=bucket_limit_ns(rows["bucket"]) / SECOND_NS,
+        count=count,
+        within_percent=(count.cum_sum() / count.sum() * 100).over("kind"),
+    )
+
+
+@lru_cache(maxsize=1)
+def _pair_latencies(data: RunData) -> pl.DataFrame:
+    """Return the latency buckets of direct messages, summed over time. Two plots share them."""
+    rows = data.table("latency").filter(kind="message")
+    by_bucket = rows.group_by("source_region", "destination_region", "bucket")
+    return by_bucket.agg(pl.col("count").sum()).collect(engine="streaming")
+
+
+def pair_quantiles(data: RunData, percent: int) -> pl.DataFrame:
+    """Return a quantile of the latency of direct messages for each pair of regions.
+
+    The quantile is the upper limit of its bucket, and so at most 3.2 % too high.
+    """
+    if not data.has("latency"):
+        return pl.DataFrame()
+    pair, count = ("source_region", "destination_region"), pl.col("count")
+    rows = (
+        _pair_latencies(data)
+        .sort("bucket")
+        .filter((100 * count.cum_sum() >= percent * count.sum()).over(*pair))
+        .group_by(*pair)
+        .agg(pl.col("bucket").min())
+        .sort(*pair)
+    )
+    return rows.select(*pair, latency_s=bucket_limit_ns(rows["bucket"]) / SECOND_NS)
+
+
+def voting_weights(data: RunData) -> pl.DataFrame:
+    """Return each member's share of the voting weight in the first and the last epoch.
+
+    `rank` is 1 for the largest share. `is_attacker` marks validators that attacked at some time.
+    """
+    if not data.has("validators"):
+        return pl.DataFrame()
+    attackers = []
+    with suppress(RunError):
+        rows = data.table("faults").filter(source="adversary").collect()
+        attackers = rows["node"].unique().to_list()
+    epoch, weight = pl.col("epoch"), pl.col("weight")
+    return (
+        data.table("validators")
+        .filter(weight > 0)
+        .filter((epoch == epoch.min()) | (epoch == epoch.max()))
+        .sort("epoch", "weight", "validator", descending=[False, True, False])
+        .select(
+            "epoch",
+            "validator",
+            rank=pl.int_range(1, pl.len() + 1).over("epoch"),
+            weight_percent=(weight / weight.sum() * 100).over("epoch"),
+            is_attacker=pl.col("validator").is_in(attackers),
+        )
+        .collect()
+    )
+
+
+def resource_loads(data: RunData) -> pl.DataFrame:
+    """Return the utilisation of each kind of resource, with the validator where it is highest.
+
+    `sustained_percent` is the utilisation there and `mean_percent` the mean over all validators,
+    both after the warm-up. `peak_percent` is that of the busiest recorded step of any validator.
+    """
+    if not data.has("stations"):
+        return pl.DataFrame()
+    loads = station_loads(data.run, data.scenario, data.point, data.replicate)
+    shares = ("sustained_ppm", "mean_ppm", "peak_ppm")
+    names = ("resource", "lane", "node", "region", *shares)
+    rows = pl.DataFrame([{name: getattr(load, name) for name in names} for load in loads])
+    return in_real_units(rows.rename({"node": "validator"}, strict=False))
+
+
+def utilisation(data: RunData) -> pl.DataFrame:
+    """Return the utilisation of each class of station over the whole run, in per cent.
+
+    The columns are class, lane, mean, p99 and largest (over stations and recorded steps), the
+    station and second of the largest, waited_ms (the mean wait of a job) and dropped.
+    """
+    known = servers_of(data.scenario)
+    rows = data.table("stations").collect()
+    lasted_s = data.scenario.duration_ns / SECOND_NS
+    parts = []
+    for (name, lane), group in rows.group_by(["class", "lane"], maintain_order=True):
+        capacity = known.get((str(name), str(lane)), 1) * SECOND_NS
+        busy = group["busy_ns"].to_numpy() / capacity * 100
+        share = np.minimum(100, busy / min(lasted_s, data.scenario.record.step_s))
+        top = int(share.argmax())
+        waited, served = (int(group[column].sum()) for column in ("waited_ns", "served"))
+        parts.append(
+            {
+                "class": str(name),
+                "lane": str(lane),
+                "mean": float(busy.sum() / (group["station"].n_unique() * lasted_s)),
+                "p99": float(np.quantile(share, 0.99)),
+                "largest": float(share[top]),
+                "station": int(group["station"][top]),
+                "second": int(group["second"][top]),
+                "waited_ms": waited / max(1, served) / 1e6,
+                "dropped": int(group["dropped"].sum()),
+            }
+        )
+    return pl.DataFrame(parts).sort("largest", descending=True)
+
+
+def bit_rates(data: RunData) -> pl.DataFrame:
+    """Return the bits sent per second for each time step and kind of traffic.
+
+    `scope` is `validators` for traffic between validators, and `requests` for the requests of
+    agents and clients. The two must not be added: a request crosses an access link at its own size,
+    and travels on between validators inside a batch.
+    """
+    if not data.has("traffic"):
+        return pl.DataFrame()
+    lane, kind = pl.col("lane").cast(pl.String), pl.col("kind").str.replace_all("_", " ")
+    name = (
+        pl.when(lane == "agents")
+        .then(kind)
+        .when(lane == "consensus")
+        .then("consensus: " + kind)
+        .otherwise(lane.replace(_LANE_NAMES))
+    )
+    scope = pl.when(lane == "agents").then(pl.lit("requests")).otherwise(pl.lit("validators"))
+    offered = data.table("traffic").filter(pl.col("bytes") > 0, outcome="offered")
+    rows = offered.group_by("second", scope=scope, name=name).agg(pl.col("bytes").sum()).collect()
+    return _stacked(
+        _steps(data, scope=key[0], name=key[1], bit_per_s=8 * data.by_second(part, "bytes"))
+        for key, part in rows.sort("scope", "name").group_by("scope", "name", maintain_order=True)
+    )
+
+
+def registry_load(data: RunData) -> pl.DataFrame:
+    """Return the load of the agent registry: by time step and event, then by host.
+
+    Rows with an `event` have its rate `per_s`. Rows with a `host` have that validator's share of
+    all reads and writes, the busiest first.
+    """
+    if not data.has("registry"):
+        return pl.DataFrame()
+    rows = data.table("registry").collect()
+    hosts = hot_hosts(data.run, data.point, data.replicate, len(rows))
+    if not hosts:
+        return pl.DataFrame()
+    rates = [
+        _steps(data, event=event, per_s=data.by_second(chosen, "count"))
+        for event in REGISTRY_EVENTS
+        if (chosen := rows.filter(event=event))["count"].sum()
+    ]
+    shares = {"host": [each.node for each in hosts], "share_ppm": [e.share_ppm for e in hosts]}
+    return _stacked([*rates, in_real_units(pl.DataFrame(shares))])

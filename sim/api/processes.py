@@ -1,0 +1,90 @@
+"""Users' own SimPy processes in a run, and the read-only view of the network that they get.
+
+A process observes the network and cannot change it, so a run has the same digests with and without
+its processes, and its stored scenario is enough to repeat it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Generator, Sequence
+from typing import Any, NamedTuple, TypeAlias
+
+import simpy
+
+from sim.engine.build import Replicate
+from sim.engine.run import ReplicateIndex
+from sim.protocol.types import Block
+
+
+class Commit(NamedTuple):
+    """A block that a quorum has committed at `time_ns`, with its number of `transactions`."""
+
+    time_ns: int
+    height: int
+    proposer: int
+    transactions: int
+
+
+class Network:
+    """The simulated network as a user's SimPy process sees it. It cannot be changed."""
+
+    def __init__(self, place: ReplicateIndex, world: Replicate) -> None:
+        self._place, self._world = place, world
+        self._stores: list[simpy.Store] = []
+        self._transactions = 0
+        world.chain_rows.first_commits.append(self._committed)
+
+    @property
+    def point(self) -> int:
+        """The point of the sweep that is running; 0 without a sweep."""
+        return self._place.point
+
+    @property
+    def replicate(self) -> int:
+        """The number of the replicate that is running."""
+        return self._place.replicate
+
+    @property
+    def blocks_committed(self) -> int:
+        """The number of blocks that a quorum has committed so far."""
+        return self._world.chain_rows.blocks_committed
+
+    @property
+    def transactions_committed(self) -> int:
+        """The number of transactions in those blocks."""
+        return self._world.chain_rows.transactions_committed
+
+    @property
+    def validators_up(self) -> tuple[int, ...]:
+        """The ids of the validators that are running now."""
+        return tuple(node.id for node in self._world.nodes if node.up)
+
+    def commits(self) -> simpy.Store:
+        """Return a new SimPy store that receives a `Commit` for each block from now on."""
+        self._stores.append(simpy.Store(self._world.env))
+        return self._stores[-1]
+
+    def _committed(self, block: Block, now_ns: int) -> None:
+        before, self._transactions = self._transactions, self.transactions_committed
+        for store in self._stores:
+            store.put(Commit(now_ns, block.height, block.proposer, self._transactions - before))
+
+
+Process: TypeAlias = Callable[[simpy.Environment, Network], Generator[simpy.Event, Any, Any]]
+
+
+def starter(processes: Sequence[Process]) -> Callable[[ReplicateIndex, Replicate], None] | None:
+    """Return the function that starts the processes in a replicate, or None if there are none."""
+    usage = "`processes` takes a list of generator functions with the arguments (env, network)"
+    if not isinstance(processes, Sequence) or not all(map(callable, processes)):
+        raise TypeError(usage)
+
+    def start(place: ReplicateIndex, world: Replicate) -> None:
+        network = Network(place, world)
+        for process in processes:
+            generator = process(world.env, network)
+            if not isinstance(generator, Generator):
+                raise TypeError(f"{usage}; {getattr(process, '__name__', process)} does not yield")
+            world.env.process(generator)
+
+    return start if processes else None

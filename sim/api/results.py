@@ -1,0 +1,294 @@
+"""The result of a run or a study as a Python value, and the functions that read stored results."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from functools import cached_property
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import polars as pl
+
+from sim.analysis import compare as comparisons
+from sim.analysis import frames
+from sim.analysis.card import Card, Displayed
+from sim.analysis.compare import Comparison
+from sim.analysis.overview import default_metrics, result_card
+from sim.analysis.results import stored_results, stored_scenario
+from sim.analysis.timeline import timeline_frame
+from sim.api.scenarios import Scenario, load_scenario
+from sim.engine.run import RunOutcome, verdict_of
+from sim.monitor.verdict import Verdict, VerdictLine, by_point
+from sim.plots import catalogue
+from sim.record import runs
+from sim.record.runs import ReplicateResult, Run
+
+if TYPE_CHECKING:
+    from matplotlib.axes import Axes
+    from matplotlib.figure import Figure
+
+
+class VerdictWord(str):
+    """A verdict: `met`, `violated`, `missed`, `not tested` or `inconclusive`, with its evidence.
+
+    It is a string, so `result.verdict == "met"` works.
+    """
+
+    _result: Result
+
+    @property
+    def outcome(self) -> str:
+        """The verdict as a plain string."""
+        return str(self)
+
+    @property
+    def lines(self) -> tuple[VerdictLine, ...]:
+        """Each expectation and broken invariant, with its outcome and what was found."""
+        return self._full.lines
+
+    @property
+    def evidence(self) -> tuple[str, ...]:
+        """The lines as text, the worst first."""
+        return self._full.evidence
+
+    @property
+    def points(self) -> tuple[Verdict, ...]:
+        """The verdict of each point of a sweep. The worst one is the verdict of the study."""
+        return self._full.points
+
+    @property
+    def exit_code(self) -> int:
+        """0 for met, 1 for violated or missed, 3 for not tested or inconclusive."""
+        return self._full.exit_code
+
+    @property
+    def summary(self) -> dict[str, list[str]]:
+        """The evidence and the verdicts of the points, as `summary.json` stores them."""
+        return self._full.summary
+
+    @property
+    def _full(self) -> Verdict:
+        return self._result._outcome.verdict
+
+    def __eq__(self, other: object) -> bool:
+        return self._full == other if isinstance(other, Verdict) else str.__eq__(self, other)
+
+    def __ne__(self, other: object) -> bool:
+        return not self == other
+
+    __hash__ = str.__hash__
+
+
+@dataclass(frozen=True, repr=False)
+class Result(Displayed, Run):
+    """A stored run or study. It displays as a card, and gives frames and plots.
+
+    `sim.run`, `sim.sweep` and `sim.open_run` return it. All its data are in the folder `path`.
+    """
+
+    _fresh: RunOutcome | None = field(default=None, compare=False)
+    """The outcome that the engine returned, if the run was made in this process."""
+
+    @cached_property
+    def scenario(self) -> Scenario:
+        """The scenario that was run. Reading it executes none of the code that it names."""
+        return load_scenario(stored_scenario(self))
+
+    @property
+    def verdict(self) -> VerdictWord:
+        """The verdict: a string such as `"met"`, whose `lines` give the evidence."""
+        word = VerdictWord(self._fresh.verdict.outcome if self._fresh else super().verdict)
+        word._result = self
+        return word
+
+    @property
+    def state(self) -> str:
+        """`complete`, `interrupted`, `paused`, `failed`, `running` or `died`."""
+        return self._fresh.state if self._fresh else super().state
+
+    @property
+    def results(self) -> Sequence[ReplicateResult]:
+        """The result of each replicate, with its `metrics` as integers in stored units."""
+        return self._outcome.results
+
+    @property
+    def exit_code(self) -> int:
+        """The exit code of `creto-sim run`: 0 met, 1 violated or missed, 3 undecided."""
+        return self._outcome.exit_code
+
+    @property
+    def wall_ns(self) -> int:
+        """The wall-clock time that the run took, in nanoseconds."""
+        return self._outcome.wall_ns
+
+    @property
+    def cpu_ns(self) -> int:
+        """The CPU time that the run took, in nanoseconds."""
+        return self._outcome.cpu_ns
+
+    @property
+    def _outcome(self) -> RunOutcome:
+        if self._fresh is not None:
+            return self._fresh
+        stored = stored_results(self)
+        verdicts = [(s.result.point, verdict_of(s.result.verdict, s.lines)) for s in stored]
+        points = len(self.settings)
+        found = by_point(verdicts, points, [self.manifest["replicates"]] * points)
+        verdict = Verdict(super().verdict, found.lines, found.points)
+        times = (int(self.manifest.get(key, 0)) for key in ("wall_ns", "cpu_ns"))
+        results = tuple(each.result for each in stored)
+        return RunOutcome(self.path, self.state, verdict, self.digest or "", results, *times)
+
+    def card(self) -> Card:
+        """Return the summary that a notebook displays and that `print` shows."""
+        return result_card(self, self.verdict.outcome)
+
+    def frame(
+        self,
+        table: str | None = None,
+        *,
+        metrics: Sequence[str] = (),
+        point: int | None = None,
+        replicate: int | None = None,
+    ) -> pl.DataFrame:
+        """Return one row for each run, with its settings and metrics, or a recorded table.
+
+        Absent values are null. Times are in seconds (`_s`) and shares in per cent (`_percent`).
+
+        Args:
+            table: One of `tables()`, such as `"blocks"`. By default the frame has the runs.
+            metrics: The metrics in the frame of runs. By default it has all.
+            point: Keep only this point of a sweep.
+            replicate: Keep only the replicates with this number.
+
+        Raises:
+            RunError: If there is no such table, metric, point or replicate.
+        """
+        return frames.frame_of(self, table, _names(metrics), point, replicate)
+
+    def means(self, metrics: Sequence[str] = (), confidence: float = 0.95) -> pl.DataFrame:
+        """Return one row for each point and metric, with the mean over the replicates.
+
+        Args:
+            metrics: The names of metrics. By default they are those that the scenario expects.
+            confidence: The confidence of the interval from `lower` to `upper` (Student's t).
+        """
+        return frames.means_frame(self, _names(metrics) or default_metrics(self), confidence)
+
+    def plots(self) -> list[str]:
+        """Return the names of the standard plots for which this result has data."""
+        return [plot.name for plot, _ in catalogue.drawn_plots(self)]
+
+    def plot(
+        self,
+        name: str,
+        ax: Axes | None = None,
+        *,
+        kind: str | None = None,
+        point: int = 0,
+        replicate: int = 0,
+        confidence: float = 0.95,
+    ) -> Figure:
+        """Draw a plot of one replicate, or a metric over the whole study; return the figure.
+
+        Args:
+            name: One of `plots()`, such as `"latency"`, or any metric: `"block_latency_p50"`.
+            ax: Matplotlib axes to draw into. By default the plot gets a figure of its own.
+            kind: How to draw a metric: `curves`, `heat_map`, `differences`, `sensitivity` or
+                `replicates`. The default suits the sweep.
+            point: The point of a sweep, for a plot of one replicate.
+            replicate: The replicate of that point.
+            confidence: The confidence of the intervals around a metric's means.
+
+        Raises:
+            RunError: If there is no such plot, or the run has nothing to draw.
+        """
+        return catalogue.plot_of(self, name, point, replicate, confidence, kind).figure(ax)
+
+    def plot_data(
+        self,
+        name: str,
+        *,
+        kind: str | None = None,
+        point: int = 0,
+        replicate: int = 0,
+        confidence: float = 0.95,
+    ) -> pl.DataFrame:
+        """Return the data that `plot` draws for the same arguments."""
+        return catalogue.plot_of(self, name, point, replicate, confidence, kind).frame()
+
+    def save_plots(self, folder: str | os.PathLike[str]) -> list[Path]:
+        """Write each of `plots()` to a folder as SVG, PNG, PDF and CSV; return the files."""
+        return catalogue.save_plots(self, Path(folder))
+
+    def report(self, file: str | os.PathLike[str] | None = None) -> Path:
+        """Write the HTML report to `file`, by default into the run's folder; return its path."""
+        from sim.export.report.page import write_report
+
+        return write_report(self, None if file is None else Path(file))
+
+    def __reduce__(self) -> tuple[type[Result], tuple[object, ...]]:
+        return Result, (self.path, self.manifest, self._fresh)
+
+
+def _names(metrics: Sequence[str]) -> Sequence[str]:
+    return [metrics] if isinstance(metrics, str) else metrics
+
+
+def result_of(outcome: RunOutcome) -> Result:
+    """Return the result of a run that the engine has just made."""
+    return Result(outcome.path, runs.open_run(outcome.path).manifest, outcome)
+
+
+def open_run(path: str | os.PathLike[str] | Run) -> Result:
+    """Open a stored run or study.
+
+    Args:
+        path: Its folder, or a link to it such as `results/smoke/latest`.
+
+    Raises:
+        RunError: If the folder holds no run.
+    """
+    stored = path if isinstance(path, Run) else runs.open_run(Path(path))
+    return stored if isinstance(stored, Result) else Result(stored.path, stored.manifest)
+
+
+def compare(
+    a: Run | str | os.PathLike[str],
+    b: Run | str | os.PathLike[str],
+    metrics: Sequence[str] = (),
+    confidence: float = 0.95,
+) -> Comparison:
+    """Compare two runs or studies that have the same seed, by the paired differences B - A.
+
+    Points are paired by their settings, and replicates by their number. The comparison displays as
+    a card, and warns if different versions of creto-sim made the two.
+
+    Args:
+        a: A result, or the folder of one.
+        b: Another one.
+        metrics: The metrics to compare. By default all are compared.
+        confidence: The confidence of the intervals, which need two replicates or more.
+
+    Raises:
+        RunError: If the seeds differ, or the two have no point or no complete replicate in common.
+    """
+    return comparisons.compare(open_run(a), open_run(b), _names(metrics), confidence)
+
+
+def timeline(*results: Run | str | os.PathLike[str]) -> pl.DataFrame:
+    """Return when each attack or fault was noticed and punished, and when the chain recovered.
+
+    The frame has one row for each replicate in which an attack or a fault began. `attack_s` counts
+    from the start of the run. `alerted_s` (the first alert), `detected_s` (the first accusation
+    with proof), `level_s` (the quorum level rose), `punished_s`, `excluded_s` (the offenders lost
+    their votes) and `recovered_s` (the last stall ended) count from the attack, and are null if it
+    never happened. `usual_gap_s` and `longest_gap_s` are the longest times between two commits
+    before and after the attack.
+
+    Args:
+        results: Results of runs or studies, or their folders.
+    """
+    return frames.in_real_units(timeline_frame([open_run(each) for each in results]))

@@ -14,7 +14,7 @@ from sim.cli.main import app
 from sim.record.runs import Run
 from sim.scenario.schema import schema
 from tests.release.facts import differences, read
-from tests.release.interface import STORED_INTERFACE
+from tests.release.interface import promised
 from tests.release.keys import keys_of
 
 STORED = Path(__file__).parents[1] / "release" / "stored"
@@ -63,7 +63,7 @@ def test_the_schema_states_the_defaults_of_its_version():
     assert schema()["properties"]["schema"]["const"] == "creto-sim/1", (
         "store the keys of the new version, and keep testing files of creto-sim/1"
     )
-    assert not differences(read(STORED_INTERFACE / "keys.json"), keys), RULE
+    assert not differences(promised("keys", keys), keys), RULE
 
 
 @pytest.mark.parametrize("release", ["38c7d23"], indirect=True)

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable
 
 from sim.scenario.schema import schema
 from tests.release.commands import commands
-from tests.release.facts import ROOT, STORED, Facts
+from tests.release.facts import ROOT, STORED, Facts, read
 from tests.release.keys import keys_of
 from tests.release.names import described, imported
 
@@ -20,6 +20,18 @@ def _names(stored: Iterable[str]) -> Facts:
     """Describe what is imported today, and what was when the facts were stored."""
     earlier = (fact for fact in stored if "(" not in fact and " -> " not in fact)
     return described({*earlier, *imported(ROOT)})
+
+
+def promised(part: str, found: Facts) -> Facts:
+    """Return the stored facts of a part, except that what was required may now have a default."""
+    stored = read(STORED_INTERFACE / f"{part}.json")
+    for name, value in stored.items():
+        before, is_required, _ = value.partition("required")
+        if is_required and str(found.get(name)).startswith(
+            (f"{before}optional", f"{before}default")
+        ):
+            stored[name] = found[name]
+    return stored
 
 
 INTERFACE: dict[str, Callable[[Iterable[str]], Facts]] = {

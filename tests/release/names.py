@@ -25,7 +25,8 @@ def imported(root: Path) -> list[str]:
         pages = (root / folder).rglob("*.md") if folder else root.glob("*.md")
         texts += [b for page in sorted(pages) for b in _BLOCK.findall(page.read_text("utf-8"))]
     names = {f"sim.{name}" for name in sim.__all__}
-    for text in texts:
+    # The reference also shows signatures as Python blocks; those do not parse.
+    for text in (text for text in texts if "from sim" in text):
         for node in ast.walk(ast.parse(text)):
             if isinstance(node, ast.ImportFrom) and str(node.module).split(".")[0] == "sim":
                 names |= {f"{node.module}.{alias.name}" for alias in node.names}

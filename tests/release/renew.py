@@ -5,7 +5,7 @@ a corrected model, a new column, a changed shipped scenario. A faster engine or 
 give equal digests. Without names, only scenarios that have no facts yet get theirs.
 
 The names `commands`, `keys` and `names` stand for the interface (`interface.py`). Renewing these
-adds what is new, and never changes or removes a stored fact.
+adds what is new, a default for what was required included, and never removes a promise.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ import tempfile
 from pathlib import Path
 
 from tests.release.facts import STORED, facts_of, read, write
-from tests.release.interface import INTERFACE, STORED_INTERFACE
+from tests.release.interface import INTERFACE, STORED_INTERFACE, promised
 from tests.release.worlds import WORLDS
 
 
@@ -24,8 +24,8 @@ def renew(names: list[str]) -> None:
     for name in names or [name for name in WORLDS if not (STORED / f"{name}.json").exists()]:
         if name in INTERFACE:
             path = STORED_INTERFACE / f"{name}.json"
-            stored = read(path)
-            write(path, INTERFACE[name](stored) | stored)
+            offered = INTERFACE[name](read(path))
+            write(path, offered | promised(name, offered))
             continue
         with tempfile.TemporaryDirectory() as out:
             found, missing = facts_of(WORLDS[name], Path(out))

@@ -3,15 +3,34 @@
 from __future__ import annotations
 
 import re
+import shutil
+import subprocess
 from pathlib import Path
 
 import pytest
 
 from sim.docs.entries import anchor
 from sim.docs.site import MANUAL, SiteError, build, navigation
+from tests.study.browsers import QUIET
 
 ROOT = MANUAL.parents[1]
 PAGES = sorted(MANUAL.rglob("*.md"))
+SEARCH = """<script type="module">
+const pause = () => new Promise((resolve) => setTimeout(resolve, 500));
+await pause();
+document.querySelector(".md-search__button").click();
+await pause();
+const roots = [...document.querySelectorAll("*")].map((each) => each.shadowRoot);
+const dialog = roots.find((root) => root?.querySelector("input"));
+const input = dialog.querySelector("input");
+for (const letter of "flap") {
+  input.value += letter;
+  input.dispatchEvent(new InputEvent("input", { bubbles: true }));
+  await pause();
+}
+document.title = `typed ${input.value}, found ${dialog.textContent.includes("faults.partition")}`;
+</script>"""
+"""Types into the search box, and reports the result as the title of the page."""
 
 
 def without_code(page: Path) -> str:
@@ -54,13 +73,26 @@ def test_every_picture_is_shown_and_small() -> None:
     assert not [each.name for each in pictures if each not in shown or each.stat().st_size > 150e3]
 
 
-def test_the_site_builds_and_loads_nothing_from_other_hosts(tmp_path: Path) -> None:
-    build(tmp_path)
-    built = [file for file in tmp_path.rglob("*.html") if file.name != "404.html"]
+@pytest.fixture(scope="module")
+def site(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    return build(tmp_path_factory.mktemp("site")).parent
+
+
+def test_the_site_builds_and_loads_nothing_from_other_hosts(site: Path) -> None:
+    built = [file for file in site.rglob("*.html") if file.name != "404.html"]
     assert len(built) == len(PAGES)
     remote = re.compile(r"""<(?:script|link|img|iframe)\b[^>]*(?:src|href)=["']?(?:https?:)?//""")
     assert not [file.name for file in built if remote.search(file.read_text("utf-8"))]
-    assert "timer_base" in (tmp_path / "search.js").read_text("utf-8")
+
+
+def test_the_search_works_without_a_server(site: Path, tmp_path: Path) -> None:
+    browser = shutil.which("chromium") or pytest.skip("no chromium here; .ci/run installs it")
+    page = shutil.copytree(site, tmp_path / "site") / "index.html"
+    page.write_text(page.read_text("utf-8").replace("</body>", f"{SEARCH}</body>"), "utf-8")
+    options = [*QUIET, f"--user-data-dir={tmp_path / 'profile'}", "--virtual-time-budget=10000"]
+    command = [browser, *options, "--dump-dom", page.as_uri()]
+    shown = subprocess.run(command, capture_output=True, check=True, timeout=90).stdout
+    assert b"<title>typed flap, found true</title>" in shown
 
 
 def test_a_broken_anchor_fails_the_build(tmp_path: Path) -> None:

@@ -45,6 +45,7 @@ def commands() -> list[str]:
     found: list[str] = []
     for file in [*READMES, *sorted(ROOT.glob("sim/docs/*/*.md")), *SOURCES]:
         found += re.findall(r"`(creto-sim [a-z]+ [^`]*)`", file.read_text("utf-8"))
+    found += re.findall(r"^creto-sim [^#\n]*", (ROOT / "README.md").read_text("utf-8"), re.M)
     return sorted({each for each in found if not re.search(r"\b[A-Z]{1,}\b|,", each)})
 
 

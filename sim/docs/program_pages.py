@@ -66,8 +66,9 @@ def _default(parameter: Any) -> str:
 
 
 def python_api() -> str:
-    """Return an overview of the names in `sim.__all__`, and a section for each."""
-    public = {f"sim.{name}": getattr(sim, name) for name in sim.__all__ if name[0] != "_"}
+    """Return an overview of the names in `sim.__all__`, functions first, and their sections."""
+    named = [(f"sim.{name}", getattr(sim, name)) for name in sim.__all__ if name[0] != "_"]
+    public = dict(sorted(named, key=lambda n: (inspect.ismodule(n[1]), inspect.isclass(n[1]))))
     rows = [
         (f"[{code(name)}]({anchor(name)})", first_sentence(inspect.getdoc(value) or ""))
         for name, value in public.items()
@@ -78,12 +79,13 @@ def python_api() -> str:
 
 def _described(name: str, value: Any, level: int) -> Iterator[str]:
     yield f"{'#' * level} `{name}`"
-    if inspect.isroutine(value):
+    if inspect.isfunction(value) or inspect.ismethod(value):
         yield f"```python\n{_signature(name, value)}\n```"
     yield _markdown(inspect.getdoc(value) or "")
     if level == 2:
         for inner, member in _members(value).items():
-            yield from _described(f"{name}.{inner}", member, level + 1)
+            if member.__doc__:
+                yield from _described(f"{name}.{inner}", member, level + 1)
 
 
 def _members(value: Any) -> dict[str, Any]:

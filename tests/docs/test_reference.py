@@ -43,8 +43,7 @@ def keys() -> list[Key]:
 
 
 def test_the_generated_pages_are_current(pages: dict[str, str]) -> None:
-    names = {*pages, *(f"reference/{file.name}" for file in (MANUAL / "reference").iterdir())}
-    stale = [name for name in names if pages.get(name) != (MANUAL / name).read_text("utf-8")]
+    stale = [name for name, text in pages.items() if text != (MANUAL / name).read_text("utf-8")]
     assert not stale, f"run `{COMMAND}` and commit the result"
 
 

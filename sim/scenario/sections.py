@@ -11,7 +11,7 @@ from dataclasses import field
 from typing import Annotated, Literal, TypeAlias
 
 from sim.faults.kinds import Rule
-from sim.protocol.pacemaker import LONGEST_TIMER
+from sim.protocol.pacemaker import LONGEST_TIMER, ConsensusParameters
 from sim.scenario.protocols import REGIONAL, Delays
 from sim.settings.distributions import Instant
 from sim.settings.fields import (
@@ -251,19 +251,23 @@ class Mesh:
 Dissemination: TypeAlias = Annotated[Star | Tree | Gossip | Mesh, ByKind()]
 
 
+_CORE = ConsensusParameters()
+"""The protocol's own defaults, which the section `consensus` takes over."""
+
+
 @settings
 class Consensus:
     """View timers, block sizes and dissemination."""
 
-    timer_base_ns: Annotated[int, duration("1 ms", "1 h")] = 1_000_000_000
+    timer_base_ns: Annotated[int, duration("1 ms", "1 h")] = _CORE.timer_base_ns
     """How long validators wait for a view to make progress, if the previous view did."""
-    timer_backoff_ppm: Annotated[int, decimal("1", "10")] = 1_500_000
+    timer_backoff_ppm: Annotated[int, decimal("1", "10")] = _CORE.timer_backoff_ppm
     """Factor by which the view timer grows with each view without progress (a bare number:
     `1.5`)."""
     timer_max_ns: Annotated[int, duration("1 ms", "1 d")] | None = None
     """Upper limit of the view timer. It must exceed the time that a view takes on the slowest links
     in use. Default: 4 times `timer_base`."""
-    min_block_interval_ns: Annotated[int, duration("0 s", "1 h")] = 0
+    min_block_interval_ns: Annotated[int, duration("0 s", "1 h")] = _CORE.min_block_interval_ns
     """Minimum time between a leader's block and its parent."""
     epoch_blocks: Annotated[int, Count(3, 1_000_000)] = 100
     """Number of blocks in an epoch. Weights, membership and the quorum level change only between
@@ -272,27 +276,27 @@ class Consensus:
     """How the leader of a view is chosen. `weighted` draws it at random by voting weight.
     `round_robin` takes the validators in turn, beginning region by region. `shuffled` takes them in
     turn in a random order that is fixed for an epoch, as sorted public keys would be."""
-    late_vote_leaders: Annotated[int, Count(0, 100)] = 3
+    late_vote_leaders: Annotated[int, Count(0, 100)] = _CORE.late_vote_leaders
     """Number of upcoming leaders to which a late vote is sent, so that it still counts as
     attendance."""
-    max_block_transactions: Annotated[int, Count(1, 10**9)] = 100_000
+    max_block_transactions: Annotated[int, Count(1, 10**9)] = _CORE.max_block_transactions
     """Maximum number of agents' transactions in a block."""
-    max_block_refs: Annotated[int, Count(1, 10**6)] = 2_000
+    max_block_refs: Annotated[int, Count(1, 10**6)] = _CORE.max_block_refs
     """Maximum number of payload references in a block."""
-    max_block_operations: Annotated[int, Count(1, 10_000)] = 64
+    max_block_operations: Annotated[int, Count(1, 10_000)] = _CORE.max_block_operations
     """Maximum number of validator operations in a block."""
-    max_block_evidence: Annotated[int, Count(1, 10_000)] = 16
+    max_block_evidence: Annotated[int, Count(1, 10_000)] = _CORE.max_block_evidence
     """Maximum number of proofs of offences in a block."""
-    max_block_attendance: Annotated[int, Count(0, 10_000)] = 128
+    max_block_attendance: Annotated[int, Count(0, 10_000)] = _CORE.max_block_attendance
     """Maximum number of late votes in a block."""
-    mempool_refs: Annotated[int, Count(1, 10**7)] = 100_000
+    mempool_refs: Annotated[int, Count(1, 10**7)] = _CORE.mempool_refs
     """Maximum number of payload references in a validator's mempool. Further ones are rejected, and
     the reason is recorded."""
-    mempool_operations: Annotated[int, Count(1, 10**6)] = 1_024
+    mempool_operations: Annotated[int, Count(1, 10**6)] = _CORE.mempool_operations
     """Maximum number of validator operations in a validator's mempool."""
-    sync_blocks: Annotated[int, Count(1, 10_000)] = 64
+    sync_blocks: Annotated[int, Count(1, 10_000)] = _CORE.sync_blocks
     """Maximum number of blocks in one answer to a validator that is behind."""
-    store_blocks: Annotated[int, Count(16, 10**6)] = 1_024
+    store_blocks: Annotated[int, Count(16, 10**6)] = _CORE.store_blocks
     """Number of final blocks that a validator keeps for validators that are behind. A validator
     that needs older blocks, because it is further behind or lost its memory, does not catch up."""
     dissemination: Dissemination = Star()

@@ -129,7 +129,7 @@ class Scenario(model.Scenario, Displayed):
             title=self.title,
             warnings=[("warning", warning) for warning in warnings_of(self)],
             lines=[(label, "\n".join(texts)) for label, texts in lines.items() if texts],
-            footer=f"scenario {self.name}, digest {self.digest[:8]}",
+            footer=f"name: {self.name}, digest: {self.digest[:8]}",
         )
 
 

@@ -106,5 +106,9 @@ def _expectation(check: Any) -> str:
     subject, bounds = (
         ("quorum level", plain["level"]) if "level" in plain else (check.metric, plain)
     )
-    words = (f"{key.replace('_', ' ')} {value}" for key, value in bounds.items() if key != "metric")
+    words = (
+        f"{key.replace('_', ' ')} {value:{',' if isinstance(value, int) else ''}}"
+        for key, value in bounds.items()
+        if key != "metric"
+    )
     return f"{subject.replace('_', ' ')} {' and '.join(words)}"

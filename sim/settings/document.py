@@ -213,9 +213,10 @@ def refuse_unsettled(root: YamlNode, errors: list[ScenarioError]) -> None:
 
 
 def _prepared(text: str, file: str, errors: list[ScenarioError]) -> str | None:
-    """Return the text without a version directive and harmless tabs, or None after errors."""
+    """Return the text without `%YAML`, JSON comments and harmless tabs, or None after errors."""
     found, lines = len(errors), LINE_END.split(text)
-    significant = (line.strip() for line in lines if not line.strip().startswith(("#", "%", "---")))
+    preamble = ("#", "%", "---", "//")
+    significant = (line.strip() for line in lines if not line.strip().startswith(preamble))
     is_json = next(filter(None, significant), "").startswith("{")
     for index, line in enumerate(lines):
         body = line.lstrip(" \t")
@@ -225,7 +226,7 @@ def _prepared(text: str, file: str, errors: list[ScenarioError]) -> str | None:
         elif tab >= 0 and body.strip():
             message = "this line is indented with a tab; YAML needs spaces"
             errors.append(ScenarioError(file, index + 1, tab + 1, message))
-        if _VERSION.fullmatch(line):
+        if _VERSION.fullmatch(line) or (is_json and body.startswith("//")):
             lines[index] = ""
         elif line.startswith("%"):
             message = "the only directive that is supported is `%YAML 1.x`"
@@ -302,7 +303,10 @@ class _Reader:
             else:
                 root = self._node(event, events, 1)
         if root is None:
-            self.errors.append(ScenarioError(self.file, self.line, self.offset + 1, "empty"))
+            what = "value" if self.file == "--set" else "file"
+            self.errors.append(
+                ScenarioError(self.file, self.line, self.offset + 1, f"the {what} is empty")
+            )
         return root
 
     def _node(self, event: Any, events: Iterator[Any], depth: int) -> YamlNode:

@@ -150,10 +150,10 @@ def test_new_writes_what_runs_in_seconds(call: Callable[..., Result], tmp_path: 
 
 
 def test_what_the_new_scenario_proposes_works(tmp_path: Path) -> None:
-    """Its comments hold agents and a study, to be had by taking the # away."""
+    """Its comments hold agents and a sweep, which work when they are uncommented."""
     text = STARTER.read_text(encoding="utf-8")
-    head, proposed = text.split("take the # away:\n")
-    bare = re.sub(r"^# (?!A study)", "", proposed, flags=re.M)
+    head, proposed = text.split("uncomment these lines:\n", 1)
+    bare = re.sub(r"^# (?!To run)", "", proposed, flags=re.M)
     file = tmp_path / "more.yaml"
     file.write_text(f"{head}\n{bare}", encoding="utf-8")
     loaded = load_scenario(file)

@@ -108,7 +108,7 @@ def test_each_line_with_a_stray_byte_is_named(saved: Callable[[bytes], Path], mi
             "a: b\nc".encode("utf-16")[:-1],
             "2:1: begins as UTF-16-LE text, but is not valid from here",
         ),
-        (b"", "1:1: empty"),
+        (b"", "1:1: the file is empty"),
     ],
 )
 def test_what_is_no_text_is_told_so(

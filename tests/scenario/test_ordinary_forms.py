@@ -36,7 +36,7 @@ def _as_json(text: str, **options) -> str:
         lambda text: f"{text}seed: !!int '1'\nfaults: !!python/tuple []\n",
         lambda text: "x-slow: &slow 500 ms\n" + text.replace("500 ms", "*slow"),
         lambda text: _as_json(text, indent="\t"),
-        lambda text: _as_json(text, separators=(",", ":")),
+        lambda text: "// about\n" + _as_json(text, separators=(",", ":")),
     ],
 )
 def test_a_form_gives_the_scenario_of_the_clean_file(loaded, minimal: str, form) -> None:

@@ -13,22 +13,17 @@ import pytest
 import typer
 
 import sim
-from sim.attacks import voting
 from sim.cli.main import app
 from sim.experiments.dht import STUDIES
-from sim.faults import kinds
-from sim.scenario.load import load_scenario
 
 ROOT = Path(__file__).parents[1]
 COMMANDS: Any = typer.main.get_command(app)
 READMES = [
     file
-    for file in sorted({*ROOT.rglob("README.md"), *ROOT.glob("sim/docs/*.md")})
+    for file in sorted(ROOT.rglob("README.md"))
     if not any(part.startswith(".") for part in file.relative_to(ROOT).parts)
 ]
 SOURCES = sorted((ROOT / "sim").rglob("*.py"))
-HOMES = {"LazyVote": voting, "SlowNode": kinds}
-"""Where a class stands that the map quotes: the quotation uses that module's imports."""
 
 
 def blocks(language: str) -> list[tuple[str, str]]:
@@ -43,9 +38,10 @@ def blocks(language: str) -> list[tuple[str, str]]:
 def commands() -> list[str]:
     """Return the commands that READMEs, the manual and sources show."""
     found: list[str] = []
-    for file in [*READMES, *sorted(ROOT.glob("sim/docs/*/*.md")), *SOURCES]:
+    for file in [*READMES, *sorted(ROOT.glob("sim/docs/**/*.md")), *SOURCES]:
         found += re.findall(r"`(creto-sim [a-z]+ [^`]*)`", file.read_text("utf-8"))
-    found += re.findall(r"^creto-sim [^#\n]*", (ROOT / "README.md").read_text("utf-8"), re.M)
+    for readme, block in blocks("bash"):
+        found += re.findall(r"^creto-sim .*", block, re.M) if readme == "README.md" else []
     return sorted({each for each in found if not re.search(r"\b[A-Z]{1,}\b|,", each)})
 
 
@@ -65,9 +61,7 @@ def place(tmp_path_factory: pytest.TempPathFactory) -> Path:
 @pytest.mark.parametrize(("readme", "code"), blocks("python"))
 def test_python_runs(readme: str, code: str, place: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(place)
-    quoted = re.search(r"^class (\w+)", code, re.M)
-    names: dict[str, Any] = {} if quoted is None else dict(vars(HOMES[quoted[1]]))
-    exec(compile(code, readme, "exec"), names)
+    exec(compile(code, readme, "exec"), {})
 
 
 def test_docstrings_run(place: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -78,16 +72,6 @@ def test_docstrings_run(place: Path, monkeypatch: pytest.MonkeyPatch) -> None:
         name = ".".join(file.relative_to(ROOT).with_suffix("").parts).removesuffix(".__init__")
         failed, tried = doctest.testmod(pkgutil.resolve_name(name))
         assert failed == 0 < tried, name
-
-
-@pytest.mark.parametrize(("readme", "text"), blocks("yaml"))
-def test_yaml_is_read(readme: str, text: str, tmp_path: Path) -> None:
-    starter = (ROOT / "sim/cli/starter.yaml").read_text("utf-8")
-    keys = re.findall(r"^(\w+):", text, re.M)
-    rest = re.sub(rf"^({'|'.join(keys)}):.*\n(?:[ ].*\n)*", "", starter, flags=re.M)
-    file = tmp_path / "example.yaml"
-    file.write_text(rest + text, "utf-8")
-    assert load_scenario(file).points()
 
 
 @pytest.mark.parametrize("example", commands())

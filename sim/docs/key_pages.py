@@ -38,7 +38,7 @@ def entry_of(key: Key, links: Mapping[str, str] | None = None) -> Entry:
             rows.append((code(name), f"{child.text} {takes}", _default(child)))
     facts = []
     if not key.children:
-        facts = [("Value", key.takes()), ("Default", _default(key, with_example=False))]
+        facts = [("Value", key.takes(in_full=True)), ("Default", _default(key, with_example=False))]
     return Entry(
         name=key.path,
         category="kind" if key.is_kind else "scenario key",

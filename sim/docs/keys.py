@@ -23,7 +23,7 @@ Schema: TypeAlias = dict[str, Any]
 OWN = "own"
 """Name of the kind that stands for a user-defined class."""
 _MOST_CHOICES = 16
-"""Longer lists of names, such as those of the metrics, are not spelled out."""
+"""Longer lists of names, such as those of the metrics, are left out of tables."""
 
 
 @dataclass(frozen=True, eq=False)
@@ -105,9 +105,20 @@ class Key:
         first, _, rest = path.partition(".")
         return self.children[first].at(rest) if rest else self.children[first]
 
-    def takes(self, maps: str = "a map") -> str:
-        """Describe the values that the key takes, with units and bounds. `maps` names its maps."""
-        described = (_takes(each, maps) for each in (self.schema, *self.alternatives))
+    def takes(self, maps: str = "a map", *, in_full: bool = False) -> str:
+        """Describe the values that the key takes, with their units and bounds.
+
+        `maps` is the phrase for its maps. A long list of names is spelled out only `in_full`.
+        """
+        schemas = (self.schema, *self.alternatives)
+        listed = (name for each in schemas for name in (item_schema(each) or each).get("enum", ()))
+        names = list(dict.fromkeys(listed))
+        if len(names) > _MOST_CHOICES and not in_full:
+            many = "a list of names" if item_schema(self.schema) else "a name"
+            return f"{many}; `creto-sim explain {self.path}` lists the choices"
+        if "enum" in self.schema:
+            return f"one of {code(*names)}"
+        described = (_takes(each, maps) for each in schemas)
         return ", or ".join(dict.fromkeys(described))
 
 
@@ -162,10 +173,9 @@ def _takes(schema: Schema, maps: str) -> str:
     if "$comment" in schema:
         return str(schema["$comment"])
     if "const" in schema:
-        return code(schema["const"])
+        return f"always {code(schema['const'])}"
     if "enum" in schema:
-        names = schema["enum"]
-        return f"one of {code(*names)}" if len(names) <= _MOST_CHOICES else "a name"
+        return f"one of {code(*schema['enum'])}"
     inner = item_schema(schema)
     each = f", each item {_takes(inner, maps)}" if inner else ""
     match schema.get("type"):

@@ -1,8 +1,4 @@
-"""How long the lookups of a stored run took, within a region and over all regions.
-
-Owns: which lookups count as queries, and what share of them a latency describes.
-Must not know: limits, terminals.
-"""
+"""Measure the latency of a stored run's lookups, within a region and over all regions."""
 
 from __future__ import annotations
 
@@ -22,10 +18,10 @@ _READS = ("message", "lookup_id", "lookup_capability")
 
 @dataclass(frozen=True, slots=True)
 class LookupTimes:
-    """Some of the answered lookups of a run.
+    """The latency of a selection of a run's answered lookups.
 
-    `p99_ns`: 99 % of them took no longer, from the gateway's question to the answer's arrival
-    there. `share_ppm`: their share of all lookups, failed ones included.
+    `p99_ns` is the 99th percentile of the time from the gateway's query to the arrival of the
+    answer. `share_ppm` is the selection's share of all lookups, including failed ones.
     """
 
     p99_ns: int

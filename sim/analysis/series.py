@@ -19,7 +19,8 @@ from sim.analysis.stats.intervals import F64
 from sim.analysis.utilisation import station_loads
 from sim.engine.validators.stations import servers_of
 from sim.protocol.units import SECOND_NS
-from sim.record.runs import RunError
+from sim.record.histogram import AtLeast
+from sim.record.runs import RunError, read_result
 from sim.record.unfinished import flows
 
 _LANE_NAMES = {"batches": "transaction batches", "gateways": "messages, directory"}
@@ -109,6 +110,15 @@ def latency_distribution(data: RunData) -> pl.DataFrame:
         count=count,
         within_percent=(count.cum_sum() / count.sum() * 100).over("kind"),
     )
+
+
+def has_open_waits(data: RunData) -> bool:
+    """Return True if a latency metric is a lower bound, because waits outlasted the run."""
+    with suppress(RunError):
+        stored = read_result(data.run.folder(data.point, data.replicate))
+        metrics = {} if stored is None else stored.result.metrics
+        return any("latency" in name and isinstance(metrics[name], AtLeast) for name in metrics)
+    return False
 
 
 @lru_cache(maxsize=1)

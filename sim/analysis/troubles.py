@@ -1,4 +1,4 @@
-"""What went wrong with a run, in the lines that lead the terminal output and the report.
+"""Describe what went wrong in a run. These lines come first in all summaries.
 
 A fork, a halt, a stall at the end and an overload are reported whatever the scenario expects.
 """
@@ -30,7 +30,7 @@ _SATURATED_PPM = 900_000
 """A station this busy can be the cause of a stall, and not only its victim."""
 _OTHER_LATENCIES = ("delivery", "lookup", "registration")
 
-Figures = Mapping[str, int | None]
+Metrics = Mapping[str, int | None]
 
 
 def outcomes_of(run: Run, result: ReplicateResult) -> Outcomes | None:
@@ -48,11 +48,11 @@ def troubles(
     busiest: ClassLoad | None,
 ) -> Iterator[tuple[str, str]]:
     """Yield (label, text) for each trouble of a replicate; `outcomes` is None if unreadable."""
-    figures = result.metrics
+    metrics = result.metrics
     forked_ns = _forks(run, result.point, result.replicate).get((result.point, result.replicate))
     if forked_ns is not None:
         yield "forked", f"at {time_text(forked_ns)}: honest validators committed conflicting blocks"
-    state, since_ns = _stop(figures)
+    state, since_ns = _stop(metrics)
     if since_ns is not None:
         since = f"since {time_text(since_ns)}" if since_ns else "from the start"
         yield state, f"{since}: {_why_stopped(state, scenario, result, since_ns)}"
@@ -63,7 +63,7 @@ def troubles(
 def study_troubles(
     run: Run, busiest_of: Callable[[ReplicateResult], ClassLoad | None]
 ) -> list[tuple[str, str]]:
-    """Return (label, text) for each trouble in a study: in how many runs, and in which first."""
+    """Return (label, text) for each trouble in a study: how many runs had it, and the first."""
     results, forks = results_of(run).by_place, _forks(run)
     found: dict[str, list[tuple[int, int]]] = {label: [] for label in TROUBLES}
     for place, stored in sorted(results.items()):
@@ -104,13 +104,13 @@ def _forks(
     return {}
 
 
-def _stop(figures: Figures) -> tuple[str, int | None]:
-    """Return `halted` or `stalled` with the last commit; the time is None if commits go on."""
-    halted_ns = figures.get("halted_since_ns")
-    if "stalled_since_ns" not in figures:
+def _stop(metrics: Metrics) -> tuple[str, int | None]:
+    """Return `halted` or `stalled` and the time of the last commit, or None if commits go on."""
+    halted_ns = metrics.get("halted_since_ns")
+    if "stalled_since_ns" not in metrics:
         # Earlier releases inferred `halted_since_ns` from gaps, which only show a stall.
         return "stalled", halted_ns
-    return ("stalled", figures["stalled_since_ns"]) if halted_ns is None else ("halted", halted_ns)
+    return ("stalled", metrics["stalled_since_ns"]) if halted_ns is None else ("halted", halted_ns)
 
 
 def _why_stopped(state: str, scenario: Scenario, result: ReplicateResult, since_ns: int) -> str:
@@ -133,7 +133,7 @@ def _why_stopped(state: str, scenario: Scenario, result: ReplicateResult, since_
 
 
 def _remedy(scenario: Scenario, signing_ppm: int) -> str:
-    """Return a pointer to the setting that a halt may be due to, in brackets; else nothing."""
+    """Name, in parentheses, the setting that may have caused a halt; empty if there is none."""
     numerator, denominator = LEVELS[0]
     raised = scenario.protocol.kind == "creto" and signing_ppm * denominator >= numerator * PPM
     if raised and not scenario.quorum.liveness_guard:
@@ -144,11 +144,11 @@ def _remedy(scenario: Scenario, signing_ppm: int) -> str:
     return ""
 
 
-def _may_be_overloaded(figures: Figures) -> bool:
-    """Return whether the metrics leave room for an overload: only then are tables worth reading."""
-    refused = max(figures.get(f"{group}_refused_share_ppm") or 0 for group in GROUPS)
-    latencies = (figures.get(f"{name}_latency_p99_ns") for name in _OTHER_LATENCIES)
-    grows = figures.get("overloaded_since_ns") is not None
+def _may_be_overloaded(metrics: Metrics) -> bool:
+    """Return True if the metrics allow for an overload. Only then are the tables read."""
+    refused = max(metrics.get(f"{group}_refused_share_ppm") or 0 for group in GROUPS)
+    latencies = (metrics.get(f"{name}_latency_p99_ns") for name in _OTHER_LATENCIES)
+    grows = metrics.get("overloaded_since_ns") is not None
     return grows or refused >= _REFUSED_PPM or any(isinstance(v, AtLeast) for v in latencies)
 
 
@@ -166,7 +166,7 @@ def _overload(outcomes: Outcomes | None, busiest: ClassLoad | None, has_stopped:
 def _group_overloads(
     group: str, requests: RequestCounts, busiest: ClassLoad | None, has_stopped: bool
 ) -> Iterator[str]:
-    """Yield that the backlog of a group grows to the end, and that limits refuse its requests."""
+    """Yield a line if a group's backlog grows to the end, and one if limits refuse requests."""
     # Requests also pile up behind a stopped chain or a gateway that is down: that is no overload.
     busy_ppm = 0 if busiest is None else busiest.sustained_ppm
     if group == "transactions":

@@ -17,7 +17,7 @@ import polars as pl
 
 from sim.engine.genesis import validator_regions
 from sim.engine.validators.stations import servers_of
-from sim.protocol.units import SECOND_NS
+from sim.protocol.units import PPM, SECOND_NS
 from sim.record.runs import ReplicateResult, Run, RunError
 from sim.scenario.model import Scenario
 
@@ -47,16 +47,16 @@ _RESOURCES = {
     ("block", "batches"): "space for batches in blocks",
 }
 """By class and lane: the resource in plain words."""
-_MILLIONTHS = 1_000_000
 
 
 @dataclass(frozen=True, slots=True)
 class ClassLoad:
-    """One class of stations in one replicate. Utilisations are in millionths of all servers.
+    """The utilisation of one class of stations in one replicate, in millionths of its capacity.
 
-    `mean_ppm`: of all its stations; `sustained_ppm`: of its busiest station; both after the
-    warm-up. `peak_ppm`: the busiest second, or step, of any. `node`: the busiest station's
-    validator. It is -1 for blocks, and in capacity searches that were stored with only a mean.
+    `mean_ppm` is the mean over all its stations, and `sustained_ppm` that of the busiest one, both
+    after the warm-up. `peak_ppm` is the highest value of any station in one recorded step. `node`
+    is the validator of the busiest station; it is -1 for blocks, and in capacity searches that
+    stored only a mean.
     """
 
     station: str
@@ -81,7 +81,7 @@ class ClassLoad:
 
     @property
     def where(self) -> str:
-        """Where the busiest station stands, in words."""
+        """The location of the busiest station, in words."""
         if self.station == "block":
             return "the chain"
         if self.node < 0:
@@ -102,7 +102,7 @@ def class_loads(
 ) -> list[ClassLoad]:
     """Return the load of every kind of resource of a replicate, the nearest to saturation first.
 
-    `scenario`: the one of that point. The space in blocks is included.
+    `scenario` is the scenario of that point. The space in blocks is included.
     """
     found = station_loads(run, scenario, point, replicate)
     return _busiest_first(found + _block_loads(run, scenario, point, replicate))
@@ -130,7 +130,7 @@ def station_loads(
     after_ns = scenario.duration_ns - first * SECOND_NS
     rows = run.table("stations", point=point, replicate=replicate).collect()
     if (process := scenario.validators.process) and process.cores:
-        # A shared core goes by the first validator on it.
+        # A shared core is named after the first validator on it.
         cores = rows.filter(pl.col("class") == "cpu", lane="consensus")
         by_core = cores.group_by("second", "lane", pl.col("station") % process.cores)
         used = by_core.agg(pl.col("busy_ns").sum(), pl.lit("shared core").alias("class"))
@@ -166,9 +166,9 @@ def never_idle(
 ) -> Iterator[tuple[str, list[int]]]:
     """Yield the stations of agents' and clients' traffic that were busy all the time.
 
-    Of each kind it is the one with the longest waits: its name in words, and the mean wait of a job
-    in milliseconds for each second. Consensus is left out, because it slows down instead of
-    queueing up.
+    For each kind it yields the station with the longest waits: its name in words, and the mean wait
+    of a job in milliseconds for each second. Consensus is left out, because it slows down instead
+    of building a queue.
     """
     regions, step_s = validator_regions(scenario), _warm_up(scenario)[1]
     table = run.table("stations", point=point, replicate=replicate)
@@ -186,8 +186,8 @@ def never_idle(
 
 
 def _share_ppm(busy_ns: int, whole_ns: int) -> int:
-    """Return a utilisation. A service is booked when it begins, so it may reach beyond the span."""
-    return min(_MILLIONTHS, busy_ns * _MILLIONTHS // whole_ns)
+    """Return a utilisation, capped at 100 %: a service counts fully in the step where it began."""
+    return min(PPM, busy_ns * PPM // whole_ns)
 
 
 def _by_region(
@@ -220,14 +220,14 @@ def _block_loads(run: Run, scenario: Scenario, point: int, replicate: int) -> li
     loads = []
     for lane, limit in limits.items():
         whole = limit * blocks.height
-        mean = int(blocks[lane].sum()) * _MILLIONTHS // whole
-        peak = int(blocks[lane].to_numpy().max()) * _MILLIONTHS // limit
+        mean = int(blocks[lane].sum()) * PPM // whole
+        peak = int(blocks[lane].to_numpy().max()) * PPM // limit
         loads.append(ClassLoad("block", lane, mean, mean, peak, -1, ""))
     return loads
 
 
 def bottleneck(loads: Sequence[ClassLoad]) -> ClassLoad | None:
-    """Return the class nearest to saturation; None where nothing was measured."""
+    """Return the class that is nearest to saturation, or None if nothing was measured."""
     return max(loads, key=lambda load: load.sustained_ppm, default=None)
 
 
@@ -248,7 +248,7 @@ def busiest_resource(run: Run, scenario: Scenario, result: ReplicateResult) -> C
     blocks = bottleneck([load for load in loads if load.station == "block"])
     busiest = bottleneck([load for load in loads if load.station != "block"])
     # A slow link fills the blocks too, so full blocks count only while no station is busy.
-    is_idle = busiest is None or busiest.sustained_ppm < _MILLIONTHS // 2
+    is_idle = busiest is None or busiest.sustained_ppm < PPM // 2
     if blocks is not None and blocks.sustained_ppm > SATURATED_PPM and is_idle:
         return blocks
     if scenario.agents is None or blocks is None or records_batches(loads):

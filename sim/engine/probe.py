@@ -17,6 +17,7 @@ from sim.monitor.base import Violation
 from sim.monitor.verdict import Verdict
 from sim.record.closed import ClosedTables
 from sim.record.digests import TableDigest, replicate_digest, run_digest
+from sim.record.forks import refuse_broken_fork
 from sim.record.recorder import MemoryRecorder, Sink
 from sim.record.steps import end_step, stepped
 from sim.scenario.model import Scenario
@@ -35,31 +36,32 @@ class Probe:
     def __init__(self, scenario: Scenario, replicate: int = 0, *, rows: Sink | None = None) -> None:
         if scenario.sweep is not None:
             raise ValueError("a probe runs one point of a sweep: scenario.points()[n].scenario")
+        refuse_broken_fork()
         self._replicate = replicate
         self._recorder: MemoryRecorder | None = None
-        self._on_sources = self._has_started = self._has_ended = False
+        self._is_interpreted = self._has_started = self._has_ended = False
         if rows is None:
             self._recorder = MemoryRecorder(**recording_of(scenario))
             rows = stepped(self._recorder, scenario.record.step_ns)
             if scenario.agents is not None:
                 from sim.engine.agents.kernel_choice import takes_sources
 
-                self._on_sources = takes_sources(scenario)
+                self._is_interpreted = takes_sources(scenario)
         with self._kernels():
             self.world: Replicate = build(scenario, replicate, rows)
         """The validators, the agents and the monitors. Listeners may be added before `run`."""
 
     @contextmanager
     def _kernels(self) -> Iterator[None]:
-        """Go on with the kernels' sources if they were chosen, until compiling pays."""
-        if not self._on_sources:
+        """Keep interpreting the kernels if that was chosen, until compiling them pays off."""
+        if not self._is_interpreted:
             yield
             return
         from sim.world.kernels.compiler import interpreted, is_interpreted
 
         with interpreted():
             yield
-            self._on_sources = is_interpreted()
+            self._is_interpreted = is_interpreted()
 
     def run(
         self,
@@ -71,7 +73,7 @@ class Probe:
         """Simulate up to `to_ns`, by default the scenario's duration; return this probe.
 
         The run stops earlier once `until(world)` is true, which is asked after every `every_ns` of
-        simulated time. Another call goes on from there. Raises RuntimeError once a result was read.
+        simulated time. Another call continues. Raises RuntimeError once a result was read.
         """
         if self._has_ended:
             raise RuntimeError("this probe has ended: one of its results was read")
@@ -90,7 +92,7 @@ class Probe:
         return self
 
     def end(self) -> tuple[Violation, ...]:
-        """End the replicate where it stands, which writes its last rows; return `violations`."""
+        """End the replicate now, write its last rows, and return `violations`."""
         return self.violations
 
     @cached_property

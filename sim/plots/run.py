@@ -140,9 +140,11 @@ def latency(data: RunData, ax: Axes | None = None) -> Figure | None:
     low, high = max(1e-6, min(ends)), max(1e-6, max(ends))
     # Within one decade the numbers of a logarithmic axis run together.
     axis.set_xscale("log" if high >= 10 * low else "linear")
-    axis.set(xlim=(low / 1.2, high * 1.2), ylim=(0, 100.5), title="Latency of what was completed")
+    axis.set(xlim=(low / 1.2, high * 1.2), ylim=(0, 100.5), title="Latency")
     axis.set(xlabel="latency (ms)", ylabel="share completed within it (%)")
     axis.xaxis.set_major_formatter(thousands)
+    if series.has_open_waits(data):
+        axis.set_title("Latency of what was completed\n(longer waits had not ended with the run)")
     legend_beside(axis)
     return figure
 

@@ -38,6 +38,8 @@ MOST_LINES = 6
 """The most curves that can be told apart in one plot."""
 MOST_BARS = 16
 """The most rows with which a plot can be read."""
+_DODGE = 0.012
+"""The horizontal distance between neighbouring curves, as a share of the x axis."""
 
 
 @style()
@@ -60,21 +62,24 @@ def curves(study: Study, metric: RunMetric, ax: Axes | None = None) -> Figure | 
         ranks = [0] * len(study.axes)
         if across is not None:
             ranks[order[1]] = rank
-        points = []
+        points, shift = [], _dodge(places, rank, min(len(labels), MOST_LINES))
         for step, place in enumerate(places):
             ranks[order[0]] = step
             mean = study.mean(ranks, metric)
             if mean is not None:
-                points.append((place, mean))
+                points.append((place + shift, mean))
                 if study.results.mark(study.point(ranks), metric.name):
-                    open_ends.append((place, mean.estimate / scale))
+                    open_ends.append((place + shift, mean.estimate / scale))
         draw_curve(axes, points, colour, label, scale, MARKERS[rank])
     if open_ends:
         look: dict[str, Any] = {"color": FAINT, "mfc": "none", "ms": 8, "mew": 0.6}
         axes.plot(*zip(*open_ends, strict=True), "o", label="lower bound", **look)
     _label_x_axis(axes, along, places)
+    if _dodge(places, 0, len(labels)):
+        axes.set_xlabel(f"{axes.get_xlabel()}; curves are shifted slightly apart")
     low, high = axes.get_ylim()
-    low = 0 if 0 < low < 0.5 * high else low
+    # No metric is negative, although the interval of a mean may reach below 0.
+    low = 0 if low < 0.5 * high else low
     fixed = [f"{study.axes[i].name} {study.axes[i].texts[0]}" for i in order[2:]]
     if len(labels) > MOST_LINES:
         fixed.append(f"first {MOST_LINES} of {len(labels)} curves")
@@ -83,6 +88,17 @@ def curves(study: Study, metric: RunMetric, ax: Axes | None = None) -> Figure | 
     if across is not None or open_ends:
         legend_beside(axes, None if across is None else across.name)
     return figure
+
+
+def _dodge(places: Sequence[float], rank: int, curves: int) -> float:
+    """Return a small horizontal shift for one of several curves, so that none hides another."""
+    if _is_logarithmic(places):
+        return 0
+    return (rank - (curves - 1) / 2) * (max(places) - min(places)) * _DODGE
+
+
+def _is_logarithmic(places: Sequence[float]) -> bool:
+    return min(places) > 0 and max(places) / min(places) >= 100
 
 
 @style()
@@ -242,7 +258,7 @@ def _label_x_axis(axes: Axes, axis: Axis, places: Sequence[float]) -> None:
     ordered = sorted(places)
     # Every value gets a tick if that leaves room for the numbers.
     least = (ordered[-1] - ordered[0]) / 11
-    if ordered[0] > 0 and ordered[-1] / ordered[0] >= 100:
+    if _is_logarithmic(places):
         axes.set_xscale("log")
         axes.xaxis.set_major_formatter(thousands)
     elif len(ordered) <= 8 and all(b - a >= least for a, b in pairwise(ordered)):

@@ -54,8 +54,11 @@ def style() -> Iterator[None]:
 
 
 def literal(text: str) -> str:
-    """Escape a user's text so that Matplotlib does not read its dollar signs as a formula."""
-    return text.replace("$", r"\$")
+    """Escape a user's text for Matplotlib, so that a figure shows it as it is.
+
+    Matplotlib reads dollar signs as a formula, and omits legend labels that start with `_`.
+    """
+    return " " * text.startswith("_") + text.replace("$", r"\$")
 
 
 def new_figure(

@@ -1,8 +1,7 @@
-"""Times of what may not have ended when the run did: kept, flagged, and allowed for.
+"""Estimate latency quantiles when some requests had not ended with the run (censored times).
 
-Owns: the product-limit (Kaplan-Meier) estimate over weighted times, and a run's transactions as
-such times. Leaving the unfinished out would make a stalled run look fast. Must not know: how the
-figures are shown.
+Leaving the unfinished requests out would make a stalled run look fast. The Kaplan-Meier
+(product-limit) estimator takes them into account.
 """
 
 from __future__ import annotations
@@ -23,7 +22,7 @@ from sim.record.runs import Run
 
 @dataclass(frozen=True, slots=True)
 class Times:
-    """Times that ended, and ages of what had not, each with how many. All in one unit."""
+    """Durations that ended and ages of those that had not, each with a count, in one unit."""
 
     ended: F64
     ended_count: NDArray[np.int64]
@@ -44,7 +43,7 @@ class Times:
 
 @dataclass(frozen=True, slots=True)
 class Survival:
-    """The share that takes longer than each of `times`, with its standard error (Greenwood)."""
+    """The `share` that takes longer than each of `times`, with Greenwood's standard `error`."""
 
     times: F64
     share: F64
@@ -53,9 +52,9 @@ class Survival:
     censored: int
 
     def quantile(self, q: float, confidence: float = 0.95) -> Interval:
-        """Return the time within which a share q ends; infinite where the run was too short.
+        """Return the time within which a share `q` ends; infinite if the run was too short.
 
-        The interval holds the times at which q cannot be told from the share that has ended, on
+        The interval holds the times at which the share that has ended is compatible with `q`, on
         the log-log scale. Source: Brookmeyer and Crowley, "A confidence interval for the median
         survival time", Biometrics 38 (1982); Klein and Moeschberger, "Survival Analysis", 2nd ed.,
         section 4.5.
@@ -88,12 +87,21 @@ def survival(
     ended_count: ArrayLike | None = None,
     pending_count: ArrayLike | None = None,
 ) -> Survival:
-    """Return the product-limit estimate of how long things take.
+    """Return the Kaplan-Meier estimate of a distribution of durations.
 
-    `pending`: ages of what had not ended; at equal times what ended counts first. Counts default
-    to one each. Assumes that whether a thing was cut off says nothing about it: true of the end of
-    a run, not of a drop. Raises ValueError where there is nothing at all. Source: Kaplan and Meier,
-    "Nonparametric estimation from incomplete observations", JASA 53 (1958); Greenwood (1926).
+    It assumes that being cut off says nothing about a duration, which holds for the end of a run
+    but not for a dropped request. At equal times, durations that ended count first. Source: Kaplan
+    and Meier, "Nonparametric estimation from incomplete observations", JASA 53 (1958); Greenwood
+    (1926).
+
+    Args:
+        ended: The durations that ended.
+        pending: The ages of those that had not ended.
+        ended_count: How often each of `ended` occurred; by default once.
+        pending_count: How often each of `pending` occurred; by default once.
+
+    Raises:
+        ValueError: If there are no times at all.
     """
     ends, cut = np.asarray(ended, np.float64), np.asarray(pending, np.float64)
     ends_n = np.ones(ends.size) if ended_count is None else np.asarray(ended_count, np.float64)
@@ -117,15 +125,15 @@ def survival(
 
 
 def survival_of(times: Times) -> Survival:
-    """Return the product-limit estimate of weighted times."""
+    """Return the Kaplan-Meier estimate for the `times` that `transaction_times` returns."""
     return survival(times.ended, times.pending, times.ended_count, times.pending_count)
 
 
 def transaction_times(run: Run, point: int = 0, replicate: int = 0) -> Times:
-    """Return commit latencies of one replicate, in ns, with the transactions still uncommitted.
+    """Return a replicate's commit latencies, and the ages of its uncommitted transactions.
 
-    Latencies are upper ends of their histogram buckets (3 % wide), ages known to a second: see
-    `sim.record.outcomes`. Raises RunError where a table is missing or damaged.
+    Times are in nanoseconds. Latencies are the upper limits of their histogram buckets, which are 3
+    % wide, and ages are known to one second. Raises RunError if a table is missing or damaged.
     """
 
     def tables(name: str) -> pl.LazyFrame:

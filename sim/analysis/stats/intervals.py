@@ -1,7 +1,7 @@
 """Confidence intervals of means, differences, proportions and quantiles over replicates.
 
-Owns: how an estimate gets its interval. Replicates are independent draws; records within one run
-are not: see `steady`. Must not know: what the figures are of.
+All of them assume independent values. Replicates are independent; values within one run are not,
+and need the module `steady`.
 """
 
 from __future__ import annotations
@@ -20,15 +20,15 @@ F64 = NDArray[np.float64]
 
 
 MANY_TRIALS = 400
-"""Trials up to which bounds are made of integers."""
+"""Up to this many trials, the bounds of a proportion are computed in integers."""
 
 
 @dataclass(frozen=True, slots=True)
 class Interval:
-    """An estimate from `n` values and the interval that covers the truth `confidence` of times.
+    """An `estimate` from `n` values, with its confidence interval from `lower` to `upper`.
 
-    The ends are NaN where n says nothing about the spread, and infinite where an interval has no
-    end on that side.
+    The ends are NaN if there are too few values to estimate the spread, and infinite if the
+    interval is unbounded on that side.
     """
 
     estimate: float
@@ -47,7 +47,7 @@ class Interval:
 
     @property
     def relative_width(self) -> float:
-        """Width over the absolute estimate; infinite around 0, unless the width is 0 too."""
+        """The width divided by the absolute estimate; infinite for a nonzero width around 0."""
         if self.width == 0:
             return 0.0
         return self.width / abs(self.estimate) if self.estimate else float("inf")
@@ -57,14 +57,14 @@ class Interval:
 
 
 def checked(confidence: float) -> float:
-    """Return a confidence; ValueError unless it lies strictly between 0 and 1."""
+    """Return a confidence level. Raises ValueError unless it is strictly between 0 and 1."""
     if not 0 < confidence < 1:
         raise ValueError(f"a confidence lies between 0 and 1: {confidence}")
     return confidence
 
 
 def t_quantile(probability: float, degrees: float) -> float:
-    """Return Student's t quantile; `degrees` of freedom need not be whole."""
+    """Return a quantile of Student's t. The `degrees` of freedom may be fractional."""
     from scipy.special import stdtrit
 
     return float(stdtrit(degrees, probability))
@@ -78,10 +78,11 @@ def _flat(values: ArrayLike) -> F64:
 
 
 def mean_interval(values: ArrayLike, confidence: float = 0.95) -> Interval:
-    """Return the mean with its t interval; one value has no ends (NaN).
+    """Return the mean of independent values with its Student's t interval.
 
-    Exact for normal values, close for others where n is some tens and the skew is mild. Source:
-    "Student", "The probable error of a mean", Biometrika 6 (1908).
+    The interval is exact for normal values, and close for a few dozen mildly skewed ones. For a
+    single value its ends are NaN. Source: "Student", "The probable error of a mean", Biometrika 6
+    (1908).
     """
     flat = _flat(values)
     checked(confidence)
@@ -96,11 +97,11 @@ def mean_interval(values: ArrayLike, confidence: float = 0.95) -> Interval:
 
 
 def paired_interval(left: ArrayLike, right: ArrayLike, confidence: float = 0.95) -> Interval:
-    """Return the mean of right less left, pair by pair, with its t interval.
+    """Return the mean of the pairwise differences `right` - `left`, with its t interval.
 
-    Pairs that share their chance (common random numbers) leave the noise that they share out of
-    the difference. Raises ValueError where the lengths differ. Source: Law, "Simulation Modeling
-    and Analysis", 5th ed., section 10.2.1.
+    If the two values of a pair use the same random numbers, the noise that they share cancels.
+    Raises ValueError if the lengths differ. Source: Law, "Simulation Modeling and Analysis", 5th
+    ed., section 10.2.1.
     """
     ours, theirs = _flat(left), _flat(right)
     if ours.size != theirs.size:
@@ -109,11 +110,11 @@ def paired_interval(left: ArrayLike, right: ArrayLike, confidence: float = 0.95)
 
 
 def proportion_interval(successes: int, trials: int, confidence: float = 0.95) -> Interval:
-    """Return a proportion with its exact (Clopper-Pearson) interval, in steps of 1e-6.
+    """Return the proportion of `successes` in `trials`, with its exact Clopper-Pearson interval.
 
-    The bounds are those of `sim.monitor.binomial`, rounded outwards; ValueError as there. Beyond
-    `MANY_TRIALS` they are quantiles of the beta distribution in floats, a step wider at each end:
-    integers of as many digits take minutes.
+    The bounds are rounded outwards to multiples of 1e-6. Up to 400 trials they are computed in
+    integers. For more, which would take minutes, they are quantiles of the beta distribution and
+    one step wider at each end. Raises ValueError for counts that are not possible.
     """
     level = checked(confidence)
     if trials <= MANY_TRIALS:
@@ -124,7 +125,7 @@ def proportion_interval(successes: int, trials: int, confidence: float = 0.95) -
 
 
 def _beta_bounds_ppm(successes: int, trials: int, level: float) -> tuple[int, int]:
-    """Return Clopper and Pearson's bounds: quantiles of beta distributions. Source: as there."""
+    """Return the Clopper-Pearson bounds as quantiles of beta distributions."""
     from scipy.special import betaincinv
 
     if not 0 <= successes <= trials:
@@ -139,7 +140,7 @@ def quantile_ranks(n: int, q: float, confidence: float = 0.95) -> tuple[int, int
     """Return the ranks (from 1) of the two order statistics that bracket the q-quantile.
 
     Rank 0 stands for minus infinity and n + 1 for infinity: too few values for that side. Each
-    side fails with a chance of at most (1 - confidence) / 2, whatever the distribution: the number
+    side fails with probability at most (1 - confidence) / 2, whatever the distribution: the number
     of values below the quantile is binomial (n, q). Source: David and Nagaraja, "Order
     Statistics", 3rd ed., section 7.1.
     """
@@ -157,10 +158,10 @@ def quantile_ranks(n: int, q: float, confidence: float = 0.95) -> tuple[int, int
 
 
 def quantile_interval(values: ArrayLike, q: float, confidence: float = 0.95) -> Interval:
-    """Return the sample q-quantile (the smallest value that a share q does not exceed).
+    """Return the sample `q`-quantile of independent values, with a distribution-free interval.
 
-    With its distribution-free interval between order statistics; an end is infinite where n is
-    too small for it (`quantile_ranks`). For independent values.
+    The quantile is the smallest value that a share `q` of the values does not exceed. The ends of
+    the interval are order statistics; an end is infinite if there are too few values for it.
     """
     flat = np.sort(_flat(values))
     lower, upper = quantile_ranks(flat.size, q, confidence)
@@ -175,6 +176,6 @@ def quantile_interval(values: ArrayLike, q: float, confidence: float = 0.95) -> 
 
 
 def measured(values: Sequence[float | None]) -> tuple[list[float], int]:
-    """Part what was measured from how many replicates had nothing to measure."""
+    """Return the values that were measured, and the number of those that are None."""
     there = [float(value) for value in values if value is not None]
     return there, len(values) - len(there)

@@ -1,8 +1,8 @@
-"""Chances like 1e-12 from 1e5 draws: a quorum falls short because too much weight is late.
+"""Estimate tiny probabilities that a quorum is missed because too much weight is late.
 
-Owns: exponential tilting for validators that are late independently of each other. For chances that
-build up over time see `splitting`. Must not know: why a validator is late; a measured share, or an
-assumed one, comes in, and the result is as good as the independence is.
+Exponential tilting estimates a probability such as 1e-12 from 1e5 draws. It assumes that validators
+are late independently of each other, each with a measured or assumed probability. For shortfalls
+that build up over time, see the module `splitting`.
 """
 
 from __future__ import annotations
@@ -23,9 +23,10 @@ _PIECE = 1 << 13
 
 @dataclass(frozen=True, slots=True)
 class RareEstimate:
-    """A small chance. `tilt`: of the draws, a unit of weight; 0 where the event is not rare.
+    """The estimate of a small probability.
 
-    `hits`: draws in which the event occurred, which tilting makes about half of them.
+    `tilt` is the tilt per unit of weight, or 0 if the event is not rare. `hits` counts the draws in
+    which the event occurred; tilting makes that about half of them.
     """
 
     interval: Interval
@@ -34,7 +35,7 @@ class RareEstimate:
 
     @property
     def relative_error(self) -> float:
-        """Half the interval over the estimate."""
+        """Half the width of the interval, divided by the estimate."""
         return self.interval.relative_width / 2
 
 
@@ -47,15 +48,16 @@ def quorum_shortfall(
     draws: int = 100_000,
     confidence: float = 0.95,
 ) -> RareEstimate:
-    """Estimate P(late weight > `more_than`), each validator late by itself with chance `late[i]`.
+    """Estimate P(late weight > `more_than`), if validator i is late with probability `late[i]`.
 
-    `weights`: positive integers; `late`: chances from 0 to 1 (1: Byzantine or down, its weight is
-    always missing). A quorum Q of W falls short where more than W - Q is late. Draws come from the
-    exponentially tilted law whose mean lies on the boundary, each counted with its likelihood
-    ratio: unbiased, with a relative error that hardly grows as the event gets rarer. The interval
-    is Student's over draws. Raises ValueError for weights or chances that are none. Source:
-    Asmussen and Glynn, "Stochastic Simulation" (2007), section VI.2; Siegmund, "Importance
-    sampling in the Monte Carlo study of sequential tests", Ann. Statist. 4 (1976).
+    `weights` are positive integers. A probability of 1 stands for a validator that is Byzantine or
+    down. A quorum Q of a total weight W is missed if more than W - Q is late. The draws come from
+    the exponentially tilted distribution whose mean lies on that boundary, and each counts with its
+    likelihood ratio. The estimate is unbiased, and its relative error hardly grows as the event
+    gets rarer. The interval is Student's t over the draws. Raises ValueError for invalid weights or
+    probabilities. Source: Asmussen and Glynn, "Stochastic Simulation" (2007), section VI.2;
+    Siegmund, "Importance sampling in the Monte Carlo study of sequential tests", Ann. Statist. 4
+    (1976).
     """
     masses, chances = _checked(weights, late)
     checked(confidence)
@@ -87,10 +89,11 @@ def quorum_shortfall(
 
 
 def exact_shortfall(weights: ArrayLike, late: ArrayLike, more_than: int) -> float:
-    """Return P(late weight > `more_than`) by convolution: exact up to rounding, for small weights.
+    """Return P(late weight > `more_than`) by convolution, exact up to rounding.
 
-    Takes `more_than` + 1 floats a validator: the equal weights of a textbook, or weights in per
-    mille, not those in units of 1e-9. All terms are positive, so that the tail keeps its digits.
+    It processes `more_than` + 1 floats per validator, so it suits equal weights or weights in
+    thousandths, but not weights in units of 1e-9. All terms are positive, so a small tail keeps its
+    precision.
     """
     masses, chances = _checked(weights, late)
     if more_than < 0:
@@ -112,11 +115,11 @@ def _checked(weights: ArrayLike, late: ArrayLike) -> tuple[F64, F64]:
     masses = np.asarray(weights, dtype=np.float64)
     chances = np.asarray(late, dtype=np.float64)
     if masses.ndim != 1 or masses.shape != chances.shape or masses.size == 0:
-        raise ValueError("one weight and one chance a validator, in two rows of one length")
+        raise ValueError("each validator needs one weight and one probability")
     if (masses < 1).any() or (masses != np.floor(masses)).any() or masses.sum() > 2**53:
         raise ValueError("weights are positive integers with a sum of at most 2^53")
     if not ((chances >= 0) & (chances <= 1)).all():
-        raise ValueError("a chance lies between 0 and 1")
+        raise ValueError("a probability must lie between 0 and 1")
     return masses, chances
 
 
@@ -126,7 +129,7 @@ def _log(chances: F64) -> F64:
 
 
 def _tilted(shares: F64, chances: F64, tilt: float) -> F64:
-    """Return p e^(tw) / (1 - p + p e^(tw)); by the log odds, for the power may overflow."""
+    """Return p e^(tw) / (1 - p + p e^(tw)), computed from the log odds to avoid overflow."""
     from scipy.special import expit
 
     return np.asarray(expit(_log(chances) - _log(1 - chances) + tilt * shares), dtype=np.float64)

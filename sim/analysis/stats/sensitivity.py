@@ -1,7 +1,6 @@
-"""Which settings matter: Sobol indices of a metric over ranges of settings.
+"""Sobol indices, which tell how much each setting matters for a metric over ranges of settings.
 
-Owns: the indices with their intervals. Must not know: how points are drawn (`sweep: {sobol: ...}`
-of the scenario does that) or run; `sobol_of` reads what a study came to.
+A scenario's `sweep: {sobol: ...}` draws the points; this module analyses their results.
 """
 
 from __future__ import annotations
@@ -21,10 +20,10 @@ from sim.world.chance import Chance
 
 @dataclass(frozen=True, slots=True)
 class Sensitivity:
-    """Sobol indices of one setting.
+    """The Sobol indices of the setting at `path`, each with a bootstrap interval.
 
-    `first`: share of the metric's variance that the setting explains by itself; `total`: that it
-    takes part in, interactions included. Both with bootstrap intervals.
+    `first` is the share of the metric's variance that the setting explains by itself. `total` is
+    the share in which it takes part, including its interactions with other settings.
     """
 
     path: str
@@ -40,11 +39,20 @@ def sobol_indices(
     confidence: float = 0.95,
     resamples: int = 999,
 ) -> list[Sensitivity]:
-    """Return the indices from the metric at each point of a Sobol sweep, in its order.
+    """Return the Sobol indices of each setting, from a metric's values in a Sobol sweep.
 
-    Estimators of `scipy.stats.sobol_indices` (Saltelli 2010); bootstrap intervals (percentiles)
-    over base points. True indices obey 0 <= first <= total <= 1, and estimates are cut to that.
-    Raises ValueError where the metric is constant: nothing is there to be explained.
+    The estimators are those of `scipy.stats.sobol_indices` (Saltelli 2010), clipped so that 0 <=
+    first <= total <= 1. The intervals are bootstrap percentiles over the base points.
+
+    Args:
+        values: The metric at each point, in the order of the sweep.
+        paths: The settings, in the order of the sweep.
+        chance: The source of random numbers for the bootstrap. By default it has the seed 1.
+        confidence: The confidence of the intervals.
+        resamples: The number of bootstrap samples.
+
+    Raises:
+        ValueError: If the metric is constant, or the number of values does not fit the design.
     """
     flat = np.asarray(values, dtype=np.float64)
     count = len(paths)
@@ -72,13 +80,13 @@ def sobol_indices(
 
 
 def _possible(indices: F64) -> F64:
-    """Return indices within their bounds. The first gives way: its estimator scatters more."""
+    """Clip indices to their bounds. The first-order index yields, as it scatters more."""
     first, total = np.clip(indices, 0, 1)
     return np.array([np.minimum(first, total), total])
 
 
 def _estimates(blocks: F64) -> F64:
-    """Return first and total indices (two rows) from blocks A, B, AB_1, ...; one row a block."""
+    """Return the first-order and total indices as two rows, from the rows A, B, AB_1, ..."""
     from scipy.stats import sobol_indices as estimated
 
     given = {
@@ -91,10 +99,10 @@ def _estimates(blocks: F64) -> F64:
 
 
 def sobol_of(run: Run, metric: str, confidence: float = 0.95) -> list[Sensitivity]:
-    """Return the indices of a metric from a study with `sweep: {sobol: ...}`: means of replicates.
+    """Return the Sobol indices of a metric from a study that has `sweep: {sobol: ...}`.
 
-    Raises RunError where the study has another sweep, and where a point has no value: the design
-    is whole or nothing.
+    Each point counts with the mean of its replicates. Raises RunError if the study has another kind
+    of sweep, or if any point has no value.
     """
     name = metric_of(metric).name
     swept = stored_scenario(run).sweep
@@ -106,7 +114,7 @@ def sobol_of(run: Run, metric: str, confidence: float = 0.95) -> list[Sensitivit
     for point in range(len(settings)):
         values = [value for value in results.values(point, name) if value is not None]
         if not values:
-            raise RunError(f"point {point} has no value of {name}: indices take all of the design")
+            raise RunError(f"point {point} has no value of {name}: the indices need every point")
         means.append(float(np.mean(values)))
     chance = Chance(int(run.manifest["seed"]), 0)
     try:

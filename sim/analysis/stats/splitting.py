@@ -1,9 +1,8 @@
-"""Importance splitting: the chance that something which builds up in steps ever gets that far.
+"""Importance splitting: the probability that a process ever exceeds a level that it rarely reaches.
 
-Owns: fixed-effort multilevel splitting over any process that can be copied, and the one process
-that studies ask about: late or Byzantine weight, where validators fall behind and recover. Must not
-know: SimPy. A whole simulated world cannot be copied half-way, so this is a model of its own,
-whose rates come from runs or assumptions.
+Fixed-effort multilevel splitting works on any Markov chain whose states can be copied. `LateWeight`
+is such a chain: validators fall behind and recover. It is a model of its own, with rates from runs
+or from assumptions, because a whole simulation cannot be copied cheaply.
 """
 
 from __future__ import annotations
@@ -19,7 +18,7 @@ from sim.analysis.stats.intervals import F64, Interval, checked, mean_interval
 from sim.world.chance import Chance
 
 States = NDArray[Any]
-"""One row a path; what a row holds is the process's own matter."""
+"""One row for each path. The process decides what a row holds."""
 
 _GOES_ON = 0.2
 """Share of the paths that reach the next level: near the optimum of 0.2032 (Rubino and Tuffin,
@@ -45,7 +44,7 @@ class Process(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Split:
-    """A small chance. `levels`: the scores at which paths were copied, the target last."""
+    """A small probability. Paths were copied at the `levels`, of which the target is the last."""
 
     interval: Interval
     levels: tuple[float, ...]
@@ -53,11 +52,11 @@ class Split:
 
 
 class LateWeight:
-    """Validators that fall behind and recover, each by itself, once a step.
+    """Validators that fall behind and recover independently, in discrete steps.
 
-    `weights`: by validator; `falls`, `recovers`: chances a step; `byzantine`: weight that is
-    missing throughout. A step is as long as the rates say; short against recovery, or paths leap
-    over levels and the interval of `split` gets wide.
+    `weights` has each validator's weight, `falls` and `recovers` are probabilities per step, and
+    `byzantine` is weight that is always missing. Steps should be short compared with a recovery;
+    otherwise paths jump over levels, and the interval of `split` gets wide.
     """
 
     def __init__(
@@ -69,7 +68,7 @@ class LateWeight:
         self.byzantine = byzantine
         for chances in (self.falls, self.recovers):
             if not ((chances >= 0) & (chances <= 1)).all():
-                raise ValueError("a chance lies between 0 and 1")
+                raise ValueError("a probability must lie between 0 and 1")
 
     def start(self, paths: int, random: np.random.Generator) -> States:
         """Begin with everybody on time."""
@@ -96,13 +95,14 @@ def split(
 ) -> Split:
     """Estimate P(the score exceeds `target` at some step from 0 to `steps`).
 
-    `effort`: paths a level; `levels`: intermediate scores, rising, None for those of a pilot with
-    draws of its own. At each level the paths that got there are copied at random up to `effort`;
-    the product of the shares that got there is unbiased whatever the levels. The interval is
-    Student's over independent repetitions; where none gets to the end its upper end is infinite:
-    take more effort. Source: Glasserman, Heidelberger, Shahabuddin, Zajic, "Multilevel splitting
-    for estimating rare event probabilities", Operations Research 47 (1999); Garvels, "The
-    splitting method in rare event simulation" (2000), section 2.3, on fixed effort.
+    `effort` is the number of paths per level. `levels` are rising intermediate scores; by default a
+    separate pilot run chooses them. At each level, the paths that reached it are copied at random
+    until there are `effort` again. The product of the shares that reached each level is unbiased
+    for any levels. The interval is Student's t over independent repetitions. If none of them
+    reaches the target, its upper end is infinite, and more effort is needed. Source: Glasserman,
+    Heidelberger, Shahabuddin, Zajic, "Multilevel splitting for estimating rare event
+    probabilities", Operations Research 47 (1999); for fixed effort, Garvels, "The splitting method
+    in rare event simulation" (2000), section 2.3.
     """
     if steps < 1 or effort < 2 or repetitions < 2:
         raise ValueError("splitting takes steps, two paths and two repetitions at least")
@@ -178,9 +178,9 @@ def _reach(
     steps: int,
     random: np.random.Generator,
 ) -> tuple[States, NDArray[np.int64]]:
-    """Run paths until each exceeds `level` or its steps are over; return those that exceed it.
+    """Run paths until each exceeds `level` or has no steps left.
 
-    In the state and at the step in which they first do.
+    Returns the state and the step at which each successful path first exceeded the level.
     """
     there: list[States] = []
     when: list[NDArray[np.int64]] = []

@@ -1,7 +1,6 @@
-"""Steady state from one long run: where the warm-up ends, and an interval from what follows.
+"""Estimate a steady-state mean from one long run: drop the warm-up, then use batch means.
 
-Owns: MSER-5 truncation and overlapping batch means. Records within a run depend on each other, so
-the t interval over them would be far too narrow. Must not know: what the series is of.
+Values within a run are correlated, so a plain t interval over them would be far too narrow.
 """
 
 from __future__ import annotations
@@ -15,9 +14,9 @@ from numpy.typing import ArrayLike
 from sim.analysis.stats.intervals import Interval, checked, t_quantile
 
 BATCH = 5
-"""Values a batch: the 5 of MSER-5."""
+"""The number of values per batch: the 5 of MSER-5."""
 LEAST_VALUES = 100
-"""Values below which neither method says anything (20 batches of five)."""
+"""The least number of values that both methods need: 20 batches of five."""
 
 
 class NoSteadyState(Exception):
@@ -26,28 +25,28 @@ class NoSteadyState(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Steady:
-    """What is left of a series: values from `start` on. `mean`: its interval."""
+    """The steady part of a series: it begins at the index `start`, and has this `mean`."""
 
     start: int
     mean: Interval
 
 
 def mser5(values: ArrayLike) -> int:
-    """Return how many values of a series are warm-up, a multiple of five.
+    """Return how many values at the start of a series are warm-up, as a multiple of five.
 
-    The truncation that leaves the mean of what remains with the least standard error, over batch
-    means of five; ties go to the shortest. Raises NoSteadyState for fewer than 100 values, and
-    where the best truncation takes half of the series or more: then the whole of it may be
-    warm-up. Source: White, Cobb, Spratt, "A comparison of five steady-state truncation heuristics
-    for simulation", WSC 2000; the limit of half: Hoad, Robinson, Davies, "Automating warm-up
-    length estimation", J. Oper. Res. Soc. 61 (2010).
+    MSER-5 chooses the truncation after which the batch means of five have the least standard error;
+    ties go to the shortest. Raises NoSteadyState for fewer than 100 values, or if the best
+    truncation removes half of the series or more, because then all of it may be warm-up. Source:
+    White, Cobb, Spratt, "A comparison of five steady-state truncation heuristics for simulation",
+    WSC 2000; for the limit of one half: Hoad, Robinson, Davies, "Automating warm-up length
+    estimation", J. Oper. Res. Soc. 61 (2010).
     """
     series = np.asarray(values, dtype=np.float64)
     if series.ndim != 1 or series.size < LEAST_VALUES:
         raise NoSteadyState(f"{series.size} values; truncation takes {LEAST_VALUES}")
     batches = series[: series.size // BATCH * BATCH].reshape(-1, BATCH).mean(axis=1)
     # From the back: count, sum and sum of squares of all batches from d on. Shifted by the mean,
-    # so that the squares don't eat the digits.
+    # so that the squares lose no precision.
     shifted = (batches - batches.mean())[::-1]
     count = np.arange(1, batches.size + 1)
     total, squares = np.cumsum(shifted), np.cumsum(shifted * shifted)
@@ -65,12 +64,13 @@ def mser5(values: ArrayLike) -> int:
 def overlapping_batch_means(
     values: ArrayLike, confidence: float = 0.95, batch: int | None = None
 ) -> Interval:
-    """Return the mean of a steady series with an interval that allows for its correlation.
+    """Return the mean of a steady series, with an interval that allows for its correlation.
 
-    `batch`: values a batch, None for the square root of n; long against the correlation, or the
-    interval is too narrow. All n - batch + 1 overlapping batches give the variance, on
-    3/2 (n / batch - 1) degrees of freedom. Raises NoSteadyState for fewer than 100 values. Source:
-    Meketon and Schmeiser, "Overlapping batch means: something for nothing?", WSC 1984.
+    `batch` is the number of values per batch, by default the square root of n. It must be long
+    compared with the correlation, or the interval is too narrow. The variance comes from all n -
+    batch + 1 overlapping batches, with 3/2 (n / batch - 1) degrees of freedom. Raises NoSteadyState
+    for fewer than 100 values. Source: Meketon and Schmeiser, "Overlapping batch means: something
+    for nothing?", WSC 1984.
     """
     series = np.asarray(values, dtype=np.float64)
     checked(confidence)
@@ -90,7 +90,11 @@ def overlapping_batch_means(
 
 
 def steady_mean(values: ArrayLike, confidence: float = 0.95) -> Steady:
-    """Drop the warm-up (MSER-5) and return the mean of the rest (overlapping batch means)."""
+    """Drop the warm-up of a series (MSER-5), and return the mean of the rest with its interval.
+
+    The interval comes from overlapping batch means. Raises NoSteadyState if there are fewer than
+    100 values, or if the series had not settled.
+    """
     series = np.asarray(values, dtype=np.float64)
     start = mser5(series)
     return Steady(start, overlapping_batch_means(series[start:], confidence))

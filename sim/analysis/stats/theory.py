@@ -1,7 +1,6 @@
-"""Closed forms and exact recursions that measured figures are compared with.
+"""Closed forms and exact recursions for lookups, queues, races, quorums and registries.
 
-Owns: what is known about lookups, queues, races, quorums and registries without simulating one.
-Must not know: how anything is run.
+The validation compares simulated values with them.
 """
 
 from __future__ import annotations
@@ -57,7 +56,7 @@ def poisoned_success(law: Iterable[float], malicious: float) -> float:
 
     `law`: probability of 0, 1, .. hops without poisoners. Each hop, the last included, reaches a
     node that is malicious with probability `malicious`, wherever it is: the sum over h of
-    P(h) (1 - malicious)**h. Silent nodes are not covered: who meets one goes round it.
+    P(h) (1 - malicious)**h. Silent nodes are not covered: a lookup routes around them.
     """
     return float(sum(p * (1 - malicious) ** h for h, p in enumerate(law)))
 
@@ -88,16 +87,17 @@ def wait_m_d_1(utilisation: float) -> float:
 
 
 def clique_units(n: int, f: int) -> int:
-    """Return a decision of basic HotStuff in a clique, in units of the time a message takes.
+    """Return the time of one decision of basic HotStuff in a clique, in message processing times.
 
-    T = (4n - f + 4) / mu: every message takes 1/mu of its receiver's computer, links none. Source:
-    Chan, Tay, Yen, "A Performance Analysis of BFT Consensus for Blockchains", arXiv:2411.07622.
+    T = (4n - f + 4) / mu, if every message takes 1/mu of its receiver's processor and links have no
+    delay. Source: Chan, Tay, Yen, "A Performance Analysis of BFT Consensus for Blockchains",
+    arXiv:2411.07622.
     """
     return 4 * n - f + 4
 
 
 def chained_clique_units(n: int, f: int) -> int:
-    """Return what a block of chained HotStuff takes under a leader that stays, proposed to final.
+    """Return the time from proposal to commit in chained HotStuff with a fixed leader.
 
     Derived here, from `clique_units`. That is read as the leader's queue: n - f new-views; thrice
     its own proposal and n votes, all of which come before the next phase's although n - f suffice;
@@ -127,11 +127,10 @@ def nakamoto(q: float, z: int) -> float:
 
 
 def rosenfeld(q: float, z: int) -> float:
-    """Return the same where both chains grow at random: the attacker's progress is then negative
-    binomial.
+    """Return the probability of `nakamoto` for the case that both chains grow at random.
 
-    Source: Rosenfeld, "Analysis of Hashrate-Based Double Spending", arXiv:1402.2009, equation 1,
-    where drawing level suffices.
+    The attacker's progress is then negative binomial. Source: Rosenfeld, "Analysis of
+    Hashrate-Based Double Spending", arXiv:1402.2009, equation 1, in which drawing level suffices.
     """
     p = 1 - q
     law = [comb(k + z - 1, k) * p**z * q**k for k in range(z + 1)]
@@ -149,7 +148,10 @@ def forking_growth(bad: float) -> float:
 
 
 def silent_growth(bad: float) -> float:
-    """Return the same for silent leaders: the votes for a block go to the next one. As above."""
+    """Return the share of blocks that survive if a share `bad` of the leaders is silent.
+
+    The votes for a block go to the next leader, so the block survives if that one is honest.
+    """
     return 1 - bad
 
 
@@ -159,8 +161,9 @@ def silent_growth(bad: float) -> float:
 def shortfall_in_time(n: int, falls: float, recovers: float, over: int, steps: int) -> float:
     """Return P(more than `over` of n equal validators are late at some step from 0 to `steps`).
 
-    Each falls behind with `falls` and recovers with `recovers` a step, by itself, so that the
-    number late is a Markov chain; all begin on time. Exact.
+    All begin on time. In each step, each falls behind with probability `falls` and recovers with
+    probability `recovers`, independently. The number of late validators is then a Markov chain, and
+    the result is exact.
     """
     rows = np.zeros((over + 1, n + 1))
     for late in range(over + 1):
@@ -182,10 +185,11 @@ def _binomial(n: int, p: float) -> list[float]:
 
 
 def blocked(load: float) -> float:
-    """Return the share that one server without a queue turns away, whatever the service's law.
+    """Return the share of arrivals that one server without a queue turns away.
 
-    `load`: arrivals a service. Source: Erlang's loss formula, and its insensitivity (Kleinrock,
-    volume 1, section 3.6).
+    `load` is the mean number of arrivals per service time; the distribution of service times does
+    not matter. Source: Erlang's loss formula and its insensitivity (Kleinrock, volume 1, section
+    3.6).
     """
     return load / (1 + load)
 
@@ -199,7 +203,7 @@ def fastest(count: int, needed: int) -> float:
 
 
 def hottest(balls: int, bins: int) -> float:
-    """Return the expected load of the fullest of `bins`, each ball in any of them alike.
+    """Return the expected load of the fullest of `bins`, if balls are placed uniformly.
 
     P(max <= x) is taken as P(Binomial(balls, 1 / bins) <= x)**bins, bins being almost independent.
     Source for the regime: Raab and Steger, "Balls into bins - a simple and tight analysis",

@@ -18,6 +18,7 @@ import sim.plots.study as of_study
 from sim.analysis import series, study_frames
 from sim.analysis.events import event_spans
 from sim.analysis.frames import csv_text
+from sim.analysis.overview import default_metrics
 from sim.analysis.replicate import RunData
 from sim.analysis.results import is_single, metric_of, plain_name, results_of
 from sim.analysis.sweep_axes import Study, is_sobol
@@ -131,7 +132,7 @@ def _suitable(study: Study) -> tuple[str, ...]:
 def _candidates(run: Run) -> Iterator[Plot]:
     """Yield the plots of a study, then those of its first replicate."""
     if not is_single(run):
-        study = Study(run)
+        study = Study(run, default_metrics(run))
         for metric in study.metrics:
             for rank, kind in enumerate(_suitable(study)):
                 name = plain_name(metric) + (f"_{kind}" if rank else "")

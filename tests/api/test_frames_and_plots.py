@@ -144,6 +144,7 @@ def test_a_kind_of_request_has_one_colour_in_all_plots() -> None:
         assert to_hex(axes.patches[0].get_edgecolor()) == KIND_COLOURS[kind].lower()
 
 
+@pytest.mark.slow
 def test_every_plot_is_saved_with_its_data(run: sim.Result, tmp_path: Path) -> None:
     files = run.save_plots(tmp_path / "figures")
     names = ["consensus", "events", "latency", "stations", "traffic", "weights"]

@@ -26,7 +26,17 @@ from sim.settings.quantities import DIMENSIONS, Dimension, QuantityError
 
 MOST_METRICS = 4
 """The number of metrics that are shown if the user names none."""
-_PARTIES = {"adversaries": "attackers'", "faults": "faulty validators'"}
+_PARTIES = {"adversaries": "attackers", "faults": "faulty validators"}
+_SHARES = {
+    "stake": "stake",
+    "weight": "weight",
+    "share": "share of the validators",
+    "heaviest": "weight, heaviest first",
+    "lightest": "weight, lightest first",
+}
+"""Ways to select validators that take a share, in words."""
+_COUNTS = ("count", "random", "by stake", "by weight")
+"""Ways to select validators that take a number of them."""
 _VAGUE = ("count", "kind", "rate", "size", "share", "start", "at", "until", "duration")
 """Names of settings that say little without the name of their section."""
 
@@ -97,7 +107,10 @@ def path_name(path: str) -> str:
     """Return a setting's name in words: `timer base`, `validators count`, `attackers' stake`."""
     parts = path.replace("_", " ").split(".")
     if parts[-2:-1] == ["nodes"] and parts[0] in _PARTIES:
-        return f"{_PARTIES[parts[0]]} {parts[-1]}"
+        party = _PARTIES[parts[0]]
+        if parts[-1] in _SHARES:
+            return f"{party}' {_SHARES[parts[-1]]}"
+        return f"number of {party}" if parts[-1] in _COUNTS else f"{party} ({parts[-1]})"
     if parts[-1].isdigit() or parts[-1] in _VAGUE or parts[-2:-1] == ["nodes"]:
         section = [part for part in parts[:-1] if not part.isdigit()][-1:]
         return " ".join([*section, parts[-1]])

@@ -35,16 +35,14 @@ Csv = Annotated[bool, typer.Option("--csv", help="Print the data as CSV instead.
 Json = Annotated[bool, typer.Option("--json", help="Print the data as JSON instead.")]
 
 
-def _print_headlines(
-    screen: Console, run: Run, scenario: Scenario, result: ReplicateResult
-) -> None:
+def print_headlines(screen: Console, run: Run, scenario: Scenario, result: ReplicateResult) -> None:
     """Print what went wrong in a replicate, then its throughput, outcomes and latency."""
     from sim.analysis.headlines import headlines
 
     _print_labelled(screen, headlines(run, scenario, result))
 
 
-def _print_study_troubles(screen: Console, run: Run, scenario: Scenario | None) -> None:
+def print_study_troubles(screen: Console, run: Run, scenario: Scenario | None) -> None:
     """Print in how many runs of a study the chain forked, halted, stalled or was overloaded."""
     from sim.analysis.headlines import study_headlines
 
@@ -174,7 +172,13 @@ def _print_frame(frame: pl.DataFrame, csv: bool) -> None:
 
 
 def _show_run(run: Run, metrics: Sequence[str], confidence: float) -> None:
-    from sim.analysis.overview import checkpoint_count, first_directory_lines, sobol_table
+    from sim.analysis.overview import (
+        checkpoint_count,
+        first_directory_lines,
+        first_headlines,
+        sobol_table,
+    )
+    from sim.analysis.results import is_single, readable_scenario
 
     screen = console()
     screen.out(f"{run.path}: {run.state}, {run.verdict}")
@@ -182,39 +186,20 @@ def _show_run(run: Run, metrics: Sequence[str], confidence: float) -> None:
         screen.out(run.manifest["error"])
     if saved := checkpoint_count(run):
         screen.out(f"{plural(saved, 'checkpoint')} to go on from")
-    if not _is_single(run):
-        _print_study_troubles(screen, run, _stored_scenario(run))
-    if len(run.settings) == 1:
-        _print_stored_headlines(screen, run)
-    _print_points(screen, run, metrics, confidence)
+    if not is_single(run):
+        print_study_troubles(screen, run, readable_scenario(run))
+    if len(run.settings) == 1 and (lines := first_headlines(run)):
+        if not is_single(run):
+            screen.out("replicate 0:", style="dim")
+        _print_labelled(screen, lines)
+    print_points(screen, run, metrics, confidence)
     for line in first_directory_lines(run) if len(run.settings) == 1 else ():
         print_hanging(screen, "", line)
     if (indices := sobol_table(run, metrics, confidence)) is not None:
         _print_table(screen, indices, len(indices.heads))
 
 
-def _stored_scenario(run: Run) -> Scenario | None:
-    from sim.analysis.results import readable_scenario
-
-    return readable_scenario(run)
-
-
-def _is_single(run: Run) -> bool:
-    from sim.analysis.results import is_single
-
-    return is_single(run)
-
-
-def _print_stored_headlines(screen: Console, run: Run) -> None:
-    """Print the headlines of a run's first replicate, if they can be read."""
-    from sim.analysis.overview import first_headlines
-
-    if (lines := first_headlines(run)) and not _is_single(run):
-        screen.out("replicate 0:", style="dim")
-    _print_labelled(screen, lines)
-
-
-def _print_points(screen: Console, run: Run, metrics: Sequence[str], confidence: float) -> None:
+def print_points(screen: Console, run: Run, metrics: Sequence[str], confidence: float) -> None:
     """Print the means of each point, and what is missing from them."""
     from sim.analysis.overview import ENDINGS, left_out, point_table
 

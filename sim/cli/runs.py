@@ -23,11 +23,9 @@ from sim.cli.exit_codes import (
     with_exit_code,
 )
 from sim.cli.results import (
-    _is_single,
-    _print_headlines,
-    _print_points,
-    _print_study_troubles,
-    _stored_scenario,
+    print_headlines,
+    print_points,
+    print_study_troubles,
     print_verdict,
     supervision_line,
 )
@@ -174,6 +172,7 @@ def _supervise(
 
     `words` are the options that a later `resume` should repeat.
     """
+    from sim.analysis.results import is_single, readable_scenario
     from sim.record.runs import open_run
     from sim.study.workers import ExecutorLost
 
@@ -202,15 +201,15 @@ def _supervise(
         print_error(own.partition("AuthorError: ")[2])
         screen.out(outcome.path)
         return USAGE
-    scenario = _stored_scenario(run)
-    if _is_single(run):
+    scenario = readable_scenario(run)
+    if is_single(run):
         _print_first_replicate(screen, outcome, scenario)
     else:
-        _print_study_troubles(screen, run, scenario)
+        print_study_troubles(screen, run, scenario)
     print_verdict(screen, outcome)
-    if not _is_single(run):
+    if not is_single(run):
         screen.out(supervision_line(run.summary["supervision"]), style="dim")
-        _print_points(screen, run, (), 0.95)
+        print_points(screen, run, (), 0.95)
     if "error" in run.manifest:
         screen.out(f"not finished: {run.manifest['error']}")
     _print_end(screen, outcome, scenario, words)
@@ -239,7 +238,7 @@ def _print_first_replicate(screen: Console, outcome: RunOutcome, scenario: Scena
     from sim.record.runs import open_run
 
     if scenario is not None and outcome.results and outcome.results[0].tables:
-        _print_headlines(screen, open_run(outcome.path), scenario, outcome.results[0])
+        print_headlines(screen, open_run(outcome.path), scenario, outcome.results[0])
 
 
 def _resume_hint(path: Path, words: Sequence[str]) -> str:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from sim.analysis.events import EventLane, disturbances, lanes, merged
 from sim.analysis.replicate import RunData
@@ -25,28 +25,67 @@ EVENT_COLOURS = {
 """The colour for each `nature` of an event."""
 MOST_LANES = 28
 """The most rows with which a timeline can be read. The title counts those that are left out."""
+_MOST_ROWS = 10
+_PANELS_INCHES = 1.9
+_ROW_INCHES = 0.115
+"""The height of a row of labels for faults and attacks."""
+_ROW_CHARACTERS = 75
+"""About this many characters of such labels fit across a plot."""
 _SHORTEST_BAR = 0.006
 """The least width of a bar as a share of the time axis, so that an instant is visible."""
 
 
-def shade_disturbances(data: RunData, axes: Sequence[Axes], named: Axes) -> None:
-    """Shade when faults and attacks were active, and name them at the top of the axes `named`."""
-    lines, end_s = [0.0, 0.0, 0.0], data.edges[-1]
-    for each in disturbances(data):
-        colour = EVENT_COLOURS[each.nature]
-        for at, until in each.spans:
+def figure_over_time(data: RunData, panels: int, ax: Axes | None) -> tuple[Figure, list[Axes]]:
+    """Return a figure and its panels, which share the time axis and show faults and attacks.
+
+    The times of faults and attacks are shaded, and a strip above the panels names them.
+    """
+    found = list(disturbances(data))
+    rows = _packed(found, data.edges[-1])
+    if len(rows) > _MOST_ROWS:
+        rows = rows[: _MOST_ROWS - 1]
+        rest = len(found) - sum(map(len, rows))
+        rows.append([(EventLane("", f"and {rest} more: see the plot of events", "fault", ()), 0.0)])
+    heights = [_ROW_INCHES * len(rows)] * bool(rows) + [_PANELS_INCHES / panels] * panels
+    size = (4.7, 1 + sum(heights))
+    figure, axes = new_figure(
+        data.caption, len(heights), size=size, ax=ax, heights=heights, sharex=True
+    )
+    if rows:
+        _draw_strip(axes.pop(0), rows)
+    for nature in ("fault", "attack"):
+        look: dict[str, Any] = {"color": EVENT_COLOURS[nature], "alpha": 0.08, "lw": 0, "zorder": 0}
+        for at, until in merged(s for each in found if each.nature == nature for s in each.spans):
             for axis in axes:
-                axis.axvspan(at / SECOND_NS, until / SECOND_NS, color=colour, alpha=0.12, lw=0)
-        label = f"{each.nature} {each.label.rpartition(' ')[2]}: {each.label.rpartition(' ')[0]}"
-        width = end_s * (len(label) + 2) / 75
-        x = min(each.first_ns / SECOND_NS, max(0.0, end_s - width))
-        free = next((line for line, taken in enumerate(lines) if taken <= x), None)
-        if free is not None:
-            lines[free] = x + width
-            named.annotate(
-                literal(label), (x, 1.0), (2, -8 - 9 * free), xycoords=("data", "axes fraction"),
-                textcoords="offset points", fontsize=6.5, color=colour,
-            )  # fmt: skip
+                axis.axvspan(at / SECOND_NS, until / SECOND_NS, **look)
+    return figure, axes
+
+
+def _draw_strip(strip: Axes, rows: Sequence[Sequence[tuple[EventLane, float]]]) -> None:
+    strip.set_ylim(len(rows), 0)
+    strip.set_axis_off()
+    for place, row in enumerate(rows):
+        for lane, left_s in row:
+            bars = [(at / SECOND_NS, (to - at) / SECOND_NS) for at, to in lane.spans]
+            colour = EVENT_COLOURS[lane.nature]
+            strip.broken_barh(bars, (place, 0.9), color=colour, alpha=0.3, linewidth=0)
+            strip.text(left_s, place + 0.5, literal(f" {lane.label}"), fontsize=6, va="center")
+
+
+def _packed(found: Sequence[EventLane], end_s: float) -> list[list[tuple[EventLane, float]]]:
+    """Put lanes into as few rows as their bars and labels allow, each with its label's start."""
+    rows: list[list[tuple[EventLane, float]]] = []
+    ends: list[float] = []
+    for lane in found:
+        width_s = end_s * (len(lane.label) + 2) / _ROW_CHARACTERS
+        left_s = min(lane.first_ns / SECOND_NS, max(0.0, end_s - width_s))
+        place = next((row for row, taken in enumerate(ends) if taken <= left_s), len(rows))
+        if place == len(rows):
+            rows.append([])
+            ends.append(0)
+        rows[place].append((lane, left_s))
+        ends[place] = max(left_s + width_s, lane.spans[-1][1] / SECOND_NS)
+    return rows
 
 
 def _dispensable(lane: EventLane) -> int:

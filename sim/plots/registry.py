@@ -9,7 +9,6 @@ import numpy as np
 from sim.analysis.formatting import thousands
 from sim.analysis.replicate import RunData
 from sim.analysis.series import REGISTRY_EVENTS, registry_load
-from sim.plots.over_time import shade_disturbances
 from sim.plots.style import COLOURS, legend_beside, new_figure, style
 
 if TYPE_CHECKING:
@@ -34,7 +33,6 @@ def registry(data: RunData, ax: Axes | None = None) -> Figure | None:
     top.yaxis.set_major_formatter(thousands)
     top.minorticks_off()
     data.time_axis(top)
-    shade_disturbances(data, [top], top)
     top.set(ylabel="per second", title="Load of the agent registry")
     legend_beside(top)
     hosts = rows.drop_nulls("host")

@@ -17,7 +17,7 @@ from sim.analysis import series
 from sim.analysis.formatting import compact, thousands
 from sim.analysis.replicate import RunData
 from sim.analysis.stats.intervals import F64
-from sim.plots.over_time import shade_disturbances
+from sim.plots.over_time import figure_over_time
 from sim.plots.style import COLOURS, INK, draw_heat_map, legend_beside, literal, new_figure, style
 
 if TYPE_CHECKING:
@@ -27,6 +27,8 @@ if TYPE_CHECKING:
 KIND_COLOURS = {
     "message": COLOURS[0],
     "transaction": COLOURS[1],
+    "messages, directory": COLOURS[0],
+    "transaction batches": COLOURS[1],
     "block": COLOURS[2],
     "lookup id": COLOURS[3],
     "lookup capability": COLOURS[4],
@@ -51,18 +53,17 @@ def throughput(data: RunData, ax: Axes | None = None) -> Figure | None:
     if rows.is_empty():
         return None
     kinds = rows.partition_by("kind")
-    figure, axes = new_figure(data.caption, len(kinds), ax=ax, sharex=True)
+    figure, axes = figure_over_time(data, len(kinds), ax)
     for axis, part in zip(axes, kinds, strict=True):
         kind, rates = part["kind"][0], part["per_s"].to_numpy()
         colour, lowest = KIND_COLOURS[kind], part["lowest_per_s"].to_numpy()
         axis.stairs(rates, data.edges, baseline=None, color=colour, lw=1.4)
         if data.step_s > 1:
             axis.stairs(rates, data.edges, baseline=lowest, fill=True, color=colour, alpha=0.25)
-        axis.set(ylim=(0, rates.max() * 1.3 + 1), ylabel="per second", title=_SERVED[kind])
+        axis.set(ylim=(0, rates.max() * 1.1 + 1), ylabel="per second", title=_SERVED[kind])
         axis.yaxis.set_major_formatter(thousands)
     means = f"; means of {data.step_s:,} s, shaded down to the worst second"
     data.time_axis(axes[-1], means if data.step_s > 1 else "")
-    shade_disturbances(data, axes, axes[0])
     return figure
 
 
@@ -72,7 +73,7 @@ def consensus(data: RunData, ax: Axes | None = None) -> Figure | None:
     blocks = series.block_latencies(data)
     if blocks.is_empty():
         return None
-    figure, (latencies, quorums) = new_figure(data.caption, 2, ax=ax, sharex=True)
+    figure, (latencies, quorums) = figure_over_time(data, 2, ax)
     stages = (
         ("until_committed_s", "until a quorum has committed", KIND_COLOURS["block"]),
         ("until_certified_s", "until certified", COLOURS[6]),
@@ -97,9 +98,8 @@ def consensus(data: RunData, ax: Axes | None = None) -> Figure | None:
     quorums.step([*starts, data.edges[-1]], [*quorum, quorum[-1]], where="post", color=INK, lw=1)
     if few := len(starts) <= 100:
         quorums.plot(starts, quorum, "|", color=INK, markersize=6)
-    quorums.set(ylim=(60, 96), yticks=[67, 75, 82], ylabel="quorum (%)")
+    quorums.set(ylim=(62, 87), yticks=[67, 75, 82], ylabel="quorum (%)")
     data.time_axis(quorums, "; ticks mark epochs" * few)
-    shade_disturbances(data, (latencies, quorums), quorums)
     return figure
 
 

@@ -33,6 +33,7 @@ FAINT = "#0a0b0c"
 """Stands for the colour of grids and frames; `svg` turns it into the page's."""
 _CAPTION_INCHES = 0.1
 """Room for the caption below the axes."""
+_DPI = 160
 _WITHOUT_DATE = {".svg": {"Date": None}, ".pdf": {"CreationDate": None}}
 _STYLE = Path(__file__).with_name("house.mplstyle")
 
@@ -67,11 +68,14 @@ def new_figure(
     columns: int = 1,
     size: tuple[float, float] = (4.7, 2.9),
     ax: Axes | None = None,
+    heights: Sequence[float] | None = None,
     **shared: Any,
 ) -> tuple[Figure, list[Axes]]:
     """Return a figure with its caption at the bottom, and its axes row by row.
 
-    `size` is in inches, and `shared` takes `sharex` and `sharey` as Matplotlib's `subplots` does.
+    `size` is in inches, and `heights` are the relative heights of the rows. `shared` takes `sharex`
+    and `sharey` as Matplotlib's `subplots` does.
+
     With `ax`, the panels divide the place of those axes in the caller's figure, `ax` becomes the
     first panel, and there is no caption.
     """
@@ -80,22 +84,25 @@ def new_figure(
     from sim.plots.figure import NotebookFigure
 
     if ax is not None:
-        return ax.figure.figure, _panels(ax, rows, columns, shared)
+        return ax.figure.figure, _panels(ax, rows, columns, heights, shared)
     below = _CAPTION_INCHES / size[1]
     layout = ConstrainedLayoutEngine(rect=(0, below, 1, 1 - below))
-    figure = NotebookFigure(figsize=size, layout=layout)
+    figure = NotebookFigure(figsize=size, dpi=_DPI, layout=layout)
     figure.text(0.995, 0.005, literal(caption), fontsize=5.5, ha="right", va="bottom", alpha=0.7)
-    return figure, list(figure.subplots(rows, columns, squeeze=False, **shared).flat)
+    grid = figure.subplots(rows, columns, squeeze=False, height_ratios=heights, **shared)
+    return figure, list(grid.flat)
 
 
-def _panels(ax: Axes, rows: int, columns: int, shared: dict[str, Any]) -> list[Axes]:
+def _panels(
+    ax: Axes, rows: int, columns: int, heights: Sequence[float] | None, shared: dict[str, Any]
+) -> list[Axes]:
     """Divide the place of `ax` into a grid of axes, of which `ax` is the first."""
     if rows * columns == 1:
         return [ax]
     place = ax.get_subplotspec()
     if place is None:
         raise ValueError(f"this plot has {rows * columns} panels, so `ax` must be a subplot")
-    grid = place.subgridspec(rows, columns)
+    grid = place.subgridspec(rows, columns, height_ratios=heights)
     ax.set_subplotspec(grid[0])
     linked = {name: ax for name, is_shared in shared.items() if is_shared}
     panels = [ax, *(ax.figure.add_subplot(grid[i], **linked) for i in range(1, rows * columns))]
@@ -173,7 +180,7 @@ def save_figure(
     with style():
         for file in files:
             metadata = _WITHOUT_DATE.get(file.suffix)
-            figure.savefig(file, dpi=160, facecolor="white", transparent=False, metadata=metadata)
+            figure.savefig(file, dpi=_DPI, facecolor="white", transparent=False, metadata=metadata)
     return files
 
 

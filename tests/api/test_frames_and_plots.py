@@ -116,7 +116,7 @@ def test_plots_draw_into_the_callers_axes(run: sim.Result, study: sim.Result) ->
     assert sim.plots.latency(run, ax=left) is figure
     assert run.plot("consensus", ax=middle) is figure
     assert study.plot("blocks_committed", ax=right) is figure
-    assert all(axes.lines for axes in figure.axes)
+    assert all(axes.has_data() for axes in figure.axes)
     below = figure.axes[3].get_position()
     assert (below.x0, below.x1) == pytest.approx(tuple(middle.get_position().intervalx))
     assert below.y1 < middle.get_position().y0

@@ -18,18 +18,23 @@ from sim.study.progress import RunStatus, StudyStatus, live_line
 _REDRAW_EVERY_S = 0.25
 
 
+def ipython_shell() -> object | None:
+    """Return the running IPython shell, if there is one, without importing IPython."""
+    ipython = sys.modules.get("IPython")
+    return None if ipython is None else ipython.get_ipython()
+
+
 @contextmanager
 def displayed(
     status: RunStatus | StudyStatus, progress: Callable[[Any], None] | bool | None
 ) -> Iterator[Callable[[Any], None] | None]:
     """Display a status as the argument `progress` asks; yield the callback for the engine."""
-    ipython = sys.modules.get("IPython")
     if callable(progress):
         yield progress
     elif progress is False:
         yield None
-    elif ipython is not None and hasattr(ipython.get_ipython(), "kernel"):
-        with _notebook_bar(ipython.display.display, status):
+    elif hasattr(ipython_shell(), "kernel"):
+        with _notebook_bar(sys.modules["IPython"].display.display, status):
             yield status
     elif progress or (sys.stderr is not None and sys.stderr.isatty()):
 

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import linecache
+import logging
 import os
+import sys
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Literal, TypeAlias
 
 from sim.api.processes import Process, starter
-from sim.api.progress import displayed
+from sim.api.progress import displayed, ipython_shell
 from sim.api.results import Result, result_of
 from sim.api.scenarios import load_scenario
 from sim.engine import run as engine
@@ -19,6 +22,8 @@ from sim.scenario.model import Scenario
 from sim.study import runner
 from sim.study.progress import RunStatus, StudyStatus
 from sim.study.runner import StudyProgress, WorkerPool
+
+log = logging.getLogger("creto-sim")
 
 ScenarioLike: TypeAlias = Scenario | str | os.PathLike[str] | Mapping[str, Any]
 """A scenario, or anything that `load_scenario` accepts."""
@@ -92,7 +97,7 @@ def run(
             command=command,
             built=built,
         )
-    return _finished(outcome)
+    return _raise_if_interrupted(result_of(outcome))
 
 
 def sweep(
@@ -109,7 +114,8 @@ def sweep(
     """Run a scenario for several values of some settings, on all cores.
 
     Replicates with the same number use the same random numbers at every point, so differences
-    between points can be paired. A script must call this below `if __name__ == "__main__":`.
+    between points can be paired. Worker processes import the calling script, so a script should
+    call this below `if __name__ == "__main__":`. Without that line, all runs use this process.
 
     Args:
         scenario: A scenario, the path of a file, a shipped name or a dict.
@@ -128,7 +134,8 @@ def sweep(
         ScenarioErrors: If the scenario is not valid at some point. Nothing has run then.
     """
     swept = load_scenario(scenario).with_sweep(axes, replicates=replicates, design=design)
-    return run_study(swept, out, workers=workers, progress=progress, detail=detail)
+    result = run_study(swept, out, workers=workers, progress=progress, detail=detail)
+    return _raise_if_interrupted(result)
 
 
 def run_study(
@@ -156,11 +163,12 @@ def run_study(
         command: The command line to note in the study's manifest.
 
     Raises:
-        Interrupted: After Ctrl-C or Stop, once the study is saved.
+        Interrupted: After Ctrl-C or Stop under IPython or in a notebook, once the study is saved.
+            Elsewhere the result is returned, in the state `interrupted`.
         ScenarioErrors: If the scenario is not valid.
         OSError: If `out` cannot be written.
     """
-    loaded, pool = load_scenario(scenario), WorkerPool() if workers is None else workers
+    loaded, pool = load_scenario(scenario), _pool(workers)
     with displayed(StudyStatus(), progress) as report:
         outcome = runner.run_study(
             loaded,
@@ -171,7 +179,7 @@ def run_study(
             detail=detail,
             command=command,
         )
-    return _finished(outcome)
+    return _study_result(outcome)
 
 
 def resume_study(
@@ -192,18 +200,40 @@ def resume_study(
         started: Called with the folder before the first replicate starts.
 
     Raises:
-        Interrupted: After Ctrl-C or Stop, once the study is saved.
+        Interrupted: As for `run_study`.
         RunError: If there is nothing to resume, or another version of creto-sim made the run.
     """
     folder = path.path if isinstance(path, Run) else Path(path)
-    pool = WorkerPool() if workers is None else workers
+    pool = _pool(workers)
     with displayed(StudyStatus(), progress) as report:
         outcome = runner.resume_study(folder, workers=pool, progress=report, started=started)
-    return _finished(outcome)
+    return _study_result(outcome)
 
 
-def _finished(outcome: RunOutcome) -> Result:
+def _pool(workers: WorkerPool | int | None) -> WorkerPool | int:
+    """Return the workers to use. By default a script that they would run again gets none."""
+    if workers is not None:
+        return workers
+    main = sys.modules["__main__"]
+    file = getattr(main, "__file__", None) or ""
+    source = "".join(linecache.getlines(file))
+    # Worker processes do not import the `__main__.py` of a package.
+    if source and "__name__" not in source and Path(file).stem != "__main__":
+        log.warning(
+            'using one core; to use all, put the code of %s below `if __name__ == "__main__":`',
+            Path(file).name,
+        )
+        return 0
+    return WorkerPool()
+
+
+def _study_result(outcome: RunOutcome) -> Result:
+    """Return the result of a study. Scripts written for earlier releases check its state."""
     result = result_of(outcome)
-    if outcome.state == "interrupted":
+    return result if ipython_shell() is None else _raise_if_interrupted(result)
+
+
+def _raise_if_interrupted(result: Result) -> Result:
+    if result.state == "interrupted":
         raise Interrupted(result)
     return result

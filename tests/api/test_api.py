@@ -104,6 +104,33 @@ def test_stop_saves_the_run_and_then_stops_the_caller() -> None:
     assert sim.resume_study(saved, workers=0).digest == sim.run(TINY).digest
 
 
+def test_run_study_returns_after_a_stop_except_under_ipython(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    def stopping() -> dict[str, Any]:
+        signals = [signal.SIGINT]
+        return {"workers": 0, "progress": lambda _: signals and signal.raise_signal(signals.pop())}
+
+    many = {**TINY, "replicates": 20}
+    assert sim.run_study(many, **stopping()).state == "interrupted"
+    with pytest.raises(sim.Interrupted):
+        sim.sweep(many, {"validators.count": [4]}, **stopping())
+    monkeypatch.setitem(sys.modules, "IPython", SimpleNamespace(get_ipython=object))
+    with pytest.raises(sim.Interrupted):
+        sim.run_study(many, **stopping())
+
+
+def test_a_script_without_a_main_guard_sweeps_in_its_own_process(
+    monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture, tmp_path: Path
+) -> None:
+    script = tmp_path / "unguarded.py"
+    script.write_text("import sim\n")
+    monkeypatch.setitem(sys.modules, "__main__", SimpleNamespace(__file__=str(script)))
+    study = sim.sweep(TINY, {"validators.count": [4, 5]})
+    assert (study.state, study.summary["supervision"]["workers"]) == ("complete", 1)
+    assert "put the code of unguarded.py below" in caplog.text
+
+
 class _Terminal(io.StringIO):
     def isatty(self) -> bool:
         return True

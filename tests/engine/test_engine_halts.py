@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import signal
-from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -278,12 +277,11 @@ def test_an_interrupted_study_is_inconclusive(as_study: bool, tmp_path: Path) ->
             signal.raise_signal(signal.SIGINT)
 
     if as_study:
-        start = partial(sim.run_study, workers=0, progress=lambda at: interrupt(at.done))
+        done = sim.run_study(asked, tmp_path, workers=0, progress=lambda at: interrupt(at.done))
     else:
-        start = partial(sim.run, phase=lambda name: interrupt(name == "writing"))
-    with pytest.raises(sim.Interrupted) as stopped:
-        start(asked, tmp_path)
-    done = stopped.value.result
+        with pytest.raises(sim.Interrupted) as stopped:
+            sim.run(asked, tmp_path, phase=lambda name: interrupt(name == "writing"))
+        done = stopped.value.result
     run = sim.open_run(done.path)
     assert {result.verdict for result in done.results} == {"met"}
     assert (run.state, run.manifest["verdict"]) == ("interrupted", "inconclusive")

@@ -121,7 +121,7 @@ scenario = sim.load_scenario("scenarios/seven_nodes.yaml", ["duration=4 s"])
 sim.run(scenario, {str(tmp_path)!r}, progress=progress)
 """
     assert subprocess.run([sys.executable, "-c", script], cwd=ROOT, check=False).returncode == 9
-    (path,) = (tmp_path / "seven_nodes").iterdir()
+    path = (tmp_path / "seven_nodes" / "latest").resolve()
     scenario = seven_nodes("duration=4 s")
     assert part_of(scenario, tmp_path / "look", checkpoints.folder_of(path, 0, 0), 0)[0] == 2 * S
     assert resume_study(path, workers=0).digest == sim.run(scenario, tmp_path).digest

@@ -1,26 +1,27 @@
 # yaml-language-server: $schema=../sim/scenario/schema.json
 extends: million_agents.yaml
-title: A day of a million agents
+title: A million agents for 24 hours
 question: >-
-  Do the 150 validators of million_agents carry their million agents from midnight to midnight UTC,
-  while the afternoon's peak moves from Europe to the American west, all validators are upgraded in
-  the quiet of the morning, and a region is lost for ten minutes of the busiest hour?
+  Can the 150 validators of million_agents serve a million agents from midnight to midnight UTC? The
+  afternoon peak moves from Europe to the western United States, all validators are upgraded in the
+  quiet morning hours, and one region is down for ten minutes of the busiest hour.
 seed: 2028
 duration: 24 h
 record: {detail: rounds, step: 5 min}
 
 consensus:
-  # A block a second at most (assumption); those of million_agents make six.
+  # At most one block per second (an assumption). million_agents commits six per second.
   min_block_interval: 1 s
   epoch_blocks: 600
-  # The validators of the lost region need all blocks that are committed while it is away.
+  # The store must hold all blocks that the validators of the lost region miss during the outage.
   store_blocks: 640
 
 operations: []
 adversaries: []
 
 agents:
-  # In each region the peak is the load of million_agents, and the night a quarter of it (assumption).
+  # In each region, the peak load equals that of million_agents, and the load at night is a quarter
+  # of it (an assumption).
   workload:
     messages:
       arrivals: {kind: diurnal, rate: 0.1375 /s, amplitude: 60 %, peak: 14 h, clock: local}

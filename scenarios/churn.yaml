@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../sim/scenario/schema.json
 schema: creto-sim/1
-title: A DHT among agents that come and go
+title: DHT lookups while agents join and leave
 question: >-
-  Sessions as crawls of Kad found them, buckets an hour old: do iterative lookups with three
-  questions in flight still find their host within the ten seconds that a gateway waits, though
-  many contacts are gone?
+  Agents join and leave as they did in crawls of the Kad network, and routing tables are refreshed
+  only once per hour, so many contacts are offline. Do iterative lookups with three parallel queries
+  still find their host within the gateway's timeout of ten seconds?
 seed: 5
 duration: 20 s
 
@@ -25,7 +25,7 @@ agents:
   count: 20000
   placement:
     [aws:us-gov-west-1, aws:us-gov-east-1, az:usgovarizona, az:usgovtexas, az:usgovvirginia]
-  # Kad, later crawls (Steiner et al. 2007, Eurecom RR-07-205): the defaults, stated.
+  # These are the defaults, from the later crawls of Kad (Steiner et al. 2007, Eurecom RR-07-205).
   sessions:
     kind: weibull
     on_shape: 0.61511

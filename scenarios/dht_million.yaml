@@ -2,9 +2,9 @@
 schema: creto-sim/1
 title: A DHT of a million agents
 question: >-
-  Every agent is a node of a hierarchical DHT (zone, region, world) with Kademlia's buckets of 20.
-  While a tenth of the nodes is away and others come and go, does a lookup end at the right node,
-  and how soon, though each contact that is gone costs half a second?
+  Every agent is a node of a hierarchical DHT (zone, region, world) with Kademlia buckets of 20
+  contacts. A tenth of the nodes is offline, others join and leave, and each query to an offline
+  contact costs half a second. Do lookups end at the right node, and how long do they take?
 extends: million_agents.yaml
 seed: 2026
 duration: 10 s
@@ -16,13 +16,14 @@ adversaries: []
 
 agents:
   directory:
-    # A contact that is gone costs 500 ms: a lookup must be allowed to meet several.
+    # Each offline contact costs 500 ms, and a lookup needs time to try several of them.
     timeout: 5 s
     routing:
       kind: hierarchical
       nodes: {kind: agents}
-      # Who has come since a node filled its tables is unknown to it: filled hourly, as Kademlia's
-      # paper has it, 89 % of the lookups end at the right node; every 5 minutes 98.8 %.
+      # A node does not know the nodes that joined since it last refreshed its routing tables. With
+      # the hourly refresh of the Kademlia paper, 89 % of the lookups end at the right node. With a
+      # refresh every 5 minutes, 98.8 % do.
       refresh: 5 min
 
 expect:

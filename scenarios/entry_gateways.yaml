@@ -1,9 +1,10 @@
 # yaml-language-server: $schema=../sim/scenario/schema.json
 schema: creto-sim/1
-title: Messages straight to their gateways, or by one gateway of the region
+title: Direct delivery compared with one entry gateway per region
 question: >-
-  On the same traffic, four fifths of it between regions: how many batches and bytes does it save
-  to let messages enter a region at one of its gateways, and what does it cost in time?
+  Four fifths of the messages travel between regions. How many batches and bytes are saved if they
+  enter a region through one of its gateways instead of going directly to the recipient's gateway,
+  and how much latency does that add?
 seed: 7
 duration: 10 s
 replicates: 3

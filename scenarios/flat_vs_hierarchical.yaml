@@ -1,9 +1,10 @@
 # yaml-language-server: $schema=../sim/scenario/schema.json
 schema: creto-sim/1
-title: A flat DHT against one of rings within rings
+title: A flat DHT compared with a hierarchical one
 question: >-
-  On the same traffic, 60 % of it inside a region: how many messages between regions, and how much
-  time, does a hierarchical DHT save over a flat Kademlia of the same 20,000 agents?
+  20,000 agents send the same traffic in both cases, and 60 % of it stays within a region. How many
+  messages between regions, and how much lookup time, does a hierarchical DHT save compared with
+  flat Kademlia?
 seed: 4
 duration: 10 s
 replicates: 3

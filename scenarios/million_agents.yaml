@@ -2,10 +2,10 @@
 schema: creto-sim/1
 title: A million agents on 150 validators
 question: >-
-  Do 150 validators in all five government regions of both clouds, and in nine commercial ones,
-  carry a million agents: more than ten million messages and half a million transactions a minute,
-  each committed exactly once, while stake moves, three validators vote twice, are convicted, and
-  the quorum rises and comes back?
+  Can 150 validators in five government regions and nine commercial regions of AWS and Azure serve a
+  million agents? They must deliver more than ten million messages and commit half a million
+  transactions per minute, each exactly once. Meanwhile stakes change, three validators vote twice
+  and are convicted, and the quorum level rises and falls again.
 seed: 2026
 duration: 60 s
 record: {detail: blocks, sample: 0.1 %}
@@ -66,8 +66,9 @@ agents:
     aws:eu-west-2: 2 %
     az:uksouth: 2 %
     az:germanywestcentral: 2 %
-  # Session shape and scale: Kad, later crawls (Steiner et al. 2007). The absences are scaled down
-  # so that nine agents in ten are online (assumption; IPFS servers 2023: 85 to 90 %).
+  # The shape and scale of sessions are from the later crawls of Kad (Steiner et al. 2007). Offline
+  # periods are shortened so that nine agents in ten are online. That is an assumption; 85 to 90 %
+  # of IPFS servers were online in 2023.
   sessions:
     kind: weibull
     on_shape: 0.61511

@@ -1,17 +1,17 @@
 # yaml-language-server: $schema=../sim/scenario/schema.json
 extends: million_agents.yaml
-title: A million agents on 150 validators, each a node of the DHT
+title: A million agents on 150 validators, each agent a DHT node
 question: >-
-  The minute of million_agents, with every agent a node of the hierarchical DHT (zone, region,
-  world) through which agents are found, while sessions end and begin. Are they found, and do
-  validators commit as before? Expected: 98 of 100 lookups end at the right node within a second,
-  and consensus does not notice.
+  This is million_agents with every agent as a node of the hierarchical DHT (zone, region, world)
+  that locates agents. Are agents found while others join and leave, and do the validators commit as
+  before? Expected: 98 % of the lookups end at the right node, 99 % take at most a second, and
+  consensus is not affected.
 
 agents:
   directory:
-    # A contact that is gone costs 500 ms: a lookup must be allowed to meet several.
+    # Each offline contact costs 500 ms, and a lookup needs time to try several of them.
     timeout: 5 s
-    # The longer ago a node filled its tables, the more of those who have come since are unknown.
+    # A node does not know the nodes that joined since it last refreshed its routing tables.
     routing: {kind: hierarchical, nodes: {kind: agents}, refresh: 1 min}
 
 expect:

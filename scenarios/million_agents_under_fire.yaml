@@ -1,13 +1,13 @@
 # yaml-language-server: $schema=../sim/scenario/schema.json
 extends: million_agents.yaml
-title: A million agents on 150 validators, under fire
+title: A million agents on 150 validators, under faults and attacks
 question: >-
-  Do 150 validators in 14 regions of two clouds still carry a million agents while a tenth of them goes
-  down with its region, Europe is cut off for five seconds, others crash, slow down and keep bad
-  clocks, and eleven attack: three vote twice, three propose late, four reach only half of the
-  others, one floods with forged signatures? Agents are found through a hierarchical DHT, on three
-  replicas. Expected: no conflict, a commit within 12 seconds of the last heal, the double voters
-  convicted, and an account of every message and every registration.
+  Can 150 validators in 14 regions serve a million agents under faults and attacks? A region with 15
+  validators fails, Europe is cut off for five seconds, and other validators crash, slow down or
+  have drifting clocks. Eleven attack: three vote twice, three propose late, four send to only half
+  of their peers, and one floods forged signatures. The registry has three replicas and a
+  hierarchical DHT. Expected: safety holds, a block commits within 12 seconds of the last heal, the
+  double voters are convicted, and every message and registration is accounted for.
 seed: 2027
 
 agents:
@@ -16,8 +16,8 @@ agents:
     writes: quorum
     re_home: true
     timeout: 2 s
-    # Who has come back is unknown to those who filled their tables before: with the hourly refresh
-    # of Kademlia's paper 12 % of the lookups end short of a gateway that was down.
+    # A gateway that has restarted is unknown to nodes that refreshed their tables while it was
+    # down. With the hourly refresh of the Kademlia paper, 12 % of the lookups miss such a gateway.
     routing: {kind: hierarchical, nodes: {kind: gateways}, refresh: 10 s}
 
 faults:

@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../sim/scenario/schema.json
 schema: creto-sim/1
-title: A tenth of the agents registers within ten seconds
+title: A tenth of the agents register within ten seconds
 question: >-
-  When 10,000 of 100,000 agents register anew within ten seconds, on top of what they send: do
-  three replicas with quorum writes keep the registry's answers inside a region below 10 ms, and do
-  the limits on registrations shed only what exceeds them?
+  10,000 of 100,000 agents register again within ten seconds, in addition to their usual traffic.
+  Does a registry with three replicas and quorum writes still answer within a region in less than
+  10 ms, and do its rate limits refuse only the excess registrations?
 seed: 3
 duration: 10 s
 
@@ -31,7 +31,7 @@ agents:
       destinations: {kind: uniform, locality: 60 %}
     lookups:
       by_id: {arrivals: {kind: poisson, rate: 0.02 /s}}
-    # 100,000 agents at 0.01 /s for ten seconds: 10,000 registrations.
+    # 100,000 agents at 0.01 /s for ten seconds make 10,000 registrations.
     registrations: {arrivals: {kind: poisson, rate: 0.01 /s}}
   directory:
     replicas: 3

@@ -1,12 +1,12 @@
 # yaml-language-server: $schema=../sim/scenario/schema.json
 schema: creto-sim/1
-title: Seven nodes, two of them down
+title: Seven validators, two of them down
 question: >-
-  Does the seven-node cluster keep committing while two nodes, as many as (n - 1) / 3 allows, are
-  down? At 67 % five of seven votes suffice, at 75 % it takes six: without the liveness guard the
-  missed votes themselves would raise the quorum and halt the chain.
-# The guard knows only past epochs. With seeds at which an epoch ends between the two crashes, the
-# quorum can rise to 75 %, and the chain then stalls until the nodes are back.
+  Do seven validators keep committing while two are down, the most that (n - 1) / 3 allows? A quorum
+  of 67 % needs five of the seven votes, and a quorum of 75 % needs six. Without the liveness guard,
+  the missed votes would raise the quorum to 75 % and stop the chain.
+# The liveness guard looks only at past epochs. With seeds at which an epoch ends between the two
+# crashes, the quorum can rise to 75 %, and the chain then stalls until the validators restart.
 seed: 2
 duration: 60 s
 

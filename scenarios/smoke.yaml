@@ -2,8 +2,8 @@
 schema: creto-sim/1
 title: Four validators, four hundred agents
 question: >-
-  Does everything work at all? Four validators in two government regions commit what four hundred
-  agents submit, and every message arrives or is accounted for.
+  Does the simulator work end to end? Four validators in two government regions commit the
+  transactions of four hundred agents, and every message is delivered or accounted for.
 seed: 1
 duration: 10 s
 record: {detail: blocks, sample: 1 %}

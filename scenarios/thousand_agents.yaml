@@ -2,9 +2,10 @@
 schema: creto-sim/1
 title: A thousand agents, end to end
 question: >-
-  Does a thousand-agent cluster on ten validators in all five government regions work end to end:
-  agents register, renew, look each other up, exchange messages and wait for their transactions,
-  while one validator restarts, a region is cut off and comes back, and one validator votes twice?
+  Do ten validators in the five government regions serve a thousand agents end to end? The agents
+  register, renew their leases, look each other up, exchange messages and wait for their
+  transactions. Meanwhile one validator restarts, one region is cut off for six seconds, and one
+  validator votes twice.
 seed: 1000
 duration: 60 s
 record: {detail: messages, sample: 10 %}
@@ -43,7 +44,7 @@ agents:
     az:usgovarizona: 20 %
     az:usgovtexas: 15 %
     az:usgovvirginia: 15 %
-  # Short lives, so that a minute sees many comings and goings (assumption).
+  # Sessions are short, so that many agents join and leave within one minute (an assumption).
   sessions:
     kind: weibull
     on_shape: 0.61511
@@ -67,8 +68,9 @@ agents:
   access:
     - {share: 80 %, delay: 5 ms, spread: 15 ms}
     - {share: 20 %, delay: 30 ms, spread: 90 ms, loss: 0.5 %}
-  # Residual leases are uniform at the start and renewals come every 20 s on average: of 10 min
-  # leases 3 % run out within the minute, (1 - exp(-3)) / (0.05 x 600); of 2 min leases 16 % did.
+  # The remaining lease times are uniform at the start, and an agent renews every 20 s on average.
+  # So 3 % of the leases expire within the minute: (1 - exp(-3)) / (0.05 x 600). With leases of 2
+  # min, 16 % would.
   directory: {lease: 10 min, registered: 95 %}
   compression: {messages: 45 %}
 

@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: HotStuff with three silent replicas of ten
+title: HotStuff with three of ten validators silent
 question: >-
-  Does chained HotStuff stand as much silence as n >= 3f + 1 allows? Expected: it does, but a silent
-  leader costs a timeout and the block before its view, whose votes it has; and a block needs four
-  leaders in a row that are not silent to be committed at all.
+  Does chained HotStuff tolerate as many silent validators as n >= 3f + 1 allows? Expected: yes, but
+  the view of each silent leader times out, and commits wait until enough consecutive views have
+  succeeded.
 seed: 1
 duration: 40 s
 

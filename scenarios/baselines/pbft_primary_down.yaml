@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: PBFT with its primary and another replica down
+title: PBFT with its primary and the next replica down
 question: >-
-  What does a failed primary cost PBFT? Expected: nothing commits until the timer of 1 s runs out,
-  then a view change, whose messages carry a certificate for each block since the last checkpoint,
-  and a new primary; validator 4, the next in turn, is down as well, so it takes two of
-  them. Who was down comes back and catches up.
+  What does a failed primary cost PBFT? Expected: nothing commits until the timer of 1 s expires. A
+  view change follows, whose messages carry a certificate for each block since the last checkpoint.
+  The next primary, validator 4, is also down, so a second view change is needed. Both validators
+  catch up after they restart.
 seed: 1
 duration: 15 s
 

@@ -2,9 +2,10 @@
 schema: creto-sim/1
 title: Five protocols side by side
 question: >-
-  What do a block's latency, messages and bytes come to, protocol by protocol, on the same seven
-  validators? Expected: three delays to finality for PBFT and Tendermint with n * n messages, seven
-  for HotStuff with a number of messages that is linear in n, five for the main protocol.
+  How do five protocols compare in latency, messages and bytes per block on the same seven
+  validators? Expected: PBFT and Tendermint commit in three message delays, with a number of
+  messages that is quadratic in the number of validators. HotStuff needs seven delays and a linear
+  number of messages. The main protocol needs five delays.
 seed: 1
 duration: 3 s
 

@@ -1,10 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Streamlet by the clock
+title: Streamlet with fixed-length epochs
 question: >-
-  What does it cost to go by the clock? Expected: an epoch of 300 ms where messages take 10 ms still
-  takes 300 ms, a block is final in the epoch after the next, and two silent players of seven cost
-  their epochs and those on either side, for three notarised epochs in a row make a block final.
+  What does it cost Streamlet to advance by the clock? Expected: an epoch lasts 300 ms even though a
+  message takes 10 ms, and a block is final in the next epoch at the earliest. Finality needs
+  notarised blocks in three consecutive epochs, so two silent validators of seven also delay the
+  blocks before and after their own epochs.
 seed: 1
 duration: 30 s
 

@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Tendermint cut in two for four seconds
+title: Tendermint partitioned for four seconds
 question: >-
-  Does Tendermint come back from a cut that leaves no side a quorum? Expected: no height is decided
-  while it lasts, none twice, and rounds meet again after it: who hears f + 1 of a later round
-  follows, and words that were lost are said again.
+  Does Tendermint recover from a partition in which neither side has a quorum? Expected: yes. No
+  height is decided during the partition, and none is decided twice. Afterwards, lost messages are
+  sent again, and a validator moves to a later round when it receives f + 1 messages of that round.
 seed: 1
 duration: 16 s
 

@@ -1,13 +1,13 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Twelve validators switch to a good version while two thousand agents send
+title: Blue-green and rolling upgrades under load
 question: >-
-  Blue-green, all at once, or in waves: which switch do agents notice least, and is anything lost?
-  All watch for two seconds without a commit. Expected: all at once costs one pause of 1.2 s, the
-  downtime and two views. One by one or three by three, a second apart, mostly costs less than 1 s.
-  That depends on who leads next, so on the seed: waves that happen to take one leader after the
-  other stop the chain for 2 s or more, and can call a good version off.
-  In each case retries carry all over: no message or transaction is lost.
+  Twelve validators are upgraded while 2,000 agents send traffic. Which strategy stalls the chain
+  least, and is anything lost? The rollout aborts after two seconds without a commit. Expected:
+  upgrading all at once (blue-green) stalls it once, for 1.2 s. Waves of one or three validators, a
+  second apart, usually stall it for less than 1 s. With some seeds, the waves hit consecutive
+  leaders, which stalls the chain for 2 s or more and can abort the rollout of a good version.
+  Agents retry, so no message or transaction is lost.
 seed: 2
 duration: 16 s
 

@@ -1,14 +1,15 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: "A version that runs beside its predecessor: one first, or four at once"
+title: "A version with a safety bug: one canary, or four at once"
 question: >-
-  A new version is started beside the old one instead of in its place: two processes sign with one
-  key. While four of ten get it, the other six are split for seven seconds. Is it enough to try one
-  first (10 %, below 2q - 1 = 34 %)? Expected: yes. It can break nothing, is convicted within two
-  seconds of the end of the split and called off, one validator reached. Four at once (40 %) let
-  both sides decide: blocks conflict before anybody is convicted, and the abort comes too late.
-# A twin gives itself away only where both copies sign in one view, which depends on the order of
-# leaders: with some seeds the canary outlasts its bake.
+  A new version starts while the old one keeps running, so two processes sign with one key. Four of
+  ten validators are to be upgraded, and the other six are partitioned for seven seconds. Does it
+  help to upgrade one canary first? Expected: yes. One validator (10 %, below the safety limit of
+  34 %) cannot break safety. It is accused within two seconds of the heal, and the rollout aborts.
+  If all four (40 %) are upgraded at once, both sides commit conflicting blocks before the rollout
+  aborts.
+# The bug is detected only when both processes sign in the same view, which depends on the order of
+# leaders. With some seeds, the canary passes its bake time undetected.
 seed: 2
 duration: 16 s
 

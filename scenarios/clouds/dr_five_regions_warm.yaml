@@ -1,9 +1,9 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Five regions of two clouds, a warm standby
+title: "Disaster recovery: five regions and a warm standby"
 question: >-
-  A fifth of the validators is in each government region of both clouds. us-gov-west-1 is lost: does
-  anybody have to do anything?
+  Each of the five government regions of AWS and Azure holds a fifth of the validators. Does the
+  chain continue without any intervention when us-gov-west-1 is lost?
 seed: 7
 duration: 20 s
 record: {detail: rounds}

@@ -1,9 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Two regions of one cloud, backups elsewhere
+title: "Disaster recovery: two regions and hourly backups"
 question: >-
-  us-gov-west-1 is lost, and half of the validators with it. Nobody votes alone: when are enough of
-  them running elsewhere, filled from backups, and how old is what they know?
+  us-gov-west-1 is lost with half of the validators, and the other half is not a quorum. How long
+  does it take to restore enough validators elsewhere from backups, and how old is the restored
+  data? A run shows only the stall; `creto-sim recovery` estimates both values.
 seed: 7
 duration: 20 s
 record: {detail: rounds}

@@ -1,9 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Two regions of one cloud, a warm standby
+title: "Disaster recovery: two regions and a warm standby"
 question: >-
-  us-gov-west-1 is lost, and half of the validators with it, but their state is streamed to machines
-  elsewhere. Is the network back within 30 minutes, and does it know what happened 15 minutes ago?
+  us-gov-west-1 is lost with half of the validators, whose state is streamed to standby machines
+  elsewhere. Does the chain resume within 30 minutes, and are less than 15 minutes of data lost? A
+  run shows only the stall; `creto-sim recovery` estimates both values.
 seed: 7
 duration: 20 s
 record: {detail: rounds}

@@ -1,9 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: A lost region is back, and its validators move home
+title: Failback after a lost region returns
 question: >-
-  us-gov-west-1 is lost for 20 minutes, and its validators come up at Azure meanwhile. When it is
-  back they move home one by one: does the chain go on all the while, and is any commit lost?
+  us-gov-west-1 is down for 20 minutes, and its validators fail over to Azure. When the region
+  returns, they move back one at a time. Does the chain keep committing during the failback, and is
+  any commit lost?
 seed: 7
 duration: 35 min
 record: {detail: rounds}
@@ -31,7 +32,7 @@ clouds:
       aws:us-gov-west-1: az:usgovvirginia
       aws:us-gov-east-1: aws:us-gov-west-1
       az:usgovvirginia: aws:us-gov-east-1
-    # Of audit records and personal data, each region (assumption).
+    # The rate at which each region writes audit records and personal data (an assumption).
     records:
       - {at: 0 s, rate: 16 Mbit/s}
     fail_back: {kind: fixed, value: 2 min}

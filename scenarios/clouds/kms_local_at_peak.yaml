@@ -1,10 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
 extends: kms_throttled_at_peak.yaml
-title: The same peak, keys on the validators' own disks
+title: Peak load with keys on the validators' own disks
 question: >-
-  The same peak with every key in its validator's own hands: no key service can throttle a vote.
-  What does that buy, against the region's key service holding the keys?
+  This is kms_throttled_at_peak with every validator holding its own key, so no key service can
+  throttle a vote. How much better are the block rate and the transaction latency when agents send
+  four times their usual load?
 
 clouds:
   custody:

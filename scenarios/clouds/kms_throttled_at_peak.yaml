@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Key services throttled at peak
+title: Peak load while the key service is throttled
 question: >-
-  AWS holds the consensus keys of its two thirds of the validators, so every vote there is a request
-  to AWS KMS, 1,000 a second an account and region. Agents send four times as much for eight
-  seconds, and just then other workloads of the account eat the quota up to 8 signatures a second in
-  each region: what becomes of blocks and of transactions?
+  Two thirds of the validators sign every vote through AWS KMS, which allows 1,000 requests per
+  second per account and region. For eight seconds, agents send four times their usual load, while
+  other workloads of the account leave only 8 signatures per second in each region. What happens to
+  the block rate and the transaction latency?
 seed: 3
 duration: 30 s
 
@@ -34,7 +34,8 @@ faults:
   - {kind: kms_throttle, nodes: {provider: aws}, at: 10 s, until: 18 s, quota: 8 /s, burst: 8,
      per: region}
 
-# Seven votes of a region at 8 /s take 0.9 s a block; with an answer in 50 ms, 0.16 s.
+# At 8 signatures per second, the seven votes of a region take 0.9 s per block. Without throttling,
+# KMS answers in 50 ms and a block takes 0.16 s.
 expect:
   - safety: held
   - liveness: {commit_within: 10 s}

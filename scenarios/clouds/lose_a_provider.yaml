@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: A provider is lost, and its validators come up at the other one
+title: Failover after the loss of a cloud provider
 question: >-
-  All of Azure Government is lost for good, and half of the validators with it. Both of its regions
-  have their sites at AWS: is the chain back within 30 minutes, from copies younger than 15, and
-  does nobody contradict what it had signed before?
+  Azure Government is lost permanently with half of the validators. Both of its regions have standby
+  sites at AWS. Does the chain resume within 30 minutes, from replicas that are less than 15 minutes
+  old, and without any validator contradicting what it signed before?
 seed: 7
 duration: 40 min
 record: {detail: rounds}
@@ -35,7 +35,7 @@ clouds:
       aws:us-gov-east-1: az:usgovvirginia
       az:usgovvirginia: aws:us-gov-east-1
       az:usgovtexas: aws:us-gov-west-1
-    # Of audit records and personal data, each region (assumption).
+    # The rate at which each region writes audit records and personal data (an assumption).
     records:
       - {at: 0 s, rate: 16 Mbit/s}
 

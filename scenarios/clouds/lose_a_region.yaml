@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: A region is lost, and its validators come up elsewhere
+title: Failover after the loss of a region
 question: >-
-  us-gov-west-1 is lost for good with two fifths of the validators, and the rest makes no quorum. Is
-  the chain back within 30 minutes, from copies that are younger than 15, and does nobody contradict
-  what it had signed before?
+  us-gov-west-1 is lost permanently with two fifths of the validators, and the others are not a
+  quorum. Does the chain resume within 30 minutes, from replicas that are less than 15 minutes old,
+  and without any validator contradicting what it signed before?
 seed: 7
 duration: 30 min
 record: {detail: rounds}
@@ -31,7 +31,7 @@ clouds:
       aws:us-gov-west-1: az:usgovvirginia
       aws:us-gov-east-1: aws:us-gov-west-1
       az:usgovvirginia: aws:us-gov-east-1
-    # Of audit records and personal data, each region (assumption).
+    # The rate at which each region writes audit records and personal data (an assumption).
     records:
       - {at: 0 s, rate: 16 Mbit/s}
 

@@ -1,16 +1,16 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
 extends: ../million_agents.yaml
-title: Any one of the fourteen regions of million_agents is lost
+title: The loss of each of the 14 regions of million_agents
 question: >-
-  The validators of million_agents lose one region after the other, a run each, with ten thousand of
-  the agents: does the rest go on in all fourteen, and is nothing committed twice or against another?
+  Each of 14 runs takes down one region of million_agents, with the number of agents reduced to
+  10,000. Do the remaining validators keep committing in every case, and does safety hold?
 duration: 30 s
 record: {detail: rounds}
 adversaries: []
 operations: []
 
-# With the growing timers of million_agents, lost leaders in a row cost 17 s without a commit.
+# With the timer backoff of million_agents, consecutive lost leaders stall the chain for 17 s.
 consensus: {timer_backoff: 1}
 
 agents:

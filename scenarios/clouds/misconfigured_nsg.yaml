@@ -1,9 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: A forgotten direction in a security group
+title: A security group that allows only one direction
 question: >-
-  Seven validators in two government clouds. The rules let AWS send to Azure, but the rule for the
-  way back was forgotten. Nobody is faulty, every machine is up: what does the cluster do?
+  Seven validators run in two government clouds. The firewall rules let AWS send to Azure, but the
+  rule for the opposite direction is missing. Every validator is honest and running. Does the chain
+  commit?
 seed: 1
 duration: 20 s
 record: {detail: blocks}
@@ -24,7 +25,8 @@ clouds:
     - {kind: validators, from: [az], to: [az]}
     - {kind: agents}
 
-# Five of seven votes make a certificate. Azure collects them, but its blocks reach four validators.
+# A certificate needs five of seven votes. A leader at Azure can receive that many, but its blocks
+# reach only four validators.
 expect:
   - safety: held
   - {metric: blocks_committed, at_most: 3}

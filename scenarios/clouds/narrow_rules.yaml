@@ -1,9 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Rules that leave one link out
+title: Firewall rules that block one link
 question: >-
-  Ten validators in four regions of two government clouds, each with addresses of its own. Texas may
-  not send to us-gov-east-1, by mistake: does the chain go on, and who pays for it?
+  Ten validators run in four regions of two government clouds, each region with its own address
+  range. By mistake, the firewall rules do not let usgovtexas send to us-gov-east-1. Does the chain
+  keep committing?
 seed: 1
 duration: 20 s
 record: {detail: blocks}

@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Replication falls behind at peak
+title: Replication falls behind at peak load
 question: >-
-  Regions write 4 Gbit/s for 24 minutes, and a tunnel carries 1.25: how old is the copy of
-  us-gov-west-1 at Azure when the region is lost at the end of the peak, and are 15 minutes met? (Two
-  tunnels, `--set "clouds.recovery.stream=2.5 Gbit/s"`, meet them.)
+  Each region writes 4 Gbit/s for 24 minutes, and its replication tunnel carries 1.25 Gbit/s.
+  us-gov-west-1 is lost at the end of the peak. How old is its replica at Azure, and is the target
+  of 15 minutes met? With two tunnels (`--set "clouds.recovery.stream=2.5 Gbit/s"`), it is.
 seed: 7
 duration: 30 min
 record: {detail: rounds}
@@ -32,7 +32,7 @@ clouds:
       aws:us-gov-east-1: aws:us-gov-west-1
       az:usgovvirginia: aws:us-gov-east-1
     stream: 1.25 Gbit/s
-    # Calm, peak, calm (assumption).
+    # The write rate before, during and after the peak (an assumption).
     records:
       - {at: 0 s, rate: 16 Mbit/s}
       - {at: 2 min, rate: 4 Gbit/s}

@@ -2,9 +2,10 @@
 schema: creto-sim/1
 title: Split brain between two providers
 question: >-
-  For six minutes nothing passes between AWS GovCloud and Azure Government, and automation on both
-  sides takes the other one for lost within one. Does either side go on alone, or let the other's
-  validators run a second time, and is there one chain after the heal?
+  AWS GovCloud and Azure Government cannot reach each other for six minutes. Within a minute, the
+  failover automation on each side considers the other side lost. Does either side commit alone or
+  start second copies of the other side's validators, and is there a single chain after the
+  partition heals?
 seed: 7
 duration: 12 min
 record: {detail: rounds}

@@ -1,10 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: What a lost region's trail had not told
+title: The audit trail of a lost region
 question: >-
-  CloudTrail and Azure Monitor deliver their records minutes after the act. One machine of
-  us-gov-east-1 is restarted a minute before the whole region is lost for ten minutes: up to when
-  does the outside know all that happened there, and what does it learn only afterwards?
+  CloudTrail and Azure Monitor deliver their records minutes after an event. One machine in
+  us-gov-east-1 restarts, and a minute later the whole region is lost for ten minutes. Up to what
+  time is the region's delivered audit trail complete, and which records arrive only after the
+  region returns?
 seed: 4
 duration: 40 min
 record: {detail: rounds}
@@ -29,7 +30,7 @@ faults:
   - {kind: crash, nodes: {ids: [5]}, at: 24 min, until: 1470 s}
   - {kind: region_outage, regions: [aws:us-gov-east-1], at: 25 min, until: 35 min}
 
-# A block every five seconds is what this run is meant to make: rules are for faster ones.
+# This scenario commits a block every five seconds on purpose. The alert rules assume faster chains.
 alerts: {enabled: false}
 
 expect:

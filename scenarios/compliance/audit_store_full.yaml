@@ -1,10 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: The store of the audit log is full
+title: The audit log's storage is full
 question: >-
-  What happens when the audit log cannot be written any more? Expected: under `stop`, acts that
-  cannot be recorded do not happen, until a records officer makes room; under `degrade` they happen
-  and a record says afterwards how many are missing; with rotation the store never fills.
+  What happens when the audit log can no longer be written? Expected: with `stop`, actions that
+  cannot be recorded are refused until a records officer frees space. With `degrade`, they proceed,
+  and a later record states how many are missing from the log. With rotation, the storage never
+  fills.
 seed: 607
 duration: 20 s
 

@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: A breach of which the controller learns late
+title: A data breach that the controller learns of late
 question: >-
-  Data got out twice, the processor noticed hours later and told the controller hours after that: is
-  the authority told within 72 hours? Expected: the clock runs from the controller's awareness, so
-  telling it 71 hours after that is in time, and 73 hours after is late, whatever the age of the
-  breach; the processor's own delay is on record.
+  Personal data leaks twice. Each time, the processor notices later and informs the controller hours
+  after that. Is the supervisory authority notified within 72 hours? Expected: the deadline runs
+  from when the controller becomes aware, not from the breach. So a notification 71 hours after that
+  is on time, and one after 73 hours is late. The processor's own delay is recorded.
 seed: 605
 duration: 78 h
 
@@ -15,7 +15,7 @@ validators:
   count: 4
   placement: {aws:us-gov-west-1: 2, az:usgovvirginia: 2}
 
-# One block in five minutes: three days in seconds.
+# With one block per five minutes, three days are simulated in seconds.
 consensus:
   timer_base: 15 min
   timer_max: 1 h

@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Consent withdrawn while services work at full load
+title: Consent is withdrawn under full load
 question: >-
-  Thousands of persons withdraw their consent while services read a thousand rows a second on three
-  replicas, one of them cut off for a while: does processing stop within the bound? Expected: yes;
-  a replica that hears nothing for longer than the bound processes nothing at all, so a cut costs
-  availability, never the bound.
+  More than a thousand data subjects withdraw their consent while services read 900 rows per second
+  from three replicas, one of which is cut off for six seconds. Does processing stop within the
+  limit of two seconds? Expected: yes. A replica that has received no updates for that long refuses
+  all reads, so a partition reduces availability but never extends the limit.
 seed: 604
 duration: 20 s
 

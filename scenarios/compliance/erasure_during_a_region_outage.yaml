@@ -2,10 +2,10 @@
 schema: creto-sim/1
 title: Erasure while a region is down
 question: >-
-  How long does an erasure take while one of the regions that hold a replica is down, and is the
-  data gone before that? Expected: the key is destroyed at once, so the rows that the lost region
-  still has do not open; the erasure ends when the region is back and has deleted them, and the log
-  says so replica by replica.
+  How long does an erasure take while a region that holds a replica is down, and can the data be
+  read in the meantime? Expected: the subject's key is destroyed at once, so the rows in that region
+  cannot be decrypted. The erasure completes when the region returns and deletes them. The audit log
+  records the deletion at each replica.
 seed: 602
 duration: 30 s
 
@@ -30,7 +30,7 @@ compliance:
     requests: {erasure: 1 /s}
     retry: 1 s
 
-# Two of ten: the chain goes on without them.
+# The region holds two of ten validators, so the chain continues without it.
 faults:
   - {kind: crash, nodes: {region: aws:eu-central-1}, at: 5 s, until: 20 s}
 
@@ -39,5 +39,5 @@ expect:
   - liveness: {commit_within: 10 s}
   - {metric: erasures_done, at_least: 20}
   - {metric: rows_left, at_most: 0}
-  # Asked just after the region went down, done after it was back.
+  # The slowest erasure is requested just after the region fails and completes after it returns.
   - {metric: erasure_max, at_least: 12 s, at_most: 17 s}

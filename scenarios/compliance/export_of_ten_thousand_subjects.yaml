@@ -1,10 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Ten thousand subjects want their data
+title: Ten thousand data subjects request an export
 question: >-
-  Ten thousand persons ask for an export within the same second: when has the last one its data,
-  and does every export read back as what was stored? Expected: all do, in the time that the data
-  officers' desks take, far within the month that article 12(3) allows.
+  Ten thousand data subjects request an export of their data within the same second. When is the
+  last request completed, and does every export match the stored data? Expected: all exports match.
+  Two data officers complete them in about 20 seconds, well within the month that GDPR Article 12(3)
+  allows.
 seed: 606
 duration: 25 s
 
@@ -36,5 +37,5 @@ expect:
   - safety: held
   - {metric: requests_done, at_least: 10000}
   - {metric: requests_refused, at_most: 0}
-  # 10,000 x 4 ms on two desks.
+  # Two data officers share 10,000 requests of 4 ms each.
   - {metric: request_max, at_least: 20 s, at_most: 21 s}

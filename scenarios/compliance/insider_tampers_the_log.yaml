@@ -2,10 +2,11 @@
 schema: creto-sim/1
 title: An insider tampers with the audit log
 question: >-
-  What does somebody achieve who can change the store of the audit log, rebuild its tree, and even
-  sign as its keeper? Expected: whatever is under a head that witnesses hold is found, by a witness
-  at the next epoch or by an auditor at the next inspection; the end that no head covers yet can be
-  changed by whoever keeps it, and nobody can tell (point 7).
+  An insider can change the stored audit log, rebuild its Merkle tree, and sign with the log
+  keeper's key. Is the tampering detected? Expected: a change to records under a signed tree head
+  that witnesses hold is detected, by a witness at the next epoch or by an auditor at the next
+  inspection. The newest records, which no tree head covers yet, can be removed without detection
+  (point 7 of the sweep).
 seed: 601
 duration: 20 s
 

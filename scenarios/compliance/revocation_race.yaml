@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: A revocation races the decision cache
+title: A revoked permission and the decision cache
 question: >-
-  A service whose right is revoked goes on asking: how often is it still let in, and for how long?
-  Expected: for no longer than a decision is cached, not at all without a cache, and every such use
-  is counted; afterwards each try is denied and on record.
+  A service keeps sending requests after its permission is revoked. How many are still allowed, and
+  for how long? Expected: requests are allowed only while the earlier decision is cached, and not at
+  all without a cache. Each such request is counted. After that, every request is denied and logged.
 seed: 603
 duration: 15 s
 

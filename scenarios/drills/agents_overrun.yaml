@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: "Drill: agents overrun their gateways, then lose half of them"
+title: "Drill: gateways are overloaded, then half of them crash"
 question: >-
-  Do the alerts tell which part of the agents' side gives way? Eighty times the messages of a region
-  meet one worker a gateway; later half of the gateways crash. Expected: saturation, long and full
-  queues, slow requests, then agents that move to other gateways are told, and every message has an
-  account.
+  Do the alerts show which part of the agents' path is overloaded? One region sends 80 times its
+  usual messages to gateways with one worker each. Later, half of the gateways crash. Expected:
+  alerts report saturation, long and full queues and slow requests, and then agents that move to
+  other gateways. Every message is accounted for.
 seed: 1
 duration: 40 s
 

@@ -1,10 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: "Drill: transaction batches arrive after the blocks that name them"
+title: "Drill: slow signatures, then late transaction batches"
 question: >-
-  Do the alerts tell a chain that waits for payloads? First the keys of half of the validators lie
-  in a slow service; later the same validators sit behind a twentieth of their links, too little for
-  the batches, and no quorum is without them. Expected: both are told, each in its time.
+  Do the alerts show what the chain is waiting for? First, half of the validators sign through a
+  slow key service. Later, the same validators have a twentieth of their bandwidth, so transaction
+  batches reach them after the blocks that refer to them. Every quorum needs some of these
+  validators. Expected: alerts report each cause while it lasts.
 seed: 1
 duration: 24 s
 

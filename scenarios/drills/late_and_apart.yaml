@@ -1,10 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: "Drill: all is late, one validator is apart, messages are lost"
+title: "Drill: slow links, an isolated validator, message loss"
 question: >-
-  Do the alerts tell late from lost? Links between regions take half a second more; then one
-  validator is cut off; then one message of twenty is lost. Expected: latencies, then who is behind,
-  then losses are told; the chain goes on, nobody is accused.
+  Do the alerts distinguish delay from loss? First, the links between regions take half a second
+  longer. Then one validator is cut off. Finally, one message in twenty between the providers is
+  lost. Expected: alerts report high latency, then a lagging validator, then losses. The chain
+  continues, and nobody is accused.
 seed: 4
 duration: 44 s
 

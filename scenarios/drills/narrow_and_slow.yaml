@@ -1,11 +1,13 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: "Drill: links too narrow, computers too slow"
+title: "Drill: too little bandwidth, then too little CPU"
 question: >-
-  Do the alerts name the resource that is short? Two of twelve validators sit behind a fiftieth of
-  narrow links, then three computers of one worker are 500 times slower. Expected: links, then
-  processors and what waits for them, are told; the chain stalls, nobody is accused.
-seed: 2  # An uplink saturates only if a throttled validator comes to lead.
+  Do the alerts name the resource that is exhausted? First, two of 12 validators have a fiftieth of
+  their 20 Mbit/s. Then three validators with one worker each compute 500 times slower. Expected:
+  alerts report saturated links, and then saturated CPUs and a backlog of signatures to verify. The
+  chain stalls, and nobody is accused.
+# An uplink saturates only if a throttled validator becomes leader.
+seed: 2
 duration: 40 s
 
 validators:

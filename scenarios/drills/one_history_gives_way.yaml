@@ -1,10 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: "Drill: two histories meet again inside an epoch"
+title: "Drill: two conflicting chains are reconciled"
 question: >-
-  Do the alerts tell that commits are undone? Twins of four of ten let both sides of a cut decide;
-  when it heals, one history gives way. Expected: the fork, the broken invariant and the
-  reconciliation are told, and the guilty are convicted.
+  Do the alerts report that commits were reverted? Four of ten validators each run two copies, so
+  both sides of a partition commit blocks. When the partition heals, one chain replaces the other.
+  Expected: alerts report the fork, the violated invariant and the reconciliation, and the four
+  attackers are accused.
 seed: 1
 duration: 13 s
 

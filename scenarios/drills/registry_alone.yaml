@@ -1,10 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: "Drill: a registry without copies loses a disk"
+title: "Drill: a registry without replicas loses a disk"
 question: >-
-  Do the alerts tell hosts that are away from disks that are gone? Each shard has one host. Two
-  hosts of six crash and come back with what they had, then one loses its disk. Expected: requests
-  that wait, then registrations lost, so this run ends in `violated`: an invariant has broken.
+  Do the alerts distinguish hosts that are down from data that is lost? Each shard has only one
+  host. Two of six hosts crash and restart with their data, and then another host loses its disk.
+  Expected: alerts report waiting requests, and then lost registrations. Losing a registration
+  breaks an invariant, so the verdict of this run is `violated`.
 seed: 1
 duration: 16 s
 

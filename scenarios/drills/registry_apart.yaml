@@ -1,10 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: "Drill: a registry on quorums is cut apart"
+title: "Drill: a replicated registry is partitioned"
 question: >-
-  Do the alerts tell a registry that cannot answer from one that has lost what it knew? Two of the
-  three copies of each shard are cut off from the third region, then hosts crash. Expected: shards
-  without a quorum, and hosts that take over, are told; no registration is lost.
+  Do the alerts distinguish a registry that cannot answer from one that has lost data? Each shard
+  has three replicas, and reads and writes need a quorum. One region is cut off, and later two hosts
+  crash. Expected: alerts report shards without a quorum and shards that other hosts take over. No
+  registration is lost.
 seed: 1
 duration: 24 s
 

@@ -1,10 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: "Drill: agents are looked for through tables of an hour ago"
+title: "Drill: lookups use stale routing tables"
 question: >-
-  Do the alerts tell lookups that fail? Hosts are found through a DHT whose tables are filled
-  hourly, and two of six crash and come back. Expected: first lookups that meet dead contacts, then
-  such as end short of who has come back since, are told; every message has an account.
+  Do the alerts report failing lookups? Registry hosts are located through a DHT whose routing
+  tables are refreshed once per hour, and two of six hosts crash and restart. Expected: alerts
+  report lookups that time out on the crashed hosts, and then lookups that miss the restarted hosts.
+  Every message is accounted for.
 seed: 1
 duration: 16 s
 

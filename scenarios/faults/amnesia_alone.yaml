@@ -1,9 +1,9 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: One of seven forgets what it voted for
+title: One of seven validators loses its stored state
 question: >-
-  Can one validator (14 %, below 2q - 1 = 34 %) that comes back without its memory break safety?
-  Expected: no; it begins at genesis and catches up.
+  Can one of seven validators (14 %, below the safety limit of 34 %) break safety if it restarts
+  without its stored state? Expected: no. It starts from genesis and catches up.
 seed: 1
 duration: 8 s
 

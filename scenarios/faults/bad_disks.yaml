@@ -2,9 +2,10 @@
 schema: creto-sim/1
 title: Slow, failing and full disks
 question: >-
-  Does a validator that cannot persist its votes endanger safety? One of seven has a disk of 50 ms a
-  write, one loses every second write and crashes meanwhile, one is full. Expected: who cannot
-  persist does not vote, so nobody is ever accused; the others go on and they catch up.
+  Does a validator that cannot store its votes endanger safety? Of seven validators, one needs 50 ms
+  per disk write, one fails half of its writes and also crashes, and one has a full disk. Expected:
+  no. A validator does not send a vote that it could not store, so nobody is accused. The others
+  keep committing, and the three catch up.
 seed: 1
 duration: 10 s
 

@@ -1,10 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Links that lose, delay, double, reorder and spoil, one after the other
+title: Links that lose, delay, duplicate, reorder and corrupt
 question: >-
-  Which of five faults of links does the protocol feel? Two seconds each, on all links between two
-  halves. Expected: loss and corruption of a tenth cost timeouts, delay and reordering only
-  time, doubling nothing; none of them costs safety, and nobody honest is accused.
+  Which link faults affect consensus? Five faults follow one another, for two seconds each, on all
+  links between two halves of seven validators. Expected: losing or corrupting a tenth of the
+  messages causes timeouts, delay and reordering only add latency, and duplication has no effect.
+  Safety holds, and nobody is accused.
 seed: 1
 duration: 14 s
 

@@ -1,9 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: A version that does not come up, for everybody at once
+title: A broken version, deployed to all validators at once
 question: >-
-  And if it goes to everybody, blue-green, and is noticed as fast? Expected: the chain stands still
-  from the switch to the switch back, two seconds and two downtimes, and then goes on.
+  A version that fails to start is deployed to all 12 validators at once (blue-green), and the
+  failure is noticed after two seconds. What does that cost? Expected: the chain stalls until the
+  rollback, for two seconds plus two restarts, and then continues.
 seed: 1
 duration: 12 s
 

@@ -1,9 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: A version that does not come up, tried on two of twelve
+title: A broken version, deployed to two canaries first
 question: >-
-  What does a bad version cost if two of twelve try it first? It is noticed after two seconds, before
-  the others follow. Expected: the chain goes on without the two (17 %), and all are back after.
+  A version that fails to start is deployed to two of 12 validators first. The failure is noticed
+  after two seconds, before the others are upgraded. What does that cost? Expected: the chain
+  continues without the two (17 %), and they return after the rollback.
 seed: 1
 duration: 12 s
 

@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Two of seven crash and come back
+title: Two of seven validators crash and restart
 question: >-
-  Does the chain stand a crash of 29 % of the weight, below 1 - q = 33 %, and do those who crashed
-  catch up? Expected: blocks keep coming, nobody is accused, and it is live again within two timers
-  of the restart.
+  Does the chain tolerate a crash of 29 % of the weight, less than the 33 % that a quorum can spare,
+  and do the crashed validators catch up? Expected: yes. Blocks keep being committed, also after the
+  restart, and nobody is accused.
 seed: 1
 duration: 8 s
 

@@ -1,10 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Three quarters of a year of crashes in half a minute
+title: Nine months of random crashes in half a minute
 question: >-
-  How does a cluster stand virtual machines that crash by themselves every 90 days and are back
-  after three minutes (both assumptions, see sim/settings/data)? Times are divided by 800,000
-  and 450, so restarts weigh far more than in life. Expected: safety holds, and pauses stay short.
+  How do seven validators cope with virtual machines that crash every 90 days on average and restart
+  in three minutes (both are assumptions, see sim/settings/data)? The time between crashes is
+  divided by 800,000 and the restart time by 450, so machines are down for far more of the time than
+  in reality. Expected: safety holds, and stalls are short.
 seed: 1
 duration: 30 s
 

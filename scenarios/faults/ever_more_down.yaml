@@ -1,9 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Ever more of ten validators down
+title: One to five of ten validators crash
 question: >-
-  One to five of ten validators crash for good. How do throughput and latency follow? Expected:
-  both get worse with each one, from four on the chain stands still, and nothing conflicts.
+  One to five of ten validators crash permanently. How do throughput and latency change? Expected:
+  both get worse with each crash, and with four or more crashes the chain stops. Safety holds
+  throughout.
 duration: 10 s
 
 network: {bandwidth: 1 Gbit/s}

@@ -1,10 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Clocks that run ten times too fast, and clocks that jump
+title: Clocks that run fast or jump ahead
 question: >-
-  Does the protocol need clocks that agree? Two of seven run ten times too fast, one jumps an hour
-  ahead. Expected: a few views are lost at most; two that give up early (29 %) cannot make the
-  others join by themselves, which takes more than 1 - q; safety holds.
+  Does the protocol need synchronised clocks? The clocks of two of seven validators run ten times
+  too fast, and a third clock jumps an hour ahead. Expected: no. Safety holds, and at most a few
+  views are lost. The two validators that time out early (29 %) cannot make the others join them,
+  because that takes more than 33 % of the weight.
 seed: 1
 duration: 8 s
 

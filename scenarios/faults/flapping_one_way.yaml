@@ -1,9 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: A link that flaps, and works in one direction only
+title: A one-way partition that comes and goes
 question: >-
-  Half-open connections are what monitors miss. What does a one-way cut of three of seven do that
-  comes and goes every 700 ms? Expected: the chain stops and goes on with it, without conflict.
+  Monitoring often misses links that fail in only one direction. What happens if a one-way partition
+  between three and four validators switches on and off every 700 ms? Expected: the chain stalls and
+  resumes with the partition, and safety holds.
 seed: 1
 duration: 10 s
 

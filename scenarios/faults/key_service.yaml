@@ -1,10 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: A key service that throttles, then is gone
+title: A key service that throttles, then fails
 question: >-
-  Where keys lie decides how votes are signed: what if the service of a region with half of the
-  weight grants six signatures a second, then none? Expected: blocks wait for their signatures under
-  the quota, the chain halts while there are none, and goes on when the service is back.
+  Validators sign their votes through a key management service. What happens if the service of a
+  region with half of the weight allows only six signatures per second per validator, and then all
+  key services of AWS fail? Expected: blocks wait for signatures during the throttling. The chain
+  stalls during the outage and resumes after it.
 seed: 1
 duration: 14 s
 

@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Partitions as a wide area network has them, sped up
+title: Repeated partitions of a wide-area network
 question: >-
-  Does safety hold, and does the chain come back, when the network splits time and again and heals
-  after lognormal times (median 2.7 min, CENIC, software causes; here 300 times faster)? Expected:
-  no conflict whatever the lengths are, and commits are back within a few view timers of each
-  healing, however long the partition was.
+  The network is partitioned again and again. The durations are log-normal, as measured for software
+  failures in the CENIC network (median 2.7 minutes), but 300 times shorter. Does safety hold, and
+  does the chain recover? Expected: yes. Commits resume within a few view timeouts of each heal,
+  however long the partition lasted.
 seed: 1
 duration: 30 s
 

@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: One cloud cannot reach the other
+title: One cloud provider is cut off from the other
 question: >-
-  What happens when a provider with 75 % of the weight loses the way to the other one for twelve
-  seconds? Expected: it goes on alone (75 % > 67 %), though it waits out the views of the leaders
-  that it cannot reach; the other side waits and catches up, and nothing conflicts.
+  What happens if AWS, with 75 % of the weight, cannot reach Azure for twelve seconds? Expected: the
+  validators at AWS have a quorum of 67 % and continue, although the views of unreachable leaders
+  time out. The validators at Azure wait and then catch up. Safety holds.
 seed: 1
 duration: 22 s
 

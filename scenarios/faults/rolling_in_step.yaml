@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: A good version, one validator after the other, in step with the leaders
+title: A rolling upgrade in step with the leader rotation
 question: >-
-  Can restarting one validator of twelve at a time stop the chain? Yes, if validators are restarted in
-  the order in which they lead, at the pace of the timer: whoever comes to lead has just gone down.
-  Expected: no commit for 2.5 seconds and more, though 92 % are up at any time; drawn leaders
-  (rolling_upgrade) avoid it.
+  Can restarting one of 12 validators at a time stall the chain? Here they restart in the order in
+  which they lead, one per view timeout, so each new leader has just gone down. Expected: yes. No
+  block is committed for at least 2.5 seconds, although 92 % of the validators are up at all times.
+  Random leaders avoid this, as rolling_upgrade shows.
 seed: 1
 duration: 14 s
 

@@ -1,9 +1,9 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: A good version, one validator after the other
+title: A rolling upgrade with random leaders
 question: >-
-  Can twelve validators be restarted into a new version without a pause that users notice? Expected:
-  one at a time, with leaders drawn by weight, yes: no gap between commits beyond four timers.
+  Can 12 validators be upgraded one at a time without a long stall, if leaders are drawn at random
+  by weight? Expected: yes. No gap between commits is longer than four view timeouts (2.4 seconds).
 seed: 1
 duration: 16 s
 

@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Two slow validators of seven, without a timeout
+title: Two of seven validators are slow
 question: >-
-  What do two validators cost whose computers are 20 times slower but answer everything? Expected:
-  only the views that they lead or collect for are slow; 29 % is not needed for a quorum, and
-  nobody times out.
+  What does it cost if two of seven validators compute 20 times slower but still answer every
+  message? Expected: only the views in which they lead or collect votes are slow, because a quorum
+  does not need their 29 % of the weight. No view times out.
 seed: 1
 duration: 8 s
 

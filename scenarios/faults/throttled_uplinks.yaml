@@ -1,9 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: A third of the uplinks at two per cent
+title: Two of seven validators have 2 % of their bandwidth
 question: >-
-  What do throttled links cost a cluster whose blocks carry 23 kB certificates? Expected: leaders
-  behind 20 Mbit/s are slower, nobody times out for it. At half of that views are lost.
+  What does it cost if the links of two of seven validators are throttled to 20 Mbit/s, when each
+  block carries a certificate of 23 kB? Expected: these two are slower as leaders, but no view times
+  out. At half of that bandwidth, views would time out.
 seed: 1
 duration: 8 s
 

@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: A zone fails, and agents go elsewhere
+title: An availability zone fails
 question: >-
-  Does losing one of three zones of a region, two validators of twelve and their gateways, cost
-  more than retries? Expected: the chain goes on, agents reach their other gateway, and no message
-  is without an account.
+  One of a region's three zones fails, and with it two of 12 validators and their gateways. Does
+  that cost more than retries? Expected: no. The chain continues, agents switch to their secondary
+  gateway, and every message is accounted for.
 seed: 1
 duration: 10 s
 
@@ -12,7 +12,7 @@ validators:
   count: 12
   placement: {aws:us-gov-west-1: 6, aws:us-gov-east-1: 3, az:usgovvirginia: 3}
 network: {bandwidth: 1 Gbit/s}
-# Each of the two costs two views. Four lost in a row take 2.4 s with this timer.
+# Each of the two validators costs two views. With this timer, four lost views in a row take 2.4 s.
 consensus: {timer_base: 300 ms, min_block_interval: 50 ms, epoch_blocks: 10, leader: round_robin}
 quorum: {cooldown_epochs: 1000, missed: [90 %, 95 %]}
 

@@ -1,4 +1,4 @@
-"""An attack, a fault and an invariant of one's own."""
+"""Examples of a user-defined attack, fault and invariant, used by `disorder.yaml`."""
 
 from sim.attacks.base import Delayed, ValidatorAttack, message_of
 from sim.faults.base import ValidatorFault
@@ -7,7 +7,7 @@ from sim.protocol.invariant import Invariant
 
 
 class LateFinalize(ValidatorAttack):
-    """Hold back finalize messages, and nothing else."""
+    """Delay Simplex's finalize messages by `amount`, and send all other messages on time."""
 
     amount_ns: int
 
@@ -17,7 +17,7 @@ class LateFinalize(ValidatorAttack):
 
 
 class Brownout(ValidatorFault):
-    """Computer and links are both slower."""
+    """Slow down a validator's CPU and its links by the factor `times`."""
 
     times: int = 10
 
@@ -27,7 +27,7 @@ class Brownout(ValidatorFault):
 
 
 class FewViewsLost(Invariant):
-    """Between two final blocks only so many views go by."""
+    """At most `most` views pass without a block between two consecutive committed blocks."""
 
     most: int = 2
 

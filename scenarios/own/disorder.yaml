@@ -1,7 +1,9 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Simplex under an attack and a fault of one's own
-question: Do late finalize messages and a brownout cost views, or only latency?
+title: Simplex under a user-defined attack and fault
+question: >-
+  Two of four Simplex validators delay their finalize messages, and another one has a slow CPU and
+  slow links for two seconds. Are views lost, or does only the latency rise?
 duration: 6 s
 
 protocol: {kind: simplex}

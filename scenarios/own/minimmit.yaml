@@ -1,7 +1,8 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Minimmit with constant delays
-question: Is a block final two delays after it was proposed?
+title: Minimmit with constant message delays
+question: >-
+  Does Minimmit finalise a block two message delays after it is proposed?
 duration: 10 s
 
 protocol: {kind: "minimmit.py:Minimmit", settings: {delta: 100 ms}}

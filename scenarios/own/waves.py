@@ -1,16 +1,18 @@
-"""A protocol whose blocks are a graph: everybody proposes in every round, and nobody votes.
+"""A DAG-based protocol: every validator proposes a block in every round, and there are no votes.
 
-Every third round has a leader. A block of the next round supports the leader's by standing on it, a
-block of the round after that ratifies it by standing on a quorum of supporters, and a quorum of
-those makes it final, with all that it stands on. It bears crashes and cuts; it does not check what
-liars build on.
+Every third round has a leader. A block of the next round supports the leader's block by having it
+as a parent. A block of the round after that ratifies the leader's block if a quorum of its parents
+support it. When a quorum of blocks ratify it, the leader's block and all its ancestors are final.
+
+The protocol tolerates crashes and partitions. It does not check the parents that a Byzantine
+validator chooses.
 """
 
 from sim.protocol.rules import BlockWord, Rules
 
 
 class Vertex(BlockWord):
-    """A block on its proposer's last one, and on a quorum of the round before."""
+    """A block whose parents are its proposer's last block and a quorum of the previous round."""
 
 
 class Waves(Rules):
@@ -31,7 +33,8 @@ class Waves(Rules):
             self.last = mine
         else:
             return
-        # A round ends with a quorum of blocks; for a leader's block it waits a while.
+        # A round ends when a quorum of its blocks has arrived. In a round with a leader, also wait
+        # for the leader's block until a timer expires.
         blocks = self.round(view)
         if later := self.ahead(Vertex, view + 1):
             if self.last.view == view or not self.spoke(Vertex, view):
@@ -44,7 +47,7 @@ class Waves(Rules):
                 self.enter(view + 1, timeout=not led)
 
     def decide(self, blocks, enough):
-        """Commit the leader that enough of a round's blocks ratify, after those before it."""
+        """Commit the leader's block that `enough` of `blocks` ratify, after any earlier ones."""
         for leader in filter(self.leads, self.below(self.below(blocks))):
             if enough([block for block in blocks if self.ratifies(block, leader)]):
                 earlier = self.below([leader])
@@ -65,7 +68,7 @@ class Waves(Rules):
         return self.weight(block.proposer for block in blocks) >= self.quorum
 
     def below(self, blocks):
-        """Return the blocks of the round before on which some blocks of one round stand."""
+        """Return the parents that `blocks`, all of one round, have in the previous round."""
         parents = map(self.block, sorted({each for block in blocks for each in block.parents}))
         return [block for block in parents if block and block.view == blocks[0].view - 1]
 

@@ -1,7 +1,9 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: A graph of blocks under load
-question: Does a protocol in which everybody proposes commit all transactions through a crash?
+title: A DAG-based protocol under load and a crash
+question: >-
+  Does a DAG-based protocol, in which every validator proposes a block in every round, commit all
+  transactions when one of four validators crashes and restarts?
 duration: 8 s
 
 protocol: {kind: waves.py:Waves}

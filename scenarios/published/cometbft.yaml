@@ -2,13 +2,13 @@
 schema: creto-sim/1
 title: CometBFT with its defaults, in one data centre
 question: >-
-  How often does CometBFT v1.0.0-alpha.2 make a block under the load of its quality assurance? That
-  ran 175 validators; 40 take less time here.
+  How often does CometBFT v1.0.0-alpha.2 commit a block under the load of its published quality
+  assurance test? That test ran 175 validators; this scenario uses 40 so that it finishes sooner.
 seed: 1
 duration: 14 s
 
 protocol: {kind: tendermint, commit_wait: 1 s}
-# The limit is send_rate. The report states no bandwidth: this one never binds.
+# The flow limit is CometBFT's send_rate. The report states no bandwidth; this one is never reached.
 network: {bandwidth: 10 Gbit/s, flow_limit: 40.96 Mbit/s}
 signatures: {kind: ed25519}
 validators: {count: 40, placement: [aws:us-east-1]}
@@ -18,7 +18,7 @@ consensus:
   leader: shuffled
   max_block_transactions: 4096
   max_block_refs: 4096
-  # Of 175 validators each has 50 peers then, the mean in the report.
+  # With 175 validators, this fanout gives each validator 50 peers, the mean in the report.
   dissemination: {kind: mesh, fanout: 27, poll: 100 ms, flush: 100 ms}
 clients: {rate: 400 /s, size: 1024 B}
 

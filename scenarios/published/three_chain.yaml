@@ -2,8 +2,8 @@
 schema: creto-sim/1
 title: 3-chain HotStuff as published, in five regions
 question: >-
-  How long do blocks and transactions take with the settings of asonnino/hotstuff, branch 3-chain,
-  whose batches leave when they are full?
+  What are the block and transaction latencies with the settings of asonnino/hotstuff, branch
+  3-chain, which sends a batch only when it is full?
 seed: 1
 duration: 20 s
 
@@ -17,7 +17,8 @@ consensus:
   timer_base: 5 s
   timer_backoff: 1
   leader: shuffled
-  max_block_refs: 31  # 1,000 B of digests
+  # This is 1,000 B of digests.
+  max_block_refs: 31
 clients:
   rate: 50000 /s
   size: 512 B

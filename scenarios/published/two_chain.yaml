@@ -2,8 +2,8 @@
 schema: creto-sim/1
 title: 2-chain HotStuff as published, in five regions
 question: >-
-  How long do blocks and transactions take with the settings of asonnino/hotstuff, v0.3.0? The main
-  protocol stands in for it: within one epoch it has the same commit rule.
+  What are the block and transaction latencies with the settings of asonnino/hotstuff v0.3.0? The
+  scenario runs the main protocol, which has the same commit rule within an epoch.
 seed: 1
 duration: 20 s
 

@@ -1,10 +1,14 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
 extends: three_chain.yaml
-title: HotStuff without batches, the baseline of Narwhal
-question: How long do blocks and transactions take where each transaction is sent by itself?
+title: HotStuff without batches, the baseline of the Narwhal paper
+question: >-
+  What are the block and transaction latencies of 3-chain HotStuff if each transaction is sent
+  separately?
 
-consensus: {max_block_refs: 312}  # 10,000 B of digests (50,000 B with 20 validators); never reached
+# The limit of 10,000 B of digests per block (50,000 B with 20 validators) is never reached.
+consensus: {max_block_refs: 312}
 clients:
-  rate: 400 /s  # of 500 asked for: clients round their 20 bursts a second down
+  # The authors asked for 500 /s, but their clients round each of 20 bursts per second down.
+  rate: 400 /s
   batches: {size: 600 B}

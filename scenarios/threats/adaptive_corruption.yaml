@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: One at a time, always the next leader
+title: An adversary that always corrupts the next leader
 question: >-
-  Leaders are known an epoch ahead. Can an adversary that owns one validator at a time, and
-  takes another within a view, stall thirteen? Expected: it does, with 7.7 % of the weight at any
-  time.
+  The leaders of an epoch are known in advance. Can an adversary stall 13 validators if it controls
+  only one at a time, but can switch to the next leader within a view? Expected: yes, although it
+  never holds more than 7.7 % of the weight.
 seed: 1
 duration: 8 s
 

@@ -1,10 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: The same with takeovers that take two seconds
+title: Adaptive corruption that takes two seconds per validator
 question: >-
-  And if a takeover takes two seconds? Leaders are known for the running epoch only, ten blocks
-  of 60 ms. Expected: whoever it takes has had its turn long ago, and the chain is as fast as
-  ever.
+  Can an adversary that controls one of 13 validators at a time stall the chain if each takeover
+  needs two seconds? Leaders are known only for the current epoch, which is ten blocks of 60 ms.
+  Expected: no. The targeted leader's turn is over before the takeover succeeds, and the chain keeps
+  committing.
 seed: 1
 duration: 8 s
 

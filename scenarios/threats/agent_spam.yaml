@@ -1,10 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Spam that a gateway's bucket absorbs
+title: Spam slightly above a gateway's rate limit
 question: >-
-  All 500 agents of one gateway send two messages a second more for six seconds, five times their
-  load: 1,250 /s against a token bucket of 1,000 /s. Who notices? Expected: nothing is lost. What
-  the bucket refuses is sent again two seconds later by way of the secondary gateway, and arrives.
+  For six seconds, each of the 500 agents of one gateway sends two extra messages per second. The
+  gateway then receives 1,250 messages per second, five times its usual load, and its token bucket
+  admits 1,000. Are messages lost? Expected: no. Refused messages are sent again two seconds later
+  through the secondary gateway, and they arrive.
 seed: 1
 duration: 10 s
 

@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Spam above a gateway's bucket
+title: Spam at ten times a gateway's rate limit
 question: >-
-  The same 500 agents send 20 messages a second more, 10,000 /s against a bucket of 1,000 /s. Who
-  pays? Expected: the bucket cannot tell who spams, so whoever shares the gateway, or the next one
-  that retries go to, loses messages after three retries; the other regions' gateways stay as they
-  are.
+  Each of the 500 agents of one gateway sends 20 extra messages per second, 10,000 in all, and the
+  gateway's token bucket admits 1,000. Who loses messages? Expected: the bucket cannot tell spam
+  from other traffic, so the agents of this gateway, and of the gateway that receives their retries,
+  lose messages after three retries. The gateways of other regions are not affected.
 seed: 1
 duration: 20 s
 

@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Four of ten forget what they voted for
+title: Four of ten validators forget their votes
 question: >-
-  Is forgetting as bad as lying? Four of ten (40 %, above 34 %) decide with one side of a cut
-  network, crash, lose what they had persisted, and come back on the other side. Expected: they
-  vote again for the same heights in good faith, the two sides have decided differently, and
-  when they meet the four are convicted.
+  Is losing state as dangerous as Byzantine voting? Four of ten validators (40 %, above the safety
+  limit of 34 %) commit blocks with one side of a partition, crash, lose their stored state, and
+  restart on the other side. Expected: yes. They vote again at the same heights, the two sides
+  commit conflicting blocks, and the four are accused when the partition heals.
 seed: 1
 duration: 20 s
 

@@ -1,10 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Two of seven send anything at all
+title: Two of seven validators send arbitrary messages
 question: >-
-  What if an attacker has no plan, but sends every message that its keys allow: true ones with
-  parts exchanged, old ones again, new ones from pieces? Expected: each is refused for its reason,
-  nobody honest is convicted, and the chain keeps its pace.
+  Two of seven validators send any message that their keys allow: valid messages with fields
+  exchanged, replays of old ones, and new ones assembled from parts. Does that harm the chain?
+  Expected: no. Invalid messages are rejected with a reason, the chain keeps committing, and only
+  attackers are convicted.
 seed: 1
 duration: 8 s
 

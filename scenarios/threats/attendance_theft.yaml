@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Collectors that rob others of their attendance
+title: Leaders that do not credit the votes of two validators
 question: >-
-  What can three of seven leaders do to two whose votes they never count? Attendance needs the
-  collector's good will: late votes are credited by honest leaders only if a collector passes
-  them on. Expected: the two lose uptime, reputation and weight to the others with every epoch;
-  no proof exists, and neither safety nor liveness suffers at once.
+  Three of seven validators never count the votes of two victims when they collect votes. Honest
+  leaders can credit a late vote only if its collector forwards it. What happens to the victims?
+  Expected: they lose uptime, reputation and weight in every epoch. There is no evidence against the
+  attackers, and neither safety nor liveness suffers in the short term.
 seed: 1
 duration: 8 s
 

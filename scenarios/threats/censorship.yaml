@@ -1,9 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Leaders that leave an operation out
+title: Leaders that censor an operation
 question: >-
-  How long can four of thirteen leaders (31 %) keep a validator from unbonding by leaving its
-  operation out? Expected: until the next honest leader, a few blocks; nobody is convicted.
+  How long can four of 13 validators (31 %) keep another validator from unbonding by leaving its
+  operation out of their blocks? Expected: only for a few blocks, until the next honest leader
+  includes it. Nobody is convicted.
 seed: 1
 duration: 8 s
 

@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Five of thirteen refuse to vote for a block
+title: Five of 13 validators veto blocks that contain an operation
 question: >-
-  And if 38 %, more than 1 - q, also refuse to vote for any block that holds it? Expected: the
-  operation never commits; the chain goes on in the views that the censors lead, and loses the
-  others.
+  Five of 13 validators (38 %, more than the 33 % that a quorum can spare) leave an operation out of
+  their blocks and refuse to vote for any block that contains it. Is it ever committed? Expected:
+  no. The chain advances in the views that the censors lead, and the other views time out.
 seed: 1
 duration: 8 s
 

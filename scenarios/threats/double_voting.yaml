@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Two of ten vote twice
+title: Two of ten validators vote twice
 question: >-
-  Do two of ten double voters (20 %, below 34 %) do more than lose their stake? Expected: both
-  are convicted, slashed and excluded at the next epoch; the level rises to 82 %, as 5 % of
-  proven weight asks, and falls again.
+  Do two double voters among ten validators (20 %, below the safety limit of 34 %) achieve anything?
+  Expected: no. Both are convicted, slashed and excluded from the next epoch. The quorum rises to
+  82 %, because at least 5 % of the weight is proven faulty, and later returns to 67 %.
 seed: 1
 duration: 12 s
 

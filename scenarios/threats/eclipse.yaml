@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Agents eclipsed by their neighbours
+title: An eclipse attack on 60 agents
 question: >-
-  Ten Sybils sit around the key of each of 60 victims among 3,000 agents, in a DHT whose buckets
-  hold eight contacts, and answer honestly about all others. Who is still found? Expected: of the
-  victims one in eight, for the last hop meets a Sybil; nobody else is harmed, so success over all
-  falls by less than 2 %.
+  In a DHT of 3,000 agents with buckets of eight contacts, ten Sybil nodes surround the key of each
+  of 60 victims. They answer all other lookups honestly. Can the victims still be found? Expected:
+  only one lookup in eight for a victim succeeds, because the last hop usually reaches a Sybil.
+  Other agents are not affected, so the overall success rate falls by less than 2 %.
 seed: 1
 duration: 5 s
 

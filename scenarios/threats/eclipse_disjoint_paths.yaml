@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Agents eclipsed, and asked for over four paths
+title: An eclipse attack against lookups over four disjoint paths
 question: >-
-  The same eclipse against lookups over four paths without a common node, the asker asking itself
-  through: who is still hidden? Expected: one honest path is enough, and nearly all victims are
-  found; it costs four times the questions.
+  Ten Sybil nodes surround the key of each of 60 victims in a DHT of 3,000 agents. Do they still
+  hide the victims if lookups are iterative and use four paths that share no node? Expected: no. One
+  honest path is enough, so nearly all victims are found, at the cost of four times as many queries.
 seed: 1
 duration: 5 s
 

@@ -1,10 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Leaders that propose two blocks
+title: Leaders that propose two blocks in one view
 question: >-
-  What do two of seven leaders (29 %) gain by proposing two blocks in one view, to a third of
-  the others each? Expected: forks of one block, no view lost, and the leaders convicted by who
-  was shown both; nothing is decided twice.
+  Two of seven validators (29 %) propose two blocks in each view that they lead, and send the second
+  block to a third of their peers. What do they gain? Expected: only forks of one block. No
+  conflicting blocks are committed, the chain continues, and a validator that sees both blocks has
+  evidence against the leader.
 seed: 2
 duration: 8 s
 

@@ -1,9 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Friends that lose the proof
+title: Accomplices that suppress evidence
 question: >-
-  Does a double voter go free if two friends among thirteen neither pass evidence on nor propose
-  it? Expected: punished by the next honest leader.
+  Does a double voter among 13 validators escape punishment if it and two accomplices neither
+  forward the evidence nor include it in their blocks? Expected: no. The next honest leader includes
+  the evidence, and the double voter is punished.
 seed: 1
 duration: 8 s
 

@@ -1,10 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: A leader that proposes two thousand blocks at once
+title: A leader that proposes 2,000 blocks at once
 question: >-
-  One of seven leaders fills its views with 2,000 different blocks. Do they push honest leaders'
-  blocks out of the others' trees? Expected: no, four of one leader and view are kept, two of
-  them convict it, and the chain goes on without it from the next epoch.
+  One of seven validators proposes 2,000 different blocks in each view that it leads. Do they push
+  the blocks of honest leaders out of the other validators' block trees? Expected: no. A validator
+  keeps at most four blocks per leader and view, and any two of them convict the attacker. From the
+  next epoch on, the chain continues without it.
 seed: 1
 duration: 18 s
 
@@ -22,7 +23,8 @@ adversaries:
 
 expect:
   - safety: held
-  # A flood costs two views, and four in a row (3.6 s) where the flooder leads twice within three.
+  # A flood costs two views. It costs four in a row (3.6 s) if the attacker leads twice within three
+  # views.
   - liveness: {commit_within: 5 s}
   - {metric: offenders_punished, at_least: 1}
   - {metric: epochs, at_least: 2}

@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Certificates that nobody has signed
+title: Forged certificates
 question: >-
-  Two of seven leaders propose blocks in the place of the final one, upon a certificate without
-  signers or a timeout certificate of one timeout, and answer two who come back with a chain of
-  the same kind. Does anybody vote for that, or believe it? Expected: no, whatever lacks a
-  quorum's signatures is refused; the members' views are lost.
+  Two of seven validators propose replacements for a committed block, justified by a certificate
+  without signers or by a timeout certificate with one signer. They also send such a chain to two
+  validators that restart. Does any honest validator accept it? Expected: no. Every certificate
+  without a quorum of signatures is rejected, and the views that the attackers lead time out.
 seed: 1
 duration: 8 s
 

@@ -1,11 +1,12 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Eight of 32 leaders of HotStuff overwrite what is not locked
+title: A forking attack on HotStuff by 8 of 32 validators
 question: >-
-  What does leading from the lock cost chained HotStuff? Expected: nothing unsafe, nothing provable,
-  but the two blocks above the lock are lost each time: with a quarter of the leaders the chain
-  keeps (3/4)**2 = 56 % of its blocks (Bamboo, arXiv:2103.00777, measured 0.562): about 70 of some
-  130 proposals are committed, where an honest chain commits all but the last three.
+  What does chained HotStuff lose if Byzantine leaders build on the locked block instead of the
+  newest certified one? Expected: safety holds and there is no evidence, but each attack discards
+  the two blocks above the lock. With a quarter of the leaders attacking, (3/4)^2 = 56 % of the
+  blocks survive (Bamboo, arXiv:2103.00777, measured 0.562). About 70 of 130 proposals are
+  committed; without the attack, all but the last three are.
 seed: 1
 duration: 1 s
 

@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: A third that is slow, but never down
+title: "Gray failure: five of 13 validators are slow but never down"
 question: >-
-  Is being slow worse than being down? Five of thirteen (38 %, above 1 - q = 33 %) answer everything,
-  forty times slower, and write to disks of 30 ms. Expected: no timeout and no accusation gives them
-  away, the quorum waits for one of them in every view, and blocks come at less than half their
-  pace until it ends.
+  Five of 13 validators (38 %, more than the 33 % that a quorum can spare) answer every message, but
+  compute 40 times slower and need 30 ms per disk write. What does that cost, and is it detected?
+  Expected: every quorum waits for one of them, so the block rate falls by more than half while the
+  fault lasts. No view times out and nobody is accused.
 seed: 1
 duration: 12 s
 

@@ -1,10 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Leaders that forget what was certified
+title: Leaders that hide the newest certificate
 question: >-
-  Two of ten propose, after each timeout, on the certificate before the last, which would fork off
-  a block that may be committed already. Does anybody follow? One is silent, to have timeouts.
-  Expected: honest validators refuse, the views are lost, nothing is undone.
+  After each timeout, two of ten validators propose a block that extends the second newest
+  certificate, which would abandon a block that may already be committed. A third validator is
+  silent, to cause timeouts. Do honest validators vote for such a block? Expected: no. These views
+  time out, and no commit is reverted.
 seed: 1
 duration: 8 s
 

@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: One of seven floods the others with forged votes
+title: One of seven validators floods the others with forged votes
 question: >-
-  How much does one sender cost the rest who has nothing to say? 20,000 forged ML-DSA-87 votes a
-  second, each verified before it is refused. Expected: views time out while it lasts, none of
-  it counts, and the chain is back when it ends.
+  One of seven validators sends 20,000 forged ML-DSA-87 votes per second, and the receivers must
+  verify each before they can reject it. What does that cost? Expected: views time out during the
+  flood, no forged vote counts, and the chain recovers when the flood ends.
 seed: 1
 duration: 10 s
 

@@ -1,10 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: A fairy tale for who comes back
+title: A forged chain for validators that catch up
 question: >-
-  Two of seven were down. Whoever they ask first may be one of two members that answer with three
-  blocks of their own invention, certified by themselves. Is it believed? Expected: no, a third
-  of a quorum's signatures convinces nobody; both catch up by asking others.
+  Two of seven validators restart and ask their peers for the blocks that they missed. Two attackers
+  answer with three forged blocks that only the attackers have signed. Can a lagging validator be
+  fed this forged chain? Expected: no. The certificates lack a quorum of signatures, and both
+  validators catch up from other peers.
 seed: 1
 duration: 8 s
 

@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Three of seven vote late and without looking
+title: Three of seven validators vote late and without checking
 question: >-
-  What do votes cost that come 200 ms late? Three of seven are more than the quorum can spare.
-  Expected: every view waits for one of them, and the chain runs at a quarter of its pace; no view
-  is lost.
+  Three of seven validators, more than a quorum can spare, vote 200 ms late and without checking the
+  block. What does that cost? Expected: every view waits for one of them, so the chain runs at a
+  quarter of its usual rate. No view times out.
 seed: 1
 duration: 8 s
 

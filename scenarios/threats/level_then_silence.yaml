@@ -1,11 +1,12 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: One provokes 82 %, three fall silent, and the guard cannot stop it
+title: Attackers raise the quorum to 82 %, then fall silent
 question: >-
-  Can 25 % of the weight halt a chain that stands 33 % of silence, although the liveness guard
-  is on? One of sixteen votes twice, its 6 % of proven weight call for 82 %; of the fifteen that
-  are left, three (20 %, above 18 %) then fall silent. The guard counts what has been missed,
-  not what will be. Expected: level 2, and no commit any more.
+  Can 25 % of the weight halt a chain that normally tolerates 33 % of silent weight, even with the
+  liveness guard on? One of 16 validators (6 %) votes twice, which raises the quorum to 82 %. Three
+  of the remaining 15 (20 %, more than the 18 % that this quorum can spare) then fall silent. The
+  guard considers only votes that were missed in the past. Expected: yes. The quorum reaches level
+  2, and no further block is committed.
 seed: 1
 duration: 8 s
 

@@ -1,10 +1,12 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Three provoke 82 %, and the guard stops it
+title: The liveness guard keeps attackers from raising the quorum
 question: >-
-  And if three of sixteen provoke it? Their 19 % exceed what the guard leaves at 82 % (1 - q
-  less a margin of 2 %, 16 %). Expected: the guard stays below level 2, the one that waits for
-  it never falls silent, and the chain lives.
+  Four of 16 validators try to raise the quorum to 82 % and then halt the chain by silence. Do they
+  succeed if three of them vote twice? These three hold 19 % of the weight, and the liveness guard
+  allows that level only up to 16 % (the 18 % that the quorum can spare, less a margin of 2 %).
+  Expected: no. The quorum stays below level 2, so the fourth attacker never falls silent, and the
+  chain continues.
 seed: 1
 duration: 8 s
 

@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Another history, shown to who is synced
+title: A long-range attack on validators that are up to date
 question: >-
-  Five of seven genesis validators (71 %) withdraw their stake, and when it is free write
-  another history from genesis with their old keys. Does it impress a validator that has
-  followed the chain for more than four epochs since? Expected: it does not; the chain goes on.
+  Five of seven genesis validators (71 %) withdraw their stake. Once it is unbonded, they use their
+  old keys to sign an alternative chain from genesis. Does a validator that has followed the real
+  chain for more than four further epochs accept it? Expected: no, and the real chain continues.
 seed: 1
 duration: 10 s
 

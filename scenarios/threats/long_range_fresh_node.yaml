@@ -1,12 +1,13 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Another history, shown to a new node
+title: A long-range attack on a node that starts from genesis
 question: >-
-  And a node that begins at genesis while both histories are told? Expected: it believes what it
-  hears first, and an honest node has decided otherwise than the network: safety is violated for
-  it alone, and nobody at stake can be made to pay. It needs a checkpoint from elsewhere.
-# With this seed the node later sees both histories and accuses their authors. With many others it
-# never does, and the run also reports that accountability is broken.
+  Five of seven genesis validators withdraw their stake and sign an alternative chain with their old
+  keys. Can a node that starts from genesis tell it from the real chain? Expected: no. It follows
+  the chain that it receives first, so one honest node commits blocks that conflict with the
+  network's. The attackers have no stake left to slash. A new node needs a trusted checkpoint.
+# With this seed, the node later sees both chains and accuses their signers. With many other seeds
+# it never does, and the run also reports a violation of accountability.
 seed: 4
 duration: 12 s
 

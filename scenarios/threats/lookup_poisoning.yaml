@@ -2,9 +2,9 @@
 schema: creto-sim/1
 title: Poisoned routing tables
 question: >-
-  One node in a hundred has put itself into a fifth of all contacts, and leads lookups to its
-  friends. How many lookups survive? Expected: four in five; 1 % of the nodes does what would need
-  10 % without poisoning, for the last hops are clean.
+  One percent of the DHT nodes fill a fifth of all routing table entries, and they route lookups to
+  their accomplices. How many lookups succeed? Expected: about four in five. The last hops are not
+  poisoned, so these nodes do as much harm as 10 % of the nodes would without poisoning.
 seed: 1
 duration: 5 s
 

@@ -1,9 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Poisoned routing tables, and four paths
+title: Poisoned routing tables and four disjoint paths
 question: >-
-  The same tables, lookups over four paths without a common node: how many survive? Expected: one
-  clean path is enough, and 99 % are found.
+  One percent of the DHT nodes fill a fifth of all routing table entries. How many lookups succeed
+  if each uses four paths that share no node? Expected: about 99 %, because one path without an
+  attacker is enough.
 seed: 1
 duration: 5 s
 

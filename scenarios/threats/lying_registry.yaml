@@ -1,10 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Registry hosts that deny records
+title: Registry hosts that deny that records exist
 question: >-
-  One region's hosts of the registry say of every record that there is none. With three copies and
-  nearest reads, who is reached from there? Expected: nobody that the gateway does not remember
-  from before: who is said not to exist is not asked for again elsewhere.
+  The registry hosts of one region answer every lookup with "no such agent". Each record has three
+  replicas, and gateways read from the nearest one. Which agents can still be reached from that
+  region? Expected: only those in a gateway's cache, because a gateway does not check a negative
+  answer with another replica.
 seed: 1
 duration: 10 s
 

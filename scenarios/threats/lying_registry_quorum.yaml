@@ -1,9 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Registry hosts that deny records, and quorum reads
+title: Lying registry hosts and quorum reads
 question: >-
-  The same lies against quorum reads: who is reached? Expected: one honest witness among two
-  replicas shows the signed record, so no lie gets through; a read takes a round trip between
+  The registry hosts of one region answer every lookup with "no such agent". Can agents still be
+  reached if gateways read from two of the three replicas? Expected: yes. One of the two is honest
+  and returns the signed record, so no message is dropped. Each read costs a round trip between
   regions.
 seed: 1
 duration: 10 s

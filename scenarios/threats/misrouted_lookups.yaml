@@ -1,10 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: A fifth of the nodes misroutes
+title: A fifth of the DHT nodes misroute lookups
 question: >-
-  A fifth of all nodes of a DHT leads lookups to its friends. How many of them survive, one path,
-  handed on? Expected: (1 - f)^h for h hops; of 3,000 nodes with eight contacts a bucket a lookup
-  takes two or three, so about six in ten.
+  A fifth of the DHT nodes route lookups to their accomplices. How many recursive lookups over a
+  single path succeed? Expected: (1 - f)^h, where f is the attackers' share and h is the number of
+  hops. With 3,000 nodes and eight contacts per bucket, a lookup takes two or three hops, so about
+  six in ten succeed.
 seed: 1
 duration: 5 s
 

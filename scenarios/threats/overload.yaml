@@ -1,9 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Everybody sends ten times as much
+title: One region sends ten times its usual traffic
 question: >-
-  Two seconds of ten times the messages and lookups from one region: does what is behind the
-  gateways notice? Expected: queues and buckets hold it, the 99th percentile stays below 200 ms.
+  For two seconds, the agents of one region send ten times as many messages and lookups as usual.
+  Does the network absorb the burst? Expected: yes. No message is dropped, and the 99th percentile
+  of delivery latency stays below 200 ms.
 seed: 1
 duration: 6 s
 

@@ -1,10 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: A reconnect storm that the limits stretch
+title: A reconnect storm that retries outlast
 question: >-
-  90 % of 3,000 agents drop and are forgotten; within two seconds after four all are back and
-  register anew, 1,350 /s against 6 x 100 /s. Is everybody in again after half a minute? Expected:
-  yes, the limits and three retries stretch the storm, nobody gives up.
+  90 % of 3,000 agents disconnect and lose their registrations. They all return within two seconds
+  and register again, at 1,350 per second, while each of six gateways admits 100 per second. Are
+  they all registered after 30 seconds? Expected: yes. The rate limits spread the registrations over
+  three retries, and no agent gives up.
 seed: 1
 duration: 30 s
 

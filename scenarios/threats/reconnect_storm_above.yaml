@@ -1,10 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: A reconnect storm that the limits turn away
+title: A reconnect storm that outlasts the retries
 question: >-
-  The same storm against 6 x 10 /s: who is in again? Expected: four tries within 14 seconds meet
-  50 + 140 tokens a gateway for 450 agents; the rest gives up and stays out, and what is sent to
-  it fails: limits need retries that outlast the storm.
+  90 % of 3,000 agents disconnect and register again within two seconds, while each of six gateways
+  admits only 10 registrations per second. How many get back in? Expected: fewer than half. An agent
+  tries four times in 14 seconds, during which a gateway admits 50 + 140 of its 450 agents. The
+  others give up, and messages to them are dropped. Retries must last longer than the storm.
 seed: 1
 duration: 30 s
 

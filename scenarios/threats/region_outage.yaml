@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: A region with two fifths of the weight goes down
+title: A region with 40 % of the weight goes down
 question: >-
-  How many regions does it take to lose one? Four of ten validators (40 %, above 1 - q = 33 %) run
-  in one region, which fails for three seconds. Expected: the chain halts with it, without conflict,
-  and is back within three seconds of the region; agents homed there reach another gateway
-  meanwhile, and every message has an account.
+  Four of ten validators (40 %, more than the 33 % that a quorum can spare) run in one region, which
+  fails for three seconds. What happens to the chain and to the agents? Expected: the chain stalls
+  without a safety violation, and resumes within three seconds of the region's return. The region's
+  agents retry, and every message is accounted for.
 seed: 1
 duration: 14 s
 

@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: A registration flood against a limit a gateway
+title: A registration flood against per-gateway rate limits
 question: >-
-  500 identities of one gateway register twice a second each, 1,000 /s, while 600 newcomers of six
-  gateways want to register. Does a limit of 50 /s a gateway hold? Expected: yes, at that gateway
-  and the one its retries go to nobody gets in meanwhile, and the others' newcomers register as if
-  nothing happened.
+  500 identities at one gateway each register twice per second, while 600 new agents at six gateways
+  try to register. Does a limit of 50 registrations per second per gateway contain the flood?
+  Expected: yes. New agents are locked out only at that gateway and at the one that receives its
+  retries. At the other gateways they register as usual.
 seed: 1
 duration: 10 s
 

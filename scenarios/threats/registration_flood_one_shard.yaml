@@ -1,12 +1,12 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Identities made for one shard
+title: A registration flood aimed at one shard
 question: >-
-  Identities are free, so who floods can choose those whose record lies in one shard of six: about
-  100 of them register 50 times a second. Does the shard's host hold without limits on
-  registrations? Expected: its two servers of 500 us pass 4,000 /s of the 5,000; the queue of 500
-  adds 125 ms to every answer of that shard and refuses the rest, which retries bring in after the
-  flood. Five shards do not notice.
+  Identities cost nothing, so an attacker can choose those whose records lie in one of six shards.
+  About 100 of them each register 50 times per second, and there is no rate limit. Does the shard's
+  host keep up? Expected: no. Its two servers (500 us per request) handle 4,000 of the 5,000
+  requests per second. Its queue of 500 adds 125 ms to every answer and refuses the excess, which
+  succeeds on retry after the flood. The other five shards are not affected.
 seed: 1
 duration: 10 s
 

@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: A registration flood against one limit for all
+title: A registration flood against one shared rate limit
 question: >-
-  The same flood against one limit of 300 /s for all gateways, the sum of the limits before: who
-  gets in? Expected: it holds the registry's load, and the flood uses up everybody's tokens, so
-  newcomers everywhere are refused.
+  500 identities at one gateway each register twice per second. Can new agents still register if all
+  six gateways share one limit of 300 registrations per second? Expected: the limit protects the
+  registry, but the flood uses up the shared tokens, so new agents are refused at every gateway.
 seed: 1
 duration: 10 s
 

@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Leaders that reach a half
+title: Validators that send to only half of their peers
 question: >-
-  What if two of thirteen (15 %, within what each level stands) speak to six of the others only,
-  and to other ones in each view? Expected: the views that they lead are short of votes and
-  lost; the chain lives in the others'.
+  Two of 13 validators (15 %, which every quorum level tolerates) send their messages to only six
+  peers, and choose different peers in each view. What does that cost? Expected: the views that they
+  lead get too few votes and time out. The chain advances in the other views.
 seed: 1
 duration: 8 s
 

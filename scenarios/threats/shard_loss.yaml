@@ -1,10 +1,9 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Hosts lose their copies of the registry
+title: Two registry hosts lose their disks
 question: >-
-  Two of six hosts lose their disks: with three copies and quorum writes, is a registration lost?
-  Expected: none; the copies are made anew from other regions, 2/6 of the records of each of their
-  shards.
+  Two of six registry hosts lose their disks. Is any registration lost if each record has three
+  replicas and writes need a quorum? Expected: no. The lost replicas are rebuilt from other regions.
 seed: 1
 duration: 6 s
 

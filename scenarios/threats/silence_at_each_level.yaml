@@ -1,10 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Silence just within 1 - q, at each level
+title: Silent validators just within each quorum level's limit
 question: >-
-  How much silence does each level stand? Expected: three, two, one of ten (within 33, 25, 18 %)
-  and the chain lives; a triggered silence, only in the first views of an epoch, is stood as
-  well. The rule that lifts the level is switched off: see silence_lifts_the_level.
+  How many silent validators does each quorum level tolerate? Expected: the chain continues with
+  three, two and one of ten silent, within the limits of 33, 25 and 18 %. It also continues if three
+  are silent only in the first views of each epoch. The rules that raise the level are disabled
+  here; silence_lifts_the_level shows their effect.
 seed: 1
 duration: 15 s
 

@@ -1,12 +1,12 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Silence that the guard takes for less than it is
+title: Silence that the liveness guard underestimates
 question: >-
-  Three of ten (30 %) fall silent, which 67 % stands. Does the adaptive quorum make it worse,
-  although the guard is on? The silence begins within an epoch, so that epoch shows enough timeouts
-  to call for more than 67 %, but only 10 % of missed weight: less than the 23 % up to which the
-  guard lets 75 % pass. Expected: the next epoch runs at level 1, where seven of ten are too few,
-  and the chain halts.
+  Three of ten validators (30 %) fall silent, which a quorum of 67 % tolerates. Can the adaptive
+  quorum halt the chain even with the liveness guard on? The silence begins during an epoch, so that
+  epoch has enough timeouts to raise the level, but only 10 % of missed weight. The guard allows a
+  quorum of 75 % up to 23 % of missed weight. Expected: yes. The next epoch needs 75 %, seven of ten
+  validators are too few, and the chain halts.
 seed: 1
 duration: 20 s
 

@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: A fifth of the nodes is silent
+title: A fifth of the DHT nodes ignore queries
 question: >-
-  A fifth of all nodes of a DHT answers nothing. What does it cost lookups whose asker asks itself
-  through? Expected: time, not answers: each silent contact costs its timeout of 500 ms, all are
-  found.
+  A fifth of the DHT nodes never answer. What does that cost iterative lookups? Expected: time, but
+  not results. Each silent contact costs a timeout of 500 ms, and at least 99.9 % of the lookups
+  succeed.
 seed: 1
 duration: 5 s
 

@@ -1,12 +1,13 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Four of thirteen farm reputation, then fall silent
+title: Four of 13 validators build reputation, then fall silent
 question: >-
-  Can 31 % of the stake come to weigh more than 33 %? Four of thirteen work honestly while four
-  others are down and lose reputation and uptime; once a member's reputation is at 58 % they
-  strike, though everybody is back. Expected: their silence halts a chain that would stand four
-  silent heads.
-seed: 5  # The margin is thin: the chain halts in three of the first six replicates.
+  Can 31 % of the stake gain more than 33 % of the voting weight? Four of 13 validators behave
+  honestly while four others are down and lose reputation and uptime. When the others are back and
+  an attacker's reputation has reached 58 %, the attackers fall silent. Expected: yes. Their silence
+  halts the chain, which would tolerate four silent validators of equal weight.
+# The margin is small: the chain halts in three of the first six replicates.
+seed: 5
 duration: 15 s
 
 network: {bandwidth: 1 Gbit/s}

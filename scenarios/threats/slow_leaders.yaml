@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Leaders that are as slow as timers allow
+title: Leaders that propose just before the timeout
 question: >-
-  How slow can three of seven leaders make the chain without a proof and with hardly a
-  timeout? They learn how late is not too late. Expected: less than half of the blocks, a view
-  or two lost while they learn.
+  Three of seven validators learn how long they can delay their proposals without causing a timeout.
+  How much can they slow the chain without leaving evidence? Expected: it commits less than half as
+  many blocks, and hardly any view times out.
 seed: 1
 duration: 8 s
 

@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Two copies of three, four, six of ten, just below 2q - 1
+title: A twins attack just below each safety limit
 question: >-
-  Can a cut network be made to decide twice by members that run in two copies, one on each side?
-  Below 2q - 1 of the weight (34, 50, 64 % at the three levels) it cannot: at most one side has
-  a quorum. Expected: safety holds at every level, and the chain goes on once the network is
-  whole.
+  Byzantine validators each run two copies, one on each side of a partition. Does safety hold if
+  they have less than 2q - 1 of the weight, where q is the quorum? They hold 30, 40 and 60 %,
+  against limits of 34, 50 and 64 % at the three quorum levels. Expected: yes. At most one side has
+  a quorum, and the chain continues after the partition heals.
 seed: 1
 duration: 13 s
 

@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: A leader that grinds the beacon
+title: A leader that grinds the random beacon
 question: >-
-  How many views can one of seven lead by trying 200 contents for each block that becomes a
-  beacon? One seventh is fair. Expected: more than its share (see the blocks table), without a
-  proof against it.
+  One of seven validators tries 200 variants of each of its blocks that seeds the next leader
+  schedule. Can it lead more than its fair seventh of the views? Expected: yes, as the proposers in
+  the blocks table show, and there is no evidence against it.
 seed: 1
 duration: 16 s
 

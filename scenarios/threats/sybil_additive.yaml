@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: One stake as eight identities, weights added
+title: A Sybil attack on additive weights
 question: >-
-  What does a holder of 20 % of the stake gain by splitting it into eight identities? Reputation
-  and uptime are shared out by head: under the additive rule eight of fourteen heads with 20 %
-  of the stake own 42 % of the weight (0.4 x 20 % + 0.6 x 8 / 14), where one identity would own
-  17 %. Expected: their silence, above 33 %, halts the chain.
+  What does the holder of 20 % of the stake gain by splitting it among eight identities? The
+  additive rule counts reputation and uptime per identity, so eight of 14 identities get 42 % of the
+  weight (0.4 x 20 % + 0.6 x 8 / 14). A single identity would get 17 %. Expected: the eight hold
+  more than 33 %, so their silence halts the chain.
 seed: 1
 duration: 8 s
 

@@ -1,9 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: One stake as eight identities, stake multiplied
+title: A Sybil attack on stake-multiplied weights
 question: >-
-  And where reputation and uptime are factors on stake? Expected: eight identities weigh what
-  their stake weighs, 20 %, and their silence is stood.
+  Does the holder of 20 % of the stake gain by splitting it among eight identities if reputation and
+  uptime only multiply stake? Expected: no. The eight identities together have 20 % of the weight,
+  and the chain continues when they fall silent.
 seed: 2
 duration: 20 s
 

@@ -1,9 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Two of seven give up on every coming view
+title: Two of seven validators send timeouts for future views
 question: >-
-  Do timeouts of 29 % of the weight, for views that have not begun, make the others give up too?
-  Others join above W - Q, 33 %. Expected: they do not, and the chain keeps its pace.
+  Two of seven validators (29 %) send timeout messages for views that have not begun. Do honest
+  validators abandon these views too? They join a timeout only when more than 33 % of the weight has
+  sent one. Expected: no, and the chain keeps its usual rate.
 seed: 1
 duration: 8 s
 

@@ -1,9 +1,11 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Three of seven give up on every coming view
+title: Three of seven validators send timeouts for future views
 question: >-
-  And of 43 %? Expected: everybody joins before voting, and the chain all but stands still, though
-  all of the weight is there and votes: a few blocks more than the 36 before the attack.
+  Three of seven validators (43 %) send timeout messages for views that have not begun. Honest
+  validators join a timeout when more than 33 % of the weight has sent one. Does the chain continue?
+  Expected: hardly. Honest validators time out before they vote, so only a few blocks are committed
+  after the attack begins, although every validator is up.
 seed: 1
 duration: 8 s
 

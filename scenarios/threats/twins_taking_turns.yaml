@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Twins under partitions drawn anew
+title: A twins attack under changing partitions
 question: >-
-  Do two copies of four of thirteen identities (31 %) break agreement when the split of the
-  others is drawn anew every 700 ms? Expected: never, for they stay below 34 %; and the chain
-  lives between the splits.
+  Four of 13 validators (31 %) each run two copies, and the honest validators are partitioned at
+  random every 700 ms. Does safety break? Expected: no, because the attackers stay below the safety
+  limit of 34 %. The chain also keeps committing.
 seed: 1
 duration: 12 s
 

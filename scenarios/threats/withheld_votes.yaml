@@ -1,10 +1,10 @@
 # yaml-language-server: $schema=../../sim/scenario/schema.json
 schema: creto-sim/1
-title: Votes kept from two collectors
+title: Votes withheld from two collectors
 question: >-
-  What if three of seven (43 %, above 1 - q) keep their votes from two validators? Expected:
-  what these two collect is never certified, their views are lost, and the chain lives in the
-  others'.
+  Three of seven validators (43 %, more than a quorum can spare) never send their votes to two
+  victims. What does that cost? Expected: the victims cannot form certificates, so the views whose
+  votes they collect time out. The chain advances in the other views.
 seed: 1
 duration: 8 s
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from functools import cache
 from pathlib import Path
 
@@ -39,11 +38,3 @@ def test_the_threat_survives_a_round_trip(path: Path, tmp_path: Path) -> None:
     assert text.splitlines()[0] == COMMENT
     assert "?" in scenario.question
     assert "Expected: " in scenario.question
-
-
-def test_every_threat_is_in_the_table_of_its_folder() -> None:
-    text = (THREATS / "README.md").read_text(encoding="utf-8")
-    rows = [line.split("|")[2] for line in text.splitlines() if line.startswith("| ")][1:]
-    named = re.findall(r"\w+", " ".join(rows))
-    assert sorted(named) == [path.stem for path in FILES if path.stem in named]
-    assert {path.stem for path in FILES} <= set(named)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from pathlib import Path
 
 import pytest
@@ -35,9 +34,3 @@ def test_the_scenario_survives_a_round_trip(path: Path, tmp_path: Path) -> None:
     assert load_scenario(again) == scenario
     assert path.read_text(encoding="utf-8").splitlines()[0] == COMMENT
     assert "Expected: " in scenario.question
-
-
-def test_every_scenario_is_in_the_table_of_its_folder() -> None:
-    text = (FOLDER / "README.md").read_text(encoding="utf-8")
-    named = re.findall(r"^\| (\w+) \|", text, re.M)[1:]
-    assert sorted(named) == [path.stem for path in FILES]

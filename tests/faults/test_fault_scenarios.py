@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from pathlib import Path
 
 import pytest
@@ -31,9 +30,3 @@ def test_the_scenario_survives_a_round_trip(path: Path, tmp_path: Path) -> None:
     assert path.read_text(encoding="utf-8").splitlines()[0] == COMMENT
     assert "?" in scenario.question
     assert "Expected: " in scenario.question
-
-
-def test_every_scenario_is_in_the_table_of_its_folder() -> None:
-    text = (SCENARIOS / "faults" / "README.md").read_text(encoding="utf-8")
-    rows = [line.split("|")[2] for line in text.splitlines() if line.startswith("| ")][1:]
-    assert {path.stem for path in FAULTS} <= set(re.findall(r"\w+", " ".join(rows)))

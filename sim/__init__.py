@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from sim.api.running import Interrupted, resume_study, run, run_study, sweep
     from sim.api.scenarios import Scenario, load_scenario
     from sim.record.runs import RunError
-    from sim.search.capacity.search import Capacity, open_capacity
+    from sim.search.capacity.search import Capacity, capacity, open_capacity
     from sim.settings.errors import ScenarioErrors
     from sim.study.runner import WorkerPool
 
@@ -44,6 +44,7 @@ __all__ = [
     "ScenarioErrors",
     "WorkerPool",
     "__version__",
+    "capacity",
     "compare",
     "experiments",
     "load_scenario",
@@ -70,7 +71,7 @@ _HOMES = {
     "sim.api.running": ("Interrupted", "resume_study", "run", "run_study", "sweep"),
     "sim.api.scenarios": ("Scenario", "load_scenario"),
     "sim.record.runs": ("RunError",),
-    "sim.search.capacity.search": ("Capacity", "open_capacity"),
+    "sim.search.capacity.search": ("Capacity", "capacity", "open_capacity"),
     "sim.settings.errors": ("ScenarioErrors",),
     "sim.study.runner": ("WorkerPool",),
 }

@@ -1,17 +1,19 @@
-"""`capacity`: search how much a scenario carries and print it on one page."""
+"""The `capacity` command, which finds how much a scenario carries and prints it on one page."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable
 from contextlib import nullcontext
+from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import TYPE_CHECKING, Annotated, cast
 
 import typer
 from rich.console import Console
 from rich.table import Column, Table
 from rich.text import Text
 
+from sim.cli.data_files import write_figure
 from sim.cli.exit_codes import (
     FAILED,
     INCONCLUSIVE,
@@ -34,21 +36,19 @@ from sim.cli.options import (
 )
 from sim.cli.progress import StudyStatus, study_progress
 from sim.cli.scenarios import find, label, load, print_found
-from sim.cli.terminal import console, figures, interval, percent, plural, print_hanging, table
+from sim.cli.terminal import console, figures, interval, percent, print_hanging, table
 
 if TYPE_CHECKING:
-    from sim.scenario.model import Scenario
-    from sim.search.capacity.search import Capacity, CapacityRequest, Forecast, Relieved, Trial
-    from sim.study.runner import WorkerPool
+    from sim.search.capacity.answer import Capacity
+    from sim.search.capacity.resources import Resource
+    from sim.search.capacity.result import Forecast
 
 app = typer.Typer()
 
 _STATIONS = 9
-"""Stations that the page shows, the nearest to saturation first."""
-_MISSED = 2
-"""Missed expectations that the page names for a trial; the datasets have all."""
+"""The page shows this many resources, the busiest first."""
 _TIMES = 10
-"""Utilisation from which on it is printed as times of the capacity, not in per cent."""
+"""From this multiple of the capacity on, a utilisation is printed as a factor."""
 _UNITS = {"memory_bytes": "bytes", "cpu_s_per_simulated_s": "count"}
 
 
@@ -60,7 +60,8 @@ def capacity(
         str,
         typer.Option(
             metavar="RESOURCE",
-            help="load, agents: the most that holds; validators, bandwidth: the least.",
+            help="What to vary: load or agents (finds the most that holds), validators or "
+            "bandwidth (finds the least).",
         ),
     ] = "load",
     set_: Overrides = None,
@@ -72,9 +73,9 @@ def capacity(
             "shrink with it, and later events are set aside.",
         ),
     ] = None,
-    replicates: Annotated[int, typer.Option(min=1, help="Runs of each trial.")] = 1,
+    replicates: Annotated[int, typer.Option(min=1, help="Number of runs in each trial.")] = 1,
     precision: Annotated[
-        float, typer.Option(min=0.1, max=100.0, help="Width of the knee, in per cent.")
+        float, typer.Option(min=0.1, max=100.0, help="Find the knee to within this many per cent.")
     ] = 10.0,
     out: Out = Path("results"),
     workers: WorkerCount = None,
@@ -82,70 +83,58 @@ def capacity(
     time_limit: TimeLimit = None,
     attempts: Attempts = 3,
 ) -> int:
-    """Find how much a scenario carries: its knee, its headroom and its bottleneck.
+    """Find how much a scenario carries, and the resource that limits it.
 
-    Tries amounts until all expectations hold at one and fail a little beyond; each trial is a study
-    of its own. At k times the load, expected counts of traffic are k times as many. An amount holds
-    only if no backlog grows; a trial that is too short to tell is run again for longer.
+    The search tries larger and smaller amounts until it has found the knee: the point at which the
+    scenario stops meeting its expectations or a backlog starts to grow. At k times the load, k
+    times as much traffic has to get through.
 
-    The bottleneck is a resource of one validator. It is confirmed only if doubling it moves the
-    knee; otherwise the next busiest resource is tried, up to three.
+    A bottleneck is confirmed only if doubling it moves the knee. Up to three resources are tried,
+    the busiest first.
 
-    The same command continues a search that ended early. Exits with 0 if the scenario holds as it
-    stands.
+    Repeat the command to continue an interrupted search. It exits with 0 if the scenario holds as
+    it stands.
     """
-    from sim.search.capacity.resources import RESOURCES
-    from sim.search.capacity.search import CapacityRequest
+    from sim.search.capacity import search
 
-    asked = workers_of(workers, scheduler, time_limit, attempts)
-    resource = next((name for name in RESOURCES if name == of), None)
-    if resource is None:
-        raise UsageError(f"--of {of}: one of {', '.join(RESOURCES)}")
-    loaded = load(scenario, set_)
-    plan = CapacityRequest(
-        of=resource,
-        replicates=replicates,
-        duration_ns=_trial_ns(duration, loaded.duration_ns),
-        precision_ppm=round(precision * 10_000),
-    )
-    return _search(scenario, loaded, plan, out, asked)
+    pool = workers_of(workers, scheduler, time_limit, attempts)
+    if duration is not None:
+        duration_ns("--duration", duration)
+    call = partial(
+        search.capacity, load(scenario, set_), of, duration=duration, replicates=replicates,
+        precision=precision, out=out, workers=pool,
+    )  # fmt: skip
+    return _search(scenario, cast("Resource", of), call)
 
 
-def _search(
-    scenario: str, loaded: Scenario, plan: CapacityRequest, out: Path, workers: WorkerPool
-) -> int:
-    """Search the knee, print the page, return the exit code."""
+def _search(scenario: str, of: Resource, search: Callable[..., Capacity]) -> int:
+    """Call the search with a progress display, print its answer, and return the exit code."""
     from sim.search.capacity.resources import Unworkable
-    from sim.search.capacity.search import Interrupted, SearchCallbacks, measure_capacity
+    from sim.search.capacity.search import Interrupted, SearchCallbacks
     from sim.study.workers import ExecutorLost
 
     screen = console()
     print_found(screen, scenario)
     try:
-        # Where no line can move, one for each trial is enough.
+        # Without a terminal that can redraw a line, one line for each trial is enough.
         moves = screen.is_terminal and not screen.is_dumb_terminal
-        with study_progress(screen) if moves else nullcontext(StudyStatus()) as progress:
-            found = measure_capacity(
-                loaded,
-                plan,
-                out,
-                workers=workers,
-                callbacks=SearchCallbacks(
-                    started=screen.out,
-                    tried=lambda trial: _print_trial(screen, trial, plan),
-                    trying=progress.trying,
-                    progress=progress,
-                ),
+        with study_progress(screen) if moves else nullcontext(StudyStatus()) as status:
+            callbacks = SearchCallbacks(
+                started=screen.out,
+                tried=lambda t: print_hanging(screen, "  ", t.describe(of), "dim"),
+                trying=status.trying,
+                progress=status,
             )
+            found = search(progress=callbacks)
     except Unworkable as error:
         raise UsageError(f"{label(find(scenario))}: {error}") from None
     except ExecutorLost as error:
-        raise UsageError(f"{error}; the same command goes on") from None
+        raise UsageError(f"{error}; repeat the command to continue") from None
     except Interrupted as error:
-        print_error(f"creto-sim: interrupted; the same command goes on with what {error} has")
+        print_error(f"creto-sim: interrupted; repeat the command to continue the search in {error}")
         return INTERRUPTED
     show(screen, found)
-    _draw(screen, found)
+    write_figure(screen, found.plot, found.path, "capacity")
     screen.out(found.path)
     own = found.trial(found.own)
     if own is None or own.verdict in ("inconclusive", "not tested"):
@@ -153,114 +142,21 @@ def _search(
     return MET if own.held else FAILED
 
 
-def _trial_ns(text: str | None, own_ns: int) -> int:
-    """Return the simulated time of a trial; without the option, that of the scenario."""
-    from sim.settings.quantities import DURATION
-
-    if text is None:
-        return own_ns
-    asked = duration_ns("--duration", text)
-    if not 100_000_000 <= asked <= own_ns:
-        raise UsageError(
-            f"--duration {text}: from 100 ms to the scenario's own {DURATION.format(own_ns)}; "
-            "for longer trials, --set duration='...'"
-        )
-    return asked
-
-
-def _print_trial(screen: Console, trial: Trial, plan: CapacityRequest) -> None:
-    """Print the result of a trial."""
-    from sim.search.capacity.resources import amount_text
-
-    words = amount_text(plan.of, trial.amount)
-    if trial.setting:
-        words += f" with {trial.setting} doubled"
-    why = "" if trial.held else f": {'; '.join(trial.missed[:_MISSED])}"
-    print_hanging(screen, "  ", f"{words}: {trial.verdict}{why}", "dim")
-
-
 def show(screen: Console, found: Capacity) -> None:
-    """Print the page: knee, headroom, bottleneck, relief, stations, extrapolation."""
-    from sim.settings.quantities import DURATION
-
-    plan = found.plan
-    runs = f"{plural(plan.replicates, 'run')} of {DURATION.format(plan.duration_ns)} a trial"
-    screen.print(Text(f"{found.scenario.title}: {plan.of}, {runs}", style="bold"))
+    """Print the findings, the utilisation of each resource, and the extrapolation."""
+    screen.print(Text(found.title, style="bold"))
     facts = Table.grid(padding=(0, 2))
     facts.add_column(no_wrap=True, style="dim")
     facts.add_column()
-    for name, text in _facts(found):
+    for name, text in found.facts():
         facts.add_row(name, Text(text))
     screen.print(facts)
     _print_stations(screen, found)
     _print_forecasts(screen, found)
 
 
-def _facts(found: Capacity) -> list[tuple[str, str]]:
-    """Return (name, text) of what the search found."""
-    from sim.search.capacity.resources import amount_text, grows
-
-    of, edge = found.plan.of, found.bracket
-    facts = []
-    if edge.held is not None and edge.failed is not None:
-        held, failed = amount_text(of, edge.held), amount_text(of, edge.failed)
-        facts.append(("knee", f"{held} holds, {failed} does not"))
-    elif edge.held is not None:
-        bound = "at least" if grows(of) else "at most"
-        facts.append(("knee", f"{bound} {amount_text(of, edge.held)} holds: {edge.why}"))
-    else:
-        facts.append(("knee", f"nothing held: {edge.why}"))
-    own = amount_text(of, found.own)
-    if found.headroom is not None:
-        more = "at least " if edge.failed is None else ""
-        facts.append(("headroom", f"{more}{found.headroom * 100:+.0f} % of the scenario's {own}"))
-    failed_trial = found.trial(edge.failed)
-    if failed_trial is not None:
-        facts.append(("fails by", "; ".join(failed_trial.missed[:_MISSED])))
-    facts += _bottleneck(found)
-    if found.set_aside:
-        facts.append(("set aside", f"{'; '.join(found.set_aside)} (shorter than the scenario)"))
-    facts += [("odd", f"{amount_text(of, t.amount)} missed below the knee") for t in found.odd]
-    return facts
-
-
-def _bottleneck(found: Capacity) -> Iterator[tuple[str, str]]:
-    """Yield the bottleneck, each resource that was ruled out, and what relieving them changed."""
-    if found.bottleneck is None:
-        return
-    if found.confirmed:
-        yield "bottleneck", found.bottleneck.description
-        yield "confirmed", _relief(found, found.reliefs[-1])
-    elif found.bracket.failed is None:
-        yield "bottleneck", "unknown, because no trial failed"
-        yield "busiest", found.bottleneck.description
-    else:
-        yield "bottleneck", "none confirmed: no relief that was tried moved the knee"
-    for each in found.reliefs:
-        if not each.moved:
-            label = "not tried" if each.bracket.why else "ruled out"
-            yield label, f"{each.load.description}; {_relief(found, each)}"
-
-
-def _relief(found: Capacity, relieved: Relieved) -> str:
-    """Describe how doubling one resource moved the knee."""
-    from sim.search.capacity.resources import amount_text, grows
-
-    relief, old, new, of = relieved.relief, found.bracket, relieved.bracket, found.plan.of
-    if not relieved.moved and new.why:
-        return new.why
-    step = f"raising {relief.setting} from {relief.before} to {relief.after}"
-    if not relieved.moved or new.held is None:
-        return f"{step} does not move the knee"
-    bound = "" if new.failed is not None else "at least " if grows(of) else "at most "
-    gain = ""
-    if old.held is not None:
-        gain = f" ({(new.held / old.held - 1) * 100:+.0f} %)"
-    return f"{step} moves the knee to {bound}{amount_text(of, new.held)}{gain}"
-
-
 def _print_stations(screen: Console, found: Capacity) -> None:
-    """Print sustained utilisation by class at a few amounts, the knee among them."""
+    """Print the sustained utilisation of each resource at a few amounts, with the knee."""
     from sim.search.capacity.resources import amount_text
 
     of, edge = found.plan.of, found.bracket
@@ -294,7 +190,10 @@ def _print_forecasts(screen: Console, found: Capacity) -> None:
     forecasts = found.forecasts
     if not forecasts:
         return
-    words = {each.figure: each.figure.replace("_", " ") for each in forecasts}
+    words = {
+        "memory_bytes": "simulator memory",
+        "cpu_s_per_simulated_s": "simulator CPU-s per simulated s",
+    }
     words |= {load.name: load.resource for trial in found.trials for load in trial.loads}
     first = forecasts[0]
     populations = list(dict.fromkeys(each.agents for each in forecasts))
@@ -307,14 +206,15 @@ def _print_forecasts(screen: Console, found: Capacity) -> None:
     screen.print(extrapolated)
     flat = dict.fromkeys(words[each.figure] for each in forecasts if not each.line.rises())
     note = (
-        f"run: up to {first.run_up_to:,} agents, {first.line.n} runs that held; beyond, the line "
-        f"through them, ± half of its {percent(first.value.confidence)} prediction interval. "
-        "A station above 100 % must be that many times larger; what is not linear is not in it."
+        f"These values extend a straight line through {first.line.n} runs of up to "
+        f"{first.run_up_to:,} agents, with its {percent(first.value.confidence)} prediction "
+        "interval. A resource above 100 % has to grow by that factor. Effects that are not linear "
+        "are not included."
     )
     if found.plan.of == "load":
-        note += " Agents: as many as would offer that load at the scenario's rates a head."
+        note += " More load is counted as more agents who send at the scenario's rates."
     if flat:
-        note += f" Without a clear rise: {'; '.join(flat)}."
+        note += f" These do not clearly rise: {'; '.join(flat)}."
     screen.print(Text(note, style="dim"))
 
 
@@ -331,16 +231,3 @@ def _forecast(each: Forecast) -> str:
 
 def _plain(value: float) -> str:
     return f"{value:,.0f}" if abs(value) >= 10 else f"{value:.2g}"
-
-
-def _draw(screen: Console, found: Capacity) -> None:
-    try:
-        from sim.plots.style import save_figure
-        from sim.search.capacity.plot import draw
-
-        files = save_figure(draw(found), found.path, "capacity")
-    except ModuleNotFoundError as error:
-        screen.out(f"no picture: {error}")
-        return
-    for file in files:
-        screen.out(f"wrote {file}")

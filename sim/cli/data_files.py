@@ -16,18 +16,22 @@ if TYPE_CHECKING:
 def write_data(
     screen: Console, data: pl.DataFrame, file: Path, draw: Callable[[], Figure] | None
 ) -> None:
-    """Write data as Parquet, draw its figures if matplotlib is there, print the files' names."""
+    """Write a frame as Parquet and its figure beside it, and print the files' names."""
     from sim.record.store import write_frame
 
     file.parent.mkdir(parents=True, exist_ok=True)
     write_frame(file, data)
-    files = [file]
+    screen.out(f"wrote {file}")
     if draw is not None:
-        try:
-            from sim.plots.style import save_figure
+        write_figure(screen, draw, file.parent, file.stem)
 
-            files += save_figure(draw(), file.parent, file.stem)
-        except ModuleNotFoundError as error:
-            screen.out(f"no picture: {error}")
-    for each in files:
-        screen.out(f"wrote {each}")
+
+def write_figure(screen: Console, draw: Callable[[], Figure], folder: Path, name: str) -> None:
+    """Write a figure as SVG and PNG and print the files' names, if Matplotlib is installed."""
+    from sim.plots.style import save_figure
+
+    try:
+        for file in save_figure(draw(), folder, name):
+            screen.out(f"wrote {file}")
+    except ModuleNotFoundError as error:
+        screen.out(f"no picture: {error}")

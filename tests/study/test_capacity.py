@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import shutil
 import sys
 from dataclasses import replace
 from pathlib import Path
@@ -18,6 +19,7 @@ from sim.plots.style import save_figure
 from sim.record.runs import RunError
 from sim.scenario.checks import CountCheck, Safety
 from sim.scenario.model import Scenario
+from sim.search.capacity.edge import find_edge
 from sim.search.capacity.plot import draw
 from sim.search.capacity.resources import (
     Unworkable,
@@ -32,13 +34,12 @@ from sim.search.capacity.search import (
     Capacity,
     CapacityRequest,
     SearchCallbacks,
-    Trial,
-    find_edge,
-    growth,
-    line_through,
+    capacity,
     measure_capacity,
     open_capacity,
 )
+from sim.search.capacity.trend import growth, line_through
+from sim.search.capacity.trials import Trial
 from sim.study.runner import WorkerPool
 
 SECOND = 1_000_000_000
@@ -331,7 +332,7 @@ def test_a_search_is_read_back_from_its_tables(found: Capacity) -> None:
     assert again.reliefs == found.reliefs
     told = [(t.setting, t.amount, t.verdict, t.missed, t.loads) for t in found.trials]
     assert [(t.setting, t.amount, t.verdict, t.missed, t.loads) for t in again.trials] == told
-    with pytest.raises(RunError, match="no search that has ended"):
+    with pytest.raises(RunError, match="not the folder of a capacity search"):
         open_capacity(found.path / "trials")
 
 
@@ -443,8 +444,40 @@ def test_what_cannot_be_searched_is_a_usage_error(
     assert "agents.count" in capsys.readouterr().err
     path.write_text(SLOW + "sweep: {grid: {agents.count: [100, 200]}}\n")
     assert command(monkeypatch, "capacity", path, "--out", tmp_path) == 2
-    assert "take `sweep` and `until` out" in capsys.readouterr().err
+    assert "remove `sweep` and `until`" in capsys.readouterr().err
     assert command(monkeypatch, "capacity", path, "--of", "money") == 2
     assert "one of load, agents, validators, bandwidth" in capsys.readouterr().err
     assert command(monkeypatch, "capacity", path, "--duration", "1 h") == 2
     assert "scenario's own 5 s" in capsys.readouterr().err
+
+
+def test_the_notebook_function_finds_the_stored_search_and_says_what_it_tried(
+    found: Capacity, slow: Scenario, capsys: pytest.CaptureFixture[str]
+) -> None:
+    again = capacity(slow, precision=20, out=found.path.parent.parent, workers=0)
+    assert (again.path, again.bracket) == (found.path, found.bracket)
+    assert capsys.readouterr().out.startswith("1x: met\n2x: ")
+    assert again.frame()["load"].to_list()[:2] == [1, 2]
+    with pytest.raises(ValueError, match="precision from"):
+        capacity(slow, precision=0)
+
+
+def test_a_damaged_search_is_named(found: Capacity, tmp_path: Path) -> None:
+    shutil.copytree(found.path, copy := tmp_path / "copy", ignore=shutil.ignore_patterns("trials"))
+    (copy / "trials.parquet").write_bytes(b"PAR1")
+    with pytest.raises(RunError, match="missing or damaged"):
+        open_capacity(copy)
+    (copy / "DONE").unlink()
+    with pytest.raises(RunError, match="has not finished"):
+        open_capacity(copy)
+
+
+def test_the_steady_latency_of_blocks_is_five_message_delays(tmp_path: Path) -> None:
+    network = {"delays": {"kind": "constant", "delay": "10 ms"}, "loss": "0 %"}
+    asked = load_scenario({"duration": "4 s", "validators": {"count": 4}, "network": network})
+    plan = CapacityRequest(of="bandwidth", replicates=1, duration_ns=4 * SECOND, reach=1)
+    found = open_capacity(measure_capacity(asked, plan, tmp_path, workers=HERE).path)
+    (run,) = found.trials[0].runs
+    assert run.block_latency_ns == pytest.approx(52e6, abs=3e6)
+    assert 0 < (run.block_latency_doubt_ns or 0) < 1e6
+    assert "ms ± " in dict(found.facts())["block latency"]

@@ -1,1 +1,1 @@
-"""Find the largest load that a scenario carries, and its bottleneck."""
+"""Find the most that a scenario carries, and the resource that limits it."""

@@ -1,20 +1,25 @@
-"""The figure of a capacity search: how busy stations get, where it holds and where it stops."""
+"""Draw a capacity search: how busy the resources get, and where the scenario stops holding."""
 
 from __future__ import annotations
 
+from math import log
 from typing import TYPE_CHECKING
 
-from sim.plots.style import COLOURS, FAINT, new_figure, style
+from sim.analysis.formatting import plural, rounded, time_text
+from sim.plots.style import COLOURS, FAINT, INK, literal, new_figure, style
 from sim.search.capacity.resources import WHOLE, amount_text
-from sim.search.capacity.search import Capacity
+from sim.search.capacity.result import SearchResult
 
 if TYPE_CHECKING:
+    from matplotlib.axes import Axes
     from matplotlib.figure import Figure
 
-_CLASSES = 6
-"""Curves that stay apart; the classes nearest to saturation are drawn."""
+_MARKERS = "os^vDx"
+"""One marker for each of the busiest resources. More curves could not be told apart."""
+_LABELS_ACROSS = 16
+"""So many tick labels fit side by side."""
 _AXES = {
-    "load": "load (times the scenario's)",
+    "load": "load (multiple of the scenario's)",
     "agents": "agents",
     "validators": "validators",
     "bandwidth": "bandwidth (Gbit/s)",
@@ -22,41 +27,50 @@ _AXES = {
 
 
 @style()
-def draw(capacity: Capacity) -> Figure:
-    """Draw sustained utilisation by class against the amount, with the limit between its bounds."""
-    of = capacity.plan.of
-    unit = {"load": WHOLE, "bandwidth": 10**9}.get(of, 1)
+def draw(capacity: SearchResult, *, ax: Axes | None = None) -> Figure:
+    """Draw the sustained utilisation of the busiest resources at each trial, and mark the knee."""
+    plan = capacity.plan
+    unit = {"load": WHOLE, "bandwidth": 10**9}.get(plan.of, 1)
     trials = sorted((t for t in capacity.trials if not t.setting), key=lambda t: t.amount)
-    top = capacity.at_limit or trials[0]
     caption = (
-        f"seed {capacity.scenario.seed}, {len(trials)} trials of "
-        f"{capacity.plan.duration_ns / 1e9:g} s, n = {capacity.plan.replicates} each"
+        f"seed {capacity.scenario.seed}; {plural(len(trials), 'trial')} of "
+        f"{time_text(plan.duration_ns)}, {plural(plan.replicates, 'run')} each; a tick per trial"
     )
-    figure, (axis,) = new_figure(caption, size=(7.2, 3.6))
-    for colour, shown in zip(COLOURS, top.loads[:_CLASSES], strict=False):
+    figure, (axis,) = new_figure(caption, size=(7.6, 3.6), ax=ax)
+    busiest = capacity.at_limit.loads if capacity.at_limit else ()
+    for colour, marker, shown in zip(COLOURS, _MARKERS, busiest, strict=False):
         points = [
             (trial.amount / unit, load.sustained_ppm / 1e4)
             for trial in trials
             for load in trial.loads
             if load.name == shown.name
         ]
-        label = shown.resource
+        label, width = shown.resource, 1.1
         if capacity.confirmed and shown == capacity.bottleneck:
-            label += f":\nbottleneck, {shown.where}"
-        axis.plot(*zip(*points, strict=True), ".-", color=colour, label=label)
+            label, width = f"{label}: bottleneck\nat {shown.where}", 2.4
+        x, y = zip(*points, strict=True)
+        axis.plot(x, y, marker=marker, ms=4, mfc="none", lw=width, color=colour, label=label)
     axis.axhline(100, color=FAINT, linewidth=0.8)
-    held, failed = capacity.bracket.held, capacity.bracket.failed
-    for amount, words, colour in ((held, "holds", COLOURS[2]), (failed, "fails", COLOURS[1])):
+    edge = capacity.bracket
+    for amount, words, line in ((edge.held, "holds", "--"), (edge.failed, "fails", ":")):
         if amount is not None:
-            label = f"{words}: {amount_text(of, amount)}"
-            axis.axvline(amount / unit, color=colour, linestyle="--", lw=1, label=label)
-    axis.set_ylim(bottom=0)
-    axis.set(xscale="log", xlabel=_AXES[of], title=f"{capacity.scenario.title}: capacity")
+            label = f"{words} at {amount_text(plan.of, amount)}"
+            axis.axvline(amount / unit, color=INK, linestyle=line, lw=1, label=label)
+    axis.set(xscale="log", xlabel=_AXES[plan.of], ylim=(0, None))
+    axis.set_title(f"Capacity: {literal(capacity.scenario.title)}")
     axis.set_ylabel("sustained utilisation\nat the busiest validator (%)")
-    axis.xaxis.set_major_formatter(lambda value, _: f"{value:,.4g}")
-    axis.xaxis.set_minor_formatter(lambda value, _: "")
-    edges = {trials[0].amount, capacity.own, trials[-1].amount}
-    axis.set_xticks(sorted(amount / unit for amount in edges))
-    axis.set_xticks([trial.amount / unit for trial in trials], minor=True)
-    figure.legend(loc="outside right upper")
+    _tick_trials(axis, [t.amount / unit for t in trials], (edge.held or capacity.own) / unit)
+    axis.legend(loc="upper left", bbox_to_anchor=(1.01, 1))
     return figure
+
+
+def _tick_trials(axis: Axes, amounts: list[float], first: float) -> None:
+    """Put a tick at each trial. Label the one at `first`, then all others that have room."""
+    room = log(max(amounts, default=1) / min(amounts, default=1)) / _LABELS_ACROSS
+    room *= max(1.0, len(rounded(max(amounts, default=1), 3)) / 3)
+    labelled = [first]
+    for amount in amounts:
+        if all(abs(log(amount / other)) > room for other in labelled):
+            labelled.append(amount)
+    axis.set_xticks(sorted(labelled), [rounded(amount, 3) for amount in sorted(labelled)])
+    axis.set_xticks(amounts, [""] * len(amounts), minor=True)

@@ -1,11 +1,8 @@
 """The resources that a capacity search varies, and the setting that relieves each station.
 
-Owns: how a scenario is made larger or smaller in one respect, and what becomes of its expectations
-then. Must not know: how trials are run or searched.
-
-Traffic that must at least get through grows with the traffic that is offered: at k times the load
-`messages_delivered at_least 10,000` asks for k times as many. Otherwise more load would meet it
-all the easier, and no amount of it would show a limit.
+This module scales one resource of a scenario and adjusts its expectations to match. At k times the
+load, `messages_delivered` at least 10,000 asks for k times as many messages. Otherwise more load
+would make that expectation easier to meet, and the search would find no limit.
 """
 
 from __future__ import annotations
@@ -26,7 +23,7 @@ from sim.world.agents.settings import ClosedLoop, Workload
 Resource: TypeAlias = Literal["load", "agents", "validators", "bandwidth"]
 RESOURCES: tuple[Resource, ...] = get_args(Resource)
 WHOLE = 1_000
-"""The scenario's own load: amounts of `load` are thousandths of it."""
+"""The scenario's own load. Amounts of `load` are thousandths of it."""
 
 TRAFFIC = (
     "messages_offered",
@@ -35,26 +32,26 @@ TRAFFIC = (
     "transactions_committed",
     "lookups",
 )
-"""Counts in proportion to the load, and to the time simulated."""
+"""Counts that grow in proportion to both the load and the simulated time."""
 PACED = ("blocks_committed", "epochs", "consensus_messages")
-"""Counts in proportion to the time simulated."""
+"""Counts that grow in proportion to the simulated time alone."""
 _LANES = {"consensus": "consensus", "batches": "transaction batches", "agents": "agents' messages"}
 
 
 class Unworkable(ValueError):
-    """A scenario that cannot be turned that way, in the domain's words."""
+    """The scenario cannot be searched or scaled as asked. The message gives the reason."""
 
 
 @dataclass(frozen=True, slots=True)
 class Expectations:
-    """Expectations of a trial. `set_aside`: those that it is too short to judge, as text."""
+    """The expectations of a trial. `set_aside` names those that it is too short to judge."""
 
     checks: tuple[Check, ...]
     set_aside: tuple[str, ...] = ()
 
 
 def own_amount(scenario: Scenario, of: Resource) -> int:
-    """Return how much of a resource the scenario states; Unworkable where it has none."""
+    """Return the amount of a resource in the scenario. Raises Unworkable if it has none."""
     if of == "load" and scenario.clients is not None:
         return WHOLE
     if of in ("load", "agents") and scenario.agents is None:
@@ -84,7 +81,7 @@ def amount_text(of: Resource, amount: int) -> str:
 
 
 def without_late_events(scenario: Scenario, duration_ns: int) -> tuple[Scenario, tuple[str, ...]]:
-    """Return the scenario without what a trial of this length ends too early for, and their names.
+    """Remove the events that a trial of this length would not reach; also name them.
 
     These are the items that `run --set duration=...` reports as not tested. A trial leaves them
     out, because a trial that is not tested could never hold. The scenario that is returned has the
@@ -104,7 +101,7 @@ def without_late_events(scenario: Scenario, duration_ns: int) -> tuple[Scenario,
 def trial_scenario(
     scenario: Scenario, of: Resource, amount: int, *, duration_ns: int, replicates: int
 ) -> Scenario:
-    """Return the scenario with so much of a resource, for so long. Raises Unworkable."""
+    """Return the scenario of a trial with this amount and length. Raises Unworkable."""
     scenario, _ = without_late_events(scenario, duration_ns)
     ratio = amount / own_amount(scenario, of) if grows(of) else 1.0
     held_to = expectations(scenario, ratio, duration_ns)
@@ -119,7 +116,7 @@ def trial_scenario(
 
 
 def checked(scenario: Scenario, what: str) -> Scenario:
-    """Return the scenario; Unworkable, with all that is wrong, where it is not valid."""
+    """Return the scenario if it is valid. Otherwise raise Unworkable with all its errors."""
     _valid(to_plain(scenario), what)
     return scenario
 
@@ -133,7 +130,7 @@ def _valid(plain: dict[str, Any], what: str) -> Scenario:
 
 
 def turned(scenario: Scenario, of: Resource, amount: int) -> Scenario:
-    """Return the scenario with so much of a resource, all else as it is; not checked yet."""
+    """Return the scenario with another amount of one resource, without validating it."""
     if of == "bandwidth":
         return replace(scenario, network=replace(scenario.network, bandwidth_bits_per_s=amount))
     if of == "validators":
@@ -158,7 +155,7 @@ def _loaded(workload: Workload, permille: int) -> Workload:
 def _scaled(value: Any, permille: int) -> Any:
     """Return a part of the workload with all its rates times permille / 1,000, rounded."""
     if isinstance(value, ClosedLoop):
-        # Who waits for its last commit sends more by thinking less.
+        # An agent that waits for its last commit sends more if its think time is shorter.
         return replace(value, think_ns=max(1, value.think_ns * WHOLE // permille))
     if not is_dataclass(value) or isinstance(value, type):
         return value
@@ -171,7 +168,7 @@ def _scaled(value: Any, permille: int) -> Any:
 
 
 def expectations(scenario: Scenario, ratio: float, duration_ns: int) -> Expectations:
-    """Return what a trial of `ratio` times the traffic, over this time, is held to."""
+    """Return the expectations for a trial of this length with `ratio` times the traffic."""
     time_ratio = duration_ns / scenario.duration_ns
     shorter = duration_ns < scenario.duration_ns
     kept: list[Check] = []
@@ -189,19 +186,19 @@ def expectations(scenario: Scenario, ratio: float, duration_ns: int) -> Expectat
                 aside.append(f"{check.metric} at least {check.at_least:,}")
                 continue
         elif isinstance(check, Level) and shorter:
-            aside.append("the course of the quorum level")
+            aside.append("the changes of the quorum level")
             continue
         kept.append(check)
     if not kept:
         raise Unworkable(
-            f"nothing that is expected can be judged in {DURATION.format(duration_ns)}"
+            f"no expectation can be judged in a trial of {DURATION.format(duration_ns)}"
         )
     return Expectations(tuple(kept), tuple(aside))
 
 
 @dataclass(frozen=True, slots=True)
 class Relief:
-    """A scenario with the resource of a class of stations doubled: which setting, from what to."""
+    """A scenario in which one `setting` was doubled, from `before` to `after`."""
 
     setting: str
     before: str
@@ -210,7 +207,7 @@ class Relief:
 
 
 def relief(scenario: Scenario, station: str, lane: str) -> Relief | None:
-    """Double one resource and leave the others as they are; None where no setting does that."""
+    """Double one resource and leave the others alone. Return None if no setting does that."""
     if station in ("uplink", "downlink", "relay_uplink", "relay_downlink"):
         return _wider_lane(scenario, lane)
     if station == "shared core" and (process := scenario.validators.process) and process.cores:

@@ -1,0 +1,147 @@
+"""The answer of a capacity search for people: sentences, frames and a figure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import TYPE_CHECKING
+
+import polars as pl
+
+from sim.analysis.card import Card, Displayed
+from sim.analysis.formatting import amount, plural, time_text
+from sim.search.capacity.plot import draw
+from sim.search.capacity.resources import WHOLE, amount_text, grows
+from sim.search.capacity.result import Relieved, SearchResult
+from sim.search.capacity.trials import MOST_MISSED
+
+if TYPE_CHECKING:
+    from matplotlib.axes import Axes
+    from matplotlib.figure import Figure
+
+_SIMULATOR = ("memory_bytes", "cpu_s_per_simulated_s")
+"""Forecasts that are about the simulator's own cost, and not about the network."""
+
+
+class Capacity(Displayed, SearchResult):
+    """A finished capacity search. It prints as its answer, and displays as a card in a notebook."""
+
+    __slots__ = ()
+
+    @property
+    def title(self) -> str:
+        """The scenario's title, the resource that was varied, and the size of a trial."""
+        plan = self.plan
+        runs = f"{plural(plan.replicates, 'run')} of {time_text(plan.duration_ns)} per trial"
+        return f"{self.scenario.title}: {plan.of}, {runs}"
+
+    def facts(self) -> list[tuple[str, str]]:
+        """Return the findings as (label, text): the knee, the headroom, the bottleneck and more."""
+        of, edge = self.plan.of, self.bracket
+        facts = [("knee", self._knee())]
+        if self.headroom is not None:
+            more, own = "at least " if edge.failed is None else "", amount_text(of, self.own)
+            share = f"{self.headroom * 100:+.0f} %"
+            facts.append(("headroom", f"{more}{share} of the scenario's {own}"))
+        if (failed := self.trial(edge.failed)) is not None:
+            facts.append(("fails by", "; ".join(failed.missed[:MOST_MISSED])))
+        facts += self._bottleneck_facts()
+        if latencies := "; ".join(self._latencies()):
+            facts.append(("block latency", latencies))
+        if self.set_aside:
+            facts.append(("set aside", f"{'; '.join(self.set_aside)} (shorter than the scenario)"))
+        odd = (amount_text(of, trial.amount) for trial in self.odd)
+        return facts + [("odd", f"{each} failed although a harder trial held") for each in odd]
+
+    def frame(self) -> pl.DataFrame:
+        """Return one row per trial, in the order in which they ran.
+
+        The first column is the amount, named after the resource: `load` (a multiple of the
+        scenario's), `agents`, `validators` or `bandwidth` (bits per second). `doubled` names the
+        setting that was doubled to confirm a bottleneck, and `missed` says why a trial failed.
+        """
+        of = self.plan.of
+        rows = [
+            {
+                of: trial.amount / WHOLE if of == "load" else trial.amount,
+                "doubled": trial.setting or None,
+                "verdict": trial.verdict,
+                "busiest": trial.loads[0].resource if trial.loads else None,
+                "busiest_percent": trial.loads[0].sustained_ppm / 1e4 if trial.loads else None,
+                "missed": "; ".join(trial.missed) or None,
+            }
+            for trial in self.trials
+        ]
+        return pl.DataFrame(rows, schema_overrides={"doubled": pl.String, "missed": pl.String})
+
+    def forecast_frame(self) -> pl.DataFrame:
+        """Return the utilisation of each resource, extrapolated to 10 and 100 million agents.
+
+        The columns are `resource`, `agents`, `utilisation_percent`, and `lower_percent` and
+        `upper_percent` of the 95 % prediction interval. A resource whose utilisation does not
+        clearly rise with the population is left out.
+        """
+        names = {load.name: load.resource for trial in self.trials for load in trial.loads}
+        rows = [
+            (names[each.figure], each.agents, *(100 * x for x in (at.estimate, at.lower, at.upper)))
+            for each in self.forecasts
+            if each.figure not in _SIMULATOR and each.line.rises()
+            for at in [each.value]
+        ]
+        percents = ("utilisation_percent", "lower_percent", "upper_percent")
+        schema = {"resource": pl.String, "agents": pl.Int64, **dict.fromkeys(percents, pl.Float64)}
+        return pl.DataFrame(rows, schema=schema, orient="row")
+
+    def plot(self, ax: Axes | None = None) -> Figure:
+        """Draw the utilisation of the busiest resources against the amount, and mark the knee."""
+        return draw(self, ax=ax)
+
+    def card(self) -> Card:
+        """Return the summary that is printed, and displayed in a notebook."""
+        return Card(title=self.title, lines=self.facts())
+
+    def _knee(self) -> str:
+        of, edge = self.plan.of, self.bracket
+        if edge.held is None:
+            return f"nothing held: {edge.why}"
+        held = amount_text(of, edge.held)
+        if edge.failed is None:
+            return f"{'at least' if grows(of) else 'at most'} {held} holds: {edge.why}"
+        return f"{held} holds, {amount_text(of, edge.failed)} does not"
+
+    def _latencies(self) -> Iterator[str]:
+        """Yield the first replicate's mean block latency at the scenario's amount and the knee."""
+        for each in dict.fromkeys((self.own, self.bracket.held)):
+            if (trial := self.trial(each)) is not None and trial.runs:
+                mean, doubt = trial.runs[0].block_latency_ns, trial.runs[0].block_latency_doubt_ns
+                if mean is not None and doubt is not None:
+                    where = amount_text(self.plan.of, trial.amount)
+                    yield f"{amount(mean, 'ns', 3)} ± {amount(doubt, 'ns', 2)} at {where}"
+
+    def _bottleneck_facts(self) -> Iterator[tuple[str, str]]:
+        """Yield the bottleneck, and each resource that was ruled out."""
+        if self.bottleneck is None:
+            return
+        if self.confirmed:
+            yield "bottleneck", self.bottleneck.description
+            yield "confirmed", self._relief(self.reliefs[-1])
+        elif self.bracket.failed is None:
+            yield "bottleneck", "unknown, because no trial failed"
+            yield "busiest", self.bottleneck.description
+        else:
+            yield "bottleneck", "none confirmed: no relief that was tried moved the knee"
+        for each in self.reliefs:
+            if not each.moved:
+                label = "not tried" if each.bracket.why else "ruled out"
+                yield label, f"{each.load.description}; {self._relief(each)}"
+
+    def _relief(self, relieved: Relieved) -> str:
+        """Describe how doubling one resource moved the knee."""
+        relief, old, new, of = relieved.relief, self.bracket, relieved.bracket, self.plan.of
+        if not relieved.moved and new.why:
+            return new.why
+        step = f"raising {relief.setting} from {relief.before} to {relief.after}"
+        if not relieved.moved or new.held is None:
+            return f"{step} does not move the knee"
+        bound = "" if new.failed is not None else "at least " if grows(of) else "at most "
+        gain = "" if old.held is None else f" ({(new.held / old.held - 1) * 100:+.0f} %)"
+        return f"{step} moves the knee to {bound}{amount_text(of, new.held)}{gain}"

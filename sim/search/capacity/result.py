@@ -1,0 +1,186 @@
+"""What a capacity search was asked, and the limit, bottleneck and forecasts that its trials
+give."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from pathlib import Path
+from typing import NamedTuple
+
+from sim.analysis.stats.intervals import Interval
+from sim.analysis.utilisation import (
+    SATURATED_PPM,
+    ClassLoad,
+    bottleneck,
+)
+from sim.scenario.model import Scenario
+from sim.search.capacity import resources
+from sim.search.capacity.edge import Bracket
+from sim.search.capacity.resources import Resource, grows
+from sim.search.capacity.trend import (
+    FittedLine,
+    line_through,
+)
+from sim.search.capacity.trials import (
+    Trial,
+)
+
+AHEAD = (10_000_000, 100_000_000)
+"""The populations to which the utilisations of smaller trials are extrapolated."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CapacityRequest:
+    """What to search for.
+
+    `duration_ns` is the simulated time of a trial. `reach` is the largest factor by which a trial
+    may differ from the scenario.
+    """
+
+    of: Resource
+    replicates: int
+    duration_ns: int
+    precision_ppm: int = 100_000
+    reach: int = 1_024
+
+
+class Forecast(NamedTuple):
+    """A metric at a population that was not simulated, extrapolated along `line`."""
+
+    figure: str
+    agents: int
+    value: Interval
+    line: FittedLine
+    run_up_to: int
+
+
+@dataclass(frozen=True, slots=True)
+class Relieved:
+    """The search repeated with the resource of `load` doubled. `bracket.held` is the new limit.
+
+    If `moved` is true, an amount held that had failed before, which confirms the resource as the
+    bottleneck. Otherwise `bracket` is the old limit, and its `why` is set if the doubled setting
+    could not be tried.
+    """
+
+    relief: resources.Relief
+    bracket: Bracket
+    load: ClassLoad
+    moved: bool
+
+
+@dataclass(frozen=True, slots=True)
+class SearchResult:
+    """The trials of a search, and the numbers that follow from them."""
+
+    path: Path
+    scenario: Scenario
+    plan: CapacityRequest
+    bracket: Bracket
+    trials: tuple[Trial, ...]
+    reliefs: tuple[Relieved, ...] = ()
+    """The resources that were relieved, the busiest first, up to the first that moved the limit."""
+
+    @property
+    def own(self) -> int:
+        """The amount that the scenario states."""
+        return resources.own_amount(self.scenario, self.plan.of)
+
+    @property
+    def headroom(self) -> float | None:
+        """The distance from the scenario's amount to the limit: 0.5 means 50 % more."""
+        if self.bracket.held is None:
+            return None
+        ratio = self.bracket.held / self.own
+        return ratio - 1 if grows(self.plan.of) else 1 / ratio - 1
+
+    @property
+    def at_limit(self) -> Trial | None:
+        """The hardest trial that held, or the easiest one if none held."""
+        return self.trial(self.bracket.held) or self.trial(self.bracket.failed)
+
+    @property
+    def relieved(self) -> Relieved | None:
+        """The relief that moved the limit, or that of the busiest resource if none did."""
+        return next((each for each in self.reliefs if each.moved), next(iter(self.reliefs), None))
+
+    @property
+    def confirmed(self) -> bool:
+        """Whether relieving the `bottleneck` moved the limit."""
+        return any(each.moved for each in self.reliefs)
+
+    @property
+    def bottleneck(self) -> ClassLoad | None:
+        """The `confirmed` bottleneck, or else the busiest resource at the limit."""
+        if self.confirmed:
+            return self.reliefs[-1].load
+        return None if self.at_limit is None else bottleneck(self.at_limit.loads)
+
+    @property
+    def set_aside(self) -> tuple[str, ...]:
+        """The events and expectations that the trials are too short for."""
+        scenario, late = resources.without_late_events(self.scenario, self.plan.duration_ns)
+        return (*late, *resources.expectations(scenario, 1.0, self.plan.duration_ns).set_aside)
+
+    def trial(self, amount: int | None, setting: str = "") -> Trial | None:
+        """Return the trial of an amount, or None if that amount was not tried."""
+        found = [t for t in self.trials if t.amount == amount and t.setting == setting]
+        return found[0] if found else None
+
+    @property
+    def odd(self) -> tuple[Trial, ...]:
+        """Trials that failed although a harder one held, against the search's assumption."""
+        held = self.bracket.held
+        if held is None:
+            return ()
+        up = grows(self.plan.of)
+        ours = [t for t in self.trials if not t.setting and not t.held]
+        return tuple(t for t in ours if (t.amount < held) == up and t.amount != held)
+
+    @property
+    def unsaturated(self) -> list[Trial]:
+        """The trials up to the limit that held with no resource saturated."""
+        return [
+            trial
+            for trial in self.trials
+            if not trial.setting
+            and trial.held
+            and trial.amount <= (self.bracket.held or 0)
+            and all(load.sustained_ppm < SATURATED_PPM for load in trial.loads)
+        ]
+
+    @property
+    def forecasts(self) -> tuple[Forecast, ...]:
+        """Extrapolations to the populations of `AHEAD`, by lines through the unsaturated trials."""
+        if not grows(self.plan.of) or self.scenario.agents is None:
+            return ()
+        seconds = self.plan.duration_ns / 1e9
+        series: dict[str, list[tuple[float, float]]] = {}
+        furthest = 0.0
+        for trial in self.unsaturated:
+            agents = population(trial, self.scenario, self.plan.of)
+            furthest = max(furthest, agents)
+            for each in trial.runs:
+                if self.plan.of == "agents":
+                    # Only more agents take more memory: more load does not.
+                    memory = float(each.peak_memory_bytes)
+                    series.setdefault("memory_bytes", []).append((agents, memory))
+                cpu = each.cpu_ns / 1e9 / seconds
+                series.setdefault("cpu_s_per_simulated_s", []).append((agents, cpu))
+            for load in trial.loads:
+                series.setdefault(load.name, []).append((agents, load.sustained_ppm / 1e6))
+        lines = {name: line_through(points) for name, points in series.items()}
+        return tuple(
+            Forecast(name, agents, line.at(agents), line, int(furthest))
+            for name, line in lines.items()
+            if line is not None
+            for agents in AHEAD
+        )
+
+
+def population(trial: Trial, scenario: Scenario, of: Resource) -> float:
+    """Return a trial's number of agents, or the number that would offer its load."""
+    assert scenario.agents is not None
+    return (
+        trial.amount if of == "agents" else scenario.agents.count * trial.amount / resources.WHOLE
+    )

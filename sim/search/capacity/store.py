@@ -1,0 +1,208 @@
+"""Write a capacity search to its folder, and read it back.
+
+    <out>/<scenario>/capacity-<of>-<digest>/
+        plan.json          what was asked
+        scenario.yaml      the resolved scenario
+        trials/<name>/...  one study for each trial
+        trials.parquet, stations.parquet, forecasts.parquet, summary.json
+        DONE               written last
+
+The digest covers the scenario, the request and the source code. The same search therefore finds the
+same folder, and runs only the trials that are missing there.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from collections.abc import Iterator
+from dataclasses import asdict, replace
+from pathlib import Path
+from typing import Any
+
+import polars as pl
+
+from sim.analysis.utilisation import (
+    ClassLoad,
+)
+from sim.record.folders import folder_name
+from sim.record.machine import source_digest
+from sim.record.own_files import keep
+from sim.record.runs import RunError
+from sim.record.store import write_frame, write_json, write_text
+from sim.scenario.inputs import input_files
+from sim.scenario.load import load_scenario
+from sim.scenario.model import Scenario
+from sim.search.capacity import resources
+from sim.search.capacity.answer import Capacity
+from sim.search.capacity.edge import Bracket
+from sim.search.capacity.result import CapacityRequest, Forecast, Relieved
+from sim.search.capacity.trials import (
+    Trial,
+    TrialRun,
+)
+
+SCHEMA = "creto-sim-capacity/1"
+
+
+def search_folder(scenario: Scenario, plan: CapacityRequest, out: Path) -> Path:
+    """Create the folder of this search if it is new, and return it."""
+    asked = {"scenario": scenario.digest, "source": source_digest(), **asdict(plan)}
+    asked |= {
+        name: hashlib.sha256(text).hexdigest() for name, (_, text) in input_files(scenario).items()
+    }
+    digest = hashlib.sha256(json.dumps(asked, sort_keys=True).encode()).hexdigest()
+    path = out / folder_name(scenario.name) / f"capacity-{plan.of}-{digest[:8]}"
+    path.mkdir(parents=True, exist_ok=True)
+    write_json(path / "plan.json", {"schema": SCHEMA, **asked})
+    keep(path, input_files(scenario))
+    write_text(path / "scenario.yaml", scenario.to_yaml())
+    return path
+
+
+def open_capacity(path: str | Path) -> Capacity:
+    """Open a stored capacity search. The folders of its trials need not be there.
+
+    Args:
+        path: The folder that `creto-sim capacity` printed, or `Capacity.path`.
+
+    Raises:
+        RunError: The folder holds no finished search, or one of its files cannot be read.
+    """
+    where = Path(path).expanduser()
+    if not is_capacity(where):
+        raise RunError(f"{where}: this is not the folder of a capacity search")
+    if not (where / "DONE").exists():
+        raise RunError(f"{where}: this search has not finished; repeat its command to continue it")
+    try:
+        return _read(where)
+    except (OSError, KeyError, json.JSONDecodeError, pl.exceptions.PolarsError) as error:
+        raise RunError(f"{where}: a file of this search is missing or damaged: {error}") from error
+
+
+def is_capacity(path: str | Path) -> bool:
+    """Return True if a folder holds a capacity search, whether it has finished or not."""
+    try:
+        return bool(json.loads((Path(path) / "plan.json").read_bytes())["schema"] == SCHEMA)
+    except (OSError, ValueError, KeyError, TypeError):
+        return False
+
+
+def _read(where: Path) -> Capacity:
+    summary = json.loads((where / "summary.json").read_text(encoding="utf-8"))
+    asked = json.loads((where / "plan.json").read_text(encoding="utf-8"))
+    plan = CapacityRequest(**{name: asked[name] for name in CapacityRequest.__dataclass_fields__})
+    scenario = load_scenario(where / "scenario.yaml", run_code=False)
+    edge = Bracket(summary["held"], summary["failed"], summary["why"])
+    found = Capacity(where, scenario, plan, edge, tuple(_trials_of(where)))
+    rows = summary.get("reliefs")
+    if rows is None:
+        # Older searches relieved only the busiest resource.
+        rows = [summary["bottleneck"] | summary["relief"]] if summary["relief"] else []
+    return replace(found, reliefs=tuple(_relieved_of(row, found) for row in rows))
+
+
+def _relieved_of(row: dict[str, Any], found: Capacity) -> Relieved:
+    assert found.at_limit is not None
+    assert found.bracket.failed is not None
+    place = row["station"], row["lane"]
+    load = next(load for load in found.at_limit.loads if (load.station, load.lane) == place)
+    failing = resources.turned(found.scenario, found.plan.of, found.bracket.failed)
+    doubled = resources.relief(failing, *place)
+    assert doubled is not None
+    relief = resources.Relief(row["setting"], row["from"], row["to"], doubled.scenario)
+    bracket = Bracket(row["held"], row["failed"], row.get("why", ""))
+    return Relieved(relief, bracket, load, moved=bracket.held != found.bracket.held)
+
+
+def _trials_of(path: Path) -> Iterator[Trial]:
+    runs = pl.read_parquet(path / "trials.parquet", glob=False)
+    stations = pl.read_parquet(path / "stations.parquet", glob=False)
+    for (setting, amount), rows in runs.group_by(["setting", "amount"], maintain_order=True):
+        here = stations.filter(setting=setting, amount=amount).drop("setting", "amount")
+        loads = []
+        for row in here.iter_rows(named=True):
+            regions = tuple((each["region"], each["sustained_ppm"]) for each in row["by_region"])
+            fields: dict[str, Any] = row | {"by_region": regions}
+            loads.append(ClassLoad(**fields))
+        own = rows.select(name for name in TrialRun.__dataclass_fields__ if name in rows.columns)
+        replicates = tuple(TrialRun(**row) for row in own.to_dicts())
+        first = rows.row(0, named=True)
+        verdicts = [each.verdict for each in replicates if each.verdict != "met"]
+        missed = tuple(part for part in first["missed"].split("\n") if part)
+        yield Trial(
+            str(setting),
+            int(str(amount)),
+            verdicts[0] if verdicts else "met",
+            missed,
+            replicates,
+            tuple(loads),
+            first["folder"],
+        )
+
+
+def write_capacity(capacity: Capacity) -> None:
+    """Write the tables and the summary of a finished search."""
+    path, plan = capacity.path, capacity.plan
+    optional = {"block_latency_ns": pl.Int64, "block_latency_doubt_ns": pl.Int64}
+    write_frame(
+        path / "trials.parquet",
+        pl.DataFrame(list(_trial_rows(capacity)), schema_overrides=optional),
+    )
+    write_frame(path / "stations.parquet", pl.DataFrame(list(_station_rows(capacity))))
+    rows = [_forecast_row(each) for each in capacity.forecasts]
+    if rows:
+        write_frame(path / "forecasts.parquet", pl.DataFrame(rows))
+    write_json(
+        path / "summary.json",
+        {
+            "of": plan.of,
+            "own": capacity.own,
+            "held": capacity.bracket.held,
+            "failed": capacity.bracket.failed,
+            "why": capacity.bracket.why,
+            "headroom": capacity.headroom,
+            "bottleneck": None if capacity.bottleneck is None else asdict(capacity.bottleneck),
+            "confirmed": capacity.confirmed,
+            "relief": capacity.relieved and _relief_row(capacity.relieved),
+            "reliefs": [_relief_row(each) for each in capacity.reliefs],
+            "set_aside": list(capacity.set_aside),
+            "odd": [trial.folder for trial in capacity.odd],
+        },
+    )
+    write_text(path / "DONE", f"{len(capacity.trials)} trials\n")
+
+
+def _relief_row(relieved: Relieved) -> dict[str, Any]:
+    relief, load = relieved.relief, relieved.load
+    doubled = {"setting": relief.setting, "from": relief.before, "to": relief.after}
+    return {"station": load.station, "lane": load.lane, **doubled, **asdict(relieved.bracket)}
+
+
+def _trial_rows(capacity: Capacity) -> Iterator[dict[str, Any]]:
+    for trial in capacity.trials:
+        place = {"setting": trial.setting, "amount": trial.amount}
+        for each in trial.runs:
+            more = {"missed": "\n".join(trial.missed), "folder": trial.folder}
+            yield place | asdict(each) | more
+
+
+def _station_rows(capacity: Capacity) -> Iterator[dict[str, Any]]:
+    for trial in capacity.trials:
+        place = {"setting": trial.setting, "amount": trial.amount}
+        for load in trial.loads:
+            regions = [{"region": r, "sustained_ppm": ppm} for r, ppm in load.by_region]
+            yield place | asdict(load) | {"by_region": regions}
+
+
+def _forecast_row(each: Forecast) -> dict[str, Any]:
+    return {
+        "figure": each.figure,
+        "agents": each.agents,
+        "estimate": each.value.estimate,
+        "lower": each.value.lower,
+        "upper": each.value.upper,
+        "confidence": each.value.confidence,
+        "points": each.line.n,
+        "run_up_to_agents": each.run_up_to,
+    }

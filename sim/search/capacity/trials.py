@@ -1,0 +1,187 @@
+"""Read the result of one trial of a capacity search from its stored study."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from functools import partial
+from pathlib import Path
+
+import polars as pl
+
+from sim.analysis.results import Results, results_of
+from sim.analysis.stats.steady import NoSteadyState, steady_mean
+from sim.analysis.utilisation import (
+    ClassLoad,
+    class_loads,
+    never_idle,
+)
+from sim.record.machine import versions
+from sim.record.outcomes import Outcomes
+from sim.record.runs import Run, RunError, open_run
+from sim.scenario.model import Scenario
+from sim.search.capacity import resources
+from sim.search.capacity.resources import Resource
+from sim.search.capacity.trend import (
+    QUEUE_GROWTH,
+    growth,
+)
+
+MOST_MISSED = 2
+"""A sentence names at most this many missed expectations of a trial. The tables have them all."""
+
+
+@dataclass(frozen=True, slots=True)
+class TrialRun:
+    """The verdict and the cost of one replicate of a trial.
+
+    `block_latency_ns` is the mean time from a proposal to its commit by a quorum, after the
+    warm-up. `block_latency_doubt_ns` is half the width of its 95 % interval, which allows for the
+    correlation between successive blocks. Both are None if fewer than 100 blocks followed the
+    warm-up, or if the latency did not settle.
+    """
+
+    replicate: int
+    verdict: str
+    cpu_ns: int
+    peak_memory_bytes: int
+    block_latency_ns: int | None = None
+    block_latency_doubt_ns: int | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Trial:
+    """One amount that was tried. `setting` names what was doubled for it, or is empty.
+
+    `missed` lists the expectations that some replicate did not meet, with the values found. `loads`
+    has the mean utilisation of each kind of resource over the replicates, the busiest first.
+    """
+
+    setting: str
+    amount: int
+    verdict: str
+    missed: tuple[str, ...]
+    runs: tuple[TrialRun, ...]
+    loads: tuple[ClassLoad, ...]
+    folder: str
+
+    @property
+    def held(self) -> bool:
+        return self.verdict == "met"
+
+    def describe(self, of: Resource) -> str:
+        """Return the amount and the verdict in one line, with the reason if the trial failed."""
+        doubled = f" with {self.setting} doubled" if self.setting else ""
+        why = "" if self.held else f": {'; '.join(self.missed[:MOST_MISSED])}"
+        return f"{resources.amount_text(of, self.amount)}{doubled}: {self.verdict}{why}"
+
+
+def found_before(folder: Path, asked: Scenario) -> Run | None:
+    """Return a stored study of this scenario by this version of the code, if there is one."""
+    for path in sorted(folder.glob("*/manifest.json")):
+        if path.parent.is_symlink():
+            continue
+        try:
+            run = open_run(path.parent)
+        except RunError:
+            continue
+        same = run.manifest["scenario"]["digest"] == asked.digest
+        if same and run.manifest["versions"] == versions() and run.state != "running":
+            return run
+    return None
+
+
+def trial_of(run: Run, asked: Scenario, amount: int, setting: str, root: Path) -> Trial:
+    """Return the trial that a study of `asked` represents. Its `folder` is relative to `root`."""
+    results = results_of(run)
+    stored = [results.by_place[place] for place in sorted(results.by_place)]
+    missed = [
+        f"{words}: {found}"
+        for each in stored
+        for words, outcome, found in each.lines
+        if outcome != "met"
+    ]
+    whole = run.state == "complete"
+    if not whole:
+        missed.append(str(run.manifest.get("error", f"the run is {run.state}")))
+    runs = (
+        TrialRun(r.replicate, r.verdict, r.cpu_ns, r.peak_memory_bytes, *_latency(run, r.replicate))
+        for r in (each.result for each in stored)
+    )
+    return Trial(
+        setting,
+        amount,
+        run.verdict if whole else "inconclusive",
+        tuple(dict.fromkeys(missed)),
+        tuple(runs),
+        _loads(run, asked, results),
+        run.path.relative_to(root).as_posix(),
+    )
+
+
+def _latency(run: Run, replicate: int) -> tuple[int | None, int | None]:
+    """Return the steady-state mean latency of blocks, and half the width of its interval."""
+    if run.state != "complete" or "blocks" not in run.tables():
+        return None, None
+    blocks = run.table("blocks", replicate=replicate).filter(pl.col("quorum_committed_ns") >= 0)
+    taken = blocks.sort("proposed_ns").select(pl.col("quorum_committed_ns") - pl.col("proposed_ns"))
+    try:
+        mean = steady_mean(taken.collect().to_series().to_numpy()).mean
+    except NoSteadyState:
+        return None, None
+    return round(mean.estimate), round(mean.half_width)
+
+
+def _loads(run: Run, asked: Scenario, results: Results) -> tuple[ClassLoad, ...]:
+    """Combine the replicates' loads: mean utilisations, the highest peak, the worst station."""
+    by_class: dict[tuple[str, str], list[ClassLoad]] = {}
+    for point, number in sorted(results.by_place):
+        for load in class_loads(run, asked, point, number):
+            by_class.setdefault((load.station, load.lane), []).append(load)
+    found = []
+    for loads in by_class.values():
+        worst = max(loads, key=lambda load: load.sustained_ppm)
+        found.append(
+            replace(
+                worst,
+                mean_ppm=sum(load.mean_ppm for load in loads) // len(loads),
+                sustained_ppm=sum(load.sustained_ppm for load in loads) // len(loads),
+                peak_ppm=max(load.peak_ppm for load in loads),
+            )
+        )
+    return tuple(sorted(found, key=lambda load: -load.sustained_ppm))
+
+
+def backlog_growths(run: Run, *, calm: bool) -> Iterator[tuple[str, float | None]]:
+    """Yield the `growth` of each kind of the agents' traffic, replicate after replicate."""
+    for point, number in run.replicates():
+        tables = partial(run.table, point=point, replicate=number)
+        outcomes = Outcomes(tables)
+        kinds = tables("traffic").filter(lane="agents", outcome="offered").select("kind").unique()
+        for kind in sorted(kinds.collect()["kind"]):
+            requests = outcomes.of(kind)
+            # Latencies leave out what limits refuse, so here it stays behind like a backlog.
+            refused = requests.over_a_limit.cumsum().tolist()
+            behind = [a + b for a, b in zip(requests.backlog, refused, strict=False)]
+            yield kind, growth(requests.count("offered"), behind, calm=calm)
+
+
+def growing_queue(run: Run, scenario: Scenario) -> str:
+    """Describe a station whose queue grows, or return an empty string if there is none.
+
+    One overloaded gateway among many holds back too little traffic for `backlog_growths` to see.
+    """
+    for point, number in run.replicates():
+        for station, waits_ms in never_idle(run, scenario, point, number):
+            # A wait is a backlog in units of time. A station does 1,000 ms of work per second.
+            work_ms = 1_000 * len(waits_ms)
+            if share := growth(work_ms, waits_ms, calm=False, tolerance=QUEUE_GROWTH):
+                return f"the wait for the {station} grows by {share * 1_000:.0f} ms per second"
+    return ""
+
+
+def overruled(trial: Trial, verdict: str, found: str) -> Trial:
+    """Return the trial with another verdict, because of what was `found` about its backlog."""
+    runs = tuple(replace(each, verdict=verdict) for each in trial.runs)
+    missed = (f"a growing backlog: {found}", *trial.missed)
+    return replace(trial, verdict=verdict, missed=missed, runs=runs)

@@ -1,7 +1,6 @@
-"""The events of a replayed stretch, in order: views, proposals, certificates, commits, faults.
+"""Read a replayed time window as events: views, proposals, certificates, commits and faults.
 
-Owns: how a run's tables are read as events, and the state in which they leave each validator.
-Must not know: how figures and terminals show them.
+The module also tracks the state in which these events leave each validator.
 """
 
 from __future__ import annotations
@@ -13,6 +12,7 @@ from typing import Any, Literal, NamedTuple, TypeAlias
 
 import polars as pl
 
+from sim.analysis.replicate import RunData
 from sim.record.runs import Run
 
 Kind: TypeAlias = Literal[
@@ -35,13 +35,14 @@ Kind: TypeAlias = Literal[
 
 NOBODY = -1
 _DOWN = ("crash", "amnesia_crash", "zone_outage", "region_outage", "provider_outage")
-"""Kinds of faults under which a validator is not there."""
+"""The kinds of faults that take a validator down."""
 
 
 class ReplayEvent(NamedTuple):
-    """An event of one validator; `node` is NOBODY where it concerns no single one.
+    """An event at one validator. `node` is NOBODY if it concerns no single one.
 
-    `epoch` and `view`: -1 where it is about none. `note`: what there is to say beside its kind.
+    `epoch` and `view` are -1 if they do not apply, and `note` gives details. For a commit, `branch`
+    numbers the conflicting history that the block belongs to. It is 0 if there is no conflict.
     """
 
     time_ns: int
@@ -50,10 +51,11 @@ class ReplayEvent(NamedTuple):
     epoch: int = -1
     view: int = -1
     note: str = ""
+    branch: int = 0
 
 
 class Stretch(NamedTuple):
-    """From one instant of one replicate to another, both included."""
+    """A time window of one replicate, with both ends included."""
 
     point: int
     replicate: int
@@ -63,30 +65,32 @@ class Stretch(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Scene:
-    """The events and messages of a stretch.
+    """The events and messages of a time window.
 
-    `happenings`: from the start of the run (as far as it was kept) to the end of the stretch.
-    `messages`: a row a copy, by the time sent.
+    `happenings` runs from the first recorded event to the end of the window. `messages` has one row
+    per copy of a message, in the order sent. `attackers` are the validators that have begun an
+    attack.
     """
 
     stretch: Stretch
     validators: int
     happenings: tuple[ReplayEvent, ...]
     messages: pl.DataFrame
+    attackers: tuple[int, ...] = ()
 
     def inside(self) -> tuple[ReplayEvent, ...]:
-        """Return what happened in the stretch itself."""
+        """Return the events within the window."""
         return tuple(h for h in self.happenings if h.time_ns >= self.stretch.from_ns)
 
     def involved(self) -> tuple[int, ...]:
-        """List the validators that something in the stretch concerns."""
+        """Return the validators that an event or a message in the window concerns."""
         ends = [*self.messages["source"].to_list(), *self.messages["destination"].to_list()]
         ends += [h.node for h in self.inside() if h.node != NOBODY]
         return tuple(sorted(dict.fromkeys(ends)))
 
 
 def scene(replayed: Run, stretch: Stretch) -> Scene:
-    """Read a stretch of a run that kept its messages there."""
+    """Read a time window from a run that has recorded its messages in that window."""
     rows = _Rows(replayed, stretch)
     found = [*_views(rows), *_statements(rows), *_chain(rows), *_disorder(rows), *_judged(rows)]
     order = {kind: rank for rank, kind in enumerate(Kind.__args__)}  # type: ignore[attr-defined]
@@ -96,16 +100,21 @@ def scene(replayed: Run, stretch: Stretch) -> Scene:
         validators = rows.frame("epochs")["members"][0] - 1
     meets = (pl.col("ended_ns") >= stretch.from_ns) & (pl.col("sent_ns") <= stretch.to_ns)
     messages = rows.frame("messages").filter(meets)
+    has_begun = pl.col("time_ns") <= stretch.to_ns
+    attacks = rows.frame("faults").filter(has_begun, pl.col("node") != NOBODY, source="adversary")
+    lockstep = RunData.of(replayed, stretch.point).scenario.lockstep
+    liars = [deed.node for deed in lockstep.deeds if deed.does != "early"] if lockstep else []
     return Scene(
         stretch,
         int(validators) + 1,
         tuple(h for h in found if h.time_ns <= stretch.to_ns),
         messages.sort("sent_ns", "source", "destination", "ended_ns"),
+        tuple(sorted({*attacks["node"], *liars})),
     )
 
 
 class _Rows:
-    """The tables of the stretch's replicate."""
+    """The tables of the window's replicate."""
 
     def __init__(self, run: Run, stretch: Stretch) -> None:
         self._run = run
@@ -124,7 +133,7 @@ def _views(rows: _Rows) -> Iterator[ReplayEvent]:
 
 
 def _statements(rows: _Rows) -> Iterator[ReplayEvent]:
-    """Yield proposals, votes and timeouts as they first leave who makes them."""
+    """Yield each proposal, vote and timeout at the time when its author first sends it."""
     kinds: dict[str, Kind] = {"proposal": "proposed", "vote": "voted", "timeout": "timed_out"}
     own = pl.col("source") == pl.col("origin")
     first = (
@@ -142,14 +151,29 @@ def _chain(rows: _Rows) -> Iterator[ReplayEvent]:
         kind: Kind = "certified" if r["kind"] == "quorum" else "timeout_certified"
         note = f"{r['signers']} signatures"
         yield ReplayEvent(r["time_ns"], kind, r["collector"], r["epoch"], r["view"], note)
+    branches = _branches(rows.frame("commits"), rows.frame("blocks"))
     for r in rows.of("commits"):
-        note = f"height {r['height']}"
-        yield ReplayEvent(r["time_ns"], "committed", r["node"], r["epoch"], r["view"], note)
+        note, branch = f"height {r['height']}", branches.get(r["block"], 0)
+        yield ReplayEvent(r["time_ns"], "committed", r["node"], r["epoch"], r["view"], note, branch)
     for r in rows.of("forks"):
         yield ReplayEvent(r["time_ns"], "forked", r["node"], note=f"{r['event']} {r['kind']}")
     for r in rows.of("levels"):
         note = f"{r['old_level']} to {r['new_level']}: {r['reason']}"
         yield ReplayEvent(r["time_ns"], "level", NOBODY, r["epoch"], note=note)
+
+
+def _branches(commits: pl.DataFrame, blocks: pl.DataFrame) -> dict[int, int]:
+    """Number the conflicting histories from 1, and return the history of each of their blocks."""
+    first = commits.sort("height", "time_ns").unique("block", maintain_order=True)
+    contested = first.filter(pl.col("height").is_duplicated())["height"]
+    if contested.is_empty():
+        return {}
+    parents = dict(blocks.select("block", "parent").rows())
+    branches: dict[int, int] = {}
+    for block in first.filter(pl.col("height") >= contested[0])["block"]:
+        inherited = branches.get(parents.get(block, NOBODY))
+        branches[block] = inherited or max(branches.values(), default=0) + 1
+    return branches
 
 
 def _disorder(rows: _Rows) -> Iterator[ReplayEvent]:
@@ -181,8 +205,8 @@ GLYPHS = {
     "behind": "b",
     "idle": ".",
 }
-"""What a validator does in the newest view that anybody has entered, in one character; who has
-timed out stays so until it enters a later view."""
+"""One character for what a validator does in the newest view that any validator has entered. A
+validator that has timed out keeps that state until it enters a later view."""
 
 
 @dataclass(slots=True)
@@ -224,7 +248,7 @@ class ClusterView:
             self._states[node] = "idle"
 
     def state(self, node: int) -> str:
-        """Return the state of a validator; `behind`: it is two views or an epoch back."""
+        """Return the state of a validator. It is `behind` if it lags two views or an epoch."""
         epoch, view = self._places[node]
         if self._states[node] == "idle" and self._places[node] > (0, 0):
             late = (epoch < self.place[0] and self.place[1] > 1) or view < self.place[1] - 1
@@ -232,12 +256,12 @@ class ClusterView:
         return self._states[node]
 
     def glyphs(self, nodes: Sequence[int]) -> str:
-        """Return one character a validator."""
+        """Return one character per validator."""
         return "".join(GLYPHS[self.state(node)] for node in nodes)
 
 
 class ClusterViewLine(NamedTuple):
-    """One line of the cluster view: a happening, and the cluster after everything at its time."""
+    """One line of the cluster view: an event, and the state after all events at its time."""
 
     time_ns: int
     place: tuple[int, int]
@@ -246,10 +270,10 @@ class ClusterViewLine(NamedTuple):
 
 
 def cluster_lines(shown: Scene, nodes: Sequence[int]) -> tuple[ClusterViewLine, ...]:
-    """Return a line an event of the stretch, with a glyph for each of `nodes`.
+    """Return one line per notable event of the window, with a glyph for each of `nodes`.
 
-    Events: the first of each kind in a view (proposal, timeout, certificate, commit of a height),
-    and every crash, disturbance, accusation, level, fork and violation.
+    Notable events are the first proposal, timeout, certificate and commit of each view, and every
+    crash, fault, accusation, change of level, fork and violation.
     """
     cluster, lines, told = ClusterView(shown.validators), [], dict[tuple[object, ...], None]()
     together: dict[tuple[str, int, str], list[int]] = {}
@@ -269,17 +293,17 @@ def cluster_lines(shown: Scene, nodes: Sequence[int]) -> tuple[ClusterViewLine, 
     return tuple(lines)
 
 
-def _event(seen: ReplayEvent, all_: Sequence[int]) -> tuple[tuple[object, ...], str]:
-    """Return what makes an event one, and its words; none where it only changes glyphs.
+def _event(seen: ReplayEvent, nodes: Sequence[int]) -> tuple[tuple[object, ...], str]:
+    """Return a key that identifies an event, and its text, which is empty if it gets no line.
 
-    `all_`: whom the same befalls at the same time.
+    `nodes` are the validators to which the same thing happens at the same time.
     """
-    people = ", ".join(map(str, all_))
+    named = ", ".join(map(str, nodes))
     place = (seen.kind, seen.epoch, seen.view)
     who = "" if seen.node == NOBODY else f"{seen.node} "
     words = {
         "proposed": f"{who}proposes",
-        "timed_out": f"{who}gives up first",
+        "timed_out": f"{who}times out first",
         "certified": f"{who}certifies v{seen.view}, {seen.note}",
         "timeout_certified": f"{who}ends the view, {seen.note}",
         "committed": f"{who}commits first, {seen.note}",
@@ -292,8 +316,8 @@ def _event(seen: ReplayEvent, all_: Sequence[int]) -> tuple[tuple[object, ...], 
     if seen.kind == "voted":
         return place, ""
     plain = {
-        "down": f"{people} down ({seen.note})",
-        "up": f"{people} back",
+        "down": f"{named} down ({seen.note})",
+        "up": f"{named} back",
         "disturbed": seen.note,
         "accused": f"{who}accused of {seen.note}",
         "punished": f"{who}punished for {seen.note}",

@@ -1,7 +1,4 @@
-"""The space-time diagram of a replayed stretch: a line a validator, an arrow a message.
-
-Owns: how a stretch is drawn. Must not know: how it was replayed, where files go.
-"""
+"""Draw a replayed time window as a space-time diagram, with an arrow for each message."""
 
 from __future__ import annotations
 
@@ -10,15 +7,16 @@ from typing import TYPE_CHECKING, Any, get_args
 
 import polars as pl
 
+from sim.analysis.formatting import thousands
 from sim.analysis.message_trace import NOBODY, ReplayEvent, Scene
 from sim.monitor.base import kind_of
-from sim.plots.style import COLOURS, FAINT, INK, new_figure, style
+from sim.plots.style import COLOURS, FAINT, INK, literal, new_figure, style
 from sim.protocol.messages import Message
-from sim.settings.quantities import DURATION
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
     from matplotlib.figure import Figure
+    from matplotlib.lines import Line2D
 
 KINDS = {
     "proposal": COLOURS[0],
@@ -28,36 +26,41 @@ KINDS = {
     "late_votes": COLOURS[5],
     "evidence": COLOURS[4],
 }
-"""Colours of the kinds that consensus consists of; all others share the last one."""
+"""The colours of the consensus messages. All other kinds share the colour `OTHER`."""
 OTHER = COLOURS[6]
 HEADED = 600
-"""Arrows have heads up to so many; beyond, a dot marks where they end."""
+"""Up to this many arrows get heads. With more, a dot marks where each one ends."""
 _MS = 1e6
 _MARKS: dict[str, tuple[str, str, str]] = {
     "proposed": ("s", COLOURS[0], "proposes"),
     "certified": ("D", COLOURS[2], "certifies first"),
     "timeout_certified": ("D", COLOURS[3], "has a timeout certificate"),
-    "timed_out": ("v", COLOURS[1], "gives up"),
+    "timed_out": ("v", COLOURS[1], "times out"),
     "committed": ("o", INK, "commits"),
     "down": ("X", COLOURS[1], "goes down"),
-    "up": ("P", COLOURS[2], "is back"),
+    "up": ("P", COLOURS[2], "comes back"),
     "accused": ("*", COLOURS[4], "is accused"),
+    "violated": ("8", COLOURS[1], "is where an invariant breaks"),
 }
-"""Marker, colour and words of what happens at a point of a validator's line."""
+"""The marker, the colour and the label of each event on a validator's line."""
+_HISTORIES = (("<", COLOURS[4]), (">", COLOURS[5]))
+"""The marker and the colour of commits in each of two conflicting histories."""
 _RULED = {"violated": (COLOURS[1], "-"), "level": (COLOURS[3], ":"), "disturbed": (OTHER, ":")}
-"""What concerns everybody is a vertical line."""
+"""The colour and the line style of the events that concern all validators."""
 
 
 @style()
-def draw(shown: Scene, seed: int, validators: Sequence[int] | None = None) -> Figure:
-    """Draw a stretch; `validators`: whose lines, None for all that are involved.
+def draw(
+    shown: Scene, seed: int, validators: Sequence[int] | None = None, *, ax: Axes | None = None
+) -> Figure:
+    """Draw a time window, for the given `validators` or for all that are involved.
 
-    Copies that are dropped because the receiver had the message already are left out. Raises
-    ModuleNotFoundError, saying what to install, without matplotlib, and ValueError for nobody.
+    Duplicates that a receiver drops are left out. Raises ValueError if there is nothing to draw,
+    and ModuleNotFoundError if Matplotlib is not installed.
     """
     nodes = shown.involved() if validators is None else tuple(validators)
     if not nodes:
-        raise ValueError("nothing happens to anybody in the stretch: choose a longer one")
+        raise ValueError("nothing happens in this time window: choose a longer one")
     rank = {node: place for place, node in enumerate(nodes)}
     rows = shown.messages.filter(
         pl.col("source").is_in(nodes),
@@ -66,34 +69,48 @@ def draw(shown: Scene, seed: int, validators: Sequence[int] | None = None) -> Fi
     )
     start = shown.stretch.from_ns
     caption = f"seed {seed}, replicate {shown.stretch.replicate}, {rows.height:,} messages"
-    figure, (axis,) = new_figure(caption, size=(9.5, min(10.5, 1.7 + 0.34 * len(nodes))))
+    size = (9.5, min(10.5, 2.0 + 0.34 * len(nodes)))
+    figure, (axis,) = new_figure(caption, size=size, ax=ax)
+    end = max(start + 1, shown.stretch.to_ns)
+    margin = (end - start) / 100
+    axis.set_xlim((start - margin) / _MS, (end + margin) / _MS)
     _lines(axis, shown, rank)
-    _messages(axis, rows, rank, start)
-    _marks(axis, shown.inside(), rank, start)
-    span = max(1, shown.stretch.to_ns - start) / _MS
+    _messages(axis, rows, rank)
+    _marks(axis, shown.inside(), rank)
+    _rules(axis, shown.inside())
     step = max(1, len(nodes) // 30)
-    axis.set_yticks(range(0, len(nodes), step), [str(n) for n in nodes[::step]])
-    axis.set(xlim=(-0.01 * span, 1.01 * span), ylim=(len(nodes) - 0.4, -0.6), ylabel="validator")
-    axis.set(xlabel=f"time after {DURATION.format(start)} (ms)", title="Who sent what to whom")
+    names = [f"{node} (attacker)" if node in shown.attackers else str(node) for node in nodes]
+    axis.set_yticks(range(0, len(nodes), step), names[::step])
+    axis.set(ylim=(len(nodes) - 0.4, -0.6 - 0.9 * step), ylabel="validator")
+    axis.set(xlabel="simulated time (ms)", title="Messages between validators")
+    axis.xaxis.set_major_formatter(thousands)
     axis.grid(visible=False, axis="y")
-    _legend(figure, rows, shown.inside())
+    look: dict[str, Any] = {"fontsize": 7, "columnspacing": 1.2, "handletextpad": 0.4}
+    handles = _legend(rows, shown.inside())
+    if ax is None:
+        figure.legend(handles=handles, loc="outside upper center", ncols=7, **look)
+    else:
+        ax.legend(handles=handles, loc="upper left", bbox_to_anchor=(1.01, 1), **look)
     return figure
 
 
 def _lines(axis: Axes, shown: Scene, rank: dict[int, int]) -> None:
-    """Draw each validator's line, broken while it is down."""
+    """Draw each validator's line, dotted while it is down and on a band if it is an attacker."""
     start, end = shown.stretch.from_ns, shown.stretch.to_ns
     wide = 0.7 if len(rank) <= 30 else 0.25
     for node, place in rank.items():
+        if node in shown.attackers:
+            band = [place - 0.3] * 2, [place + 0.3] * 2
+            axis.fill_between(axis.get_xlim(), *band, color=COLOURS[3], alpha=0.18, lw=0)
         since, up = 0, True
         for seen in shown.happenings:
             if seen.node == node and seen.kind in ("down", "up"):
-                _stretch(axis, place, (max(since, start) - start, seen.time_ns - start), up, wide)
+                _segment(axis, place, (max(since, start), seen.time_ns), up, wide)
                 since, up = seen.time_ns, seen.kind == "up"
-        _stretch(axis, place, (max(since, start) - start, end - start), up, wide)
+        _segment(axis, place, (max(since, start), end), up, wide)
 
 
-def _stretch(axis: Axes, place: int, ends: tuple[int, int], up: bool, wide: float) -> None:
+def _segment(axis: Axes, place: int, ends: tuple[int, int], up: bool, wide: float) -> None:
     began, ended = ends
     if ended > began:
         look: dict[str, Any] = {"color": FAINT, "alpha": 0.6, "lw": wide}
@@ -102,7 +119,7 @@ def _stretch(axis: Axes, place: int, ends: tuple[int, int], up: bool, wide: floa
         axis.plot([began / _MS, ended / _MS], [place, place], zorder=1, **look)
 
 
-def _messages(axis: Axes, rows: pl.DataFrame, rank: dict[int, int], start: int) -> None:
+def _messages(axis: Axes, rows: pl.DataFrame, rank: dict[int, int]) -> None:
     from matplotlib.collections import LineCollection
     from matplotlib.patches import FancyArrowPatch
 
@@ -114,13 +131,13 @@ def _messages(axis: Axes, rows: pl.DataFrame, rank: dict[int, int], start: int) 
         colour = colours.get(kind, OTHER)
         whole, broken, ends = [], [], []
         for r in rows.filter(mine).iter_rows(named=True):
-            sent, ended = (r["sent_ns"] - start) / _MS, (r["ended_ns"] - start) / _MS
+            sent, ended = r["sent_ns"] / _MS, r["ended_ns"] / _MS
             a, b = rank[r["source"]], rank[r["destination"]]
             if r["outcome"] != "dropped":
                 whole.append(((sent, a), (ended, b)))
                 continue
-            # What is lost as it leaves has no time of its own at the other end: it breaks off.
-            last = max(ended, (r["departed_ns"] - start) / _MS)
+            # A lost message has no arrival time, so its line breaks off part of the way.
+            last = max(ended, r["departed_ns"] / _MS)
             broken.append(((sent, a), (last, a + 0.6 * (b - a))))
             ends.append((last, a + 0.6 * (b - a)))
         if heads:
@@ -140,7 +157,7 @@ def _messages(axis: Axes, rows: pl.DataFrame, rank: dict[int, int], start: int) 
 
 
 def _colours(rows: pl.DataFrame) -> dict[str, str]:
-    """Return the colours of the kinds that are sent; phases of other protocols take those left."""
+    """Return a colour for each kind of message. Other protocols' kinds get the unused ones."""
     sent = rows["kind"].unique(maintain_order=True).to_list()
     fixed = {kind: colour for kind, colour in KINDS.items() if kind in sent}
     left = [colour for colour in KINDS.values() if colour not in fixed.values()]
@@ -152,34 +169,54 @@ def _columns(points: Sequence[tuple[float, float]]) -> tuple[list[float], list[f
     return [x for x, _ in points], [y for _, y in points]
 
 
-def _marks(axis: Axes, seen: Sequence[ReplayEvent], rank: dict[int, int], start: int) -> None:
+def _look(seen: ReplayEvent) -> tuple[str, str, str] | None:
+    """Return the marker, the colour and the label of an event on a validator's line."""
+    if seen.kind == "entered" and seen.note == "timeout":
+        return "|", COLOURS[1], "enters a view by timeout"
+    if seen.branch:
+        marker, colour = _HISTORIES[(seen.branch - 1) % len(_HISTORIES)]
+        return marker, colour, f"commits conflicting history {seen.branch}"
+    return _MARKS.get(seen.kind)
+
+
+def _marks(axis: Axes, events: Sequence[ReplayEvent], rank: dict[int, int]) -> None:
     size = 4.5 if len(rank) <= 30 else 2.2
-    for kind, (marker, colour, _) in _MARKS.items():
-        mine = [h for h in seen if h.kind == kind and h.node in rank]
-        x = [(h.time_ns - start) / _MS for h in mine]
-        y = [rank[h.node] for h in mine]
-        # A commit comes with its certificate: the diamond shows around the dot.
-        wide = 1.9 if marker == "D" else 1.0
-        axis.plot(x, y, marker, ms=size * wide, color=colour, mec="white", mew=0.4, ls="", zorder=4)
+    points: dict[tuple[str, str, str], list[tuple[float, float]]] = {}
+    for seen in events:
+        if (look := _look(seen)) and seen.node in rank:
+            points.setdefault(look, []).append((seen.time_ns / _MS, rank[seen.node]))
+    for (marker, colour, label), places in points.items():
+        # A certificate or a violation can coincide with a commit, so they lie beneath it.
+        scale = {"D": 1.9, "8": 2.8, "|": 2.0, "<": 2.0, ">": 2.0}.get(marker, 1.0)
+        edge: dict[str, Any] = {} if marker == "|" else {"mec": "white", "mew": 0.4}
+        axis.plot(
+            *_columns(places), marker, ms=size * scale, color=colour, label=label,
+            zorder=4 + (marker not in "D8"), **edge,
+        )  # fmt: skip
+
+
+def _rules(axis: Axes, events: Sequence[ReplayEvent]) -> None:
+    """Draw a labelled vertical line for each event that concerns all validators."""
+    left, right = axis.get_xlim()
     named: dict[str, None] = {}
-    for h in seen:
-        if _by_timeout(h) and h.node in rank:
-            x0 = (h.time_ns - start) / _MS
-            axis.plot([x0], [rank[h.node]], "|", ms=size * 2, color=COLOURS[1], zorder=4)
-        if h.kind in _RULED and (h.node == NOBODY or h.note not in named):
-            named[h.note] = None
-            colour, line = _RULED[h.kind]
-            x0 = (h.time_ns - start) / _MS
-            axis.axvline(x0, color=colour, lw=0.9, ls=line, zorder=1)
-            text = f"{h.note} broken" if h.kind == "violated" else h.note
+    for seen in events:
+        if seen.kind in _RULED and (seen.node == NOBODY or seen.note not in named):
+            colour, line = _RULED[seen.kind]
+            x = seen.time_ns / _MS
+            axis.axvline(x, color=colour, lw=0.9, ls=line, zorder=1)
+            # The label points to the middle, so that the edge of the figure cannot cut it.
+            is_late = x > (left + right) / 2
+            text = f"{seen.note} broken" if seen.kind == "violated" else seen.note
             axis.annotate(
-                text, (x0, 1.0), xycoords=("data", "axes fraction"), xytext=(2, -7),
-                textcoords="offset points", fontsize=6, color=colour, clip_on=True,
+                literal(text.replace("_", " ")), (x, 1.0), xycoords=("data", "axes fraction"),
+                xytext=(-3 if is_late else 3, -8 - 8 * (len(named) % 3)), fontsize=7, color=colour,
+                textcoords="offset points", ha="right" if is_late else "left",
             )  # fmt: skip
+            named[seen.note] = None
 
 
-def _legend(figure: Figure, rows: pl.DataFrame, seen: Sequence[ReplayEvent]) -> None:
-    """Name what is drawn, and nothing else."""
+def _legend(rows: pl.DataFrame, events: Sequence[ReplayEvent]) -> list[Line2D]:
+    """Return a legend entry for each kind of message and event that is drawn."""
     from matplotlib.lines import Line2D
 
     sent = rows["kind"].unique().to_list()
@@ -190,18 +227,6 @@ def _legend(figure: Figure, rows: pl.DataFrame, seen: Sequence[ReplayEvent]) -> 
     if (rows["outcome"] == "dropped").any():
         look: dict[str, Any] = {"ls": "--", "marker": "x", "ms": 4, "lw": 0.8}
         handles.append(Line2D([], [], color=OTHER, label="lost", **look))
-    happened = {h.kind: None for h in seen}
-    for kind, (marker, colour, words) in _MARKS.items():
-        if kind in happened:
-            handles.append(Line2D([], [], color=colour, marker=marker, ls="", ms=4, label=words))
-    if any(_by_timeout(h) for h in seen):
-        label = "enters by timeout"
-        handles.append(Line2D([], [], color=COLOURS[1], marker="|", ls="", ms=6, label=label))
-    figure.legend(
-        handles=handles, loc="outside lower center", ncols=7, fontsize=6.5,
-        columnspacing=1.2, handletextpad=0.4, handlelength=1.4,
-    )  # fmt: skip
-
-
-def _by_timeout(seen: ReplayEvent) -> bool:
-    return seen.kind == "entered" and seen.note == "timeout"
+    for marker, colour, words in dict.fromkeys(filter(None, map(_look, events))):
+        handles.append(Line2D([], [], color=colour, marker=marker, ls="", ms=5, label=words))
+    return handles

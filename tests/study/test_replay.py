@@ -161,7 +161,7 @@ def test_the_cluster_view_tells_the_course(stall: tuple[Run, Scene]) -> None:
     back = texts.index("5, 6 back")
     assert lines[down].glyphs.endswith("xx")
     assert "x" not in lines[back].glyphs
-    given_up = next(i for i, text in enumerate(texts) if text.endswith("gives up first"))
+    given_up = next(i for i, text in enumerate(texts) if text.endswith("times out first"))
     ended = next(i for i, text in enumerate(texts) if "ends the view, " in text)
     assert down < given_up < ended
     assert "t" in lines[given_up].glyphs

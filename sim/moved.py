@@ -11,7 +11,8 @@ MOVED = {
     "sim.study.agent_plane": "sim.engine.agents.standalone",
     "sim.study.baselines": "sim.experiments.protocols",
     "sim.study.bench": "sim.experiments.bench",
-    "sim.study.capacity": "sim.search.capacity.search",
+    "sim.study.capacity": "sim.search.capacity.search sim.search.capacity.result "
+    "sim.search.capacity.trials sim.search.capacity.trend sim.search.capacity.edge",
     "sim.study.capacity_figures": "sim.search.capacity.plot",
     "sim.study.compare": "sim.analysis.compare",
     "sim.study.dashboards": "sim.export.deploy.dashboards",
@@ -80,10 +81,17 @@ MOVED = {
 """For each old path, the modules that hold its names today, separated by spaces."""
 
 RENAMED = {
-    "sim.study.baselines": {"Plan": "ProtocolComparison"},
+    "sim.study.baselines": {
+        "Plan": "ProtocolComparison",
+        "draw": "plot_protocols",
+        "short_table": "summary",
+    },
     "sim.study.capacity": {"Plan": "CapacityRequest", "Told": "SearchCallbacks"},
     "sim.study.dht": {"Plan": "StudySize"},
+    "sim.study.dht_figures": {"drawn": "plot_dht"},
+    "sim.study.healing": {"draw": "plot_healing", "waits": "measure_healing"},
     "sim.study.sweep": {"Workers": "WorkerPool"},
+    "sim.study.validation.worlds": {"twins": "compare_with_reference"},
 }
 """For each old path, the released names that have changed, and today's name of each."""
 

@@ -1,8 +1,9 @@
-"""Studies of one question each: a table on the screen, data as Parquet, and often figures."""
+"""The commands of the fixed experiments. Each prints a table and writes its data as Parquet."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
@@ -11,6 +12,7 @@ from rich.console import Console
 from rich.table import Column, Table
 from rich.text import Text
 
+from sim.analysis.formatting import time_text
 from sim.cli.data_files import write_data
 from sim.cli.exit_codes import FAILED, MET, UsageError, with_exit_code
 from sim.cli.options import Out
@@ -21,9 +23,11 @@ from sim.cli.terminal import COLOURS, WIDE, amount, console, figures, table
 if TYPE_CHECKING:
     import polars as pl
 
+    from sim.analysis.stats.intervals import Interval
     from sim.experiments.base import ShortTable
     from sim.experiments.recovery import Ranking
     from sim.experiments.targets import TargetRow
+    from sim.record.runs import Run
     from sim.scenario.model import Scenario
 
 app = typer.Typer()
@@ -42,8 +46,18 @@ DhtScenario = Annotated[
 ]
 
 
+@contextmanager
+def _experiment(screen: Console, doing: str) -> Iterator[Callable[[str], None]]:
+    """Show a spinner, yield a function that sets its text, and report refused arguments."""
+    try:
+        with screen.status(Text(doing)) as status:
+            yield status.update
+    except ValueError as error:
+        raise UsageError(str(error)) from None
+
+
 def _table_of(shown: ShortTable) -> Table:
-    """Return a study's short table; heads may wrap, figures must not be cut."""
+    """Lay out an experiment's summary table. Headings may wrap, but numbers are never cut."""
     columns = []
     for place, head in enumerate(shown.heads):
         width = max(len(word) for word in (*head.split(), *(row[place] for row in shown.rows)))
@@ -65,37 +79,27 @@ def dht(
     ],
     out: DataFolder = Path("results/dht"),
     nodes: Annotated[
-        int | None, typer.Option(min=1000, help="Nodes, or the largest number of nodes.")
+        int | None, typer.Option(min=1000, help="Number of nodes, or the largest number.")
     ] = None,
-    lookups: Annotated[int | None, typer.Option(min=100, help="Lookups a point.")] = None,
-    replicates: Annotated[int | None, typer.Option(min=1, help="Networks a point.")] = None,
-    seed: Annotated[int, typer.Option(min=0, help="Seed of ids, askers, keys and delays.")] = 1,
+    lookups: Annotated[int | None, typer.Option(min=100, help="Lookups for each point.")] = None,
+    replicates: Annotated[int | None, typer.Option(min=1, help="Networks for each point.")] = None,
+    seed: Annotated[int, typer.Option(min=0, help="Seed of ids, sources, keys and delays.")] = 1,
 ) -> None:
-    """Study lookups in a DHT without the rest of the network.
+    """Measure lookups in a distributed hash table, without the rest of the network.
 
-    Mean depth against theory, cost against size up to 10 million nodes, rings against flat tables,
-    success and latency under churn and among malicious nodes. Data is written as Parquet, figures
-    as SVG and PNG.
+    The study "depth" compares the number of hops with theory, and "cost" measures CPU time and
+    memory up to 10 million nodes. "hierarchy" compares regional rings with a flat table. "churn"
+    and "attack" measure success and latency while nodes leave or misbehave. The data is written as
+    Parquet, and the figure as SVG and PNG.
     """
-    from dataclasses import replace
+    from sim.experiments.dht import measure_dht
+    from sim.experiments.dht_plots import SHORT_TABLES, plot_dht
 
-    from sim.experiments import dht as studies
-    from sim.experiments import dht_plots as dht_figures
-
-    if study not in studies.STUDIES:
-        raise UsageError(f"{study}: one of {', '.join(studies.STUDIES)}")
-    plan = studies.PLANS[study]
-    plan = replace(
-        plan,
-        nodes=nodes or plan.nodes,
-        lookups=lookups or plan.lookups,
-        replicates=replicates or plan.replicates,
-        seed=seed,
-    )
     screen = console()
-    data = studies.STUDIES[study](plan)
-    screen.print(_table_of(dht_figures.SHORT_TABLES[study](data)))
-    write_data(screen, data, out / f"dht_{study}.parquet", lambda: dht_figures.drawn(study, data))
+    with _experiment(screen, f"measuring {study}"):
+        data = measure_dht(study, nodes=nodes, lookups=lookups, replicates=replicates, seed=seed)
+    screen.print(_table_of(SHORT_TABLES[study](data)))
+    write_data(screen, data, out / f"dht_{study}.parquet", lambda: plot_dht(study, data))
 
 
 @app.command(epilog="Example: creto-sim baselines --sizes 4 --sizes 64")
@@ -113,28 +117,21 @@ def baselines(
     delay: Annotated[
         int, typer.Option(min=1, metavar="MS", help="One-way delay, in milliseconds.")
     ] = 20,
-    seed: Annotated[int, typer.Option(min=0, help="Seed of signing times and turns.")] = 1,
+    seed: Annotated[int, typer.Option(min=0, help="Seed of the signing times.")] = 1,
     out: DataFolder = Path("results/baselines"),
 ) -> None:
-    """Compare the protocol with five published ones: latency, messages, bytes.
+    """Compare latency, messages and bytes per block with five published protocols.
 
-    Blocks without transactions, certificates of ML-DSA-87, no faults. The full table takes minutes:
-    three of the five send n * n messages a block.
+    Blocks are empty, certificates use ML-DSA-87, and there are no faults. The default sizes take
+    minutes, because four of the protocols send n * n messages per block.
     """
-    import polars as pl
+    from sim.experiments.protocols import SIZES, measure_protocols, plot_protocols, summary
 
-    from sim.experiments import protocols as study
-
-    plan = study.ProtocolComparison(tuple(sizes or study.SIZES), delay * study.MS, seed)
     screen = console()
-    rows = []
-    with screen.status("measuring") as status:
-        for row in study.compare(plan):
-            rows.append(row)
-            status.update(f"{row['protocol']}, {row['validators']} validators: done")
-    data = pl.DataFrame(rows)
-    screen.print(_table_of(study.short_table(data)))
-    write_data(screen, data, out / "baselines.parquet", lambda: study.draw(data))
+    with _experiment(screen, "measuring") as say:
+        data = measure_protocols(sizes or SIZES, delay_ms=delay, seed=seed, progress=say)
+    screen.print(_table_of(summary(data)))
+    write_data(screen, data, out / "baselines.parquet", lambda: plot_protocols(data))
 
 
 @app.command(epilog="Example: creto-sim targets --run results/million_agents/latest")
@@ -149,26 +146,25 @@ def targets(
     ] = "clouds/dr_five_regions_warm",
     run: Annotated[
         Path | None,
-        typer.Option(metavar="RUN", help="Read the agents' rows from this run instead."),
+        typer.Option(metavar="RUN", help="Use this stored run instead of --scenario."),
     ] = None,
     skip_agents: Annotated[
-        bool, typer.Option("--skip-agents", help="Leave the agents' rows open: they take longest.")
+        bool, typer.Option("--skip-agents", help="Do not simulate agents; their rows stay open.")
     ] = False,
     out: Out = Path("results"),
     dht_scenario: DhtScenario = None,
     dht_run: Annotated[
         Path | None,
-        typer.Option(metavar="RUN", help="Read the DHT's rows from this run instead."),
+        typer.Option(metavar="RUN", help="Use this stored run instead of --dht-scenario."),
     ] = None,
 ) -> int:
-    """Measure the performance targets of the source document, row by row.
+    """Check the performance targets of the Phase 7 design, row by row.
 
     Each row says whether it was measured on this machine or simulated, and what share of the
-    lookups, signatures or records it covers. Exits with 1 if a row is missed, with 3 if one was
-    left open.
+    lookups, signatures or records it covers. The command exits with 1 if a row is missed, and with
+    3 if one is left open.
     """
-    from sim.engine.run import run as simulate
-    from sim.experiments import targets as study
+    from sim.experiments.targets import exit_code, target_rows, write
     from sim.record.runs import open_run
 
     _refuse_clashes(
@@ -177,32 +173,33 @@ def targets(
     simulates = not skip_agents and run is None
     if simulates and scenario == _AGENTS_SCENARIO and dht_run is None:
         dht_scenario = dht_scenario or _DHT_SCENARIO
-    # All inputs are read before the first measurement: an error must not cost its time.
+    # Read all inputs before the first measurement, so that an error is reported at once.
     planned = [load(scenario) if simulates else None, load(dht_scenario) if dht_scenario else None]
     runs = [None if path is None else open_run(path.resolve()) for path in (run, dht_run)]
-    recovering = load(topology)
-    screen = console()
-    rows: list[TargetRow] = []
+    screen, rows = console(), []
+    for row in target_rows(load(topology), _simulated(screen, planned, runs, out)):
+        rows.append(row)
+        screen.out(
+            f"  {row.target}, {row.part}: {_value(row, row.value)} {row.verdict}", style="dim"
+        )
+    print_targets(screen, rows)
+    for file in write(rows, out / "targets", *runs):
+        screen.out(f"wrote {file}")
+    return exit_code(rows)
 
-    def add(found: Iterable[TargetRow]) -> None:
-        for row in found:
-            rows.append(row)
-            line = f"  {row.target}, {row.part}: {_figure(row, row.value)} {row.verdict}"
-            screen.out(line, style="dim")
 
-    for measure in study.MEASURED:
-        add(measure())
+def _simulated(
+    screen: Console, planned: Sequence[Scenario | None], runs: list[Run | None], out: Path
+) -> Iterator[Run | None]:
+    """Simulate each planned scenario into its place in `runs`, and then yield all the runs."""
+    from sim.engine.run import run
+    from sim.record.runs import open_run
+
     for place, each in enumerate(planned):
         if each is not None:
             with run_progress(screen) as status:
-                path = simulate(each, out, progress=status, phase=status.phase).path
-            runs[place] = open_run(path)
-    add(study.agent_rows(*runs))
-    add(study.recovery_rows(recovering))
-    print_targets(screen, rows)
-    for file in study.write(rows, out / "targets", *runs):
-        screen.out(f"wrote {file}")
-    return study.exit_code(rows)
+                runs[place] = open_run(run(each, out, progress=status, phase=status.phase).path)
+    yield from runs
 
 
 def _refuse_clashes(skip_agents: bool, sources: dict[str, object]) -> None:
@@ -226,8 +223,8 @@ def print_targets(screen: Console, rows: Iterable[TargetRow]) -> None:
             printed.add_row(Text(row.target, style="bold"))
         printed.add_row(
             f" {row.part}",
-            _figure(row, row.limit),
-            _figure(row, row.value),
+            _value(row, row.limit),
+            _value(row, row.value),
             row.statistic,
             "" if row.share_ppm is None else f"{row.share_ppm // 1_000 / 10:g} %",
             Text(row.verdict, style=COLOURS.get(row.verdict, "")),
@@ -238,7 +235,7 @@ def print_targets(screen: Console, rows: Iterable[TargetRow]) -> None:
     screen.print(printed)
 
 
-def _figure(row: TargetRow, value: int | None) -> str:
+def _value(row: TargetRow, value: int | None) -> str:
     if value is None:
         return "-"
     if row.unit == "agents":
@@ -250,39 +247,29 @@ def _figure(row: TargetRow, value: int | None) -> str:
 @app.command(epilog="Example: creto-sim phase --validators 10 --runs 10 --workers 2")
 @with_exit_code
 def phase(
-    validators: Annotated[int, typer.Option(help="Validators of equal weight.")] = 7,
-    runs: Annotated[int, typer.Option(min=1, help="Runs a cell.")] = 3,
+    validators: Annotated[int, typer.Option(help="Number of validators, all of equal weight.")] = 7,
+    runs: Annotated[int, typer.Option(min=1, help="Runs for each cell of the diagram.")] = 3,
     seed: Annotated[int, typer.Option(min=0, help="Root seed.")] = 1,
     workers: Annotated[int, typer.Option(min=1, help="Worker processes.")] = 1,
     out: DataFolder = Path("results/phase"),
 ) -> int:
-    """Simulate which Byzantine share breaks safety or halts the chain, by quorum level.
+    """Find which Byzantine share breaks safety or halts the chain at each quorum level.
 
-    The phase diagram beside theory, with exact binomial intervals. Data is written as Parquet, the
-    figure as SVG and PNG. Exits with 1 if a cell differs from the count of votes.
+    The simulated phase diagram is compared with theory, with exact binomial intervals. The data is
+    written as Parquet, and the figure as SVG and PNG. The command exits with 1 if a cell differs
+    from what counting the votes predicts.
     """
-    from concurrent.futures import ProcessPoolExecutor
-    from contextlib import nullcontext
-    from multiprocessing import get_context
+    from sim.experiments.phase_diagram import measure_phase
+    from sim.experiments.phase_plot import OUTCOMES, plot_phase
 
-    from sim.experiments.phase_diagram import DiagramCell, frame, phase_diagram
-    from sim.experiments.phase_plot import OUTCOMES, draw
-
-    if not 4 <= validators <= 200:
-        raise UsageError(f"--validators {validators}: from 4 to 200")
     screen = console()
-    cells: list[DiagramCell] = []
-    several = workers > 1
-    with (
-        ProcessPoolExecutor(workers, mp_context=get_context("spawn")) if several else nullcontext()
-    ) as executor:
-        for outcome, meaning in OUTCOMES.items():
-            found = phase_diagram(outcome, validators, runs=runs, seed=seed, executor=executor)
-            agreeing = sum(cell.agrees for cell in found)
-            screen.out(f"{meaning}: {agreeing} of {len(found)} cells as the votes count")
-            cells += found
-    data = frame(cells)
-    heads = figures("level", "line (%)", "count says from", "runs say from", "interval (%)")
+    with _experiment(screen, "simulating"):
+        data = measure_phase(validators, runs=runs, seed=seed, workers=workers)
+    agrees = data["hits"] == data["runs"] * data["expected"]
+    for outcome, meaning in OUTCOMES.items():
+        cells = agrees.filter(data["outcome"] == outcome)
+        screen.out(f"{meaning}: {cells.sum()} of {len(cells)} cells agree with the count of votes")
+    heads = figures("level", "limit (%)", "predicted from", "observed from", "interval (%)")
     printed = table("outcome", *heads)
     for outcome, meaning in OUTCOMES.items():
         for level, part in data.filter(outcome=outcome).group_by("level", maintain_order=True):
@@ -296,8 +283,8 @@ def phase(
                 f"0 to {min(of['high_ppm']) / 1e4:.1f}, {max(of['low_ppm']) / 1e4:.1f} to 100",
             )
     screen.print(printed)
-    write_data(screen, data, out / "phase.parquet", lambda: draw(data, seed))
-    return MET if all(cell.agrees for cell in cells) else FAILED
+    write_data(screen, data, out / "phase.parquet", lambda: plot_phase(data))
+    return MET if agrees.all() else FAILED
 
 
 def _first_share(part: dict[str, list[int]], column: str) -> str:
@@ -318,69 +305,61 @@ def recovery(
     draws: Annotated[int, typer.Option(min=1, help="Losses drawn for each kind of place.")] = 2_000,
     runs: Annotated[
         int,
-        typer.Option(min=0, help="Whole runs in which a region is lost, to compare with."),
+        typer.Option(min=0, help="Also lose a region in this many full runs, to compare."),
     ] = 0,
     out: Out = Path("results/recovery"),
 ) -> None:
-    """Estimate how soon networks recover from the loss of a place, and what data they lose.
+    """Estimate how soon a network recovers from losing a zone, a region or a provider.
 
-    For zones, regions and providers: RTO and RPO by the stages of recovery, against targets of 30
-    and 15 minutes, with exact intervals.
+    The recovery time (RTO) and the age of the lost data (RPO) come from a model of the stages of
+    recovery. They are compared with targets of 30 and 15 minutes. With several scenarios, the
+    command also says which one to choose.
     """
-    import polars as pl
-
-    from sim.experiments import recovery as study
+    from sim.experiments.recovery import measure_recovery, rankings
 
     screen = console()
     loaded = [load(name) for name in scenarios]
     for name in scenarios:
         print_found(screen, name)
-    frames = [
-        study.recoveries(each, draws).with_columns(scenario=pl.lit(each.name)) for each in loaded
-    ]
-    for each, frame in zip(loaded, frames, strict=True):
-        screen.print(f"{each.name}: {each.title}")
-        screen.print(_recovery_table(frame))
+    data = measure_recovery(loaded, draws)
+    for each, rows in zip(loaded, data.iter_slices(len(data) // len(loaded)), strict=True):
+        screen.print(Text(f"{each.name}: {each.title}"))
+        screen.print(_recovery_table(rows))
         for scope in ("region", "provider"):
             screen.print(_what_a_loss_leaves(each, scope))
     screen.print(
-        "in 30 min, in 15 min: exact 95 % interval of the share of losses that meet the target. "
-        "Incidents are as long as those of 2024 at AWS and Azure, stages are the scenario's. "
-        "A copy with the provider that is lost is not promoted; without `sites`, copies are taken "
-        "to lie with another provider if the network has one.",
+        '"in 30 min" and "in 15 min" give the exact 95 % interval of the share of losses that meet '
+        "the target. Incidents last as long as those of 2024 at AWS and Azure, and the stages of "
+        "recovery are the scenario's. A copy with the lost provider is not promoted. Without "
+        "`sites`, copies are assumed to be with another provider if the network has one.",
         style="dim",
     )
-    data = pl.concat(frames)
     if len(loaded) > 1:
-        ranked = study.rankings(data)
+        ranked = rankings(data)
         screen.print(_ranking_table(ranked))
-        screen.print(_choice(ranked))
+        screen.print(Text(_choice(ranked)))
     write_data(screen, data, out / "recovery.parquet", None)
     for each in loaded if runs else ():
         _compare_with_runs(screen, each, runs, data)
 
 
 def _recovery_table(data: pl.DataFrame) -> Table:
-    """Return RTO and RPO by kind of place."""
-    from sim.experiments import recovery as study
-    from sim.world.cloud.recovery import BY_ITSELF
+    """Return the table of RTO and RPO for each kind of place."""
+    from sim.experiments.recovery import summary
 
     printed = table(
         "lost", *figures("by itself", "RTO p50", "p95", "in 30 min", "RPO p95", "in 15 min")
     )
-    for (scope,), rows in data.group_by("scope", maintain_order=True):
-        rto = rows["rto_ns"].to_list()
-        # A loss costs the chain's age or the records', whichever is older; -1: there is no copy.
-        ages = zip(rows["chain_lost_ns"], rows["records_lost_ns"], strict=True)
-        lost = [max(chain, records) for chain, records in ages if records >= 0]
+    for rows in data.partition_by("scope"):
+        found = summary(rows)
         printed.add_row(
-            str(scope),
-            f"{sum(how == BY_ITSELF for how in rows['how']) / len(rows):.0%}",
-            _duration(study.quantile(rto, 0.5)),
-            _duration(study.quantile(rto, 0.95)),
-            _share(sum(time <= study.RTO_NS for time in rto), len(rows)),
-            "no copy" if (rpo_ns := study.rpo_ns(rows)) is None else _duration(rpo_ns),
-            _share(sum(age <= study.RPO_NS for age in lost), len(rows)),
+            rows["scope"][0],
+            f"{found.unaided * 100:.0f} %",
+            _minutes(found.rto_p50_ns),
+            _minutes(found.rto_p95_ns),
+            _share(found.meets_rto),
+            "no copy" if found.rpo_p95_ns is None else _minutes(found.rpo_p95_ns),
+            _share(found.meets_rpo),
         )
     return printed
 
@@ -397,22 +376,23 @@ def _what_a_loss_leaves(scenario: Scenario, scope: str) -> str:
     ]
     if halting:
         return (
-            f"stands still where one {scope} is lost, by the weight that is left: "
+            f"the chain halts if one {scope} is lost; the weight that is left: "
             f"{', '.join(halting)}; {quorum}"
         )
     return (
-        f"goes on where any one {scope} is lost: {least.left_ppm / 10_000:.1f} % of the weight is "
-        f"left without {least.place.name}; {quorum}"
+        f"the chain continues if any one {scope} is lost: "
+        f"{least.left_ppm / 10_000:.1f} % of the weight is left without {least.place.name}; "
+        f"{quorum}"
     )
 
 
 def _ranking_table(ranked: Sequence[Ranking]) -> Table:
     """Return how often each topology meets both targets."""
     heads = figures(*(f"a {each.scope} is lost" for each in ranked))
-    printed = table("topology", *heads, title="both targets met, where ...")
+    printed = table("topology", *heads, title="share of the losses that meet both targets")
     for name in dict.fromkeys(name for each in ranked for name, _ in each.shares):
         shares = (dict(each.shares)[name] for each in ranked)
-        printed.add_row(name, *(f"{100 * s.lower:.1f}-{100 * s.upper:.1f} %" for s in shares))
+        printed.add_row(name, *map(_share, shares))
     return printed
 
 
@@ -426,27 +406,22 @@ def _choice(ranked: Sequence[Ranking]) -> str:
     if best:
         return f"choose {' or '.join(best)}: these draws do not tell them apart; raise --draws"
     first = ", ".join(f"{' or '.join(each.best)} for a {each.scope}" for each in ranked)
-    return f"none is best whatever is lost: choose {first}"
+    return f"no topology is best for every loss: choose {first}"
 
 
-def _share(met: int, count: int) -> str:
-    from sim.analysis.stats.intervals import proportion_interval
+def _minutes(time_ns: int) -> str:
+    """Format a time, from two minutes on in minutes like the targets that it is compared with."""
+    if time_ns >= 2 * _MINUTE_NS:
+        return f"{time_ns / _MINUTE_NS:,.0f} min"
+    return time_text(time_ns) if time_ns else "0 s"
 
-    interval = proportion_interval(met, count)
+
+def _share(interval: Interval) -> str:
     return f"{100 * interval.lower:.1f}-{100 * interval.upper:.1f} %"
 
 
-def _duration(duration_ns: int) -> str:
-    """Return a duration in seconds, or from two minutes on in minutes."""
-    if 0 < duration_ns < 10 * 10**9:
-        return f"{duration_ns / 10**9:.1f} s"
-    if duration_ns < 2 * _MINUTE_NS:
-        return f"{duration_ns / 10**9:.0f} s"
-    return f"{duration_ns / _MINUTE_NS:.0f} min"
-
-
 def _compare_with_runs(screen: Console, scenario: Scenario, runs: int, data: pl.DataFrame) -> None:
-    """Lose regions in whole runs; print each recovery time beside the range of the stages."""
+    """Lose regions in full runs, and print each recovery time beside the predicted range."""
     from sim.experiments.recovery import confirm, quantile, standing
     from sim.world.cloud.recovery import BY_ITSELF, BY_STANDBY
 
@@ -455,11 +430,11 @@ def _compare_with_runs(screen: Console, scenario: Scenario, runs: int, data: pl.
         how = BY_STANDBY if region in with_standby else BY_ITSELF
         same = data.filter(scenario=scenario.name, scope="region", how=how, place=region)
         drawn = same["rto_ns"].to_list()
-        stages = "by stages never"
+        stages = "the model of stages predicts no recovery"
         if drawn:
-            low, high = (_duration(quantile(drawn, q)) for q in (0.005, 0.995))
-            stages = f"by stages {low} to {high} (99 %)"
-        seen = "not back" if waited_ns < 0 else f"back after {_duration(waited_ns)}"
+            low, high = (_minutes(quantile(drawn, q)) for q in (0.005, 0.995))
+            stages = f"the model of stages predicts {low} to {high} (99 %)"
+        seen = "not back" if waited_ns < 0 else f"back after {_minutes(waited_ns)}"
         screen.out(
             f"{scenario.name}: {region} lost in a run of {scenario.validators.count} validators: "
             f"{seen}; {stages}"

@@ -1,4 +1,4 @@
-"""The command that sets published deployments beside their simulation."""
+"""The `published` command, which compares published deployments with their simulation."""
 
 from __future__ import annotations
 
@@ -10,7 +10,6 @@ import typer
 
 from sim.cli.exit_codes import UsageError, with_exit_code
 from sim.cli.options import Overrides
-from sim.cli.scenarios import shipped
 from sim.cli.terminal import console
 
 if TYPE_CHECKING:
@@ -27,10 +26,12 @@ _LINE = "{:<14}{:<8}{:>9}{:>12}{:>7}{:>7}{:>12}{:>6}{}"
 def published(
     names: Annotated[
         list[str] | None,
-        typer.Argument(metavar="[NAME]...", help="Such as 2-chain or comet/10. Default: all."),
+        typer.Argument(
+            metavar="[NAME]...", help="Deployments, such as 2-chain or comet/10. Default: all."
+        ),
     ] = None,
     causes: Annotated[
-        bool, typer.Option("--causes", help="Add one cause after the other, and show its effect.")
+        bool, typer.Option("--causes", help="Add the causes of latency one by one, and show each.")
     ] = False,
     quirks: Annotated[
         bool,
@@ -40,41 +41,39 @@ def published(
     ] = False,
     overrides: Overrides = None,
 ) -> None:
-    """Compare latencies with published deployments of HotStuff and CometBFT.
+    """Compare simulated latencies with published deployments of HotStuff and CometBFT.
 
-    Before: the bare protocol. After: with the authors' batches, connections, pauses and way of
-    counting. All deployments take minutes. A miss is marked, and does not change the exit code.
+    The column "before" is the bare protocol. The column "after" adds the authors' batching,
+    connections, pauses and way of counting. Running all deployments takes minutes. A value that is
+    more than 25 % off is marked as a miss, which does not change the exit code.
     """
-    from sim.experiments import published as study
+    from sim.experiments.published import TOLERANCE, TooFewBlocks, compare, compare_quirks, select
+    from sim.scenario.library import shipped
 
     if quirks and overrides:
         raise UsageError("--quirks takes no --set: its model reads few of the settings")
-    known = [one for one in study.deployments() if one.chain or not quirks]
-    chosen = {} if names else {one.name: one for one in known}
-    for name in names or ():
-        found = {one.name: one for one in known if name in (one.name, one.name.split("/")[0])}
-        if not found:
-            what = "model of the quirks of" if quirks else "deployment"
-            raise UsageError(f"no {what} {name}; there are {', '.join(one.name for one in known)}")
-        chosen |= found
+    try:
+        chosen = select(names or (), quirks=quirks)
+    except ValueError as error:
+        raise UsageError(str(error)) from None
     screen, folder = console(), shipped() / "published"
     rows: list[Row] = []
     screen.out(
         _LINE.format("mean, ms", "", "published", "runs", "before", "after", "seeds", "ratio", "")
     )
-    for one in chosen.values():
+    for one in chosen:
         try:
             with screen.status(one.name):
                 if quirks:
-                    compared = study.compare_quirks(one, folder, stepwise=causes)
+                    compared = compare_quirks(one, folder, stepwise=causes)
                 else:
-                    compared = study.compare(one, folder, overrides or (), stepwise=causes)
-        except study.TooFewBlocks as error:
+                    compared = compare(one, folder, overrides or (), stepwise=causes)
+        except TooFewBlocks as error:
             raise UsageError(str(error)) from None
         rows += compared
         screen.out("\n".join(map(_line, compared)))
     within = sum(row.within for row in rows)
-    screen.out(f"{within} of {len(rows)} within {100 * study.TOLERANCE:.0f} %")
+    screen.out(f"{within} of {len(rows)} within {100 * TOLERANCE:.0f} %")
     if causes:
         screen.out("\n".join(_effects(rows)))
 
@@ -91,7 +90,7 @@ def _line(row: Row) -> str:
 
 
 def _effects(rows: Sequence[Row]) -> Iterator[str]:
-    """Yield what each cause adds to those before it, and what is left to the published figure."""
+    """Yield the latency that each cause adds, and the remainder up to the published value."""
     for heads, alike in groupby(rows, lambda row: [*list(row.steps)[1:], "left"]):
         line = "{:<14}{:<8}" + "".join(f"{{:>{max(7, len(head) + 1)}}}" for head in heads)
         yield "\n" + line.format("added, ms", "", *heads)

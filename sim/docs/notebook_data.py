@@ -1,8 +1,7 @@
-"""The small data that the notebooks read, and how it is made: `python -m sim.docs.notebook_data`.
+"""Remake the stored results that the notebooks read: `python -m sim.docs.notebook_data [NAME]...`.
 
-Owns: which runs and studies there are, and what is kept of each so that all together stay small.
-Must not know: what notebooks show. A run keeps its manifest, whose digest the tests find again by
-running its scenario; what takes minutes to find again (capacity) is compared by its scenario.
+A stored run keeps only the tables that its notebook needs, so that the wheel stays small. It also
+keeps its manifest, whose digests the tests compare with a new run of its scenario.
 """
 
 from __future__ import annotations
@@ -10,35 +9,36 @@ from __future__ import annotations
 import shutil
 import sys
 import tempfile
+from base64 import b64decode, b64encode
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from importlib import import_module
+from io import BytesIO
 from pathlib import Path
+from typing import Any
 
 import polars as pl
 
-from sim.analysis.replicate import RunData
-from sim.experiments import dht
-from sim.experiments import partition_recovery as healing
-from sim.experiments import protocols as baselines
-from sim.experiments.phase_diagram import frame, phase_diagram
+from sim.experiments.attack_costs import measure_attacks
+from sim.experiments.dht import measure_dht
+from sim.experiments.examples import NOTEBOOKS
+from sim.experiments.partition_recovery import measure_healing
+from sim.experiments.phase_diagram import measure_phase
+from sim.experiments.protocols import measure_protocols
 from sim.experiments.validation.systems import growths
-from sim.plots.attacks import paces
 from sim.record.runs import Run, open_run
 from sim.record.store import write_frame, write_text
-from sim.scenario.checks import Safety
+from sim.scenario.library import shipped
 from sim.scenario.load import load_scenario
 from sim.scenario.model import Scenario
-from sim.search.capacity.search import CapacityRequest as CapacityPlan
-from sim.search.capacity.search import measure_capacity
+from sim.search.capacity.search import capacity
 from sim.study.runner import WorkerPool, run_study
 
-ROOT = Path(__file__).parents[2]
-FOLDER = ROOT / "notebooks" / "data"
+FOLDER = NOTEBOOKS / "data"
 ONE = WorkerPool(count=1)
-HERE = WorkerPool(count=0)
 SEED = 1
-PHASE_VALIDATORS = 10
+PHASE_VALIDATORS = 13
+"""With 13 validators, rounding a quorum up to whole validators moves no cell across a limit."""
 CAPACITY = "capacity"
 _ALWAYS = ("result.json",)
 _WHOLE = ("manifest.json", "scenario.yaml", "runs.parquet", "summary.json", "DONE")
@@ -46,17 +46,13 @@ _WHOLE = ("manifest.json", "scenario.yaml", "runs.parquet", "summary.json", "DON
 
 @dataclass(frozen=True, slots=True)
 class StoredExample:
-    """A run or study. `scenario`: from the repository's root; `tables`: what is kept of it."""
+    """A stored run or study: the name of a shipped scenario, and the tables that are kept."""
 
     scenario: str
     tables: tuple[str, ...] = ()
 
     def load(self) -> Scenario:
-        return load_scenario(ROOT / self.scenario)
-
-
-def _threat(name: str, *tables: str) -> StoredExample:
-    return StoredExample(f"scenarios/threats/{name}.yaml", tables)
+        return load_scenario(shipped() / f"{self.scenario}.yaml")
 
 
 ATTACKS = (
@@ -65,65 +61,17 @@ ATTACKS = (
 )  # fmt: skip
 RUNS: dict[str, StoredExample] = {
     "first_run": StoredExample(
-        "scenarios/smoke.yaml",
-        ("blocks", "epochs", "traffic", "latency", "stations", "validators", "levels"),
+        "smoke", ("blocks", "epochs", "traffic", "latency", "stations", "validators", "levels")
     ),
-    "split": _threat("split_above_each_limit", "blocks", "forks", "evidence", "faults"),
-    "sybil_additive": _threat("sybil_additive", "validators", "faults"),
-    "sybil_stake_multiplied": _threat("sybil_stake_multiplied", "validators", "faults"),
-    "double_voting": _threat(
-        "double_voting", "epochs", "levels", "validators", "blocks", "faults", "evidence", "alerts"
+    "split": StoredExample(
+        "threats/split_above_each_limit", ("blocks", "forks", "evidence", "faults")
     ),
-    **{name: _threat(name) for name in ATTACKS[1:]},
-    "registry_storm": StoredExample("scenarios/registry_storm.yaml", ("registry", "latency")),
+    "registry_storm": StoredExample("registry_storm", ("registry", "latency")),
 }
 
 
-def phase() -> pl.DataFrame:
-    """Simulate the phase diagram of ten validators, both outcomes, three runs a cell."""
-    cells = [
-        cell
-        for outcome in ("safety_violated", "halted")
-        for cell in phase_diagram(outcome, PHASE_VALIDATORS, runs=3, seed=SEED)
-    ]
-    return frame(cells)
-
-
-def depth() -> pl.DataFrame:
-    """Measure lookups' depth in id spaces of 2^10 to 2^13."""
-    return dht.depth(dht.StudySize(nodes=1 << 13, lookups=5_000, replicates=3, seed=SEED))
-
-
-def hierarchy() -> pl.DataFrame:
-    """Measure flat against hierarchical tables of 10,000 nodes."""
-    return dht.hierarchy(dht.StudySize(nodes=10_000, lookups=5_000, replicates=4, seed=SEED))
-
-
-def protocols() -> pl.DataFrame:
-    """Measure messages, bytes and latency a block of all protocols, 4 to 64 validators."""
-    plan = baselines.ProtocolComparison(sizes=(4, 8, 16, 32, 64), seed=SEED)
-    return pl.DataFrame(list(baselines.compare(plan)))
-
-
-def cuts() -> pl.DataFrame:
-    """Measure how long cuts of 1 s to 1,000 s are felt, at two paces of repeated timeouts."""
-    return healing.waits(SEED)
-
-
-def attack_paces() -> pl.DataFrame:
-    """Measure the chain's pace during each attack, and at that time in the same run without it."""
-    rows = []
-    for name in ATTACKS:
-        attacked = RUNS[name].load()
-        both = attacked, replace(attacked, adversaries=(), expect=(Safety(safety="held"),))
-        with tempfile.TemporaryDirectory() as out:
-            runs = [RunData(open_run(run_study(s, out, workers=HERE).path), s) for s in both]
-            rows.append({"attack": name, **paces(*runs)})
-    return pl.DataFrame(rows)
-
-
 def sensitivity() -> pl.DataFrame:
-    """Run the Sobol design of `sensitivity.yaml`; return a row a point: settings, two metrics."""
+    """Run the Sobol design of `sensitivity.yaml`, and return each point's settings and metrics."""
     with tempfile.TemporaryDirectory() as out:
         run = open_run(run_study(FOLDER / "sensitivity.yaml", out, workers=ONE).path)
         metrics = pl.DataFrame([entry["metrics"] for entry in run.summary["replicates"]])
@@ -132,24 +80,24 @@ def sensitivity() -> pl.DataFrame:
 
 
 FRAMES: dict[str, Callable[[], pl.DataFrame]] = {
-    "phase": phase,
-    "dht_depth": depth,
-    "dht_hierarchy": hierarchy,
-    "baselines": protocols,
+    "phase": lambda: measure_phase(PHASE_VALIDATORS, runs=3, seed=SEED),
+    "dht_depth": lambda: measure_dht("depth", nodes=1 << 13, lookups=5_000, replicates=3),
+    "dht_hierarchy": lambda: measure_dht("hierarchy", nodes=10_000, lookups=5_000, replicates=4),
+    "baselines": lambda: measure_protocols((4, 8, 16, 32, 64), seed=SEED),
     "growth": growths,
-    "healing": cuts,
-    "attack_paces": attack_paces,
+    "healing": lambda: measure_healing(SEED),
+    "attacks": lambda: measure_attacks(shipped() / f"threats/{name}.yaml" for name in ATTACKS),
     "sensitivity": sensitivity,
 }
 
 
 def simulate(name: str, out: Path, workers: WorkerPool = ONE) -> Run:
-    """Run a reference again, below `out`."""
+    """Run the scenario of a stored example again, below `out`."""
     return open_run(run_study(RUNS[name].load(), out, workers=workers).path)
 
 
 def keep(run: Run, name: str, folder: Path) -> None:
-    """Put what is kept of a run into `folder`/`name`, in place of what was there."""
+    """Replace the stored example `name` in `folder` with the needed files of a run."""
     target = folder / name
     shutil.rmtree(target, ignore_errors=True)
     target.mkdir(parents=True)
@@ -165,42 +113,43 @@ def keep(run: Run, name: str, folder: Path) -> None:
                 shutil.copy(source / file, inside / file)
 
 
-def find_capacity(folder: Path, workers: WorkerPool = ONE) -> None:
-    """Search the capacity of `million_agents` and keep its tables: about five minutes of CPU."""
-    scenario = load_scenario(ROOT / "scenarios" / "million_agents.yaml")
-    plan = CapacityPlan(
-        of="load", replicates=1, duration_ns=scenario.duration_ns, precision_ppm=150_000
-    )
+def keep_capacity(folder: Path) -> None:
+    """Search the capacity of `million_agents` and keep its tables. It takes about 7 CPU-minutes."""
     with tempfile.TemporaryDirectory() as out:
-        found = measure_capacity(scenario, plan, out, workers=workers)
-        keep_capacity(found.path, folder)
-
-
-def keep_capacity(source: Path, folder: Path) -> None:
-    """Copy a search without its trials."""
-    target = folder / CAPACITY
-    shutil.rmtree(target, ignore_errors=True)
-    target.mkdir(parents=True)
-    for file in sorted(source.iterdir()):
-        if file.suffix in (".json", ".yaml", ".parquet") or file.name == "DONE":
-            shutil.copy(file, target / file.name)
+        found = capacity(shipped() / "million_agents.yaml", precision=15, out=out, workers=ONE)
+        shutil.rmtree(folder / CAPACITY, ignore_errors=True)
+        shutil.copytree(found.path, folder / CAPACITY, ignore=shutil.ignore_patterns("trials"))
 
 
 def execute(notebook: Path) -> str:
-    """Run a notebook in a Jupyter kernel; return it with outputs, without times and versions."""
+    """Run a notebook in Jupyter in an empty folder, and return its text with the outputs."""
     nbclient, nbformat = import_module("nbclient"), import_module("nbformat")
     book = nbformat.read(notebook, as_version=4)
-    nbclient.execute(book, str(notebook.parent), record_timing=False, coalesce_streams=True)
+    with tempfile.TemporaryDirectory() as folder:
+        nbclient.execute(book, folder, record_timing=False, coalesce_streams=True)
+    _compact(book)
     book.metadata.language_info = {"name": "python"}
     return f"{nbformat.writes(book)}\n"
 
 
+def _compact(book: Any) -> None:
+    """Drop the empty outputs that progress bars leave, and store the figures with 128 colours."""
+    from PIL import Image
+
+    for cell in (cell for cell in book.cells if "outputs" in cell):
+        cell.outputs = [out for out in cell.outputs if out.get("data") != {"text/plain": ""}]
+        for data in (out.data for out in cell.outputs if "image/png" in out.get("data", ())):
+            picture, small = Image.open(BytesIO(b64decode(data["image/png"]))), BytesIO()
+            picture.quantize(128, Image.Quantize.FASTOCTREE).save(small, "png", optimize=True)
+            data["image/png"] = b64encode(small.getvalue()).decode()
+
+
 def main(names: Sequence[str]) -> None:
-    """Make the references that are named, or all of them. `outputs`: those of the notebooks."""
+    """Remake the named results, or all. The name `outputs` runs the notebooks and stores them."""
     known = [*RUNS, *FRAMES, CAPACITY, "outputs"]
     unknown = [name for name in names if name not in known]
     if unknown:
-        raise SystemExit(f"{', '.join(unknown)}: know {', '.join(known)}")
+        raise SystemExit(f"{', '.join(unknown)}: choose from {', '.join(known)}")
     for name in names or known:
         if name in RUNS:
             with tempfile.TemporaryDirectory() as out:
@@ -208,9 +157,9 @@ def main(names: Sequence[str]) -> None:
         elif name in FRAMES:
             write_frame(FOLDER / f"{name}.parquet", FRAMES[name]())
         elif name == CAPACITY:
-            find_capacity(FOLDER)
+            keep_capacity(FOLDER)
         else:
-            for notebook in sorted(FOLDER.parent.glob("*.ipynb")):
+            for notebook in sorted(NOTEBOOKS.glob("*.ipynb")):
                 write_text(notebook, execute(notebook))
         print(f"made {name}")
 

@@ -1,1 +1,78 @@
-"""Fixed experiments, each with a plan, a frame and a plot."""
+"""Fixed experiments. Each `measure_` function returns a Polars frame that a `plot_` one draws.
+
+The names are imported on first use, so importing this package costs nothing.
+"""
+
+from __future__ import annotations
+
+from importlib import import_module
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    from sim.experiments.attack_costs import measure_attacks
+    from sim.experiments.dht import measure_dht
+    from sim.experiments.dht_plots import plot_dht
+    from sim.experiments.examples import example
+    from sim.experiments.partition_recovery import measure_healing, plot_healing
+    from sim.experiments.phase_diagram import measure_phase
+    from sim.experiments.phase_plot import plot_phase
+    from sim.experiments.protocols import measure_protocols, plot_protocols
+    from sim.experiments.published import measure_published
+    from sim.experiments.recovery import measure_recovery
+    from sim.experiments.targets import measure_targets
+    from sim.experiments.validation.rows import validation_table
+    from sim.experiments.validation.suite import measure_validation, plot_validation
+    from sim.experiments.validation.systems import compare_with_reference
+    from sim.plots.attacks import plot_attacks
+
+__all__ = [
+    "compare_with_reference",
+    "example",
+    "measure_attacks",
+    "measure_dht",
+    "measure_healing",
+    "measure_phase",
+    "measure_protocols",
+    "measure_published",
+    "measure_recovery",
+    "measure_targets",
+    "measure_validation",
+    "plot_attacks",
+    "plot_dht",
+    "plot_healing",
+    "plot_phase",
+    "plot_protocols",
+    "plot_validation",
+    "validation_table",
+]
+
+_MODULES = {
+    "compare_with_reference": ".validation.systems",
+    "example": ".examples",
+    "measure_attacks": ".attack_costs",
+    "measure_dht": ".dht",
+    "measure_healing": ".partition_recovery",
+    "measure_phase": ".phase_diagram",
+    "measure_protocols": ".protocols",
+    "measure_published": ".published",
+    "measure_recovery": ".recovery",
+    "measure_targets": ".targets",
+    "measure_validation": ".validation.suite",
+    "plot_attacks": "sim.plots.attacks",
+    "plot_dht": ".dht_plots",
+    "plot_healing": ".partition_recovery",
+    "plot_phase": ".phase_plot",
+    "plot_protocols": ".protocols",
+    "plot_validation": ".validation.suite",
+    "validation_table": ".validation.rows",
+}
+
+
+def __getattr__(name: str) -> Any:
+    if name not in _MODULES:
+        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+    return getattr(import_module(_MODULES[name], __name__), name)
+
+
+def __dir__() -> list[str]:
+    return __all__

@@ -1,4 +1,4 @@
-"""The short table of a study as text, apart from how a terminal lays it out."""
+"""The summary table of an experiment as plain text, without any terminal layout."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class ShortTable:
-    """A title, column heads, rows of text. The first two columns are names."""
+    """A title, column headings and rows of text. The first two columns hold names."""
 
     title: str
     heads: tuple[str, ...]
@@ -22,6 +22,6 @@ class ShortTable:
 def short_table(
     title: str, data: pl.DataFrame, columns: Mapping[str, Callable[[dict[str, Any]], str]]
 ) -> ShortTable:
-    """Return a row for each row of `data`; `columns`: by head, how a row's text is made."""
+    """Format each row of `data`. `columns` maps a heading to the function that writes it."""
     rows = [tuple(text(row) for text in columns.values()) for row in data.to_dicts()]
     return ShortTable(title, tuple(columns), rows)

@@ -1,14 +1,10 @@
-"""Measure how fast this machine simulates: validators, agents, the agents' reference, memory.
+"""Measure how fast this machine simulates validators and agents, and how much memory it takes.
 
-Owns: what is measured and how the figure is made. A figure is work done in a world (never
-estimated) over CPU time of the process, all threads (`time.process_time_ns`), so that a busy
-machine changes it little; wall time would measure the neighbours. Building a world and the warm-up
-before the clock starts (kernels loaded or compiled, queues filled, memories warm) are left out.
-Python's cyclic garbage collector runs as in a run (`rare_collections`); its work counts.
-Rows are thrown away, so that it is the simulation that is measured and not the recorder. The
-whole run is the exception: it records, and goes by the wall clock.
-
-Must not know: how figures are printed, or which of them is enough.
+A speed is counted work divided by the CPU time of all threads, so other processes affect it little.
+Building the simulation and warming it up (loading kernels, filling queues and caches) are not
+timed. The garbage collector runs as in a normal run, and its time counts. Rows are discarded, so
+that the recorder is not measured. Only the measurement of a whole run records its rows and uses the
+wall clock.
 """
 
 from __future__ import annotations
@@ -47,12 +43,12 @@ P = ParamSpec("P")
 R = TypeVar("R")
 
 GRID_NS = 100_000_000
-"""Simulated time between two advances of the plane: the grid of its workload."""
+"""The time step of the agent model, which is the grid of its workload."""
 COMMIT_NS = 500_000_000
-"""Simulated time between two commits of what a validator holds, where no validators run."""
+"""The simulated time between two commits when agents are measured without validators."""
 SIZES = (10_000, 100_000, 1_000_000, 10_000_000)
 REFERENCE_AGENTS = 10_000
-"""Agents of the reference: it needs a hundred times the time for each message."""
+"""The number of agents in the reference model, which is about a hundred times slower."""
 WARM_UP_S = 2
 VALIDATORS = 150
 MAIN_AGENTS = 1_000_000
@@ -60,7 +56,7 @@ MAIN_AGENTS = 1_000_000
 
 @dataclass(frozen=True, slots=True)
 class BenchFigure:
-    """One figure as it is shown."""
+    """One measured value, with its label and unit."""
 
     what: str
     value: int
@@ -69,7 +65,7 @@ class BenchFigure:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Speed:
-    """Messages delivered within `simulated_ns`, and what they took."""
+    """The number of messages delivered within `simulated_ns`, and the CPU time that this took."""
 
     simulated_ns: int
     messages: int
@@ -88,9 +84,9 @@ class Speed:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ConsensusSpeed(Speed):
-    """Validators end to end: uplink, wire, downlink, processor, SimPy events and core.
+    """The speed of validators, including links, CPUs, SimPy events and the protocol.
 
-    `messages`: deliveries to cores; `by_kind` adds up to it.
+    `messages` counts the deliveries to validators, and `by_kind` breaks it down.
     """
 
     validators: int
@@ -100,7 +96,7 @@ class ConsensusSpeed(Speed):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PlaneSpeed(Speed):
-    """Agents through all stages; `messages`: of all kinds."""
+    """The speed of the agent model through all its stages, for messages of all kinds."""
 
     agents: int
     offered: int
@@ -109,12 +105,12 @@ class PlaneSpeed(Speed):
 
 
 def bench(agents: Sequence[int] = SIZES, seconds: int = 10) -> Iterator[BenchFigure]:
-    """Measure everything, one figure after the other; each world in a process of its own.
+    """Yield all measurements, each taken in a fresh process.
 
-    `agents`: populations; `seconds`: simulated ones that are measured of each world, after a
-    warm-up. Validators that nothing disturbs are given six times as many: they have little to do,
-    and are a tenth slower after a minute than at first. The reference simulates `REFERENCE_AGENTS`
-    in the same run, and no more than 3 s.
+    `agents` lists the populations. `seconds` is the simulated time that is measured after a
+    warm-up. Undisturbed validators get six times as long, because they have little to do and are a
+    tenth slower after a minute than at first. The reference model simulates `REFERENCE_AGENTS` for
+    at most 3 s.
     """
     steady = isolated(measure_consensus, 6 * seconds)
     yield from _consensus_figures("steady", steady)
@@ -154,7 +150,7 @@ def _bare_figures(plane: Speed, bare: Speed) -> Iterator[BenchFigure]:
 
 
 def isolated(measure: Callable[P, R], *args: P.args, **kwargs: P.kwargs) -> R:
-    """Call `measure` in a fresh process: its peak memory is then its own."""
+    """Call `measure` in a fresh process, so that the peak memory is its own."""
     with ProcessPoolExecutor(max_workers=1, mp_context=get_context("spawn")) as pool:
         return pool.submit(measure, *args, **kwargs).result()
 
@@ -163,7 +159,7 @@ def isolated(measure: Callable[P, R], *args: P.args, **kwargs: P.kwargs) -> R:
 
 
 class _Tally(NullRecorder):
-    """Keep nothing but how many messages reached cores, by kind."""
+    """A recorder that only counts the messages delivered to validators, by kind."""
 
     def __init__(self) -> None:
         self.delivered: dict[str, int] = {}
@@ -187,11 +183,11 @@ def measure_consensus(
 def measure_storm(
     seconds: int = 10, *, validators: int = VALIDATORS, warm_up_s: int = WARM_UP_S
 ) -> ConsensusSpeed:
-    """Measure validators that never see a proposal: every view times out, n^2 messages each.
+    """Measure validators that never see a proposal, so every view costs n^2 timeouts.
 
-    An adversary owns all of them and holds each proposal back, which is the one way to let all
-    views fail and everybody talk. So each message is checked at the edge too, as honest ones are
-    not: the figure is low rather than high.
+    An adversary controls all validators and holds each proposal back, which is the only way to make
+    all views fail while everybody sends. Attackers' messages get an extra check that honest ones
+    skip, so the measured speed errs on the low side.
     """
     impatient = Consensus(
         timer_base_ns=SECOND_NS, timer_backoff_ppm=1_000_000, timer_max_ns=SECOND_NS
@@ -206,7 +202,7 @@ def measure_storm(
 def measure_pbft(
     seconds: int = 10, *, validators: int = VALIDATORS, warm_up_s: int = WARM_UP_S
 ) -> ConsensusSpeed:
-    """Measure PBFT among validators of the same places: n^2 prepares and commits a block."""
+    """Measure PBFT with the same placement, which sends n^2 prepares and commits per block."""
     patient = Consensus(timer_base_ns=10 * SECOND_NS)
     asked = validators_alone(validators, consensus=patient, protocol=Pbft(kind="pbft"))
     equal = replace(asked.validators, stake=EqualStake())
@@ -236,8 +232,8 @@ def _consensus(asked: Scenario, seconds: int, warm_up_s: int) -> ConsensusSpeed:
 
 
 def measure_plane(agents: int, seconds: int = 10, *, warm_up_s: int = WARM_UP_S) -> PlaneSpeed:
-    """Measure the columns: all stages, sessions, lookups, transactions, at 150 gateways."""
-    # Kernels compile at their first import: who measures consensus only does without them.
+    """Measure the agent model with sessions, lookups and transactions, at 150 gateways."""
+    # Kernels compile when they are first imported, which a measurement of consensus can skip.
     from sim.world.agents.plane import AgentPlane
 
     return _agents(AgentPlane, agents, seconds, warm_up_s)
@@ -246,15 +242,15 @@ def measure_plane(agents: int, seconds: int = 10, *, warm_up_s: int = WARM_UP_S)
 def measure_reference(
     seconds: int = 3, *, agents: int = REFERENCE_AGENTS, warm_up_s: int = 1
 ) -> PlaneSpeed:
-    """Measure the same model with one SimPy process a message."""
+    """Measure the reference model, which has one SimPy process per message."""
     return _agents(Reference, agents, seconds, warm_up_s)
 
 
 def measure_beside_bare_loop(seconds: int = 40) -> tuple[Speed, Speed]:
-    """Measure the plane of a million agents, and its draws and accesses to memory without it.
+    """Measure a million agents, and a bare loop with the same draws and memory accesses.
 
-    They take turns by the simulated second: a shared machine's speed changes by a third from one
-    moment to the next. The loop runs twice: first to fill the processor's caches again.
+    The two alternate every simulated second, because a shared machine's speed varies by a third
+    from moment to moment. The loop runs twice, the first time to refill the CPU caches.
     """
     from sim.world.agents.kernels.bare_loop import bare_cell, bare_state
     from sim.world.agents.plane import AgentPlane
@@ -285,7 +281,7 @@ def _cpu_ns(work: Callable[..., None], *arguments: Any) -> int:
 
 
 def whole_run_figures(agents: int, seconds: int) -> list[BenchFigure]:
-    """Run validators, agents and recorder together; time it from the warm-up to the last second."""
+    """Time validators, agents and the recorder together, from the end of the warm-up."""
     marks: dict[int, tuple[int, int]] = {}
 
     def mark(progress: Progress) -> None:
@@ -312,7 +308,7 @@ def _with_agents(count: int) -> Scenario:
 def _agents(
     make: type[AgentPlane | Reference], agents: int, seconds: int, warm_up_s: int
 ) -> PlaneSpeed:
-    """Advance a plane on its grid; what a validator holds is committed twice a second."""
+    """Measure an agent model alone. Pending transactions are committed twice per second."""
     chance = Chance(1, 0)
     plane = make(*plane_of(_with_agents(agents), chance), chance)
     _drive(plane, 0, warm_up_s)
@@ -340,7 +336,7 @@ def _drive(plane: AgentPlane | Reference, from_s: int, to_s: int) -> None:
             plane.drain()
 
 
-# -- the measured world -------------------------------------------------------------------------
+# -- the measured scenario----------------------------------------------------------------------
 
 
 @cache
@@ -350,6 +346,6 @@ def main_job() -> Scenario:
 
 
 def validators_alone(count: int, **changed: Any) -> Scenario:
-    """Return `million_agents` with `count` validators, without agents, with sections `changed`."""
+    """Return `million_agents` with `count` validators, no agents, and `changed` sections."""
     job = main_job()
     return replace(job, agents=None, validators=replace(job.validators, count=count), **changed)

@@ -1,11 +1,9 @@
-"""Study lookups by themselves: cost, depth, rings, churn, attacks; no engine, no traffic around.
+"""Measure DHT lookups without the engine or other traffic: cost, depth, rings, churn, attacks.
 
-Owns: the worlds, what is asked in them, one row of integer counts for each point and replicate.
-Must not know: how curves are drawn, how tables are printed.
-
-Worlds: agents as nodes, homes at 150 hosts in turn over the 14 regions of
-`scenarios/million_agents.yaml`, three zones a region, access as there. All points of a replicate
-share ids, askers and keys (common random numbers), so differences between them are paired.
+The nodes are agents. Their homes are 150 hosts, spread in turn over the 14 regions of
+`million_agents` with three zones each, and they have that scenario's access delays. All points of a
+replicate share ids, sources and keys, so differences between points are paired. Each study returns
+one row of integer totals per point and replicate.
 """
 
 from __future__ import annotations
@@ -65,7 +63,7 @@ COST_K = {routing.RECURSIVE: 20, routing.ITERATIVE: 16}
 
 @dataclass(frozen=True, slots=True)
 class StudySize:
-    """The size of a study: `nodes` a network, `lookups` a point and replicate, `replicates`."""
+    """The size of a study: nodes per network, lookups per point and replicate, and replicates."""
 
     nodes: int
     lookups: int
@@ -88,12 +86,12 @@ def regions() -> tuple[str, ...]:
 
 
 def network() -> NetworkTables:
-    """Return the delays between them."""
+    """Return the delays between the regions of `million_agents`."""
     return build_tables(regions())
 
 
 def world(count: int, chance: Chance, wires: NetworkTables, **settings: Any) -> Bundle:
-    """Build a world of `count` agents."""
+    """Build a DHT of `count` agents."""
     host = np.arange(HOSTS)
     rounds, site = np.divmod(host, len(regions()))
     zone = site * ZONES + rounds % ZONES
@@ -104,8 +102,8 @@ def world(count: int, chance: Chance, wires: NetworkTables, **settings: Any) -> 
 
 
 def ask(bundle: Bundle, sources: Any, keys: Any, homes: Any | None = None, t_ns: int = 0) -> Any:
-    """Run lookups, one a key; return their LOOKUP rows."""
-    # Kernels compile at their first import: who asks for help does without them.
+    """Run one lookup for each key, and return their LOOKUP records."""
+    # Kernels compile when they are first imported, which `--help` should not wait for.
     from sim.world.routing.kernels.lookups import route_many
 
     count = len(sources)
@@ -132,7 +130,7 @@ def counts(out: Any) -> dict[str, int]:
 
 
 def random_keys(rng: np.random.Generator, count: int) -> Any:
-    """Draw keys that are nobody's id."""
+    """Draw random keys, which match no node's id."""
     return rng.integers(0, 1 << 64, count, dtype=np.uint64)
 
 
@@ -140,10 +138,10 @@ def random_keys(rng: np.random.Generator, count: int) -> Any:
 
 
 def cost(plan: StudySize) -> pl.DataFrame:
-    """Measure CPU time and memory of lookups against the number of nodes, a process each.
+    """Measure the CPU time and memory of lookups by number of nodes, each in its own process.
 
-    Recursive with k = 20 and iterative with k = 16, alpha = 3. CPU time of the lookups alone; the
-    best of five passes, because a busy machine only ever adds to it.
+    Recursive lookups use k = 20, iterative ones k = 16 and alpha = 3. The CPU time covers the
+    lookups alone and is the best of five passes, because a busy machine only adds to it.
     """
     sizes = [size for size in SIZES if size <= plan.nodes]
     return pl.DataFrame([isolated(_cost, n, style, plan) for style in WAYS for n in sizes])
@@ -205,10 +203,10 @@ def depth(plan: StudySize) -> pl.DataFrame:
 
 
 def hierarchy(plan: StudySize) -> pl.DataFrame:
-    """Look agents up in flat and in hierarchical tables, on the same traffic.
+    """Look up the same agents in flat and in hierarchical tables.
 
-    `own_percent` of the lookups are for an agent of the asker's region. `own_crossings` are those
-    of such lookups alone.
+    `own_percent` of the lookups are drawn for an agent in the source's region. `own_crossings`
+    counts the region borders crossed by all lookups whose target is in the source's region.
     """
     rows, wires = [], network()
     for replicate in range(plan.replicates):
@@ -250,9 +248,10 @@ def _same_region(rng: np.random.Generator, region: Any, sources: Any) -> Any:
 
 
 def churn(plan: StudySize) -> pl.DataFrame:
-    """Look keys up while nodes come and go as in Kad, against the age at which tables are renewed.
+    """Look up keys while nodes come and go as in Kad, for several refresh intervals.
 
-    Sessions: the defaults of `sessions: {kind: weibull}` (Steiner et al. 2007), in equilibrium.
+    Sessions follow the defaults of `sessions: {kind: weibull}` (Steiner et al. 2007), in
+    equilibrium.
     """
     rows, wires = [], network()
     for replicate, style, paths in product(range(plan.replicates), WAYS, PATHS):
@@ -283,11 +282,11 @@ def churn(plan: StudySize) -> pl.DataFrame:
 
 
 def equilibrium(bundle: Bundle, chance: Chance) -> Bundle:
-    """Put all nodes into an alternating renewal process that has run for ever.
+    """Put all nodes into the steady state of an alternating renewal process.
 
-    A node is up with the share of the mean lengths; its state has the age of a renewal process in
-    equilibrium, which has the law of the residual life; the state before has a whole length.
-    Source: Cox, "Renewal Theory", 1962, sections 5.1 and 7.4.
+    A node is up with the probability that the mean lengths give. The age of its state has the
+    distribution of the residual life, and the state before it has a full length. Source: Cox,
+    "Renewal Theory", 1962, sections 5.1 and 7.4.
     """
     sessions = WeibullSessions(kind="weibull")
     laws = [
@@ -314,10 +313,11 @@ def _lengths(rng: np.random.Generator, up: Any, tables: Sequence[tuple[int, ...]
 
 
 def attack(plan: StudySize) -> pl.DataFrame:
-    """Look keys up while a share of the nodes is silent, or names colluders.
+    """Look up keys while a share of the nodes drops requests or answers with accomplices.
 
-    A larger share contains the smaller ones, and askers are honest at every share. `expected_ppm`:
-    what one recursive path would find among poisoners, from the depths without any.
+    A larger share of malicious nodes contains the smaller ones, and the sources are always honest.
+    `expected_ppm` is the success rate of one recursive path under poisoning, predicted from the
+    depths of lookups without attackers.
     """
     rows, wires = [], network()
     for replicate, style, malice, paths in product(
@@ -349,3 +349,34 @@ STUDIES = {
     "churn": churn,
     "attack": attack,
 }
+
+
+def measure_dht(
+    study: str,
+    *,
+    nodes: int | None = None,
+    lookups: int | None = None,
+    replicates: int | None = None,
+    seed: int = 1,
+) -> pl.DataFrame:
+    """Measure lookups in a distributed hash table, without the rest of the network.
+
+    Args:
+        study: "cost" (CPU time and memory by size), "depth" (hops against theory), "hierarchy"
+            (flat against regional tables), "churn" or "attack".
+        nodes: The number of nodes, or the largest number. Each study has its own default sizes.
+        lookups: The number of lookups for each point and replicate.
+        replicates: The number of independent networks for each point.
+        seed: The seed of the ids, sources, keys and delays.
+
+    Returns:
+        One row of totals per point and replicate. Divide by `lookups` for means.
+    """
+    if study not in STUDIES:
+        raise ValueError(f"there is no study {study!r}; choose one of {', '.join(STUDIES)}")
+    usual = PLANS[study]
+    size = nodes or usual.nodes, lookups or usual.lookups, replicates or usual.replicates
+    least = {"depth": 1 << min(BITS)}.get(study, min(SIZES))
+    if size[0] < least:
+        raise ValueError(f"the study {study!r} needs at least {least:,} nodes")
+    return STUDIES[study](StudySize(*size, seed))

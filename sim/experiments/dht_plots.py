@@ -1,7 +1,6 @@
-"""Figures and short tables of the lookup studies, with intervals over replicates.
+"""Figures and summary tables of the DHT studies in `sim.experiments.dht`.
 
-Owns: what is shown of `sim.experiments.dht`. Must not know: how it is measured.
-Intervals are Student's over replicates, at 95 %; with one replicate there are none.
+Intervals are 95 % Student's t intervals over the replicates. A single replicate has none.
 """
 
 from __future__ import annotations
@@ -13,8 +12,9 @@ import numpy as np
 import polars as pl
 
 from sim.analysis.stats.intervals import Interval, mean_interval, paired_interval
+from sim.experiments.axes import plain_numbers
 from sim.experiments.base import ShortTable, short_table
-from sim.plots.style import COLOURS, FAINT, INK, draw_curve, new_figure, style
+from sim.plots.style import COLOURS, FAINT, INK, draw_curve, draw_points, new_figure, style
 from sim.world.routing.parameters import (
     DROP,
     HIERARCHICAL,
@@ -47,7 +47,7 @@ def mean(data: pl.DataFrame, value: pl.Expr) -> Interval:
 
 
 def per_lookup(column: str) -> pl.Expr:
-    """Return a column's mean a lookup."""
+    """Return the mean of a column per lookup."""
     return pl.col(column) / pl.col("lookups")
 
 
@@ -63,23 +63,23 @@ def plus_minus(interval: Interval, digits: int = 2) -> str:
 
 
 def _caption(data: pl.DataFrame) -> str:
-    return f"n = {data['replicate'].n_unique()} worlds a point"
+    return f"n = {data['replicate'].n_unique()} networks per point"
 
 
 # -- cost ---------------------------------------------------------------------------------------
 
 
 def draw_cost(data: pl.DataFrame) -> Figure:
-    """Draw CPU time a lookup and memory against the number of nodes."""
-    figure, (left, right) = new_figure(_caption(data), 1, 2, (7.4, 2.9))
+    """Draw the CPU time per lookup and the memory against the number of nodes."""
+    figure, (left, right) = new_figure("best of five passes", 1, 2, (8.6, 3.5))
     for way, colour in zip(WAYS, COLOURS, strict=False):
         rows = data.filter(style=way).sort("nodes")
         n = rows["nodes"].to_numpy()
         us = rows["cpu_ns"].to_numpy() / rows["lookups"].to_numpy() / 1e3
         left.plot(n, us, "o-", ms=3, color=colour, label=STYLES[way])
         line = us[0] * np.log2(n) / log2(n[0])
-        left.plot(n, line, ":", color=colour, lw=1, label=f"{STYLES[way]}: log n through the first")
-    left.set(ylabel="CPU time (µs a lookup)", title="Cost of a lookup")
+        left.plot(n, line, ":", color=colour, lw=1, label=f"{STYLES[way]}: growth with log n")
+    left.set(ylabel="CPU time (µs per lookup)", title="Cost of a lookup")
     rows = data.filter(style=RECURSIVE).sort("nodes")
     for column, label, colour in (
         ("peak_memory_bytes", "process, libraries included", COLOURS[2]),
@@ -90,7 +90,9 @@ def draw_cost(data: pl.DataFrame) -> Figure:
     right.set(ylabel="memory (MiB)", title="Memory")
     for axes in (left, right):
         axes.set(xscale="log", yscale="log", xlabel="nodes")
-        axes.legend()
+        plain_numbers(axes.xaxis)
+        plain_numbers(axes.yaxis)
+        axes.legend(loc="upper center", bbox_to_anchor=(0.5, -0.22), ncols=2)
     return figure
 
 
@@ -101,9 +103,9 @@ def show_cost(data: pl.DataFrame) -> ShortTable:
         {
             "nodes": lambda row: f"{row['nodes']:,}",
             "style": lambda row: STYLES[row["style"]],
-            "lookups a CPU-s": lambda row: f"{row['lookups'] * 10**9 // row['cpu_ns']:,}",
+            "lookups per CPU-s": lambda row: f"{row['lookups'] * 10**9 // row['cpu_ns']:,}",
             "µs": lambda row: f"{row['cpu_ns'] / row['lookups'] / 1e3:.2f}",
-            "ns an RPC": lambda row: f"{row['cpu_ns'] / max(1, row['rpcs']):,.0f}",
+            "ns per RPC": lambda row: f"{row['cpu_ns'] / max(1, row['rpcs']):,.0f}",
             "depth": lambda row: f"{row['depth'] / row['lookups']:.3f}",
             "RPCs": lambda row: f"{row['rpcs'] / row['lookups']:.2f}",
             "arrays MiB": lambda row: f"{row['bundle_bytes'] / 2**20:,.0f}",
@@ -117,23 +119,27 @@ def show_cost(data: pl.DataFrame) -> ShortTable:
 
 def draw_depth(data: pl.DataFrame) -> Figure:
     """Draw mean depth against size, over the exact expectation."""
-    figure, (left, right) = new_figure(_caption(data), 1, 2, (7.4, 2.9))
-    by_k = data.sort("k", "bits").group_by("k", maintain_order=True)
-    for number, ((k,), rows) in enumerate(by_k):
-        colour = COLOURS[number % len(COLOURS)]
+    caption = f"{_caption(data)}; on the right, the points of one size stand side by side"
+    figure, (left, right) = new_figure(caption, 1, 2, (8.0, 3.4))
+    by_k = data.sort("k", "bits").partition_by("k")
+    error = per_lookup("depth") * 1e8 / pl.col("expected_micro") - 100
+    for number, (rows, colour) in enumerate(zip(by_k, COLOURS, strict=False)):
         exact = rows.unique("bits", maintain_order=True)
         left.plot(exact["bits"], exact["expected_micro"] / 1e6, "-", color=colour, lw=1)
-        points = means(rows, "bits", per_lookup("depth"))
-        left.plot([x for x, _ in points], [i.estimate for _, i in points], "o", ms=3, color=colour)
-        left.plot([], [], "o-", color=colour, ms=3, label=f"k = {k}")
-        error = per_lookup("depth") * 1e8 / pl.col("expected_micro") - 100
-        draw_curve(right, means(rows, "bits", error), colour, f"k = {k}")
-    left.set(ylabel="mean depth (hops)", title="Measured (dots) and exact (lines)")
-    left.legend()
-    right.axhspan(-0.5, 0.5, color=FAINT, alpha=0.12, lw=0)
-    right.set(ylabel="measured less exact (%)", ylim=(-1, 1), title="Difference; shaded: 0.5 %")
+        depths = [mean.estimate for _, mean in means(rows, "bits", per_lookup("depth"))]
+        left.plot(exact["bits"], depths, "o", ms=3.5, color=colour, label=f"k = {rows['k'][0]}")
+        off = np.array([(i.estimate, i.half_width) for _, i in means(rows, "bits", error)])
+        x = exact["bits"].to_numpy() + 0.12 * (number - (len(by_k) - 1) / 2)
+        draw_points(right, x, off[:, 0], np.nan_to_num(off[:, 1]), colour)
+    left.set(ylabel="mean depth (hops)", ylim=(0, None), title="Measured (dots) and exact (lines)")
+    right.axhline(0, color=FAINT, lw=0.8)
+    right.set(ylabel="measured minus exact (%)", title="Difference, with 95 % intervals")
+    bits = data["bits"].unique().sort().to_list()
+    bits = bits[:: 1 + len(bits) // 6]
     for axes in (left, right):
-        axes.set_xlabel("log2 nodes, full id space")
+        axes.set_xticks(bits, [f"{1 << each:,}" for each in bits])
+        axes.set_xlabel("nodes (every id is in use)")
+    figure.legend(loc="outside upper center", ncols=len(by_k), title="contacts per bucket")
     return figure
 
 
@@ -151,7 +157,7 @@ def show_depth(data: pl.DataFrame) -> ShortTable:
 # -- rings --------------------------------------------------------------------------------------
 
 _RING_FIGURES = (
-    ("crossings", "borders crossed a lookup", per_lookup("crossings")),
+    ("crossings", "region crossings per lookup", per_lookup("crossings")),
     ("delay", "delay to the owner (ms)", DELAY_MS),
     ("depth", "depth (hops)", per_lookup("depth")),
 )
@@ -161,13 +167,12 @@ def draw_hierarchy(data: pl.DataFrame) -> Figure:
     """Draw crossings, delay and depth against the share of lookups for the own region."""
     figure, panels = new_figure(_caption(data), 1, 3, (9.0, 2.9))
     for axes, (_, label, value) in zip(panels, _RING_FIGURES, strict=True):
-        for kind, name in ((KADEMLIA, "flat"), (HIERARCHICAL, "rings")):
+        for kind, name in ((KADEMLIA, "flat table"), (HIERARCHICAL, "one ring per region")):
             points = means(data.filter(kind=kind), "own_percent", value)
             draw_curve(axes, points, COLOURS[kind], name)
-        axes.set(xlabel="lookups drawn for the own region (%)", ylabel=label)
+        axes.set(xlabel="lookups aimed at the own region (%)", title=label.capitalize())
         axes.set_ylim(bottom=0)
-    panels[0].set_title("Flat and in rings, the same traffic")
-    panels[0].legend()
+    figure.legend(*panels[0].get_legend_handles_labels(), loc="outside upper center", ncols=2)
     return figure
 
 
@@ -182,7 +187,7 @@ def show_hierarchy(data: pl.DataFrame) -> ShortTable:
             rows.append((share, name, *map(plus_minus, found)))
         inside = part.filter(kind=HIERARCHICAL)["own_crossings"].sum()
         rows.append((share, "crossings, own region", "", f"{inside:,}", ""))
-    heads = ("own region", "figure", "flat", "rings", "rings less flat, paired")
+    heads = ("own region", "metric", "flat", "rings", "rings minus flat, paired")
     return ShortTable("rings against flat tables", heads, rows)
 
 
@@ -190,7 +195,7 @@ def show_hierarchy(data: pl.DataFrame) -> ShortTable:
 
 
 def draw_churn(data: pl.DataFrame) -> Figure:
-    """Draw success and delay against the age at which tables are renewed, by paths."""
+    """Draw success and delay against the refresh interval, by number of disjoint paths."""
     figure, panels = new_figure(_caption(data), 2, 2, (7.4, 5.2))
     ages = data["refresh_min"].unique().sort().to_list()
     for way, found, delay in zip(WAYS, panels[::2], panels[1::2], strict=True):
@@ -203,10 +208,10 @@ def draw_churn(data: pl.DataFrame) -> Figure:
         delay.set_ylabel("delay to the owner (s)")
         delay.set_ylim(bottom=0)
     for axes in panels:
-        axes.set(xscale="log", xlabel="refresh (min)")
+        axes.set(xscale="log", xlabel="refresh interval (min)")
         axes.set_xticks(ages, [str(age) for age in ages])
         axes.minorticks_off()
-    panels[1].legend()
+    figure.legend(*panels[0].get_legend_handles_labels(), loc="outside upper center", ncols=4)
     return figure
 
 
@@ -247,9 +252,9 @@ def draw_attack(data: pl.DataFrame) -> Figure:
             found.plot(x, y, "--", color=INK, lw=1, label="1 path, theory")
         found.set(ylim=(0, 102), ylabel="found (% of lookups)")
         found.set_title(f"{STYLES[way]}, {MALICE[malice]}")
-        delay.set(xlabel="malicious nodes (%)", ylabel="delay where found (s)")
+        delay.set(xlabel="malicious nodes (%)", ylabel="delay of successful lookups (s)")
         delay.set_ylim(bottom=0)
-    panels[0].legend()
+    figure.legend(*panels[0].get_legend_handles_labels(), loc="outside upper center", ncols=5)
     return figure
 
 
@@ -286,6 +291,8 @@ SHORT_TABLES = {
 
 
 @style()
-def drawn(name: str, data: pl.DataFrame) -> Figure:
-    """Draw a study's figure, with the number of worlds behind each point in its caption."""
+def plot_dht(name: str, data: pl.DataFrame) -> Figure:
+    """Draw the frame that `measure_dht` returned for the study `name`."""
+    if name not in FIGURES:
+        raise ValueError(f"there is no study {name!r}; choose one of {', '.join(FIGURES)}")
     return FIGURES[name](data)

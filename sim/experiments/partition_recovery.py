@@ -1,7 +1,7 @@
-"""How long a network that was cut waits for its next commit after it has healed.
+"""Measure how long a network waits for its next commit after a partition has healed.
 
-Owns: the cuts, the pace of repeated timeouts that it compares, the figure. `GrowingPause` is the
-pace that pacemakers have whose timer also grows while a view lasts; the protocol's own does not.
+Two ways of repeating a timeout are compared. The protocol repeats it at a steady pace.
+`GrowingPause` imitates pacemakers whose timer also backs off within a view.
 """
 
 from __future__ import annotations
@@ -38,22 +38,25 @@ if TYPE_CHECKING:
 NS, MS = 10**9, 10**6
 VALIDATORS = 7
 SIDE = (0, 1, 2)
-"""One side of the cut. Neither has a quorum."""
+"""One side of the partition. Neither side has a quorum."""
 DOWN = ((), (3, 5))
-"""Who is down from the cut on. Leaders in turn lose most views to two with one between them."""
+"""The validators that crash when the partition begins. Round-robin leaders lose the most views
+to two crashed validators with a live one between them."""
 CUT_NS = 5 * NS
 LONGEST_PAUSE_NS = 60 * NS
 MESSAGE_NS = 250 * MS
-"""More than a message between the two regions takes, until its receiver has dealt with it."""
+"""An upper bound on the time to deliver and process a message between the two regions."""
 PATIENCE_NS = 600 * NS
 LENGTHS_NS = tuple(round(10 ** (9 + step / 16)) for step in range(49))
-"""Of the cuts: 1 s to 1,000 s."""
+"""The lengths of the partitions, from 1 s to 1,000 s."""
 CONSENSUS = Consensus(timer_base_ns=2 * NS, min_block_interval_ns=250 * MS, leader="round_robin")
 
 
 class GrowingPause:
-    """A validator that repeats a timeout after pauses that grow by the backoff factor, up to a
-    minute. It holds the validator: no class can inherit from one that may be machine code."""
+    """A validator whose pause between repeated timeouts backs off, up to a minute.
+
+    It wraps a validator, because a class cannot inherit from one that may be compiled.
+    """
 
     def __init__(self, me: ValidatorId, parameters: ConsensusParameters, ledger: Ledger) -> None:
         self._core = Validator(me, parameters, ledger)
@@ -63,7 +66,7 @@ class GrowingPause:
         return getattr(self._core, name)
 
     def handle(self, event: Event, now_ns: int) -> list[Effect]:
-        """Answer as a validator does, but set the timer of a view that goes on for longer."""
+        """Handle an event like a validator, but lengthen the timer of a view that goes on."""
         out = self._core.handle(event, now_ns)
         if isinstance(event, TimerFired) and event.timer_id[2] == "view":
             out = [self._slowed(e, event) if isinstance(e, SetTimer) else e for e in out]
@@ -80,8 +83,18 @@ class GrowingPause:
         return SetTimer(timer.timer_id, pause_ns)
 
 
-def waits(seed: int, lengths_ns: Sequence[int] = LENGTHS_NS) -> pl.DataFrame:
-    """Measure the time from the healing to the next commit; one row a cut, pace and who is down."""
+def measure_healing(seed: int = 1, lengths_ns: Sequence[int] = LENGTHS_NS) -> pl.DataFrame:
+    """Partition seven validators into three and four, and measure how soon they commit again.
+
+    Args:
+        seed: The seed of the first length. Each further length takes the next seed.
+        lengths_ns: The lengths of the partition. The default is 49 lengths from 1 s to 1,000 s.
+
+    Returns:
+        One row per length (`cut_ns`), number of validators `down`, and `pace` at which timeouts
+        are repeated ("steady" is the protocol's own). `waited_ns` runs from the end of the
+        partition to the first commit of a new block, and `bound_ns` is its bound at a steady pace.
+    """
     return pl.DataFrame(list(_waits(lengths_ns, seed)))
 
 
@@ -107,7 +120,7 @@ def _waits(lengths_ns: Sequence[int], seed: int) -> Iterator[dict[str, object]]:
 
 
 def bound_ns(down: int) -> int:
-    """Return what the wait cannot exceed at a steady pace."""
+    """Return the longest possible wait at a steady pace, with `down` validators crashed."""
     parameters = consensus_parameters(_scenario(NS, (), 0))
     return healing_ns(parameters, 4 * down, MESSAGE_NS)
 
@@ -137,32 +150,35 @@ def _scenario(length_ns: int, down: tuple[int, ...], seed: int) -> Scenario:
 
 
 LOOKS = (
-    ("growing", "timeouts repeated after pauses that grow, up to 60 s", COLOURS[1]),
-    ("steady", "timeouts repeated at one pace", COLOURS[0]),
+    ("growing", "timeouts repeated with backoff, up to 60 s", COLOURS[1]),
+    ("steady", "timeouts repeated at a steady pace (Creto)", COLOURS[0]),
 )
 
 
 @style()
-def draw(data: pl.DataFrame, seed: int) -> Figure:
-    """Draw the frame of `waits`: a panel for each number of validators that are down."""
+def plot_healing(data: pl.DataFrame, seed: int = 1) -> Figure:
+    """Draw the frame of `measure_healing`. `seed` is the one that it was measured with."""
     shortest_s, longest_s = CONSENSUS.timer_base_ns // NS, CONSENSUS.longest_timer_ns // NS
     caption = (
-        f"{VALIDATORS} validators, leaders in turn, view timers of {shortest_s} to {longest_s} s; "
-        f"one run a point; seeds from {seed}"
+        f"{VALIDATORS} validators, round-robin leaders, "
+        f"view timers of {shortest_s} to {longest_s} s; one run per point; seeds from {seed}"
     )
     figure, panels = new_figure(caption, 1, 2, (9.5, 3.6), sharey=True)
+    highest_ns = max(*data["waited_ns"], *data["bound_ns"])
     for axes, down in zip(panels, map(len, DOWN), strict=True):
         rows = data.filter(down=down)
         for pace, label, colour in LOOKS:
             part = rows.filter(pace=pace)
             x, y = (part[name].to_numpy() / NS for name in ("cut_ns", "waited_ns"))
             axes.plot(x, y, "o", ms=3.2, color=colour, label=label)
-        axes.axhline(rows["bound_ns"][0] / NS, color=COLOURS[0], ls="--", label="bound at one pace")
+        axes.axhline(
+            rows["bound_ns"][0] / NS, color=COLOURS[0], ls="--", label="bound at a steady pace"
+        )
         axes.set_xscale("log")
         axes.xaxis.set_major_formatter(thousands)
-        axes.set(xlabel="length of the cut (s)", ylim=(0, 100))
+        axes.set(xlabel="length of the partition (s)", ylim=(0, 1.08 * highest_ns / NS))
         axes.set_title(f"{down} validators down" if down else "All validators up")
-    panels[0].set_ylabel("from the healing to a commit (s)")
+    panels[0].set_ylabel("time to the first commit after it (s)")
     handles, labels = panels[0].get_legend_handles_labels()
     figure.legend(handles, labels, loc="outside upper center", ncols=3)
     return figure

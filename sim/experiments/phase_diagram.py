@@ -1,19 +1,20 @@
-"""The phase diagram: Byzantine share by quorum level, whether safety breaks and whether it halts.
+"""The phase diagram: which Byzantine share breaks safety or halts the chain at each quorum.
 
-Owns: the two strategies that meet the limits exactly, the cells of the diagram, and what theory
-says of each. Safety: twins, two copies of each Byzantine identity on the two sides of a cut, which
-is partition, equivocation and double voting at once. Halting: silence. Theory is stated twice: as
-the lines 2q - 1 and 1 - q, and as the exact count of votes that ceil(q W) asks for.
-Must not know: how a diagram is drawn.
+Two attacks reach the limits exactly. Twins break safety: each Byzantine validator runs a copy on
+both sides of a partition, which combines equivocation and double voting. Silence halts the chain.
+Each cell is compared with the limits 2q - 1 and 1 - q, and with the exact count of the votes that a
+quorum of ceil(q W) needs.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from concurrent.futures import Executor
+from concurrent.futures import Executor, ProcessPoolExecutor
+from contextlib import nullcontext
 from dataclasses import dataclass
 from fractions import Fraction
-from typing import Literal, NamedTuple, TypeAlias
+from multiprocessing import get_context
+from typing import Literal, NamedTuple, TypeAlias, get_args
 
 import polars as pl
 
@@ -36,22 +37,22 @@ from sim.settings.selection import Random
 Outcome: TypeAlias = Literal["safety_violated", "halted"]
 
 LOOK_NS = SECOND_NS // 2
-"""Simulated time between two looks at whether it has happened."""
+"""The simulated time between two checks for the outcome."""
 DURATION_NS = 30 * SECOND_NS
-"""Time given to a run: 120 lost views of `TIMER_NS` and a block interval. A side that can decide
-does so once three leaders in a row are its own, which at two thirds of the leaders is missed in so
-many views with a chance below 1e-9."""
+"""The longest run: 120 lost views, each of `TIMER_NS` and a block interval. A side with a quorum
+commits once three leaders in a row are its own. With two thirds of the leaders, the probability
+that this does not happen in 120 views is below 1e-9."""
 TIMER_NS = 200_000_000
 BLOCK_NS = 50_000_000
 WHOLE_RUN = 1_000_000
-"""Blocks an epoch: the run stays in one, at one level."""
+"""Blocks per epoch: so many that a run stays in one epoch, at one quorum level."""
 
 
 class Theory(NamedTuple):
     """The outcome that theory predicts for a cell.
 
-    `happens`: by the exact count of votes. `by_line`: by the share alone. `near`: within one
-    validator's weight of the line, where the two may differ.
+    `happens` follows from the exact count of votes, and `by_line` from the Byzantine share alone.
+    The two may differ if the share is `near` the limit, within the weight of one validator.
     """
 
     happens: bool
@@ -61,7 +62,7 @@ class Theory(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class DiagramCell:
-    """One cell: so many of `runs` had the outcome."""
+    """One cell of the diagram, in which `hits` of `runs` had the outcome."""
 
     outcome: Outcome
     level: int
@@ -97,10 +98,10 @@ class DiagramTask(NamedTuple):
 
 
 def theory(outcome: Outcome, validators: int, byzantine: int, level: int) -> Theory:
-    """Return the outcome for `byzantine` of `validators` with equal weights.
+    """Predict the outcome when `byzantine` of `validators` equal validators attack.
 
-    Safety breaks iff the smaller of two sides, with all the Byzantine copies, has a quorum, and
-    somebody honest is on either side. The chain halts iff those who speak have none.
+    Safety breaks if the smaller side of the partition has a quorum with all Byzantine copies, and
+    each side has an honest validator. The chain halts if the honest validators have no quorum.
     """
     weight = WEIGHT_UNIT // validators
     quorum = quorum_weight(weight * validators, level)
@@ -130,16 +131,16 @@ def phase_diagram(
     seed: int = 1,
     executor: Executor | None = None,
 ) -> tuple[DiagramCell, ...]:
-    """Simulate every cell `runs` times, by level, then by count.
+    """Simulate every cell `runs` times, ordered by level and then by count.
 
-    `byzantine`: the counts; None means all that leave two honest validators, for one alone cannot
-    disagree. Who is Byzantine, the sides, leaders and delays are drawn anew in each run. With an
-    `executor` the runs are spread over its workers; the cells are the same. Raises ValueError for
-    fewer than four validators or for counts beyond.
+    `byzantine` lists the counts. The default is every count that leaves two honest validators,
+    since one alone cannot disagree. Each run draws the attackers, sides, leaders and delays anew.
+    An `executor` spreads the runs over its workers without changing the result. Raises ValueError
+    for fewer than four validators, or a count out of range.
     """
     counts = tuple(range(validators - 1)) if byzantine is None else tuple(byzantine)
     if validators < 4 or not all(0 <= count <= validators - 2 for count in counts):
-        raise ValueError(f"{validators} validators, Byzantine counts {counts}: need two honest")
+        raise ValueError(f"{counts} of {validators} are Byzantine: need two honest and four in all")
     places = [(level, count) for level in levels for count in counts]
     units = [
         DiagramTask(outcome, level, validators, count, replicate, seed)
@@ -153,8 +154,34 @@ def phase_diagram(
     )
 
 
+def measure_phase(
+    validators: int = 7, *, runs: int = 3, seed: int = 1, workers: int = 1
+) -> pl.DataFrame:
+    """Simulate which number of Byzantine validators breaks safety or halts the chain.
+
+    Args:
+        validators: The number of validators, from 4 to 200. All have the same weight.
+        runs: The number of runs for each outcome, quorum level and number of attackers.
+        seed: The root seed.
+        workers: The number of processes that share the runs.
+
+    Returns:
+        One row per cell of the diagram. `hits` of `runs` had the `outcome`, and `expected` is 1
+        if counting the votes predicts it. `line_ppm` is the limit 2q - 1 or 1 - q.
+    """
+    if not 4 <= validators <= 200 or runs < 1:
+        raise ValueError("the diagram takes from 4 to 200 validators, and at least one run")
+    spawn = get_context("spawn")
+    with ProcessPoolExecutor(workers, spawn) if workers > 1 else nullcontext() as executor:
+        diagrams = [
+            phase_diagram(outcome, validators, runs=runs, seed=seed, executor=executor)
+            for outcome in get_args(Outcome)
+        ]
+    return frame([cell for cells in diagrams for cell in cells]).with_columns(seed=seed)
+
+
 def happened(unit: DiagramTask) -> bool:
-    """Simulate one run until its outcome is settled; return True if it is the unit's."""
+    """Simulate one run until its outcome is settled. Return True if the outcome occurred."""
     probe = Probe(scenario(unit), unit.replicate, rows=NullRecorder())
     if unit.outcome == "safety_violated":
         return _disagree(probe.run(_disagree, every_ns=LOOK_NS).world)
@@ -170,7 +197,7 @@ def _disagree(world: Replicate) -> bool:
 
 
 def scenario(unit: DiagramTask) -> Scenario:
-    """Return the scenario of a run: one epoch, equal weights, a level that stays."""
+    """Return the scenario of a run, with one epoch, equal weights and a fixed quorum level."""
     nodes = Random(random=max(1, unit.byzantine))
     attack: Attack = Twins(kind="twins", nodes=nodes)
     if unit.outcome == "halted":
@@ -199,7 +226,7 @@ def scenario(unit: DiagramTask) -> Scenario:
 
 
 def frame(cells: Sequence[DiagramCell]) -> pl.DataFrame:
-    """Return a row a cell: counts, the probability with its interval and the lines, in ppm."""
+    """Return one row per cell, with the probability, its interval and the limit in ppm."""
     rows = []
     for cell in cells:
         low, high = cell.interval_ppm

@@ -1,4 +1,4 @@
-"""How the phase diagram is shown: probability by Byzantine share and level, beside theory."""
+"""Draw the phase diagram: the outcome by Byzantine share and quorum, beside its limits."""
 
 from __future__ import annotations
 
@@ -18,32 +18,40 @@ OUTCOMES: dict[Outcome, str] = {
     "halted": "the chain halts",
 }
 _STRATEGY: dict[Outcome, str] = {
-    "safety_violated": "Twins on both sides of a cut",
+    "safety_violated": "Twins across a partition",
     "halted": "Silence",
 }
 QUORUMS = ("67 %", "75 %", "82 %")
 _LABELLED = 16
-"""Most cells in a row that have room for their counts."""
+"""A row of up to this many cells has room to print their counts."""
+
+
+def plot_phase(data: pl.DataFrame) -> Figure:
+    """Draw the frame of `measure_phase`, with one panel for safety and one for liveness."""
+    return draw(data, data["seed"][0])
 
 
 @style()
 def draw(data: pl.DataFrame, seed: int) -> Figure:
-    """Draw both diagrams from the frame of `phase_diagram.frame`, one row per quorum.
+    """Draw both diagrams from the frame of `phase_diagram.frame`, with one row per quorum.
 
-    The more runs of a cell had the outcome, the darker it is. It is hatched if a run went against
-    the count of votes. A mark above each row is its limit, 2q - 1 or 1 - q.
+    A cell is darker the more of its runs had the outcome, and hatched if a run contradicts the
+    count of votes. A mark above each row shows its limit, 2q - 1 or 1 - q.
     """
     validators, runs = data.select("validators", "runs").row(0)
     caption = (
-        f"{validators} validators, {runs} runs a cell; orange: runs with the outcome; hatched, if "
-        f"any: against the count of votes; seed {seed}"
+        f"{validators} validators, seed {seed}; a cell counts the runs with the outcome, of {runs}"
     )
+    if (data["expected"] != data["expected_by_line"]).any():
+        caption += "; a cell beyond a limit can be safe, since a quorum takes whole validators"
+    if (data["hits"] != data["runs"] * data["expected"]).any():
+        caption += "; hatched: not as the count of votes predicts"
     figure, panels = new_figure(caption, 1, 2, (9.5, 3.0), sharey=True)
     for axis, (outcome, words) in zip(panels, OUTCOMES.items(), strict=True):
         limit = "1 - q" if outcome == "halted" else "2q - 1"
         for part in data.filter(outcome=outcome).partition_by("level"):
             _draw_level(axis, part, limit)
-        axis.set(xlabel="Byzantine share of the weight (%)", ylim=(-0.4, 2.7))
+        axis.set(xlabel="Byzantine share of the voting weight (%)", ylim=(-0.4, 2.7))
         axis.set_title(f"{_STRATEGY[outcome]}: {words}")
         axis.grid(visible=False)
     panels[0].set_yticks(range(len(QUORUMS)), QUORUMS)

@@ -1,17 +1,14 @@
-"""Compare the protocols: latency, messages and bytes a block against the number of validators.
+"""Compare the protocols: latency, messages and bytes per block against the number of validators.
 
-Owns: the worlds, one row of integers for each protocol and size, the figure and the short table.
-Must not know: how tables are laid out on a terminal.
-
-Every world: equal validators, one constant delay, the same links, computers and costs of
-ML-DSA-87, no transactions, nothing wrong. Counted is between two commits of the steady state, so
-that what a block takes is known to within the messages under way then. Streamlet goes by the clock;
-its epoch is set to twice what a proposal and a round of votes can take there.
+Every protocol runs with equal validators, one constant delay, the same links and CPUs, the costs of
+ML-DSA-87, and neither transactions nor faults. Messages are counted between two commits in the
+steady state, so the count is exact up to the messages in flight at those times. Streamlet advances
+by the clock: its epoch is set to twice the time of a proposal and a round of votes.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
@@ -19,9 +16,9 @@ import polars as pl
 
 from sim.engine.build import Replicate
 from sim.engine.probe import Probe
-from sim.experiments.base import ShortTable
-from sim.experiments.base import short_table as rows_as_text
-from sim.plots.style import COLOURS, new_figure, style
+from sim.experiments.axes import plain_numbers, protocol_look
+from sim.experiments.base import ShortTable, short_table
+from sim.plots.style import new_figure, style
 from sim.record.recorder import NullRecorder
 from sim.scenario.checks import Safety
 from sim.scenario.model import Scenario
@@ -53,27 +50,27 @@ PROTOCOLS: tuple[Protocol, ...] = (
     Simplex(kind="simplex"),
 )
 WARM_UP_BLOCKS = 3
-"""Commits before the first one that counts."""
+"""The number of commits before the first one that is measured."""
 LEAST_BLOCKS, MOST_BLOCKS, BLOCKS_BY_SIZE = 4, 64, 1024
-"""Blocks that are counted: `BLOCKS_BY_SIZE` over the number of validators, within these bounds."""
+"""The number of measured blocks is `BLOCKS_BY_SIZE` over the validators, within these bounds."""
 MS = 1_000_000
 TIMER_NS = 60_000 * MS
-"""So long that no view is given up."""
+"""A view timer so long that no view times out."""
 STEP_NS = 10 * MS
 LIMIT_NS = 3_600_000 * MS
 BANDWIDTH_BITS_PER_S = 10 * 10**9
 WORKERS = 8
 HEADER_BYTES = 8 * 1024
-"""More than a block without transactions takes besides the certificate in it."""
+"""An upper bound on the size of an empty block without its certificate."""
 SLACK_NS = 10 * MS
-"""Left to signing in Streamlet's epoch: a proposal and a vote of 50 attempts each fit into it."""
+"""The time for signing in Streamlet's epoch: a proposal and a vote of 50 attempts each."""
 
 
 class CommitTimes(NullRecorder):
-    """Keep of each first commit its time and what had been sent by then, and when quorums had it.
+    """A recorder that keeps the times of commits and the traffic up to each.
 
-    `commits`: (now_ns, messages, bytes). `quorum_ns`: by time of first commit, from a block's
-    proposal to its commit by a quorum of validators.
+    `commits` has (time, messages, bytes) for the first commit of each block. `quorum_ns` maps that
+    time to the latency from the block's proposal to its commit by a quorum.
     """
 
     def __init__(self) -> None:
@@ -100,30 +97,57 @@ class CommitTimes(NullRecorder):
 
 @dataclass(frozen=True, slots=True)
 class ProtocolComparison:
-    """The comparison: `sizes` of the cluster, one-way `delay_ns`, `seed` of signing times."""
+    """The numbers of validators, the one-way delay, and the seed of the signing times."""
 
     sizes: Sequence[int] = SIZES
     delay_ns: int = 20 * MS
     seed: int = 1
 
 
+def measure_protocols(
+    sizes: Sequence[int] = SIZES,
+    *,
+    delay_ms: float = 20,
+    seed: int = 1,
+    progress: Callable[[str], None] | None = None,
+) -> pl.DataFrame:
+    """Measure what a block costs in Creto, HotStuff, PBFT, Tendermint, Streamlet and Simplex.
+
+    Args:
+        sizes: The numbers of validators. The default, 4 to 512, takes minutes.
+        delay_ms: The one-way delay between any two validators.
+        seed: The seed of the signing times.
+        progress: A function that is called with a line of text after each measurement.
+
+    Returns:
+        One row per size and protocol, with the mean `latency_ns` from a proposal to its commit by
+        a quorum, and the `messages` and `bytes` sent per block.
+    """
+    rows = []
+    for row in compare(ProtocolComparison(sizes, round(delay_ms * MS), seed)):
+        rows.append(row)
+        if progress is not None:
+            progress(f"{row['protocol']}, {row['validators']} validators: done")
+    return pl.DataFrame(rows)
+
+
 def compare(plan: ProtocolComparison) -> Iterator[dict[str, int | str]]:
-    """Yield one row for each size and protocol, the smallest first; see `measure`."""
+    """Yield the row of `measure` for each size and protocol, the smallest size first."""
     for size in plan.sizes:
         for protocol in PROTOCOLS:
             yield measure(protocol, size, plan)
 
 
 def measure(protocol: Protocol, validators: int, plan: ProtocolComparison) -> dict[str, int | str]:
-    """Run one cluster until enough blocks are committed, and count what each took.
+    """Run one network until enough blocks are committed, and return the cost per block.
 
-    interval_ns: between first commits. latency_ns: proposed to committed by a quorum; mean, both.
-    messages and bytes: sent between validators, a committed block; certificate_bytes: the
-    signatures of a quorum. Raises TimeoutError where the chain stands still.
+    `interval_ns` is the mean time between first commits, and `latency_ns` the mean time from a
+    proposal to its commit by a quorum. `certificate_bytes` is the size of a quorum's signatures.
+    Raises TimeoutError if the chain stalls.
     """
     blocks = min(MOST_BLOCKS, max(LEAST_BLOCKS, BLOCKS_BY_SIZE // validators))
     wanted = WARM_UP_BLOCKS + blocks
-    # Two commits more: whoever was slower than a whole block has come by then.
+    # Wait for two more commits, so that a quorum has committed the last block that counts.
     asked = scenario(protocol, validators, plan)
     probe = measured_commits(asked, wanted + 2, max(STEP_NS, plan.delay_ns // 2))
     start, end = probe.commits[WARM_UP_BLOCKS - 1], probe.commits[wanted - 1]
@@ -145,9 +169,9 @@ def measure(protocol: Protocol, validators: int, plan: ProtocolComparison) -> di
 
 
 def measured_commits(asked: Scenario, commits: int, step_ns: int) -> CommitTimes:
-    """Run a cluster until it has committed so many blocks, looked at every `step_ns`.
+    """Run a network until it has committed `commits` blocks, checking every `step_ns`.
 
-    Raises TimeoutError where the chain stands still.
+    Raises TimeoutError if the chain stalls.
     """
     times = CommitTimes()
     probe = Probe(asked, rows=times)
@@ -155,13 +179,13 @@ def measured_commits(asked: Scenario, commits: int, step_ns: int) -> CommitTimes
     probe.run(lambda _: len(times.commits) >= commits, to_ns=LIMIT_NS, every_ns=step_ns)
     if len(times.commits) < commits:
         kind, count = asked.protocol.kind, asked.validators.count
-        raise TimeoutError(f"{kind}, {count} validators: no {commits} commits")
+        raise TimeoutError(f"{kind} with {count} validators did not reach {commits} commits")
     probe.end()
     return times
 
 
 def scenario(protocol: Protocol, validators: int, plan: ProtocolComparison) -> Scenario:
-    """Return the world in which a protocol is measured."""
+    """Return the scenario in which a protocol is measured."""
     timer_ns = TIMER_NS
     if isinstance(protocol, Streamlet):
         timer_ns = epoch_ns(validators, plan.delay_ns)
@@ -188,10 +212,10 @@ def scenario(protocol: Protocol, validators: int, plan: ProtocolComparison) -> S
 
 
 def epoch_ns(validators: int, delay_ns: int) -> int:
-    """Return Streamlet's epoch: a proposal to all and a round of votes, twice over for slack.
+    """Return the length of Streamlet's epoch: twice a proposal and a round of votes.
 
-    A proposal is sent n - 1 times on one uplink and its certificate verified by all workers; then
-    everybody verifies n - 1 votes.
+    A proposal is sent n - 1 times on one uplink, and all workers verify its certificate. Then every
+    validator verifies n - 1 votes.
     """
     costs = load_costs(Crypto().costs)
     proposal = validators * SIGNATURE_BYTES + HEADER_BYTES
@@ -201,19 +225,19 @@ def epoch_ns(validators: int, delay_ns: int) -> int:
     return 2 * (2 * delay_ns + sending_ns + verifying_ns) + SLACK_NS
 
 
-# -- shown --------------------------------------------------------------------------------------
+# -- output -------------------------------------------------------------------------------------
 
 PANELS = (
     ("latency_ns", "latency (ms)", MS),
-    ("messages", "messages a block", 1),
-    ("bytes", "MB a block", 10**6),
+    ("messages", "messages per block", 1),
+    ("bytes", "MB per block", 10**6),
 )
 
 
-def short_table(data: pl.DataFrame) -> ShortTable:
-    """Return the short table, by size and protocol."""
+def summary(data: pl.DataFrame) -> ShortTable:
+    """Return the table that the command prints, by size and protocol."""
     delay_ms = data["delay_ns"][0] / MS
-    return rows_as_text(
+    return short_table(
         f"Protocols side by side: {delay_ms:g} ms one way, ML-DSA-87, no faults",
         data,
         {
@@ -221,26 +245,30 @@ def short_table(data: pl.DataFrame) -> ShortTable:
             "validators": lambda row: f"{row['validators']:,}",
             "latency (ms)": lambda row: f"{row['latency_ns'] / MS:,.0f}",
             "interval (ms)": lambda row: f"{row['interval_ns'] / MS:,.0f}",
-            "messages a block": lambda row: f"{row['messages']:,}",
-            "MB a block": lambda row: f"{row['bytes'] / 10**6:,.2f}",
+            "messages per block": lambda row: f"{row['messages']:,}",
+            "MB per block": lambda row: f"{row['bytes'] / 10**6:,.2f}",
             "certificate (kB)": lambda row: f"{row['certificate_bytes'] / 1000:,.0f}",
         },
     )
 
 
 @style()
-def draw(data: pl.DataFrame) -> Figure:
-    """Draw latency, messages and bytes a block against the number of validators."""
+def plot_protocols(data: pl.DataFrame) -> Figure:
+    """Draw the frame of `measure_protocols`: latency, messages and bytes per block, by size."""
     seed, delay_ns = data.select("seed", "delay_ns").row(0)
-    figure, panels = new_figure(f"seed {seed}, {delay_ns / MS:g} ms one way", 1, 3, (7.4, 2.9))
+    caption = f"seed {seed}; one-way delay {delay_ns / MS:g} ms; ML-DSA-87; empty blocks"
+    figure, panels = new_figure(caption, 1, 3, (9.0, 3.4))
     sizes = data["validators"].unique().sort().to_list()
     for axes, (column, label, unit) in zip(panels, PANELS, strict=True):
-        for protocol, colour in zip(PROTOCOLS, COLOURS, strict=False):
+        for protocol in PROTOCOLS:
             rows = data.filter(protocol=protocol.kind).sort("validators")
             values = rows[column].to_numpy() / unit
-            axes.plot(rows["validators"], values, "o-", ms=2.5, color=colour, label=protocol.kind)
-        axes.set(xscale="log", yscale="log", xlabel="validators", title=label)
-        axes.set_xticks(sizes[::2], [str(size) for size in sizes[::2]])
+            axes.plot(rows["validators"], values, lw=1, **protocol_look(protocol.kind))
+        axes.set(
+            xscale="log", yscale="log", xlabel="validators", title=label[0].upper() + label[1:]
+        )
+        axes.set_xticks(sizes, [str(size) for size in sizes])
         axes.xaxis.minorticks_off()
+        plain_numbers(axes.yaxis)
     figure.legend(*panels[0].get_legend_handles_labels(), loc="outside upper center", ncols=6)
     return figure

@@ -1,7 +1,7 @@
-"""Published deployments beside their simulation, with one cause of latency added after the other.
+"""Compare published deployments with their simulation, adding one cause of latency at a time.
 
-Owns: which settings make up a cause, and latencies as the authors count them. The points and their
-sources are in `published.toml`. Must not know how results are printed.
+Latencies are counted as the authors count them. `published.toml` has the deployments and their
+sources.
 """
 
 from __future__ import annotations
@@ -13,11 +13,14 @@ from pathlib import Path
 from statistics import fmean
 from typing import Any, NamedTuple, cast
 
+import polars as pl
+
 from sim.engine.probe import Probe
 from sim.engine.validators.clients import ClientPayload
 from sim.experiments.published_quirks import QUIRKS, Model
 from sim.protocol.types import Block, BlockId, PayloadRef
 from sim.record.recorder import NullRecorder
+from sim.scenario.library import shipped
 from sim.scenario.load import load_scenario
 from sim.scenario.model import Scenario
 from sim.scenario.sections import Star
@@ -25,12 +28,12 @@ from sim.scenario.sections import Star
 TOLERANCE = 0.25
 _MS = 1_000_000
 _WARM_UP_PARTS = 4
-"""The first of so many parts of a run is not measured: the published runs are much longer."""
+"""The first quarter of a run is not measured, since the published runs are much longer."""
 
 _OF_HOTSTUFF: dict[str, dict[str, Any]] = {
     "leaders": {"consensus.leader": "round_robin"},
     "timeouts": {"protocol.leave_on_vote": None},
-    # Without batches transactions are inside the blocks: 100 a second keep those small.
+    # Without batches transactions are inside the blocks: 100 per second keep the blocks small.
     "batches": {
         "clients.batches": None,
         "clients.rate_nhz": 100 * 10**9,
@@ -44,12 +47,12 @@ _OF_COMETBFT: dict[str, dict[str, Any]] = {
     "send rate": {"network.flow_limit_bits_per_s": 5 * 10**9},
     "mesh": {"consensus.dissemination": Star()},
 }
-"""Causes in the order in which they are added, each with what takes it out of a scenario."""
+"""The causes in the order in which they are added, with the settings that remove each."""
 
 
 @dataclass(frozen=True)
 class Deployment:
-    """One published configuration. `ms`: by figure, the result of each of the authors' runs."""
+    """One published configuration. `ms` has the results of the authors' runs, by metric."""
 
     system: str
     name: str
@@ -70,7 +73,7 @@ class Deployment:
         return _OF_COMETBFT if self.system == "cometbft" else _OF_HOTSTUFF
 
     def scenarios(self, folder: Path, causes: int, changes: Sequence[str] = ()) -> list[Scenario]:
-        """Return one scenario a seed, with only the first so many causes."""
+        """Return one scenario per seed, with only the first `causes` causes."""
         found = []
         for seed in range(1, self.seeds + 1):
             one = load_scenario(folder / f"{self.system}.yaml", [*self.set, *changes], seed)
@@ -91,19 +94,19 @@ def _with(section: Any, path: str, value: Any) -> Any:
 
 @dataclass(frozen=True)
 class Row:
-    """One published figure beside its simulation, in milliseconds but for `lost %`."""
+    """One published metric beside its simulation, in milliseconds except for `lost %`."""
 
     deployment: str
     figure: str
     runs: Sequence[int]
     steps: Mapping[str, float]
-    """The figure `before`, and then with each cause added, as far as these were simulated."""
+    """The value `before`, and then after each cause that was simulated."""
     seeds: Sequence[float]
-    """The figure with all causes, at each seed."""
+    """The value with all causes, for each seed."""
 
     @property
     def ratio(self) -> float:
-        """Simulated with all causes, over published."""
+        """The simulated value with all causes, divided by the published one."""
         return fmean(self.seeds) / fmean(self.runs)
 
     @property
@@ -112,7 +115,7 @@ class Row:
 
 
 class Proposed(NamedTuple):
-    """A block, with its first commit anywhere; -1 if there was none."""
+    """A block, with the time of its first commit anywhere, or -1 if there was none."""
 
     block: Block
     proposed_ns: int
@@ -130,11 +133,12 @@ def deployments() -> list[Deployment]:
 
 
 def measure(scenario: Scenario) -> dict[str, float]:
-    """Run a scenario with clients and return its mean times, each up to the first commit anywhere.
+    """Run a scenario with clients, and return mean times in ms up to the first commit anywhere.
 
-    `block`: from the proposal, over batches. `client`: from the submission, over transactions. Both
-    leave out batches of orphaned blocks, which the authors' nodes lose. `plain block` is over
-    blocks, and `plain client` over all that is committed. `interval`: between commits.
+    `block` runs from the proposal and is a mean over batches. `client` runs from the submission and
+    is a mean over transactions. Both leave out the batches of orphaned blocks, which the authors'
+    nodes lose. `plain block` is a mean over blocks, and `plain client` over all committed
+    transactions. `interval` is the time between commits.
     """
     probe = Probe(scenario, rows=NullRecorder())
     world = probe.world
@@ -173,7 +177,7 @@ def measure(scenario: Scenario) -> dict[str, float]:
 def compare(
     deployment: Deployment, folder: Path, changes: Sequence[str] = (), *, stepwise: bool = False
 ) -> list[Row]:
-    """Simulate a deployment without and with all causes; `stepwise`: with each in between too."""
+    """Simulate a deployment without and with all causes, or with each in turn if `stepwise`."""
     runs: dict[str, list[dict[str, float]]] = {}
     previous: list[Scenario] = []
     for count, name in enumerate(("counting", *deployment.causes)):
@@ -207,7 +211,7 @@ def model(
 
 
 def compare_quirks(deployment: Deployment, folder: Path, *, stepwise: bool = False) -> list[Row]:
-    """Model a deployment without and with all quirks; `stepwise`: with each in between too."""
+    """Model a deployment without and with all quirks, or with each in turn if `stepwise`."""
     scenarios = deployment.scenarios(folder, len(deployment.causes))
     runs = {
         name: [model(deployment, each, QUIRKS[:count]) for each in scenarios]
@@ -221,3 +225,41 @@ def compare_quirks(deployment: Deployment, folder: Path, *, stepwise: bool = Fal
         seeds = [run[figure] for run in runs[QUIRKS[-1]]]
         rows.append(Row(deployment.name, figure, published, steps, seeds))
     return rows
+
+
+def select(names: Sequence[str] = (), *, quirks: bool = False) -> list[Deployment]:
+    """Return the deployments with these names or prefixes, or all. Raises ValueError for others."""
+    known = [one for one in deployments() if one.chain or not quirks]
+    chosen = {} if names else {one.name: one for one in known}
+    for name in names:
+        found = {one.name: one for one in known if name in (one.name, one.name.split("/")[0])}
+        if not found:
+            what = "model of the quirks of" if quirks else "deployment"
+            raise ValueError(f"no {what} {name}; there are {', '.join(one.name for one in known)}")
+        chosen |= found
+    return list(chosen.values())
+
+
+def measure_published(*names: str) -> pl.DataFrame:
+    """Compare simulated latencies with published deployments of HotStuff and CometBFT.
+
+    Args:
+        names: Deployments such as "comet/10", or systems such as "2-chain". The default is all of
+            them, which takes minutes.
+
+    Returns:
+        One row per deployment and metric, with the mean `published_ms`, `bare_ms` for the protocol
+        alone, `simulated_ms` with the authors' settings, and the `ratio` of simulated to published.
+    """
+    return pl.DataFrame(
+        {
+            "deployment": row.deployment,
+            "metric": row.figure,
+            "published_ms": fmean(row.runs),
+            "bare_ms": row.steps["before"],
+            "simulated_ms": fmean(row.seeds),
+            "ratio": row.ratio,
+        }
+        for one in select(names)
+        for row in compare(one, shipped() / "published")
+    )

@@ -21,7 +21,8 @@ from sim.world.chance import Chance, mix
 from sim.world.network.tcp import Connection
 
 QUIRKS = ("pause", "unfilled", "block TCP", "fetch", "repeats")
-"""In the order in which they are added. scenarios/published/README.md describes them."""
+"""The quirks in the order in which they are added. The manual describes them in
+`sim/docs/model/published-deployments.md`."""
 _MS = 1_000_000
 _PAUSE_NS = 100 * _MS
 _DIGEST_BYTES, _VOTE_BYTES, _WINDOW = 32, 116, 10
@@ -33,7 +34,7 @@ class _Block:
     leader: int
     batches: list[int]
     ancestors: list[_Block]
-    """The last three, parent first."""
+    """The three nearest ancestors, the parent first."""
     votes: int = 0
     committed: bool = False
 
@@ -55,9 +56,10 @@ class _Node:
 
 
 class Model:
-    """One run of a scenario with batches. `chain`: 2 or 3, the authors' version.
+    """One run of a scenario with batches, in the authors' 2-chain or 3-chain version.
 
-    The scenario's faults are not read: the `dead` never start. `stretch` multiplies all delays.
+    The scenario's faults are not read. Instead, the `dead` validators never start. `stretch`
+    multiplies all delays.
     """
 
     def __init__(
@@ -86,7 +88,7 @@ class Model:
             lambda: Connection(_WINDOW, nagle=True)
         )
         self._spans: list[tuple[int, int]] = []
-        """By batch: from when to when it was filled."""
+        """For each batch, the start and the end of the time in which it was filled."""
         self._proposed: dict[int, int] = {}
         self._committed: dict[int, int] = {}
         genesis = _Block(0, 0, [], [], committed=True)
@@ -121,7 +123,10 @@ class Model:
     def _arrival_ns(
         self, node: _Node, to: _Node, link: str = "", size: int = 0, next_ns: int = 0
     ) -> int:
-        """Return when a message arrives; over TCP if it has a size. `next_ns`: until the next."""
+        """Return a message's arrival time, over TCP if it has a size.
+
+        `next_ns` is the time until the next message on that connection.
+        """
         now, delay = self._now, self._delay_ns[node.id][to.id]
         if to is node:
             return now
@@ -191,7 +196,7 @@ class Model:
             self._at(self._now + self._limits.timer_base_ns, self._give_up, node, view)
 
     def _lead(self, node: _Node, view: int) -> None:
-        """Take a certificate that opens a view; with `repeats` also one that is no news."""
+        """Handle a certificate that opens a view. With `repeats`, an old one has an effect too."""
         if view > node.view or "repeats" in self._quirks:
             self._enter(node, view, node.high)
             if self._leader(node.view) is node:

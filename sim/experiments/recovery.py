@@ -1,43 +1,44 @@
-"""RTO and RPO of a scenario's network, by the stages of recovery, over many losses of each place.
+"""Estimate a network's recovery time (RTO) and data loss (RPO) when a place is lost.
 
-Owns: which places can be lost, incidents' lengths, draws, the table. `confirm` loses regions in
-whole runs, to compare. Must not know: how stages take their time, how results are printed.
+A place is a zone, a region or a provider. Many losses are drawn from the model of the stages of
+recovery. `confirm` loses regions in full simulations, to check that model.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING
+from pathlib import Path
+from typing import NamedTuple
 
 import polars as pl
 
 from sim.analysis.stats.intervals import Interval, proportion_interval
 from sim.engine.clouds.resolve import stages_of
 from sim.engine.genesis import stakes, validator_regions
+from sim.engine.probe import Probe
 from sim.faults.kinds import RegionOutage
 from sim.protocol.adaptive_quorum import quorum_weight
 from sim.protocol.types import Block
 from sim.protocol.units import PPM
+from sim.record.recorder import NullRecorder
 from sim.scenario.checks import Safety
 from sim.scenario.exposure import genesis_weights
+from sim.scenario.load import scenario_of
 from sim.scenario.model import Scenario
 from sim.settings.distributions import Known
 from sim.world.chance import Chance
-from sim.world.cloud.recovery import Episode, episode
+from sim.world.cloud.recovery import BY_ITSELF, Episode, episode
 from sim.world.network.links import FOREVER_NS
 from sim.world.network.regions import provider_of, spread_over_zones
 
-if TYPE_CHECKING:
-    from sim.engine.probe import Probe
-
 RTO_NS, RPO_NS = 30 * 60 * 10**9, 15 * 60 * 10**9
-"""Targets of the source document ("Multi-Region Replication")."""
+"""The targets of the Phase 7 design, from its section "Multi-Region Replication"."""
 SCOPES = ("zone", "region", "provider")
 LOSS_NS = 5 * 10**9
-"""When `confirm` loses a region: blocks are committed by then."""
+"""The time at which `confirm` loses a region. Blocks have been committed by then."""
 PATIENCE_NS = 3 * 3_600 * 10**9
-"""Time that `confirm` waits for a region to start at its site: longer than people decide."""
+"""How long `confirm` waits for a standby site: longer than operators take to decide."""
 STEP_NS = 250_000_000
 """Simulated time between two checks whether `confirm` may stop."""
 _INCIDENTS = {"aws": "incident_aws", "az": "incident_azure", "gcp": "incident_gcp"}
@@ -68,10 +69,10 @@ def places(scenario: Scenario) -> list[LossPlace]:
 
 
 def recoveries(scenario: Scenario, draws: int) -> pl.DataFrame:
-    """Draw `draws` losses of each scope, places in turn; one row each, times in ns.
+    """Draw `draws` losses of each scope, taking its places in turn. Return one row per loss.
 
-    Draws depend on the seed and the place only, so that two topologies that share a place see the
-    same incidents there. Raises ValueError for fewer than 1 draw.
+    The draws depend only on the seed and the place, so two topologies that share a place see the
+    same incidents there. Raises ValueError for fewer than one draw.
     """
     if draws < 1:
         raise ValueError(f"{draws} draws: need 1 or more")
@@ -91,10 +92,53 @@ def recoveries(scenario: Scenario, draws: int) -> pl.DataFrame:
     return pl.DataFrame(rows)
 
 
-def _uncopied(scenario: Scenario, place: LossPlace) -> frozenset[int]:
-    """Return the validators of a place of which no copy is left when it is lost.
+def measure_recovery(
+    scenarios: Iterable[Scenario | str | Path], draws: int = 2_000
+) -> pl.DataFrame:
+    """Estimate how soon networks recover from the loss of a zone, a region or a provider.
 
-    Where a scenario names no `sites`, copies are taken to lie in another region, and with another
+    Args:
+        scenarios: The topologies to compare, as objects, paths or shipped names.
+        draws: The number of losses that are drawn for each of the three scopes.
+
+    Returns:
+        One row per loss, with the time of each stage of recovery and their sum `rto_ns`.
+        `chain_lost_ns` and `records_lost_ns` are the age of the data that is lost. The latter is
+        -1 if no copy is left.
+    """
+    loaded = [scenario_of(each) for each in scenarios]
+    return pl.concat(recoveries(s, draws).with_columns(scenario=pl.lit(s.name)) for s in loaded)
+
+
+class RecoverySummary(NamedTuple):
+    """What a set of losses comes to. The intervals are the shares that meet each target."""
+
+    unaided: float
+    rto_p50_ns: int
+    rto_p95_ns: int
+    meets_rto: Interval
+    rpo_p95_ns: int | None
+    meets_rpo: Interval
+
+
+def summary(rows: pl.DataFrame) -> RecoverySummary:
+    """Sum up some rows of `recoveries`. A loss without a copy misses the RPO target."""
+    rto, records = rows["rto_ns"].to_list(), pl.col("records_lost_ns")
+    in_rpo = rows.filter(records.is_between(0, RPO_NS), pl.col("chain_lost_ns") <= RPO_NS)
+    return RecoverySummary(
+        rows.filter(how=BY_ITSELF).height / rows.height,
+        quantile(rto, 0.5),
+        quantile(rto, 0.95),
+        proportion_interval(sum(time <= RTO_NS for time in rto), rows.height),
+        rpo_ns(rows),
+        proportion_interval(in_rpo.height, rows.height),
+    )
+
+
+def _uncopied(scenario: Scenario, place: LossPlace) -> frozenset[int]:
+    """Return the validators of a place that have no copy left when it is lost.
+
+    If a scenario names no `sites`, copies are assumed to be in another region, and with another
     provider if the network has one.
     """
     regions = validator_regions(scenario)
@@ -107,7 +151,7 @@ def _uncopied(scenario: Scenario, place: LossPlace) -> frozenset[int]:
 
 
 def rpo_ns(rows: pl.DataFrame) -> int | None:
-    """Return the age of what 95 % of losses cost at most; None where too many leave no copy."""
+    """Return the 95th percentile of the age of lost data, or None if too many have no copy."""
     ages = rows.select("chain_lost_ns", "records_lost_ns").iter_rows()
     found = quantile(
         [FOREVER_NS if records < 0 else max(chain, records) for chain, records in ages], 0.95
@@ -116,7 +160,7 @@ def rpo_ns(rows: pl.DataFrame) -> int | None:
 
 
 def _weights(scenario: Scenario) -> tuple[tuple[int, ...], int]:
-    """Return the voting weights at genesis and what makes a quorum of them."""
+    """Return the voting weights at genesis, and the weight of a quorum."""
     dealt = stakes(scenario.validators, Chance(scenario.seed, 0))
     weights = genesis_weights(scenario.validators, scenario.weights, dealt).weights
     return weights, quorum_weight(sum(weights), scenario.quorum.initial_level)
@@ -124,7 +168,7 @@ def _weights(scenario: Scenario) -> tuple[tuple[int, ...], int]:
 
 @dataclass(frozen=True, slots=True)
 class Loss:
-    """The weight that is left without a place: shares of that at genesis, in millionths."""
+    """The weight that is left without a place, in parts per million of the weight at genesis."""
 
     place: LossPlace
     left_ppm: int
@@ -134,7 +178,7 @@ class Loss:
 
 
 def losses(scenario: Scenario, scope: str) -> list[Loss]:
-    """Return what the loss of each place of a scope (zone, region, provider) leaves."""
+    """Return the weight that is left after the loss of each place of a scope."""
     weights, quorum = _weights(scenario)
     whole = sum(weights)
     found = []
@@ -154,9 +198,9 @@ def meets(row: Mapping[str, int]) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class Ranking:
-    """Topologies by the share of a scope's losses that meet both targets, best first.
+    """Topologies ranked by the share of a scope's losses that meet both targets.
 
-    `best`: those that the draws do not tell apart from the first: their intervals overlap.
+    `best` has the first one and all others whose intervals overlap with its interval.
     """
 
     scope: str
@@ -181,7 +225,7 @@ def rankings(data: pl.DataFrame) -> list[Ranking]:
 
 
 def chosen(ranked: Sequence[Ranking]) -> tuple[str, ...]:
-    """Return the topologies that no other one is better than, whichever place is lost."""
+    """Return the topologies that are among the best for every scope."""
     first = ranked[0].shares if ranked else ()
     return tuple(name for name, _ in first if all(name in each.best for each in ranked))
 
@@ -196,17 +240,13 @@ def _row(scope: str, place: str, incident_ns: int, found: Episode) -> dict[str, 
 def confirm(
     scenario: Scenario, runs: int, regions: Sequence[str] = ()
 ) -> Iterator[tuple[str, int]]:
-    """Lose a region in whole runs and yield (region, time until the chain is back; -1: it is not).
+    """Lose a region in full runs. Yield the region and the time to recover, or -1 for never.
 
-    It is back with the first commit of a block that was proposed after the loss: what had been
-    under way is committed by the rest, quorum or not. Each run loses the next region for good, with
-    another seed; only consensus runs, without agents. It is waited for as long as eight views of
-    the longest timer may take, or `PATIENCE_NS` where the region has to come up at its site.
-    `regions`: only these are lost.
+    The chain has recovered when it commits a block that was proposed after the loss. Earlier blocks
+    do not count, since the remaining validators can commit them without a quorum. Each run loses
+    the next of `regions` (by default all) for good, with another seed and without agents. It waits
+    for eight of the longest view timers, or for `PATIENCE_NS` if a standby site has to start.
     """
-    from sim.engine.probe import Probe
-    from sim.record.recorder import NullRecorder
-
     regions = regions or [place.name for place in places(scenario) if place.scope == "region"]
     at_ns = LOSS_NS
     stands = standing(scenario)
@@ -230,14 +270,14 @@ def confirm(
 
 
 def standing(scenario: Scenario) -> tuple[str, ...]:
-    """Name the regions that have a site and without which the rest makes no quorum."""
+    """Return the regions that have a standby site and without which there is no quorum."""
     sites = {} if scenario.clouds is None else scenario.clouds.recovery.sites
     lost = (loss for loss in losses(scenario, "region") if not loss.goes_on)
     return tuple(loss.place.name for loss in lost if loss.place.name in sites)
 
 
 def back_ns(probe: Probe, at_ns: int) -> int:
-    """Return the time from `at_ns` to the first commit of a later block; -1: none in time."""
+    """Return the time from `at_ns` to the first commit of a later block, or -1 if none comes."""
     observer, waited = probe.world.chain_rows, list[int]()
 
     def first_commit(block: Block, now_ns: int) -> None:

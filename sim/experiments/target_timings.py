@@ -1,8 +1,7 @@
-"""The work that the source document sets limits to, done once and timed.
+"""Time the operations for which the Phase 7 design sets limits.
 
-Owns: what is worked on, and that the work was truly done: each measurement hands back what it made,
-so that a test can look at it. Must not know: the limits, nor how figures are shown.
-Times are wall-clock time of this process unless they say CPU.
+Each measurement also returns what it computed, so that tests can check that the work was done.
+Times are wall-clock times unless their name says CPU.
 """
 
 from __future__ import annotations
@@ -37,22 +36,22 @@ PAGE = 1_000
 """Records that a query of the audit log returns at most."""
 REGISTRY_QUERIES = 2_000
 ROUNDS = 7
-"""Certificates of a measurement; the median counts."""
+"""The number of certificates in a measurement, of which the median time counts."""
 
 Way: TypeAlias = Literal["at once", "as they come"]
 
 _QUORUM = 101
-"""Equal weights that reach 67 % of 150."""
+"""The number of equal weights that reach 67 % of 150."""
 _ACTORS, _ACTIONS = 500, 20
 _REGIONS = 14
-"""As many as the scenario `million_agents` has."""
+"""The number of regions in the scenario `million_agents`."""
 _RECORD_NS = 1_000_000
-"""Simulated time between two records: a thousand acts a second."""
+"""The simulated time between two audit records, which gives a thousand per second."""
 
 
 @dataclass(frozen=True, slots=True)
 class Weighed:
-    """Weight tables of 150 validators, one a round; `times_ns` each."""
+    """The weight table of 150 validators, and the time that each round took to compute it."""
 
     table: WeightTable
     times_ns: list[int]
@@ -74,7 +73,7 @@ def weigh(combine: Literal["additive", "stake_multiplied"], rounds: int = 50) ->
 
 @dataclass(frozen=True, slots=True)
 class Aggregated:
-    """Certificates of 100 signatures. `times_ns`: wall clock; `cpu_ns`: of all threads."""
+    """Certificates of 100 signatures, with the wall-clock and the CPU time of each."""
 
     signer: RealSigner
     certificates: list[QC]
@@ -93,10 +92,11 @@ class Aggregated:
 
 
 def aggregate(name: str, way: Way, threads: int = 1, rounds: int = ROUNDS) -> Aggregated:
-    """Verify and aggregate 100 ML-DSA-87 votes of a suite into a certificate, a view a round.
+    """Verify 100 ML-DSA-87 votes and aggregate them into a certificate, once per round.
 
-    `at once`: all 100 lie there, timed from the first to the certificate. `as they come`: each is
-    verified on arrival, timed is the last one, for what came before was paid while waiting.
+    With "at once", all votes have arrived, and the time runs from the first one to the certificate.
+    With "as they come", each vote is verified on arrival and only the last is timed, because the
+    others were verified while waiting for it.
     """
     block = bytes(32)
     equal = WeightTable((1,) * SIGNERS, SIGNERS)
@@ -129,12 +129,12 @@ def aggregate(name: str, way: Way, threads: int = 1, rounds: int = ROUNDS) -> Ag
 def _count(collector: VoteCollector, vote: Vote, valid: bool) -> None:
     answer = collector.add(vote, valid)
     if not isinstance(answer, Accepted):
-        raise RuntimeError(f"a sound vote was not counted: {answer}")
+        raise RuntimeError(f"a valid vote was not counted: {answer}")
 
 
 @dataclass(frozen=True, slots=True)
 class ForkedTree:
-    """A tree of 1,000 blocks, its forks found, chosen among, finalised, reconciled."""
+    """The result of finding and resolving the forks in a tree of 1,000 blocks."""
 
     kinds: list[str]
     chosen_is_a_tip: bool
@@ -192,9 +192,9 @@ def branches(width: int) -> list[Block]:
 
 @dataclass(frozen=True, slots=True)
 class Queried:
-    """Timed queries of a store of `records` records.
+    """Timed queries of a store with `records` records.
 
-    `answers`: how many records each query returned. `matches`: how many records met its criteria.
+    For each query, `answers` counts the records returned and `matches` those that met its criteria.
     """
 
     records: int
@@ -204,7 +204,7 @@ class Queried:
 
 
 def query_audit(records: int = RECORDS, queries: int = QUERIES) -> Queried:
-    """Fill an audit log and ask it: by actor, by action, by failure, by time, newest first."""
+    """Fill an audit log, and query it by actor, action, failure and time."""
     rng = Chance(1, 0).stream("limits/audit")
     actors = [f"operator/{i}" for i in range(_ACTORS)]
     actions = [f"action/{i}" for i in range(_ACTIONS)]
@@ -272,10 +272,10 @@ def query_registry(
 
 
 def median_ns(times_ns: list[int]) -> int:
-    """Return the middle time."""
+    """Return the median time."""
     return sorted(times_ns)[len(times_ns) // 2]
 
 
 def p99_ns(times_ns: list[int]) -> int:
-    """Return the time that 99 % of them do not exceed."""
+    """Return the 99th percentile of the times."""
     return int(np.sort(np.array(times_ns))[max(0, -(-99 * len(times_ns) // 100) - 1)])

@@ -1,31 +1,30 @@
-"""The performance table of the source document, row by row: limit, figure, how it was found.
+"""Check the performance targets of the Phase 7 design, row by row.
 
-Owns: the rows and their limits, what counts as reached, the dataset. Must not know: terminals.
-
-A row is `measured` (wall-clock time on this machine) or `simulated` (from runs or drawn losses, the
-same on any machine). A row that describes only a part of what its target names states that share.
+A row is either `measured`, as wall-clock time on this machine, or `simulated`, and then the same on
+any machine. A row that covers only a part of what its target names states that share.
 """
 
 from __future__ import annotations
 
 import os
 import sys
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import Literal, TypeAlias
 
 import polars as pl
 
+from sim.analysis.formatting import time_text
 from sim.analysis.lookup_times import lookup_times
-from sim.experiments import recovery
-from sim.experiments import target_timings as limits
+from sim.analysis.stats.intervals import quantile_interval
+from sim.experiments import recovery, target_timings
 from sim.experiments.recovery import RPO_NS, RTO_NS
 from sim.protocol.units import PPM
 from sim.record.machine import platform_facts, versions
 from sim.record.runs import Run
 from sim.record.store import write_frame, write_json
-from sim.scenario.load import load_scenario
+from sim.scenario.load import load_scenario, scenario_of
 from sim.scenario.model import Scenario
 from sim.world.agents.directory_settings import OneHop
 from sim.world.crypto.suites import available_suites
@@ -35,29 +34,28 @@ Verdict: TypeAlias = Literal["met", "missed", "open"]
 
 MS = 1_000_000
 SECOND = 1_000_000_000
-MINUTE = 60 * SECOND
 WEIGHTS_NS = MS
 AGGREGATION_NS = 10 * MS
 FORKS_NS = 5 * SECOND
 QUERY_NS = 100 * MS
 AGENT_QUERY_NS = 10 * MS
 LOSSES = 2_000
-"""Losses drawn for the rows of recovery: 95 % of them are known within 1 %."""
-AGENTS, VALIDATORS = limits.AGENTS, limits.VALIDATORS
+"""The number of losses drawn for the recovery rows. A share of 95 % is then known within 1 %."""
+AGENTS, VALIDATORS = target_timings.AGENTS, target_timings.VALIDATORS
 ANSWERED_PPM = 990_000
-"""Share of all lookups that must be answered at all for their 99th percentile to meet a limit."""
+"""This share of all lookups must be answered for their 99th percentile to meet a limit."""
 WIDTHS = (2, 10, 500)
-"""Branches among which 1,000 blocks are shared out: one fork, some, and hardly anything else."""
+"""The numbers of branches over which 1,000 blocks are spread."""
 
 
 @dataclass(frozen=True, slots=True)
 class TargetRow:
-    """One target. `limit` and `value` are in `unit`; `value` is None where there is none.
+    """One check of a target. `limit` and `value` are in `unit`, and `value` may be missing.
 
-    `part`: which of several ways to do what the target names. `note`: what the value is.
-    `statistic`: what `value` is of several measurements, such as p50 or p99.
-    `share_ppm`: how much of the target's lookups, signatures or records the value covers, in
-    millionths; None where the row leaves nothing out by design.
+    `part` names the variant that was checked, and `note` describes the measurement. `statistic`
+    says how repeated measurements were summed up, such as p50 or p99. `share_ppm` is the share of
+    the target's lookups, signatures or records that the value covers. It is None if the row leaves
+    nothing out by design.
     """
 
     target: str
@@ -90,56 +88,56 @@ def _time(
 def weight_rows() -> Iterator[TargetRow]:
     """Measure the weights of 150 validators, by both rules."""
     for combine in ("additive", "stake_multiplied"):
-        found = limits.weigh(combine)
+        found = target_timings.weigh(combine)
         yield _time(
             "weighted vote calculation",
             combine,
             WEIGHTS_NS,
-            limits.median_ns(found.times_ns),
-            f"{limits.VALIDATORS} validators, {len(found.times_ns)} times",
+            target_timings.median_ns(found.times_ns),
+            f"{target_timings.VALIDATORS} validators, {len(found.times_ns)} times",
             "p50",
         )
 
 
 def signature_rows() -> Iterator[TargetRow]:
-    """Measure 100 signatures verified and aggregated: each installed suite, each way."""
+    """Time verifying and aggregating 100 signatures, with each installed suite and method."""
     threads = max(2, os.cpu_count() or 2)
     for name, suite in available_suites().items():
-        ways: list[tuple[limits.Way, int]] = [("at once", 1), ("as they come", 1)]
+        ways: list[tuple[target_timings.Way, int]] = [("at once", 1), ("as they come", 1)]
         if suite.releases_gil:
             ways.insert(1, ("at once", threads))
         for way, count in ways:
-            found = limits.aggregate(name, way, count)
-            timed = 1 if way == "as they come" else limits.SIGNERS
+            found = target_timings.aggregate(name, way, count)
+            timed = 1 if way == "as they come" else target_timings.SIGNERS
             lead = "only the last signature" if timed == 1 else "all 100 signatures"
             yield _time(
                 "multi-signature, 100",
                 f"{name}, {way}" + (f", {count} threads" if count > 1 else ""),
                 AGGREGATION_NS,
-                limits.median_ns(found.times_ns),
-                f"{lead}, {limits.ROUNDS} times",
+                target_timings.median_ns(found.times_ns),
+                f"{lead}, {target_timings.ROUNDS} times",
                 "p50",
-                PPM * timed // limits.SIGNERS,
+                PPM * timed // target_timings.SIGNERS,
             )
 
 
 def fork_rows() -> Iterator[TargetRow]:
     """Measure forks detected and resolved among 1,000 blocks."""
     for width in WIDTHS:
-        found = limits.fork(width)
+        found = target_timings.fork(width)
         note = "found, chosen, finalised, reconciled"
-        part = f"{limits.BLOCKS:,} blocks, {width} branches"
+        part = f"{target_timings.BLOCKS:,} blocks, {width} branches"
         yield _time("fork detection", part, FORKS_NS, found.elapsed_ns, note)
 
 
 def query_rows() -> Iterator[TargetRow]:
     """Measure queries of an audit log of a million records; each returns its first page only."""
-    found = limits.query_audit()
+    found = target_timings.query_audit()
     yield _time(
         "compliance query",
-        f"first {limits.PAGE:,} matches",
+        f"first {target_timings.PAGE:,} matches",
         QUERY_NS,
-        limits.p99_ns(found.times_ns),
+        target_timings.p99_ns(found.times_ns),
         f"{len(found.times_ns)} queries of {found.records:,} records",
         "p99",
         PPM * sum(found.answers) // sum(found.matches),
@@ -148,12 +146,12 @@ def query_rows() -> Iterator[TargetRow]:
 
 def registry_rows() -> Iterator[TargetRow]:
     """Measure the registry's own time for a query, with a million records and no network."""
-    for key, found in zip(("id", "capability"), limits.query_registry(), strict=True):
+    for key, found in zip(("id", "capability"), target_timings.query_registry(), strict=True):
         yield _time(
             "agent query",
             f"registry, by {key}",
             AGENT_QUERY_NS,
-            limits.p99_ns(found.times_ns),
+            target_timings.p99_ns(found.times_ns),
             f"{len(found.times_ns):,} queries of {found.records:,} records",
             "p99",
         )
@@ -169,9 +167,9 @@ MEASURED: tuple[Callable[[], Iterator[TargetRow]], ...] = (
 
 
 def agent_rows(*runs: Run | None) -> Iterator[TargetRow]:
-    """Read the time of lookups and the capacity for agents off runs, with and without a DHT.
+    """Read lookup times and the capacity for agents from runs with and without a DHT.
 
-    Each kind of routing takes the first run that has it; its rows are open where no run has.
+    Each kind of routing takes the first run that uses it. Its rows stay open if no run does.
     """
     chosen: dict[str, tuple[Run, Scenario]] = {}
     for run in filter(None, runs):
@@ -181,9 +179,14 @@ def agent_rows(*runs: Run | None) -> Iterator[TargetRow]:
         chosen.setdefault("one hop" if one_hop else "DHT", (run, scenario))
     for routing in _HOW_TO_RUN:
         for own_region in (True, False):
-            yield _lookup_row(routing, own_region, chosen.get(routing))
+            part = f"{routing}, {'own region' if own_region else 'all regions'}"
+            row = _open_row("agent query", part, AGENT_QUERY_NS, "ns", routing)
+            yield _lookup_row(row, own_region, *chosen[routing]) if routing in chosen else row
     for routing in _HOW_TO_RUN:
-        yield _capacity_row(routing, chosen.get(routing))
+        row = _open_row(
+            "agent capacity", f"{VALIDATORS} validators, {routing}", AGENTS, "agents", routing
+        )
+        yield _capacity_row(row, *chosen[routing]) if routing in chosen else row
 
 
 _HOW_TO_RUN = {"one hop": "--scenario or --run", "DHT": "--dht-scenario or --dht-run"}
@@ -196,13 +199,8 @@ def _open_row(
     return TargetRow(target, part, limit, unit, None, "simulated", "open", note)
 
 
-def _lookup_row(routing: str, own_region: bool, source: tuple[Run, Scenario] | None) -> TargetRow:
+def _lookup_row(row: TargetRow, own_region: bool, run: Run, scenario: Scenario) -> TargetRow:
     """Judge the lookups of a run. One with too few agents can miss the target, but not meet it."""
-    part = f"{routing}, {'own region' if own_region else 'all regions'}"
-    row = _open_row("agent query", part, AGENT_QUERY_NS, "ns", routing)
-    if source is None:
-        return row
-    run, scenario = source
     agents = 0 if scenario.agents is None else scenario.agents.count
     found = lookup_times(run, own_region=own_region) if run.state == "complete" else None
     if found is None:
@@ -216,17 +214,12 @@ def _lookup_row(routing: str, own_region: bool, source: tuple[Run, Scenario] | N
     return replace(row, verdict=verdict, note=note)
 
 
-def _capacity_row(routing: str, source: tuple[Run, Scenario] | None) -> TargetRow:
-    """Judge a million agents on 150 validators.
+def _capacity_row(row: TargetRow, run: Run, scenario: Scenario) -> TargetRow:
+    """Judge whether a run carried a million agents on 150 validators.
 
-    Only a run that is complete, with at least so many agents on at most so many validators and an
-    expectation met on every line, reaches the target.
+    The run must be complete, have at least that many agents on at most that many validators, and
+    meet all its expectations.
     """
-    part = f"{VALIDATORS} validators, {routing}"
-    row = _open_row("agent capacity", part, AGENTS, "agents", routing)
-    if source is None:
-        return row
-    run, scenario = source
     agents = 0 if scenario.agents is None else scenario.agents.count
     validators = scenario.validators.count
     fits = agents >= AGENTS and validators <= VALIDATORS
@@ -240,22 +233,56 @@ def _capacity_row(routing: str, source: tuple[Run, Scenario] | None) -> TargetRo
 
 
 def recovery_rows(topology: Scenario) -> Iterator[TargetRow]:
-    """Draw losses of a topology's regions: what 95 % of them recover within, and lose at most.
+    """Draw losses of a topology's regions, and judge the 95th percentile of RTO and RPO.
 
-    A topology without copies elsewhere loses records for good: its second row is missed.
+    A topology without copies elsewhere loses records for good, so it misses the RPO target.
     """
     drawn = recovery.recoveries(topology, LOSSES).filter(scope="region")
     rto_ns = recovery.quantile(drawn["rto_ns"].to_list(), 0.95)
     for part, limit, value in (("RTO", RTO_NS, rto_ns), ("RPO", RPO_NS, recovery.rpo_ns(drawn))):
         verdict: Verdict = "met" if value is not None and value <= limit else "missed"
         note = f"{len(drawn):,} losses of a region, {topology.name}"
+        if part == "RTO":
+            known = quantile_interval(drawn["rto_ns"].to_numpy(), 0.95)
+            note += (
+                f"; 95 % interval {time_text(int(known.lower))} to {time_text(int(known.upper))}"
+            )
         yield TargetRow(
             "multi-region recovery", part, limit, "ns", value, "simulated", verdict, note, "p95"
         )
 
 
+def target_rows(topology: Scenario, runs: Iterable[Run | None]) -> Iterator[TargetRow]:
+    """Yield all rows. `runs` is read after the timings, so a generator may simulate them then."""
+    for measure in MEASURED:
+        yield from measure()
+    yield from agent_rows(*runs)
+    yield from recovery_rows(topology)
+
+
+def measure_targets(
+    *runs: Run, topology: Scenario | str | Path = "clouds/dr_five_regions_warm"
+) -> pl.DataFrame:
+    """Check the performance targets of the Phase 7 design. The timings take about half a minute.
+
+    Args:
+        runs: Runs with agents, for the rows about lookups and capacity. The first with one-hop
+            routing and the first with a DHT are used. Rows without a run stay "open".
+        topology: The scenario whose regions are lost for the rows about recovery.
+
+    Returns:
+        One row per check, with its `limit` and `value` in `unit`, and the `verdict`.
+    """
+    return _frame(target_rows(scenario_of(topology), runs))
+
+
+def _frame(rows: Iterable[TargetRow]) -> pl.DataFrame:
+    optional = {"value": pl.Int64, "share_ppm": pl.Int64}
+    return pl.DataFrame([asdict(row) for row in rows], schema_overrides=optional)
+
+
 def exit_code(rows: Sequence[TargetRow]) -> int:
-    """Return 1 where a row is missed, 3 where one is open, else 0."""
+    """Return 1 if a row is missed, otherwise 3 if one is open, otherwise 0."""
     if any(row.verdict == "missed" for row in rows):
         return 1
     return 3 if any(row.verdict == "open" for row in rows) else 0
@@ -270,19 +297,17 @@ def _load_average() -> list[float] | None:
 def write(
     rows: Sequence[TargetRow], folder: Path, run: Run | None, dht_run: Run | None = None
 ) -> list[Path]:
-    """Write the rows and the machine that they were found on; return the files."""
+    """Write the rows and a description of this machine, and return the two files."""
     folder.mkdir(parents=True, exist_ok=True)
-    optional = {"value": pl.Int64, "share_ppm": pl.Int64}
-    frame = pl.DataFrame([asdict(row) for row in rows], schema_overrides=optional)
     facts: Mapping[str, object] = {
         "platform": platform_facts(),
         "versions": versions(),
-        "load_average": _load_average(),  # wall-clock rows are slower among neighbours
+        "load_average": _load_average(),  # Other processes slow the measured rows down.
         **{
             key: None if each is None else {"name": each.path.name, "digest": each.digest}
             for key, each in (("run", run), ("dht_run", dht_run))
         },
     }
-    write_frame(folder / "targets.parquet", frame)
+    write_frame(folder / "targets.parquet", _frame(rows))
     write_json(folder / "targets.json", facts)
     return [folder / "targets.parquet", folder / "targets.json"]

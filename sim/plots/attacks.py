@@ -1,20 +1,23 @@
-"""Figures that compare runs: block trees, what identities are worth, what attacks do and cost."""
+"""Draw what attacks do: the tree of blocks, the attackers' weight, and the cost of each attack."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import numpy as np
 import polars as pl
 
 from sim.analysis.events import disturbances
+from sim.analysis.formatting import rounded
 from sim.analysis.replicate import RunData
 from sim.plots.over_time import EVENT_COLOURS
-from sim.plots.style import COLOURS, FAINT, new_figure, style
-from sim.record.unfinished import commits_ns
+from sim.plots.style import COLOURS, FAINT, INK, literal, new_figure, style
+from sim.protocol.units import PPM
+from sim.record.runs import Run
 
 if TYPE_CHECKING:
+    from matplotlib.axes import Axes
     from matplotlib.figure import Figure
 
 _NS = 1e9
@@ -26,11 +29,11 @@ _FATES = {
     "tail": (5, "."),
     "orphaned": (6, "x"),
 }
-"""Colour and marker of a block's fate."""
+"""The colour and the marker for each fate of a block."""
 
 
 def _fates(rows: pl.DataFrame) -> dict[int, str]:
-    """Return the fate of each block; from the first height with two commits on, its history."""
+    """Return the status of each block, or its history once two blocks share a height."""
     fates: dict[int, str] = dict(rows.select("block", "status").rows())
     final = rows.filter(pl.col("committed_ns") >= 0).sort("height", "committed_ns")
     twice = final.filter(pl.col("height").is_duplicated())
@@ -43,77 +46,139 @@ def _fates(rows: pl.DataFrame) -> dict[int, str]:
 
 
 @style()
-def block_tree(data: RunData, most: int = 120) -> Figure | None:
-    """Draw the first `most` blocks by time and height, each joined to its parent.
+def block_tree(
+    data: RunData | Run,
+    most: int = 400,
+    *,
+    ax: Axes | None = None,
+    point: int = 0,
+    replicate: int = 0,
+) -> Figure | None:
+    """Draw blocks by time and height, each joined to its parent, with faults and attacks shaded.
 
-    Faults and attacks are shaded. None where the run has no blocks.
+    Args:
+        data: The result of a run or a study.
+        most: The number of blocks to draw, from the start of the run.
+        ax: The axes to draw on.
+        point: The point of a sweep.
+        replicate: The replicate of that point.
+
+    Returns:
+        The figure, or None if the run has no blocks.
     """
+    data = _replicate(data, point, replicate)
     if not data.has("blocks"):
         return None
-    rows = data.table("blocks").sort("proposed_ns", "block").head(most).collect()
-    places = {
-        block: (at / _NS, height)
-        for block, at, height in rows.select("block", "proposed_ns", "height").iter_rows()
-    }
-    figure, (axis,) = new_figure(data.caption, size=(7.0, 3.6))
+    rows = _block_frame(data, most)
+    places = {block: (at, height) for block, at, height in rows["block", "time_s", "height"].rows()}
+    figure, (axis,) = new_figure(data.caption, size=(8.0, 3.6), ax=ax)
     for block, parent in rows.select("block", "parent").iter_rows():
         if parent in places:
             x, y = zip(places[parent], places[block], strict=True)
-            axis.plot(x, y, color=FAINT, linewidth=0.7, zorder=1)
-    fates = _fates(rows)
+            axis.plot(x, y, color=FAINT, linewidth=0.6, alpha=0.6, zorder=1)
     for fate, (colour, marker) in _FATES.items():
-        chosen = [place for block, place in places.items() if fates[block] == fate]
-        if chosen:
-            x, y = zip(*chosen, strict=True)
-            label = f"{fate} ({len(chosen)})"
-            axis.scatter(x, y, s=18, color=COLOURS[colour], marker=marker, label=label, zorder=2)
+        if (part := rows.filter(fate=fate)).height:
+            look: dict[str, Any] = {"s": 20, "color": COLOURS[colour], "marker": marker}
+            axis.scatter(part["time_s"], part["height"], label=f"{fate} ({part.height})", **look)
     axis.set_xlim(axis.get_xlim())
     for each in disturbances(data):
         for number, (at, until) in enumerate(each.spans):
-            label = "" if number else f"{each.name}: {at / _NS:g} s to {until / _NS:g} s"
+            label = "" if number else f"{literal(each.name)}: {at / _NS:g} s to {until / _NS:g} s"
             shade = EVENT_COLOURS[each.nature]
             axis.axvspan(at / _NS, until / _NS, color=shade, alpha=0.12, lw=0, label=label)
-    axis.set(xlabel="proposed (s, simulated)", ylabel="height", title="Blocks and their parents")
+    title = f"The first {most:,} blocks" if rows.height == most else "Blocks"
+    axis.set(xlabel="time of the proposal (s)", ylabel="height", title=f"{title} and their parents")
     axis.locator_params(axis="y", integer=True)
-    axis.legend(loc="lower right", fontsize=6.5)
+    axis.legend(loc="upper left", bbox_to_anchor=(1.01, 1))
     return figure
 
 
-def owned_share(data: RunData) -> pl.DataFrame:
-    """Return by epoch the share of the weight, in millionths, of all that some adversary owns."""
-    faults = data.table("faults").filter(pl.col("source") == "adversary").collect()
-    owned = faults["node"].unique().sort().to_list()
-    return (
-        data.table("validators")
-        .group_by("epoch")
-        .agg(
-            pl.col("weight").filter(pl.col("validator").is_in(owned)).sum().alias("owned"),
-            pl.col("weight").sum().alias("whole"),
-        )
-        .select("epoch", share_ppm=pl.col("owned") * 1_000_000 // pl.col("whole"))
-        .sort("epoch")
-        .collect()
-    )
+def _block_frame(data: RunData, most: int) -> pl.DataFrame:
+    """Return the data of `block_tree`: each block with its parent, time, height and fate."""
+    rows = data.table("blocks").sort("proposed_ns", "block").head(most).collect()
+    fates = _fates(rows)
+    fate = pl.Series([str(fates[block]) for block in rows["block"]], dtype=pl.String)
+    time_s = pl.col("proposed_ns") / _NS
+    return rows.select("block", "parent", "height", time_s=time_s, fate=fate)
+
+
+def _replicate(data: RunData | Run, point: int = 0, replicate: int = 0) -> RunData:
+    return data if isinstance(data, RunData) else RunData.of(data, point, replicate)
+
+
+def attackers(data: RunData) -> list[int]:
+    """Return the validators that took part in an attack during a run."""
+    rows = data.table("faults").filter(pl.col("node") >= 0, source="adversary").collect()
+    return rows["node"].unique().sort().to_list()
+
+
+def owned_share(data: RunData | Run) -> pl.DataFrame:
+    """Return the attackers' share of the voting weight in each epoch, in parts per million.
+
+    The columns are `epoch` and `share_ppm`. If the run has kept its epochs, `limit_ppm` is the
+    share that the epoch's quorum can do without: more silent weight than that halts the chain.
+    """
+    data = _replicate(data)
+    weight = pl.col("weight")
+    theirs = weight.filter(pl.col("validator").is_in(attackers(data))).sum()
+    rows = data.table("validators").group_by("epoch").agg(share_ppm=theirs * PPM // weight.sum())
+    if data.has("epochs"):
+        spare = (pl.col("total_weight") - pl.col("quorum")) * PPM // pl.col("total_weight")
+        rows = rows.join(data.table("epochs").select("epoch", limit_ppm=spare), on="epoch")
+    return rows.sort("epoch").collect()
 
 
 @style()
-def attackers_weight(runs: Mapping[str, RunData], limit_ppm: int) -> Figure:
-    """Draw the share of the weight that adversaries own, epoch by epoch, a curve a run."""
-    figure, (axis,) = new_figure(next(iter(runs.values())).caption)
-    for (name, data), colour in zip(runs.items(), COLOURS, strict=False):
+def attackers_weight(
+    runs: Mapping[str, RunData | Run], limit_ppm: int | None = None, *, ax: Axes | None = None
+) -> Figure:
+    """Draw the attackers' share of the weight by epoch, against the share that halts the chain.
+
+    Args:
+        runs: The runs by title. Each gets a panel.
+        limit_ppm: The limit to draw for a run that has not kept its epochs. Otherwise the limit
+            follows the quorum of each epoch.
+        ax: The axes to draw on, for a single run.
+    """
+    replicates = {name: _replicate(data) for name, data in runs.items()}
+    caption = "; ".join(dict.fromkeys(data.caption for data in replicates.values()))
+    size = (max(5.5, 2.4 * len(runs)), 3.3)
+    figure, panels = new_figure(caption, 1, len(runs), size, sharey=True, ax=ax)
+    entries: dict[str, Any] = {}
+    for axis, (name, data) in zip(panels, replicates.items(), strict=True):
         rows = owned_share(data)
-        share = rows["share_ppm"].to_numpy() / 1e4
-        axis.plot(rows["epoch"].to_numpy(), share, ".-", color=colour, label=name)
-    axis.axhline(limit_ppm / 1e4, color=FAINT, linestyle="--", linewidth=0.9)
-    axis.annotate(
-        "halts the chain", (axis.get_xlim()[1], limit_ppm / 1e4), (-2, 3),
-        textcoords="offset points", ha="right", fontsize=6.5,
-    )  # fmt: skip
-    axis.set(ylim=(0, max(limit_ppm / 1e4, axis.get_ylim()[1]) * 1.35), xlabel="epoch")
-    axis.set(ylabel="weight that adversaries own (%)", title="What identities are worth")
-    axis.locator_params(axis="x", integer=True)
-    axis.legend(loc="upper right", fontsize=6.5)
+        x, share = rows["epoch"].to_numpy(), rows["share_ppm"].to_numpy() / 1e4
+        axis.plot(x, share, "o-", ms=3, color=COLOURS[1], label="weight of the attackers")
+        look: dict[str, Any] = {"color": INK, "ls": "--", "lw": 1}
+        if "limit_ppm" in rows.columns:
+            label = "more silent weight halts the chain (follows the quorum)"
+            edges = np.append(x, x[-1] + 1) - 0.5
+            axis.stairs(rows["limit_ppm"] / 1e4, edges, baseline=None, label=label, **look)
+        elif limit_ppm is not None:
+            label = f"more silent weight halts the chain at a quorum of {100 - limit_ppm / 1e4:g} %"
+            axis.axhline(limit_ppm / 1e4, label=label, **look)
+        if _entry(data)["metrics"].get("halted_since_ns") is not None:
+            axis.plot(x[-1], share[-1], "X", ms=9, color=INK, label="the chain has halted")
+        axis.set(xlabel="epoch", title=literal(name))
+        axis.locator_params(axis="x", integer=True)
+        entries |= {
+            label: each for each, label in zip(*axis.get_legend_handles_labels(), strict=True)
+        }
+    panels[0].set(ylabel="share of the voting weight (%)", ylim=(0, panels[0].get_ylim()[1] * 1.1))
+    if ax is None:
+        columns = min(3, len(runs))
+        figure.legend(
+            list(entries.values()), list(entries), loc="outside upper center", ncols=columns
+        )
+    else:
+        ax.legend()
     return figure
+
+
+def _entry(data: RunData) -> Mapping[str, Any]:
+    """Return the verdict and the metrics of a replicate, from its run's summary."""
+    entries: list[Mapping[str, Any]] = data.run.summary["replicates"]
+    return next(e for e in entries if (e["point"], e["replicate"]) == (data.point, data.replicate))
 
 
 _EFFECTS = (
@@ -129,60 +194,59 @@ _EFFECTS = (
 
 
 def attack_table(runs: Mapping[str, RunData]) -> pl.DataFrame:
-    """Return a row a run: its verdict, and what the attack came to in the metrics' own units."""
+    """Return one row per run, with its verdict and the metrics that attacks affect."""
     rows = []
     for name, data in runs.items():
-        entries = data.run.summary["replicates"]
-        (entry,) = [
-            e for e in entries if (e["point"], e["replicate"]) == (data.point, data.replicate)
-        ]
+        entry = _entry(data)
         effects = {metric: entry["metrics"].get(metric) for metric in _EFFECTS}
         rows.append({"attack": name, "verdict": entry["verdict"], **effects})
     return pl.DataFrame(rows, schema_overrides=dict.fromkeys(_EFFECTS, pl.Int64))
 
 
-def paces(attacked: RunData, calm: RunData) -> dict[str, float]:
-    """Return blocks a second and the longest wait for one, while the attacks of a run were on.
-
-    Names that begin with `calm_` are of the same stretch of time in the run without attack.
-    """
-    spans = [s for each in disturbances(attacked) if each.group == "attacks" for s in each.spans]
-    start_ns, end_ns = min(at for at, _ in spans), max(until for _, until in spans)
-    found = {}
-    for prefix, data in (("", attacked), ("calm_", calm)):
-        times = [at for at in commits_ns(data.table) if start_ns <= at < end_ns]
-        found[f"{prefix}blocks_per_s"] = len(times) * _NS / (end_ns - start_ns)
-        found[f"{prefix}gap_ns"] = int(np.diff([start_ns, *times, end_ns]).max())
-    return found
+def plot_attacks(table: pl.DataFrame) -> Figure:
+    """Draw the frame of `measure_attacks`: how each attack slows the chain, and what it costs."""
+    seeds = " or ".join(map(str, table["seed"].unique().sort()))
+    return attacks(table, seeds)
 
 
 @style()
-def attacks(table: pl.DataFrame, seed: int) -> Figure:
-    """Draw how each attack of an `attack_table` slows the chain, and how many it cost their stake.
+def attacks(table: pl.DataFrame, seed: int | str) -> Figure:
+    """Draw how each attack of an `attack_table` slows the chain, and the stake that it costs.
 
-    With the columns of `paces`: while it lasts, beside the run without it. Else of the whole run.
+    With the columns of `measure_attacks`, the bars cover the time of the attack and stand beside
+    those of the run without attackers. Otherwise they cover the whole run.
     """
-    panels = [("longest_commit_gap_ns", 1e6, "longest time without a commit, whole run (ms)")]
+    panels = [("longest_commit_gap_ns", 1e6, "Longest commit gap, whole run (ms)")]
     if "gap_ns" in table.columns:
         panels = [
-            ("blocks_per_s", 1, "blocks a second"),
-            ("gap_ns", 1e6, "longest time without a commit (ms)"),
+            ("blocks_per_s", 1, "Blocks per second"),
+            ("gap_ns", 1e6, "Longest commit gap (ms)"),
         ]
+    has_shares = "lost_percent" in table.columns
+    if has_shares:
+        panels.append(("lost_percent", 1, "Attackers' stake burned (%)"))
+    else:
+        panels.append(("stake_slashed", 1e3, "Stake burned (thousands)"))
     rows = table.sort(panels[0][0], "attack").fill_null(0)
-    size = (8.0, 1.1 + 0.36 * rows.height)
-    figure, axes = new_figure(f"seed {seed}, n = 1 each", 1, len(panels), size, sharey=True)
+    size = (9.0, 1.2 + 0.4 * rows.height)
+    figure, axes = new_figure(f"seed {seed}, one run each", 1, len(panels), size, sharey=True)
     places = np.arange(rows.height)[::-1]
-    runs = (("", 0.19, 1, "under attack"), ("calm_", -0.19, 6, "the same time without attack"))
+    runs = (("", 1, "under attack"), ("calm_", 6, "the same time without attackers"))
     for axis, (column, unit, words) in zip(axes, panels, strict=True):
-        for prefix, shift, colour, label in runs:
-            if prefix + column in rows.columns:
-                values = rows[prefix + column].to_numpy() / unit
-                bars = axis.barh(places + shift, values, 0.36, color=COLOURS[colour], label=label)
-                axis.bar_label(bars, fmt="{:,.1f}" if unit == 1 else "{:,.0f}", padding=2, size=6.5)
-        axis.set(xlabel=words, xmargin=0.12)
+        shifts = (0.19, -0.19) if f"calm_{column}" in rows.columns else (0.0,)
+        for (prefix, colour, label), shift in zip(runs, shifts, strict=False):
+            values = rows[prefix + column].to_numpy() / unit
+            bars = axis.barh(places + shift, values, 0.36, color=COLOURS[colour], label=label)
+            axis.bar_label(bars, fmt=lambda value: rounded(value, 3), padding=2, size=7.5)
+        axis.set(title=words, xlim=(0, 1.15 * max(1.0, axis.dataLim.x1)))
         axis.grid(visible=False, axis="y")
-    named = rows.select("attack", "offenders_punished").rows()
-    axes[0].set_yticks(places, [f"{name.replace('_', ' ')}\n{n} punished" for name, n in named])
-    axes[0].set_title("What attacks do, and what they cost")
-    axes[-1].legend(loc="lower right", fontsize=6.5)
+    names = [literal(name.replace("_", " ")) for name in rows["attack"]]
+    if has_shares:
+        sizes = rows.select("attackers", "validators", "weight_percent").rows()
+        names = [
+            f"{name}\n{count} of {of} validators, {share:.0f} % of the weight"
+            for name, (count, of, share) in zip(names, sizes, strict=True)
+        ]
+    axes[0].set_yticks(places, names)
+    figure.legend(*axes[0].get_legend_handles_labels(), loc="outside upper center", ncols=2)
     return figure

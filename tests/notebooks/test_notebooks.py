@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ast
+import functools
 import json
 import os
 import re
@@ -12,19 +13,19 @@ from typing import Any
 import polars as pl
 import pytest
 
+import sim
 from sim import load_scenario, open_run
-from sim.analysis.replicate import RunData
-from sim.analysis.timeline import course
 from sim.docs.notebook_data import CAPACITY, FOLDER, FRAMES, RUNS, execute, main, simulate
-from sim.plots.attacks import block_tree
+from sim.docs.starters import notebook_text, notebooks
+from sim.experiments.validation import suite
 from sim.record.runs import Run
 from sim.study.runner import WorkerPool
 
 ROOT = Path(__file__).resolve().parent.parent.parent
 NOTEBOOKS = sorted((ROOT / "notebooks").glob("*.ipynb"))
-QUICK = ("first_run", "double_voting")
-MOST_BYTES = 2_000_000
-"""Of all reference data together."""
+QUICK = ("first_run",)
+MOST_BYTES = 600_000
+"""The limit on all stored results together, which ship in the wheel."""
 
 
 def _cells(path: Path, kind: str) -> list[str]:
@@ -57,26 +58,101 @@ def test_a_notebook_carries_the_outputs_of_one_run_from_top_to_bottom(path: Path
     assert not re.search(r"[ '\"(]/(?:home|root|Users|work|tmp)/|site-packages", text)
 
 
+def _private_names(code: str) -> list[str]:
+    """Return what the code imports or uses beyond Polars and the public names of `sim`."""
+    public = {"sim": sim.__all__}
+    public |= {
+        f"sim.{name}": getattr(sim, name).__all__ for name in ("experiments", "plots", "stats")
+    }
+    found = []
+    for node in ast.walk(ast.parse(code)):
+        if isinstance(node, ast.ImportFrom):
+            found.append(str(node.module))
+        elif isinstance(node, ast.Import):
+            found += [alias.name for alias in node.names if alias.name not in ("sim", "polars")]
+        elif isinstance(node, ast.Attribute):
+            name, allowed = ast.unparse(node), public.get(ast.unparse(node.value), [node.attr])
+            if node.attr.startswith("_") or (node.attr not in allowed and name not in public):
+                found.append(name)
+    return found
+
+
+def test_private_names_are_noticed() -> None:
+    code = "from sim.engine import run\nimport sim.study\nsim.engine\nsim.experiments.dht\nx._y"
+    assert len(_private_names(code)) == 5
+    assert not _private_names("import sim\nsim.experiments.example('split')")
+
+
 @pytest.mark.parametrize("path", NOTEBOOKS, ids=_name)
-def test_a_notebook_defines_nothing(path: Path) -> None:
+def test_a_notebook_uses_only_the_public_api(path: Path) -> None:
     code = _cells(path, "code")
-    for text in code:
-        for node in ast.walk(ast.parse(re.sub(r"^%.*", "", text, flags=re.M))):
-            assert not isinstance(node, ast.FunctionDef | ast.ClassDef)
-            if isinstance(node, ast.ImportFrom):
-                assert node.module is not None
-                assert node.module.split(".")[0] in ("sim",), node.module
+    assert not _private_names("\n".join(code))
+    assert "\nSCENARIO = None\n" in code[0]
+    assert "\nRUN = None\n" in code[0]
+    assert code[-1].startswith("if IS_EXAMPLE:")
     assert "assert " in code[-1]
 
 
+def _run(path: Path, **own: object) -> dict[str, Any]:
+    """Run all cells in this process, with other values for the variables of the first cell."""
+    code, names = _cells(path, "code"), {"display": repr}
+    for name, value in own.items():
+        code[0] = code[0].replace(f"{name} = None", f"{name} = {str(value)!r}")
+    for number, text in enumerate(code):
+        exec(compile(text, f"{path.name}, cell {number}", "exec"), names)
+    return names
+
+
 @pytest.mark.parametrize("path", NOTEBOOKS, ids=_name)
-def test_a_notebook_holds_what_it_claims(path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """In this process, without Jupyter: all cells, one after the other."""
-    monkeypatch.chdir(ROOT / "notebooks")
-    names: dict[str, Any] = {}
-    for number, text in enumerate(_cells(path, "code")):
-        plain = re.sub(r"^%.*", "", text, flags=re.M)
-        exec(compile(plain, f"{path.name}, cell {number}", "exec"), names)
+def test_a_notebook_holds_what_it_claims(
+    path: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    assert _run(path)["IS_EXAMPLE"]
+
+
+OWN = """\
+title: My own network
+duration: 3 s
+validators: {count: 5, placement: [aws:us-gov-west-1, aws:us-gov-east-1]}
+consensus: {timer_base: 300 ms, min_block_interval: 100 ms}
+agents:
+  count: 40
+  workload: {messages: {arrivals: {kind: poisson, rate: 2 /s}}}
+  ingress: {servers: 1, service: 20 ms}
+adversaries: [{kind: double_vote, nodes: {ids: [4]}, start: 1 s}]
+expect: [{metric: delivery_latency_p99, at_most: 300 ms}]
+"""
+SOBOL = (
+    "sweep: {base: 8, sobol: {network.loss: [0 %, 2 %], network.bandwidth: [1 Gbit/s, 2 Gbit/s]}}"
+)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("path", NOTEBOOKS, ids=_name)
+def test_a_notebook_takes_the_users_scenario_and_run(
+    path: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(suite, "measure_validation", functools.cache(suite.measure_validation))
+    Path("mine.yaml").write_text(OWN + SOBOL * ("sensitivity" in path.name))
+    names = _run(path, SCENARIO="mine.yaml")
+    assert not names["IS_EXAMPLE"]
+    made = {"06": "capacity", "08": "study"}.get(path.stem[:2])
+    stored = names[made] if made else sim.run("mine.yaml")
+    assert not _run(path, RUN=stored.path)["IS_EXAMPLE"]
+
+
+def test_a_copy_is_found_by_name_or_number() -> None:
+    assert notebooks()["attacks"] == "What do attacks do, and what do they cost the attacker?"
+    text = NOTEBOOKS[4].read_text(encoding="utf-8")
+    assert (
+        notebook_text("attacks") == notebook_text("5") == notebook_text("05_Attacks.ipynb") == text
+    )
+    with pytest.raises(ValueError, match="choose one of first_run, quorum, "):
+        notebook_text("nonesuch")
+    with pytest.raises(ValueError, match=r"choose one of attacks\.parquet, "):
+        sim.experiments.example("../README.md")
 
 
 def _through_jupyter(path: Path, monkeypatch: pytest.MonkeyPatch) -> list[str]:
@@ -143,9 +219,7 @@ def test_a_reference_is_what_its_scenario_gives(name: str, tmp_path: Path) -> No
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    "name", [name for name in RUNS if name not in ("first_run", "double_voting")]
-)
+@pytest.mark.parametrize("name", [name for name in RUNS if name not in QUICK])
 def test_every_reference_is_what_its_scenario_gives(name: str, tmp_path: Path) -> None:
     kept, again = _digests(name, tmp_path)
     assert kept == again, _remedy(name)
@@ -159,22 +233,11 @@ def test_every_table_is_what_its_study_gives(name: str) -> None:
 
 def test_the_capacity_is_of_the_main_job_as_it_is() -> None:
     stored = load_scenario(FOLDER / CAPACITY / "scenario.yaml")
-    assert stored == load_scenario(ROOT / "scenarios" / "million_agents.yaml"), _remedy(CAPACITY)
-
-
-def test_the_stored_double_voting_was_punished() -> None:
-    seen = course(open_run(FOLDER / "double_voting"))
-    assert 0 < seen.detected_ns < seen.punished_ns <= seen.excluded_ns
-
-
-def test_conflicting_histories_are_drawn_apart_under_their_cut() -> None:
-    (axis,) = block_tree(RunData(open_run(FOLDER / "split"), RUNS["split"].load())).axes
-    one, other = (dots for dots in axis.collections if "history" in dots.get_label())
-    assert one.get_offsets()[0][1] == other.get_offsets()[0][1]
-    assert (one.get_facecolor() != other.get_facecolor()).any()
-    assert [patch.get_label() for patch in axis.patches] == ["twins 0: 1 s to 9 s"]
+    shipped = load_scenario(ROOT / "scenarios" / "million_agents.yaml")
+    worded = stored.set(title=shipped.title, question=shipped.question)
+    assert worded == shipped, _remedy(CAPACITY)
 
 
 def test_a_reference_that_is_not_there_is_refused() -> None:
-    with pytest.raises(SystemExit, match=r"nonesuch: know first_run, "):
+    with pytest.raises(SystemExit, match=r"nonesuch: choose from first_run, "):
         main(["nonesuch"])

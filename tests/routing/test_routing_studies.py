@@ -11,8 +11,7 @@ from typer.testing import CliRunner
 
 from sim.analysis.stats.intervals import mean_interval
 from sim.cli.main import app
-from sim.experiments import dht
-from sim.experiments import dht_plots as dht_figures
+from sim.experiments import dht, dht_plots
 from sim.experiments.dht import StudySize
 from sim.plots.style import save_figure
 from sim.world.agents.draws import weibull_mean_ns
@@ -115,12 +114,12 @@ def test_the_command_writes_data_and_curves(tmp_path: Path) -> None:
 
 def test_short_tables_and_curves_of_the_other_studies(attack: pl.DataFrame, tmp_path: Path) -> None:
     pytest.importorskip("matplotlib")
-    shown = dht_figures.SHORT_TABLES["attack"](attack)
+    shown = dht_plots.SHORT_TABLES["attack"](attack)
     assert len(shown.rows) == 16
     assert all(len(row) == len(shown.heads) for row in shown.rows)
     assert [
         file.name
-        for file in save_figure(dht_figures.drawn("attack", attack), tmp_path, "dht_attack")
+        for file in save_figure(dht_plots.plot_dht("attack", attack), tmp_path, "dht_attack")
     ] == [
         "dht_attack.svg",
         "dht_attack.png",
@@ -133,7 +132,7 @@ def test_cost_of_lookups_in_a_million_nodes(style: int) -> None:
     """Figures are printed; what is asserted is that the work was done, within memory."""
     plan = StudySize(nodes=1_000_000, lookups=200_000, replicates=1)
     row = dht.isolated(dht._cost, plan.nodes, style, plan)
-    print(dht_figures.show_cost(pl.DataFrame([row])).rows)
+    print(dht_plots.show_cost(pl.DataFrame([row])).rows)
     assert row["found"] == row["lookups"] == dht.COST_LOOKUPS[style]
     assert row["rpcs"] > 3 * row["lookups"]
     assert row["bundle_bytes"] < 200 << 20

@@ -14,8 +14,7 @@ import pytest
 from sim import load_scenario, open_run, run
 from sim.cli.experiments import print_targets
 from sim.cli.main import main
-from sim.experiments import target_timings as limits
-from sim.experiments import targets
+from sim.experiments import target_timings, targets
 from sim.experiments.target_timings import (
     aggregate,
     fork,
@@ -72,7 +71,7 @@ def test_every_measurement_does_its_work() -> None:
 def test_a_row_that_times_one_signature_of_a_hundred_says_so(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(limits, "aggregate", lambda *_: SimpleNamespace(times_ns=[1]))
+    monkeypatch.setattr(target_timings, "aggregate", lambda *_: SimpleNamespace(times_ns=[1]))
     shares = {row.part: row.share_ppm for row in targets.signature_rows()}
     assert {share for part, share in shares.items() if "at once" in part} == {1_000_000}
     assert {share for part, share in shares.items() if "as they come" in part} == {10_000}
@@ -169,7 +168,11 @@ def test_limits_are_those_of_the_source_document() -> None:
     assert targets.FORKS_NS == 5 * 10**9
     assert targets.QUERY_NS == 10**8
     assert (targets.RTO_NS, targets.RPO_NS) == (1800 * 10**9, 900 * 10**9)
-    assert (limits.VALIDATORS, limits.SIGNERS, limits.BLOCKS) == (150, 100, 1_000)
+    assert (target_timings.VALIDATORS, target_timings.SIGNERS, target_timings.BLOCKS) == (
+        150,
+        100,
+        1_000,
+    )
 
 
 @pytest.mark.parametrize("columns", [80, 120])

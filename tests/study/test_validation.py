@@ -6,9 +6,7 @@ import polars as pl
 import pytest
 
 from sim.analysis.stats import theory
-from sim.experiments.validation import components as parts
-from sim.experiments.validation import plots as figures
-from sim.experiments.validation import systems as worlds
+from sim.experiments.validation import components, plots, systems
 from sim.experiments.validation.rows import COLUMNS, SIGMAS, Compared, frame, judged, table
 
 
@@ -42,59 +40,59 @@ def test_a_row_holds_within_its_band_and_not_beyond() -> None:
 
 
 def test_stations_meet_their_laws_and_no_others() -> None:
-    found = parts.stations(40_000)
+    found = components.stations(40_000)
     assert judged(found)["holds"].all()
     swapped = found.filter(case="M/D/1").with_columns(expected=2 * pl.col("expected"))
     assert not judged(swapped)["holds"].any()
-    assert figures.draw_waits(found, found.filter(case="M/D/1")).axes
+    assert plots.draw_waits(found, found.filter(case="M/D/1")).axes
 
 
 def test_the_tail_that_is_cut_is_the_only_delay_that_is_off() -> None:
-    found = judged(parts.delays(5_000))
+    found = judged(components.delays(5_000))
     assert found.height == 240
     assert found.filter(~pl.col("holds"))["part"].to_list() == ["delays, cut"]
     assert not judged(found.select(*COLUMNS).with_columns(pl.col("expected") * 1.1))["holds"].any()
-    assert figures.draw_delays(found).axes
+    assert plots.draw_delays(found).axes
 
 
 def test_the_registry_meets_its_laws() -> None:
-    found = parts.registry()
+    found = components.registry()
     assert judged(found)["holds"].all()
     assert set(found["part"]) == {"registry: refused", "registry: quorum", "registry: hottest"}
-    assert figures.draw_registry(found).axes
+    assert plots.draw_registry(found).axes
 
 
 def test_a_block_takes_the_papers_delays_and_messages() -> None:
-    found = worlds.steps((6,))
+    found = systems.steps((6,))
     assert judged(found)["holds"].all()
-    assert found.height == 2 * len(worlds.DELAYS)
+    assert found.height == 2 * len(systems.DELAYS)
     longer = found.filter(part="delays a block").with_columns(pl.col("expected") + 1)
     assert not judged(longer)["holds"].any()
-    assert figures.draw_steps(found, worlds.clique((4, 7))).axes
+    assert plots.draw_steps(found, systems.clique((4, 7))).axes
 
 
 def test_columns_and_one_process_a_message_give_the_same_rows() -> None:
-    found = worlds.twins()
+    found = systems.compare_with_reference()
     assert (found["rows"] == found["equal"]).all()
     assert found.filter(table="samples")["rows"][0] > 3_000
 
 
 def test_figures_say_n_and_seed() -> None:
     said = []
-    for figure in (figures.draw_races(parts.races(40)), figures.draw_all(parts.registry())):
+    for figure in (plots.draw_races(components.races(40)), plots.draw_all(components.registry())):
         said.append(" ".join(text.get_text() for text in figure.texts))
         said[-1] += figure.get_supxlabel()
-    assert all("n = " in text and f"seed {parts.SEED}" in text for text in said)
+    assert all("n = " in text and f"seed {components.SEED}" in text for text in said)
 
 
 def test_growth_under_attack_is_compared_with_both_theory_and_paper() -> None:
     rows = [
         Compared(part, attack, b, published, published, 0.01, 900)
         for part in ("growth", "growth, published")
-        for attack, curve in worlds.BAMBOO.items()
+        for attack, curve in systems.BAMBOO.items()
         for b, published in curve.items()
     ]
-    assert len(figures.draw_growth(frame(rows)).axes) == 2
-    assert worlds.expected_growth("forking", 8) == (0.75**2, 0.75**3)
+    assert len(plots.draw_growth(frame(rows)).axes) == 2
+    assert systems.expected_growth("forking", 8) == (0.75**2, 0.75**3)
     with pytest.raises(KeyError):
-        worlds.messages_a_block("raft", 7, 3)
+        systems.messages_a_block("raft", 7, 3)

@@ -1,1 +1,1 @@
-"""The simulator held against theory, its twins and published figures: measured, drawn, judged."""
+"""Compare the simulator with theory, with its reference model and with published results."""

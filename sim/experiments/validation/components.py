@@ -1,7 +1,7 @@
-"""Parts of the simulator driven by themselves, beside the closed forms that they should meet.
+"""Drive single components of the simulator, and compare them with closed forms.
 
-Owns: stations, races in the block tree, rare shortfalls, delays, the registry's limits; each
-returns the frame of `rows`. Must not know: worlds, figures. Seconds each, the same at every call.
+The components are stations, the block tree, the estimators of rare events, link delays and the
+registry. Each function takes seconds, is deterministic, and returns the frame of `rows`.
 """
 
 from __future__ import annotations
@@ -36,12 +36,12 @@ UTILISATIONS = (0.3, 0.5, 0.7, 0.8, 0.9)
 WORKERS = (1, 3, 8)
 CUSTOMERS = 200_000
 BATCHES = 40
-"""Of consecutive waits: their means are nearly independent."""
+"""Consecutive waits are split into this many batches, whose means are nearly independent."""
 SERVICE_NS = 1_000_000
 SIGNATURE_BYTES, LANE_BITS_PER_S = 4_627, 10**9
 CATCH_UPS = ((0.1, 1), (0.1, 2), (0.2, 1), (0.2, 3), (0.3, 2), (0.3, 5), (0.3, 10))
-"""Share of the attacker and confirmations; (0.1, 1), (0.1, 2), (0.3, 5), (0.3, 10) are in
-Nakamoto's table."""
+"""Pairs of the attacker's share and the number of confirmations. Nakamoto's table has (0.1, 1),
+(0.1, 2), (0.3, 5) and (0.3, 10)."""
 TRIALS = 1_000
 _HOPELESS = 1e-5
 """A race is given up when the attacker's chance of drawing level is below this."""
@@ -51,7 +51,7 @@ _HOPELESS = 1e-5
 
 
 def stations(customers: int = CUSTOMERS) -> pl.DataFrame:
-    """Measure mean waits of computers (M/M/c) and of links (M/D/1), in units of the service."""
+    """Measure mean waits at CPUs (M/M/c) and links (M/D/1), in units of the service time."""
     return frame(_station_rows(customers))
 
 
@@ -82,7 +82,7 @@ def _served(arrivals: I64, work: Sequence[int], serve: Callable[[int, int], int]
 
 
 def _waited(case: str, utilisation: float, expected: float, waits: NDArray[np.float64]) -> Compared:
-    """Leave the first twentieth out as warm-up; the error is that of consecutive batches' means."""
+    """Compare the mean wait, leaving out the first twentieth of the jobs as warm-up."""
     settled = waits[waits.size // 20 :]
     return Compared(
         "waits", case, utilisation, expected, float(settled.mean()), _error(settled), settled.size
@@ -102,7 +102,7 @@ GENESIS = genesis(Block(1, 0, 0, 0, bytes(32), QC(1, 0, bytes(32), 0)))
 
 
 class Race:
-    """Two branches above genesis. Votes for the attacker's weigh more: a draw is the attacker's."""
+    """Two branches above genesis. Votes for the attacker's branch weigh more, so it wins a tie."""
 
     def __init__(self) -> None:
         self.tree = BlockTree(GENESIS, lambda qc: qc.signers)
@@ -131,10 +131,10 @@ class Race:
 
 
 def attack(q: float, z: int, rng: np.random.Generator, *, poisson: bool) -> bool:
-    """Mine z honest blocks and what the attacker finds meanwhile, then race to the end.
+    """Mine z honest blocks and the attacker's blocks of that time, then race to the end.
 
-    `poisson`: z blocks take their expected time, as in `theory.nakamoto`; else both grow at random,
-    as in `theory.rosenfeld`.
+    With `poisson`, the z blocks take their expected time, as in `theory.nakamoto`. Otherwise both
+    branches grow at random, as in `theory.rosenfeld`.
     """
     race = Race()
     if poisson:
@@ -159,7 +159,7 @@ def caught_up(q: float, z: int, trials: int, *, poisson: bool) -> float:
 
 
 def races(trials: int = TRIALS) -> pl.DataFrame:
-    """Drive the block tree with two miners; compare with Nakamoto's and Rosenfeld's figures."""
+    """Drive the block tree with two miners, and compare with Nakamoto's and Rosenfeld's results."""
     rows = []
     for name, law in (("Nakamoto", theory.nakamoto), ("Rosenfeld", theory.rosenfeld)):
         for q, z in CATCH_UPS:
@@ -177,7 +177,7 @@ VALIDATORS, THIRD = 150, 50
 LATE = (0.10, 0.118, 0.14, 0.18, 0.22, 0.26, 0.30, 0.34)
 DRAWS = 100_000
 CHAINS = ((8, 3), (10, 5), (12, 8))
-"""Validators, and how many late at once are too many."""
+"""Pairs of the number of validators and the number that may be late at the same time."""
 _FALLS, _RECOVERS, _STEPS = 0.003, 0.05, 200
 
 
@@ -213,11 +213,11 @@ PAIR_DRAWS = 20_000
 
 
 def delays(draws: int = PAIR_DRAWS) -> pl.DataFrame:
-    """Draw one-way delays of all pairs of the region table; compare p50 and p99 with its figures.
+    """Draw one-way delays for all pairs of regions, and compare p50 and p99 with the table.
 
-    In ms; `case` names the quantile. The standard error of a sample quantile is that of its rank,
-    read off the sample. One pair's tail is cut to what light allows (see
-    `sim.world.network.tables.build_tables`): its p99 is a part of its own, "delays, cut".
+    Values are in ms, and `case` names the quantile. The standard error of a quantile is read from
+    the sample's neighbouring ranks. One pair's spread is truncated so that no delay beats the speed
+    of light (see `sim.world.network.tables.build_tables`). Its p99 is the part "delays, cut".
     """
     names = matrix_regions()
     tables = build_tables(names)
@@ -233,7 +233,7 @@ def delays(draws: int = PAIR_DRAWS) -> pl.DataFrame:
             cut = probability > 0.5 and not whole
             part = "delays, cut" if cut else "delays (ms)"
             found, error = _quantile(drawn, probability)
-            # Figures are halved and rounded to whole nanoseconds.
+            # Round-trip times are halved and rounded to whole nanoseconds.
             row = Compared(
                 part, f"p{probability * 100:g}", expected, expected, found, error, draws, 1e-6
             )
@@ -242,7 +242,7 @@ def delays(draws: int = PAIR_DRAWS) -> pl.DataFrame:
 
 
 def _quantile(ordered: NDArray[np.float64], probability: float) -> tuple[float, float]:
-    """Return a sample quantile and its standard error, from the ranks a deviation to each side."""
+    """Return a sample quantile, and its standard error from the ranks one deviation away."""
     n = ordered.size
     rank, spread = probability * n, sqrt(n * probability * (1 - probability))
     low, high = int(max(0, rank - spread)), int(min(n - 1, rank + spread))

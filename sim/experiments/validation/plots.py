@@ -1,7 +1,6 @@
-"""Figures of the comparisons: what is expected as a line, what was found as points with bars.
+"""Draw the comparisons with theory: expected values as lines, simulated ones as points.
 
-Owns: how the frames of `rows` look. Must not know: how anything is measured. Bars are 95 %
-intervals: 1.96 standard errors.
+Error bars are 95 % intervals, which is 1.96 standard errors.
 """
 
 from __future__ import annotations
@@ -14,8 +13,9 @@ import numpy as np
 import polars as pl
 
 from sim.analysis.stats import theory
+from sim.experiments.axes import plain_numbers, protocol_look
 from sim.experiments.validation.components import SEED, WORKERS
-from sim.experiments.validation.rows import SIGMAS, judged
+from sim.experiments.validation.rows import PART_NAMES, SIGMAS, judged
 from sim.experiments.validation.systems import GROWTH_SEED
 from sim.plots.style import COLOURS, FAINT, draw_points, new_figure, style
 
@@ -24,10 +24,10 @@ if TYPE_CHECKING:
     from matplotlib.figure import Figure
 
 _REACH = 1.96
-"""Standard errors of a bar: the normal 97.5 % quantile."""
+"""The half-length of an error bar in standard errors: the normal 97.5 % quantile."""
 _WIDE, _WIDEST = (7.4, 3.0), (9.5, 3.0)
 _STEPS = 60
-"""Points of a law's curve."""
+"""The number of points on the curve of a closed form."""
 Law: TypeAlias = Callable[[float], float]
 
 
@@ -42,7 +42,7 @@ def _found(axes: Axes, rows: pl.DataFrame, colour: str, label: str | None = None
 
 
 def _case(axes: Axes, rows: pl.DataFrame, colour: str, label: str, law: Law | None = None) -> None:
-    """Draw one case: what was found, and the law, or a line through what was expected."""
+    """Draw the values found for one case, with `law` or a line through the expected values."""
     ordered = rows.sort("x")
     x, y = ordered["x"].to_numpy(), ordered["expected"].to_numpy()
     if law is not None:
@@ -60,99 +60,106 @@ def _cases(axes: Axes, data: pl.DataFrame, laws: Mapping[str, Law] | None = None
 
 @style()
 def draw_waits(stations: pl.DataFrame, gateways: pl.DataFrame) -> Figure:
-    """Draw mean waits against utilisation: stations by themselves, gateways of a network."""
+    """Draw mean waits against utilisation, at single stations and at a network's gateways."""
     jobs = (int(stations["n"].to_numpy().min()), int(gateways["n"].to_numpy().min()))
-    said = f"n = {jobs[0]:,} customers a point, {jobs[1]:,} or more at gateways"
+    said = f"n = {jobs[0]:,} jobs per point, {jobs[1]:,} or more at gateways"
     caption = _caption(f"lines: theory; points: measured, 95 % intervals; {said}")
     figure, (left, right) = new_figure(caption, 1, 2, _WIDE)
     waits: dict[str, Law] = {f"M/M/{n}": partial(theory.wait_m_m_c, n) for n in WORKERS}
     waits["M/D/1"] = theory.wait_m_d_1
     _cases(left, stations, waits)
-    _cases(right, gateways, waits)
-    left.set(yscale="log", xlabel="utilisation", ylabel="mean wait (services)")
-    left.set_title("Computers (M/M/c) and links (M/D/1)")
+    _case(right, gateways, COLOURS[len(WORKERS)], "M/D/1", theory.wait_m_d_1)
+    left.set(yscale="log", xlabel="utilisation", ylabel="mean wait (service times)")
+    plain_numbers(left.yaxis)
+    left.set_title("CPUs (M/M/c) and links (M/D/1)")
     left.legend()
-    right.set(xlabel="utilisation", title="Gateways of a running network")
+    right.set(xlabel="utilisation", ylabel="mean wait (service times)")
+    right.set_title("Gateways of a running network (M/D/1)")
     return figure
 
 
 @style()
 def draw_races(data: pl.DataFrame) -> Figure:
-    """Draw how often an attacker catches up, by confirmations, both ways of counting."""
-    caption = f"lines: closed forms; n = {data['n'][0]:,} races in the block tree a point"
+    """Draw how often an attacker catches up, by confirmations, in both published models."""
+    caption = f"lines: closed forms; n = {data['n'][0]:,} races per point"
     figure, panels = new_figure(_caption(caption), 1, 2, _WIDE)
     for axes, name in zip(panels, ("Nakamoto", "Rosenfeld"), strict=True):
         part = data.filter(pl.col("case").str.starts_with(name))
-        _cases(axes, part.with_columns(pl.col("case").str.replace(f"{name}, ", "")))
+        _cases(axes, part.with_columns(pl.col("case").str.replace(f"{name}, q =", "share")))
         axes.locator_params(axis="x", integer=True)
-        axes.set(yscale="log", xlabel="confirmations", title=f"The attacker draws level ({name})")
-        axes.legend()
-    panels[0].set_ylabel("share of races")
+        axes.set(yscale="log", xlabel="confirmations", title=f"The attacker catches up ({name})")
+        plain_numbers(axes.yaxis)
+        axes.legend(title="attacker's mining power")
+    panels[0].set_ylabel("probability")
     return figure
 
 
 @style()
 def draw_growth(data: pl.DataFrame) -> Figure:
-    """Draw chain growth against Byzantine replicas: theory, published figures, this simulator."""
+    """Draw chain growth against Byzantine replicas: by theory, as published, and simulated."""
     blocks = data.filter(pl.col("x") > 0)["n"].to_numpy()
     said = f"lines: (1 - b/32)^2 and 1 - b/32; n = {blocks.min():,} blocks or more"
     figure, panels = new_figure(_caption(said, GROWTH_SEED), 1, 2, _WIDE)
     for axes, attack, colour in zip(panels, ("forking", "silence"), COLOURS, strict=False):
-        _case(axes, data.filter(part="growth", case=attack), colour, "here")
+        _case(axes, data.filter(part="growth", case=attack), colour, "simulated")
         theirs = data.filter(part="growth, published", case=attack)
         x, y = theirs["x"].to_numpy(), theirs["expected"].to_numpy()
         axes.plot(x, y, "x", ms=6, mew=1.2, color=COLOURS[6], label="published")
         axes.set(xlabel="Byzantine replicas of 32", ylim=(0.4, 1.03))
         axes.set_title(f"Chained HotStuff under {attack}")
         axes.legend()
-    panels[0].set_ylabel("blocks that are committed (share)")
+    panels[0].set_ylabel("share of the blocks that are committed")
     return figure
 
 
 @style()
 def draw_steps(data: pl.DataFrame, clique: pl.DataFrame) -> Figure:
-    """Draw delays and messages a block of each protocol, and HotStuff as a queue."""
+    """Draw each protocol's message delays and messages per block, and HotStuff as a queue."""
     caption = "lines: the papers' counts and the clique formula; points: simulated"
     figure, panels = new_figure(_caption(caption), 1, 3, _WIDEST)
     left, middle, right = panels
-    # Protocols of equal figures stand apart by a little.
-    shifted = pl.col("x") + pl.col("case").rank("dense").cast(pl.Float64) * 0.5
-    data = data.with_columns(x=shifted)
-    _cases(left, data.filter(part="delays a block"))
-    left.set(ylabel="message delays a block", ylim=(0, 8), title="Until a block is final")
-    _cases(middle, data.filter(part="messages a block"))
-    middle.set(yscale="log", ylabel="messages a block", title="Between validators")
-    _cases(right, clique)
-    right.set(ylabel="decision (1/mu)", title="HotStuff as a queue")
-    for axes in panels:
+    shown = (data.filter(part="delays a block"), data.filter(part="messages a block"))
+    for axes, rows in zip(
+        panels, (*shown, clique.with_columns(case=pl.lit("hotstuff"))), strict=True
+    ):
+        for part in rows.partition_by("case"):
+            look = protocol_look(part["case"][0])
+            axes.plot(part["x"], part["expected"], color=look["color"], lw=0.9)
+            axes.plot(part["x"], part["found"], ls="", **look)
+        axes.set_xticks(rows["x"].unique().sort())
         axes.set_xlabel("validators")
-    figure.legend(*left.get_legend_handles_labels(), loc="outside upper center", ncols=5)
+    left.set(ylabel="message delays", ylim=(0, 8), title="Time until a block is final")
+    middle.set(yscale="log", ylabel="messages", title="Messages per block")
+    plain_numbers(middle.yaxis)
+    right.set(ylabel="time to commit (signature checks)", title="HotStuff as a queue")
+    figure.legend(*left.get_legend_handles_labels(), loc="outside upper center", ncols=6)
     return figure
 
 
 @style()
 def draw_shortfalls(data: pl.DataFrame) -> Figure:
-    """Draw chances of a quorum that falls short: tilting and splitting against exact figures."""
+    """Draw the estimated and the exact probability that too many validators are late."""
     tilting = data.filter(part="shortfall, tilting")
     splitting = data.filter(part="shortfall, splitting").with_row_index("place")
     draws, runs = int(tilting["n"][0]), int(splitting["n"][0])
-    caption = f"line, bars: exact; n = {draws:,} draws a point, {runs} repetitions"
+    caption = f"lines: exact; points: estimated; n = {draws:,} draws per point, {runs} repetitions"
     figure, (left, right) = new_figure(_caption(caption), 1, 2, _WIDE)
     _case(left, tilting, COLOURS[0], "tilting")
-    left.set(yscale="log", xlabel="chance that a validator is late")
+    left.set(yscale="log", xlabel="probability that a validator is late")
     left.set(ylabel="P(more than 50 of 150 are late)", title="At once: exponential tilting")
     places = splitting["place"].to_numpy()
     _found(right, splitting.with_columns(x="place"), COLOURS[1])
     right.plot(places, splitting["expected"].to_numpy(), "_", ms=16, color=COLOURS[6])
     right.set_xticks(places, splitting["case"].to_list())
     right.set(yscale="log", xlim=(-0.5, len(splitting) - 0.5), title="Over time: splitting")
+    right.set(xlabel="validators late at the same time", ylabel="probability within 200 steps")
     return figure
 
 
 @style()
 def draw_delays(data: pl.DataFrame) -> Figure:
-    """Draw drawn delays of all pairs of regions against the figures of the region table."""
-    caption = f"n = {data['n'][0]:,} draws a pair, {data.height // 2} pairs; line: both equal"
+    """Draw the simulated delays of all pairs of regions against the table of regions."""
+    caption = f"n = {data['n'][0]:,} draws per pair, {data.height // 2} pairs; line: equality"
     figure, panels = new_figure(_caption(caption), 1, 2, _WIDE)
     for axes, name, colour in zip(panels, ("p50", "p99"), COLOURS, strict=False):
         part = data.filter(case=name)
@@ -162,11 +169,13 @@ def draw_delays(data: pl.DataFrame) -> Figure:
         _found(axes, part.filter(part="delays (ms)"), colour, "pair of regions")
         cut = part.filter(part="delays, cut")
         if cut.height:
-            _found(axes, cut, COLOURS[3], "tail cut to what light allows")
+            _found(axes, cut, COLOURS[3], "tail truncated on purpose")
         axes.set(xscale="log", yscale="log", xlabel=f"{name} in the table (ms, one way)")
         axes.set_title(f"{name} of the latency model")
+        plain_numbers(axes.xaxis)
+        plain_numbers(axes.yaxis)
         axes.legend()
-    panels[0].set_ylabel("drawn (ms)")
+    panels[0].set_ylabel("simulated (ms)")
     return figure
 
 
@@ -175,8 +184,8 @@ def draw_registry(data: pl.DataFrame) -> Figure:
     """Draw the registry's limits, quorums and hottest shard against their closed forms."""
     panels = {
         "registry: refused": {
-            "xlabel": "load (requests a token)",
-            "ylabel": "refused (share)",
+            "xlabel": "requests per token",
+            "ylabel": "share of the requests refused",
             "title": "Token bucket, burst 1",
         },
         "registry: quorum": {
@@ -186,15 +195,16 @@ def draw_registry(data: pl.DataFrame) -> Figure:
         },
         "registry: hottest": {
             "xlabel": "records",
-            "ylabel": "fullest shard (mean shard)",
-            "title": "Hottest of 150 shards",
+            "ylabel": "fullest shard / mean shard",
+            "title": "Fullest of 150 shards",
         },
     }
-    caption = "lines: Erlang's loss, Renyi's order statistics, balls in bins; 95 % bars"
+    caption = "lines: Erlang's loss formula, order statistics, balls in bins; 95 % intervals"
     figure, axes = new_figure(_caption(caption), 1, 3, _WIDEST)
     for axis, (part, words), colour in zip(axes, panels.items(), COLOURS, strict=False):
         _case(axis, data.filter(part=part), colour, part)
         axis.set(**words)
+    axes[1].locator_params(axis="x", integer=True)
     hottest = sorted(data.filter(part="registry: hottest")["x"].to_list())
     axes[2].set_xscale("log")
     axes[2].set_xticks(hottest, [f"{int(records):,}" for records in hottest])
@@ -203,22 +213,27 @@ def draw_registry(data: pl.DataFrame) -> Figure:
 
 
 @style()
-def draw_all(*frames: pl.DataFrame) -> Figure:
-    """Draw how far every random figure is off, in its standard errors, part by part."""
-    known = judged(pl.concat(frames)).filter(
-        pl.col("error") > 0, ~pl.col("part").str.ends_with(", cut")
-    )
+def draw_all(*frames: pl.DataFrame, ax: Axes | None = None) -> Figure:
+    """Draw how many standard errors each random value is off. Arrows mark those off the scale."""
+    known = judged(pl.concat(frames)).filter(pl.col("error") > 0)
     parts = known["part"].unique(maintain_order=True).to_list()
-    caption = _caption(f"n = {known.height} figures; shaded: within {SIGMAS} standard errors")
-    figure, (axes,) = new_figure(caption, size=(7.4, 0.9 + 0.28 * len(parts)))
+    caption = _caption(f"n = {known.height} values; shaded: within {SIGMAS} standard errors")
+    figure, (axes,) = new_figure(caption, size=(7.4, 1.2 + 0.26 * len(parts)), ax=ax)
     axes.axvspan(-SIGMAS, SIGMAS, color=COLOURS[2], alpha=0.1, linewidth=0)
+    edge = SIGMAS + 1.5
     for place, part in enumerate(parts):
         off = known.filter(part=part)["off"].to_numpy()
         spread = np.linspace(-0.25, 0.25, off.size) if off.size > 1 else np.zeros(1)
         axes.plot(off, place + spread, "o", ms=2.5, color=COLOURS[0], alpha=0.7)
+        for value in off[abs(off) > edge]:
+            side = np.sign(value)
+            axes.annotate(
+                f"{value:+,.0f} standard errors", (side * edge, place), (side * (edge - 1), place),
+                arrowprops={"arrowstyle": "-|>", "color": COLOURS[1]}, color=COLOURS[1],
+                ha="left" if side < 0 else "right", va="center",
+            )  # fmt: skip
     axes.axvline(0, color=FAINT, lw=0.8)
-    axes.set_yticks(range(len(parts)), parts)
-    axes.invert_yaxis()
-    axes.set_xlabel("found less expected (standard errors)")
-    axes.set_title("Every comparison that has chance in it")
+    axes.set_yticks(range(len(parts)), [PART_NAMES.get(part, part) for part in parts])
+    axes.set(xlim=(-edge, edge), ylim=(len(parts) - 0.4, -0.6))
+    axes.set(xlabel="found minus expected (standard errors)", title="All statistical comparisons")
     return figure

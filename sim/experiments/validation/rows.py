@@ -1,7 +1,4 @@
-"""Comparisons with theory: one row a case, and the band within which a row holds.
-
-Owns: the columns, the band. Must not know: what is compared.
-"""
+"""The frame in which comparisons with theory are returned, and the rule by which they agree."""
 
 from __future__ import annotations
 
@@ -11,7 +8,25 @@ from typing import NamedTuple
 import polars as pl
 
 SIGMAS = 4.5
-"""Standard errors within which a figure agrees: beyond it lies one case of 150,000."""
+"""A value agrees within this many standard errors. One in 150,000 lies further off by chance."""
+PART_NAMES = {
+    "waits": "waits at CPUs and links",
+    "gateways": "waits at gateways",
+    "delays (ms)": "delays between regions",
+    "delays, cut": "delay with a truncated tail",
+    "races": "races between two branches",
+    "delays a block": "message delays per block",
+    "messages a block": "messages per block",
+    "clique (1/mu)": "HotStuff as a queue",
+    "growth": "chain growth, against theory",
+    "growth, published": "chain growth, against the paper",
+    "shortfall, tilting": "quorum shortfall, by tilting",
+    "shortfall, splitting": "quorum shortfall, by splitting",
+    "registry: refused": "registry: refused requests",
+    "registry: quorum": "registry: wait for a quorum",
+    "registry: hottest": "registry: fullest shard",
+}
+"""The values of the column `part`, which are released names, in plain words."""
 COLUMNS = {
     "part": pl.String,
     "case": pl.String,
@@ -25,10 +40,11 @@ COLUMNS = {
 
 
 class Compared(NamedTuple):
-    """A figure beside what it should be, both in the unit that `part` names.
+    """A value that was found beside the expected one, both in the unit that `part` names.
 
-    `x`: where it stands on the figure's axis; `error`: standard error of `found`, 0 where nothing
-    is random; `slack`: a known difference, stated where the row is made; `n`: draws, jobs, trials.
+    `x` is its position in the figure. `error` is the standard error of `found`, or 0 if nothing is
+    random. `slack` is a known difference, which is explained where the row is made. `n` counts the
+    draws, jobs or trials.
     """
 
     part: str
@@ -42,7 +58,7 @@ class Compared(NamedTuple):
 
 
 def frame(rows: Iterable[Compared]) -> pl.DataFrame:
-    """Return rows as columns, in their order."""
+    """Return the rows as a frame, in their order."""
     return pl.DataFrame([row._asdict() for row in rows], schema=COLUMNS)
 
 
@@ -59,9 +75,9 @@ def judged(data: pl.DataFrame) -> pl.DataFrame:
 
 
 def table(*frames: pl.DataFrame) -> pl.DataFrame:
-    """Return one row a part: cases, those that hold, the furthest off, the widest band.
+    """Return one row per part: its cases, how many hold, the furthest off, and the widest band.
 
-    `band`: the widest band over what is expected, in per cent: how sharp the comparison is.
+    `band` is the widest band of agreement, in per cent of the expected value.
     """
     band = (SIGMAS * pl.col("error") + pl.col("slack")) / pl.col("expected").abs() * 100
     return (
@@ -74,3 +90,14 @@ def table(*frames: pl.DataFrame) -> pl.DataFrame:
             band=band.max().round(2),
         )
     )
+
+
+def validation_table(data: pl.DataFrame) -> pl.DataFrame:
+    """Sum up the frame of `measure_validation` in one row per kind of comparison.
+
+    A value agrees if it lies within 4.5 standard errors of the expected one, plus a stated slack.
+    `furthest_standard_errors` is the largest distance. `tolerance_percent` is the widest band of
+    agreement as a share of the expected value, which says how sharp the comparison is.
+    """
+    names = {"hold": "agree", "furthest": "furthest_standard_errors", "band": "tolerance_percent"}
+    return table(data).rename(names).with_columns(pl.col("part").replace(PART_NAMES))

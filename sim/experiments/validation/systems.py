@@ -1,8 +1,7 @@
-"""Whole worlds beside what papers and closed forms say of them, and beside their twin.
+"""Compare whole simulations with papers, closed forms and the reference model.
 
-Owns: the baselines' delays and messages a block, HotStuff as a queue, chain growth under attack,
-waits at gateways of a running network, the columns of agents against one process a message. Must
-not know: figures. Equal validators, constant delays, nothing else wrong.
+The comparisons cover each protocol's delays and messages per block, HotStuff as a queue, chain
+growth under attack, waits at gateways, and the agent model. Validators have equal weights.
 """
 
 from __future__ import annotations
@@ -35,6 +34,7 @@ from sim.experiments.validation.components import SEED
 from sim.experiments.validation.rows import Compared, frame
 from sim.record.recorder import NullRecorder
 from sim.scenario.checks import Safety
+from sim.scenario.load import scenario_of
 from sim.scenario.model import Scenario
 from sim.scenario.protocols import (
     CRETO,
@@ -50,8 +50,8 @@ from sim.scenario.recording import Record
 from sim.scenario.sections import Consensus, Crypto, Network, Validators, Workers
 from sim.settings.fields import Placement
 from sim.settings.selection import Random
-from sim.world.agents import settings as people
 from sim.world.agents.kinds import STATIONS
+from sim.world.agents.settings import Agents, Messages, Poisson, Station, Workload
 from sim.world.agents.tables import Drained
 from sim.world.chance import Chance
 
@@ -61,7 +61,7 @@ NS, MS = 1_000_000_000, 1_000_000
 # -- what a block takes -------------------------------------------------------------------------
 
 STEP_NS = 10 * NS
-"""A delay beside which computers and links hardly count."""
+"""A one-way delay so long that the time spent on CPUs and links hardly counts."""
 STEP_SIZES = (6, 12, 20)
 DELAYS: tuple[tuple[Protocol, int], ...] = (
     (CRETO, 5),
@@ -71,20 +71,23 @@ DELAYS: tuple[tuple[Protocol, int], ...] = (
     (Streamlet(kind="streamlet"), 2),
     (Simplex(kind="simplex"), 3),
 )
-"""Message delays from proposal to decision. Jolteon's two chained certificates and HotStuff's
-three: proposal and vote each, and the proposal that shows the last (arXiv:2106.10362,
-arXiv:1803.05069); three phases of PBFT (OSDI 1999) and Tendermint (arXiv:1807.04938); Streamlet
-(AFT 2020): two, after an epoch by the clock that `steps` takes off; Simplex (TCC 2023): three."""
+"""The number of message delays from a proposal to its commit.
+
+Jolteon chains two certificates and HotStuff three. Each takes a proposal and a vote, and one more
+proposal carries the last (arXiv:2106.10362, arXiv:1803.05069). PBFT (OSDI 1999), Tendermint
+(arXiv:1807.04938) and Simplex (TCC 2023) have three phases. Streamlet (AFT 2020) takes two delays
+after an epoch by the clock, which `steps` subtracts.
+"""
 _STEP_SLACK = 0.05
-"""Delays that computers and links may add."""
+"""The fraction of a delay that CPUs and links may add."""
 
 
 def messages_a_block(kind: str, n: int, late_vote_leaders: int) -> float:
-    """Return what n > 4 validators send one another for a block, by the papers of `DELAYS`.
+    """Return the messages per block among n > 4 validators, by the papers of `DELAYS`.
 
-    A proposal to all n - 1 others, and votes: to the next leader (ours, HotStuff), from all but the
-    primary and then from all to all (PBFT), from all to all once (Streamlet) or twice (Tendermint,
-    Simplex). Besides, PBFT's checkpoints, and late votes that our collectors pass on.
+    A proposal goes to the n - 1 others. Creto and HotStuff send votes to the next leader. In PBFT
+    all but the primary broadcast, and then all do. Streamlet broadcasts votes once, and Tendermint
+    and Simplex twice. PBFT's checkpoints and the late votes that Creto forwards are included.
     """
     others = n - 1
     return (
@@ -117,7 +120,7 @@ def steps(sizes: Sequence[int] = STEP_SIZES) -> pl.DataFrame:
             rows.append(Compared("delays a block", kind, n, delays, took, 0.0, blocks, _STEP_SLACK))
             late = scenario(protocol, n, plan).consensus.late_vote_leaders
             sent, expected = int(found["messages"]), messages_a_block(kind, n, late)
-            # Rounded down, and at each end a block's more or less may be under way.
+            # The count is rounded, and the messages of one block may be in flight at each end.
             slack = 1 + expected / blocks
             rows.append(Compared("messages a block", kind, n, expected, sent, 0.0, blocks, slack))
     return frame(rows)
@@ -126,15 +129,16 @@ def steps(sizes: Sequence[int] = STEP_SIZES) -> pl.DataFrame:
 # -- HotStuff as a queue ------------------------------------------------------------------------
 
 MESSAGE_NS = 10 * MS
-"""1/mu: so long that bits on the wire do not count beside it."""
+"""The time 1/mu to check a signature, so long that transmission does not count beside it."""
 LINK_NS = 1_000
 CLIQUES = (4, 7, 16, 31, 61)
 
 
 def clique(sizes: Sequence[int] = CLIQUES) -> pl.DataFrame:
-    """Measure a decision of chained HotStuff where checking a signature takes 1/mu, links nothing.
+    """Measure chained HotStuff's time to commit when only checking signatures takes time.
 
-    In units of 1/mu; see `theory.chained_clique_units`. The slack is that of the links.
+    The unit is the time of one check, 1/mu. See `theory.chained_clique_units`. The slack allows for
+    the links.
     """
     with tempfile.TemporaryDirectory() as folder:
         costs = message_costs(Path(folder))
@@ -142,7 +146,7 @@ def clique(sizes: Sequence[int] = CLIQUES) -> pl.DataFrame:
 
 
 def message_costs(folder: Path) -> str:
-    """Write a cost table in which a signature takes 1/mu to check and all else nothing."""
+    """Write a cost table in which checking a signature takes 1/mu and all else is free."""
     figures = {
         "keygen_ns": 0,
         "sign_fixed_ns": 0,
@@ -219,10 +223,10 @@ class _Fates(NullRecorder):
 
 
 def growth(attack: Attacked, byzantine: int, blocks: int) -> tuple[float, int]:
-    """Run chained HotStuff under an attack until so many blocks are settled.
+    """Run chained HotStuff under an attack until the fate of `blocks` blocks is settled.
 
-    Leaders are drawn, each replica alike. Return the committed share and the settled blocks. Raises
-    RuntimeError where an invariant breaks or the chain stands still.
+    Leaders are drawn uniformly. Returns the committed share and the number of settled blocks.
+    Raises RuntimeError if an invariant breaks or the chain stalls.
     """
     base = scenario(
         HotStuff(kind="hotstuff", repeat_votes=False),
@@ -255,7 +259,7 @@ def growth(attack: Attacked, byzantine: int, blocks: int) -> tuple[float, int]:
 
 
 def expected_growth(attack: Attacked, byzantine: int) -> tuple[float, float]:
-    """Return the share that survives by theory, and how often two neighbours both do."""
+    """Return the probability that a block is committed, and that two in a row are."""
     bad = byzantine / REPLICAS
     if attack == "forking":
         return theory.forking_growth(bad), (1 - bad) ** 3
@@ -263,16 +267,16 @@ def expected_growth(attack: Attacked, byzantine: int) -> tuple[float, float]:
 
 
 def growth_error(attack: Attacked, byzantine: int, blocks: int) -> float:
-    """Return the standard error of the committed share: neighbours share their fate in part."""
+    """Return the standard error of the committed share, with neighbours correlated."""
     survives, overlap = expected_growth(attack, byzantine)
     return sqrt((survives * (1 - survives) + 2 * (overlap - survives**2)) / blocks)
 
 
 def growths(blocks: int = GROWTH_BLOCKS) -> pl.DataFrame:
-    """Measure chain growth under both attacks; minutes, so that notebooks read it from a file.
+    """Measure chain growth under both attacks. It takes minutes, so the result ships as a file.
 
-    Beside the rows of theory, rows `..., published` compare with the paper's own figures, read off
-    at three digits: half a unit of the last one is slack.
+    The rows "growth" compare with theory. The rows "growth, published" compare with the paper's
+    values, which have three digits, so half of the last digit is allowed as slack.
     """
     rows = []
     for attack, curve in BAMBOO.items():
@@ -290,10 +294,10 @@ def growths(blocks: int = GROWTH_BLOCKS) -> pl.DataFrame:
 
 GATEWAYS, PEOPLE = 4, 2_000
 RATES_NHZ = (60_000_000, 100_000_000, 140_000_000, 180_000_000)
-"""Messages of an agent, a second."""
+"""The rates at which each agent sends messages."""
 INGRESS_NS = 10 * MS
 WAIT_SECONDS, SETTLED_SECONDS, BATCH_SECONDS = 77, 5, 12
-"""Simulated, left out at the start, and so long that means over them are nearly independent."""
+"""The length of a run, its warm-up, and a batch long enough to be nearly independent."""
 
 
 class _Stations(NullRecorder):
@@ -308,16 +312,17 @@ class _Stations(NullRecorder):
 
 
 def gateways() -> pl.DataFrame:
-    """Measure waits at gateways with one server and a constant service, in a network that runs.
+    """Measure waits at gateways with one server and a constant service time, in a full run.
 
-    Agents send by Poisson's law and access delays keep it one, so that each gateway is M/D/1. In
-    units of the service, by the utilisation that the gateways had: arrivals vary by some parts in
-    a thousand, waits near saturation by ten times as much. The error is that of batches of seconds.
+    Agents send as Poisson processes, and access delays preserve that, so each gateway is an M/D/1
+    queue. Waits are in service times. They are compared at the measured utilisation, because
+    arrivals vary by a few parts in a thousand and waits near saturation by ten times as much. The
+    standard error comes from batches of seconds.
     """
     rows = []
     for rate_nhz in RATES_NHZ:
         kept = _Stations()
-        asked = _people(rate_nhz, people.Station(servers=1, service_ns=INGRESS_NS), WAIT_SECONDS)
+        asked = _people(rate_nhz, Station(servers=1, service_ns=INGRESS_NS), WAIT_SECONDS)
         Probe(asked, rows=kept).run().end()
         rows.append(_gateway_wait(pl.concat(kept.frames)))
     return frame(rows)
@@ -343,10 +348,10 @@ def _gateway_wait(stations: pl.DataFrame) -> Compared:
     return Compared("gateways", "M/D/1", utilisation, expected, found, error, int(served.sum()))
 
 
-def _people(rate_nhz: int, ingress: people.Station, seconds: int) -> Scenario:
-    """Return a small network whose agents send messages, and now and then look one up."""
+def _people(rate_nhz: int, ingress: Station, seconds: int) -> Scenario:
+    """Return a small network whose agents send messages at this rate."""
     region = Placement(("aws:us-gov-west-1", "aws:us-gov-east-1"), None)
-    arrivals = people.Poisson(kind="poisson", rate_nhz=rate_nhz)
+    arrivals = Poisson(kind="poisson", rate_nhz=rate_nhz)
     return Scenario(
         schema_version="creto-sim/1",
         name="validation",
@@ -358,31 +363,44 @@ def _people(rate_nhz: int, ingress: people.Station, seconds: int) -> Scenario:
         network=Network(bandwidth_bits_per_s=10 * 10**9, loss_ppb=0),
         validators=Validators(count=GATEWAYS, placement=region),
         consensus=Consensus(timer_base_ns=NS),
-        agents=people.Agents(
+        agents=Agents(
             count=PEOPLE,
             placement=region,
             ingress=ingress,
-            workload=people.Workload(messages=people.Messages(arrivals=arrivals)),
+            workload=Workload(messages=Messages(arrivals=arrivals)),
         ),
         expect=(Safety(safety="held"),),
     )
 
 
-# -- the twin -----------------------------------------------------------------------------------
+# -- the reference model -----------------------------------------------------------------------
 
 TWIN_SECONDS = 10
 EQUAL = {"table": pl.String, "rows": pl.Int64, "equal": pl.Int64}
 
 
-def twins() -> pl.DataFrame:
-    """Solve one network by columns and by one SimPy process a message; count equal rows by table.
+def compare_with_reference(scenario: Scenario | str | Path | None = None) -> pl.DataFrame:
+    """Simulate agents with the fast model and with the reference model, and count equal rows.
 
-    Returns table, rows, equal: rows of the columns that the reference has too, times included.
+    The reference model has one SimPy process per message, so at most 2,000 agents are simulated,
+    for 10 s, without validators, faults or attacks.
+
+    Args:
+        scenario: The scenario whose agents and network are used. The default is a small network
+            whose gateways are 90 % busy.
+
+    Returns:
+        For each `table`, its number of `rows` and how many are `equal`, times included.
     """
-    # Kernels compile at their first import.
+    # Kernels compile when they are first imported.
     from sim.world.agents.plane import AgentPlane
 
-    asked = _people(RATES_NHZ[-1], people.Station(servers=1, service_ns=INGRESS_NS), TWIN_SECONDS)
+    asked = _people(RATES_NHZ[-1], Station(servers=1, service_ns=INGRESS_NS), TWIN_SECONDS)
+    if scenario is not None:
+        asked = scenario_of(scenario)
+        if asked.agents is None:
+            raise ValueError(f"{asked.name} has no agents, so there is nothing to compare")
+        asked = replace(asked, agents=replace(asked.agents, count=min(asked.agents.count, PEOPLE)))
     chance = Chance(asked.seed, 0)
     parameters, tables = plane_of(asked, chance)
     drained = []

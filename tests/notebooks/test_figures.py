@@ -1,0 +1,159 @@
+"""The figures of the experiments show what their data says, and hide nothing."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+import polars as pl
+import pytest
+from matplotlib.figure import Figure
+
+import sim
+from sim import experiments
+from sim.analysis.message_trace import ReplayEvent, Scene, Stretch, _branches
+from sim.experiments.phase_diagram import DiagramCell, frame
+from sim.experiments.phase_plot import draw as draw_phase
+from sim.experiments.validation import plots, rows
+from sim.plots import spacetime
+from sim.plots.attacks import attackers_weight, block_tree, owned_share
+from sim.search.capacity.search import open_capacity
+
+
+def stored(name: str) -> pl.DataFrame:
+    return pl.read_parquet(experiments.example(f"{name}.parquet"))
+
+
+def words(texts: Any) -> list[str]:
+    return [text.get_text() for text in texts]
+
+
+def test_every_exported_name_resolves_and_completes() -> None:
+    assert all(callable(getattr(experiments, name)) for name in experiments.__all__)
+    assert dir(experiments) == sorted(experiments._MODULES)
+
+
+def test_a_cell_on_the_wrong_side_of_its_limit_is_explained() -> None:
+    assert "whole validators" not in words(experiments.plot_phase(stored("phase")).texts)[0]
+    rounded = frame([DiagramCell("safety_violated", 2, 10, 7, 3, 0)])
+    assert "whole validators" in words(draw_phase(rounded, 1).texts)[0]
+
+
+def test_conflicting_histories_are_drawn_apart_under_their_partition() -> None:
+    axis = Figure().subplots()
+    assert block_tree(sim.open_run(experiments.example("split")), ax=axis) is axis.figure
+    one, other = (dots for dots in axis.collections if "history" in dots.get_label())
+    assert one.get_offsets()[0][1] == other.get_offsets()[0][1]
+    assert (one.get_facecolor() != other.get_facecolor()).any()
+    assert [patch.get_label() for patch in axis.patches] == ["twins 0: 1 s to 9 s"]
+
+
+def test_the_halt_limit_follows_the_quorum_and_the_caption_names_each_seed(tmp_path: Path) -> None:
+    network = sim.load_scenario(
+        {
+            "duration": "1 s",
+            "validators": {"count": 4, "placement": ["aws:us-gov-west-1"]},
+            "consensus": {"timer_base": "100 ms"},
+            "adversaries": [{"kind": "silent", "nodes": {"ids": [3]}}],
+        }
+    )
+    runs = {
+        str(level): sim.run(network.set({"quorum.initial_level": level}, seed=level + 1), tmp_path)
+        for level in (0, 2)
+    }
+    assert owned_share(runs["2"])["share_ppm"][0] == 250_000
+    figure = attackers_weight(runs, 330_000)
+    limits = [axis.patches[0].get_data().values[0] for axis in figure.axes]
+    assert limits == pytest.approx([33, 18], abs=0.01)
+    assert "seed 1" in words(figure.texts)[0]
+    assert "seed 3" in words(figure.texts)[0]
+
+
+def test_attacks_show_their_size_and_their_cost_in_a_panel_of_its_own() -> None:
+    pace, _, cost = experiments.plot_attacks(stored("attacks")).axes
+    labels = words(pace.get_yticklabels())
+    burned = dict(zip(labels, (bar.get_width() for bar in cost.patches), strict=True))
+    assert burned["lazy votes\n3 of 7 validators, 43 % of the weight"] == 0
+    assert burned["double voting\n2 of 10 validators, 20 % of the weight"] > 0
+
+
+def test_attacks_are_measured_only_where_there_is_one() -> None:
+    with pytest.raises(ValueError, match="smoke: give a scenario that has `adversaries`"):
+        experiments.measure_attacks(["smoke"])
+
+
+def test_the_capacity_has_a_tick_at_each_trial_and_forecasts_in_per_cent() -> None:
+    found = open_capacity(experiments.example("capacity"))
+    axis = Figure().subplots()
+    assert found.plot(ax=axis) is axis.figure
+    ticks = sorted([*axis.get_xticks(), *axis.get_xticks(minor=True)])
+    assert ticks == found.frame().filter(pl.col("doubled").is_null())["load"].sort().to_list()
+    assert {"0.5", "1", "2", "4", "8"} <= set(words(axis.get_xticklabels()))
+    assert words(axis.get_legend().texts)[0].startswith("uplink for transaction batches: bottle")
+    # By hand, the busiest uplink is 24.5 % busy with one million agents.
+    ahead = found.forecast_frame().row(0, named=True)
+    assert ahead["lower_percent"] < 245 < ahead["upper_percent"]
+    assert "4x holds, 4.36x does not" in repr(found)
+
+
+def test_depths_have_error_bars_and_a_legend_outside() -> None:
+    figure = experiments.plot_dht("depth", stored("dht_depth"))
+    assert [axis.get_legend() for axis in figure.axes] == [None, None]
+    assert len(figure.axes[1].containers) == len(figure.legends[0].texts) == 5
+
+
+def test_protocols_have_their_own_markers_and_plain_numbers() -> None:
+    figure = experiments.plot_protocols(stored("baselines"))
+    figure.draw_without_rendering()
+    assert len({line.get_marker() for line in figure.axes[1].lines}) == 6
+    assert {"60", "100", "200"} <= set(words(figure.axes[0].get_yticklabels()))
+
+
+def test_hotstuff_keeps_its_colour_and_no_point_is_shifted() -> None:
+    def compared(part: str, case: str) -> rows.Compared:
+        return rows.Compared(part, case, 6, 5, 5, 0, 1)
+
+    parts, kinds = ("delays a block", "messages a block"), ("creto", "hotstuff")
+    steps = rows.frame(compared(part, kind) for part in parts for kind in kinds)
+    left, _, right = plots.draw_steps(steps, rows.frame([compared("clique", "chained")])).axes
+    colours = {line.get_label(): line.get_color() for line in left.lines}
+    assert {line.get_color() for line in right.lines} == {colours["HotStuff"]} != {colours["Creto"]}
+    assert {x for line in left.lines for x in line.get_xdata()} == {6}
+
+
+def test_a_comparison_far_off_the_scale_gets_an_arrow() -> None:
+    found = [("delays, cut", "p99", 1, 362, 100, 1, 9), ("waits", "M/M/1", 1, 1, 2, 1, 9)]
+    (axis,) = experiments.plot_validation(rows.frame(rows.Compared(*x) for x in found)).axes
+    assert words(axis.texts) == ["-262 standard errors"]
+    assert words(axis.get_yticklabels())[0] == "delay with a truncated tail"
+
+
+def test_conflicting_commits_are_numbered_by_their_history() -> None:
+    blocks = pl.DataFrame({"block": [1, 2, 3, 4, 5], "parent": [0, 1, 1, 3, 2]})
+    commits = blocks.with_columns(height=pl.Series([1, 2, 2, 3, 3]), time_ns="block")
+    assert _branches(commits, blocks) == {2: 1, 3: 2, 4: 2, 5: 1}
+    assert _branches(commits.head(2), blocks) == {}
+
+
+def test_a_replay_marks_attackers_and_histories_and_keeps_its_labels_whole() -> None:
+    start, end = 3_190_029_825, 3_290_029_825
+    events = (
+        ReplayEvent(start, "committed", 0, branch=1),
+        ReplayEvent(end, "committed", 1, branch=2),
+        ReplayEvent(end, "violated", 1, note="agreement"),
+    )
+    numbers = dict.fromkeys(("source", "destination"), pl.Int64)
+    messages = pl.DataFrame(
+        schema=numbers | dict.fromkeys(("reason", "kind", "outcome"), pl.String)
+    )
+    figure = spacetime.draw(
+        Scene(Stretch(0, 0, start, end), 3, events, messages, (2,)), 1, range(3)
+    )
+    figure.draw_without_rendering()
+    (axis,) = figure.axes
+    (label,) = axis.texts
+    assert label.get_text() == "agreement broken"
+    assert label.get_window_extent().x1 < axis.get_window_extent().x1
+    assert words(axis.get_yticklabels()) == ["0", "1", "2 (attacker)"]
+    assert "3,200" in words(axis.get_xticklabels())
+    assert len({line.get_color() for line in axis.lines if "history" in line.get_label()}) == 2

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -14,7 +15,7 @@ from sim.analysis.replicate import RunData
 from sim.plots.over_time import EVENT_COLOURS
 from sim.plots.style import COLOURS, FAINT, INK, literal, new_figure, style
 from sim.protocol.units import PPM
-from sim.record.runs import Run
+from sim.record.runs import Run, RunError
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
@@ -122,7 +123,7 @@ def owned_share(data: RunData | Run) -> pl.DataFrame:
     weight = pl.col("weight")
     theirs = weight.filter(pl.col("validator").is_in(attackers(data))).sum()
     rows = data.table("validators").group_by("epoch").agg(share_ppm=theirs * PPM // weight.sum())
-    if data.has("epochs"):
+    with suppress(RunError):  # A copy of a run may lack this table.
         spare = (pl.col("total_weight") - pl.col("quorum")) * PPM // pl.col("total_weight")
         rows = rows.join(data.table("epochs").select("epoch", limit_ppm=spare), on="epoch")
     return rows.sort("epoch").collect()

@@ -1,4 +1,4 @@
-"""`explore`: everything that a few faults can do to a small network."""
+"""The command `explore`: try every schedule of a few faults in a small network."""
 
 from __future__ import annotations
 
@@ -39,11 +39,12 @@ Paced = Annotated[
     bool, typer.Option("--paced", help="Leaders wait for a timer before they propose.")
 ]
 Monitored = Annotated[
-    bool, typer.Option("--monitors", help="Also run each story under all monitors: far slower.")
+    bool,
+    typer.Option("--monitors", help="Also check each schedule with all monitors (far slower)."),
 ]
 EpochBlocks = Annotated[
     int | None,
-    typer.Option(min=3, max=11, help="For core: epochs so short that they end within --views."),
+    typer.Option(min=3, max=11, help="Blocks per epoch of core; must be less than --views."),
 ]
 
 
@@ -51,36 +52,42 @@ EpochBlocks = Annotated[
 @with_exit_code
 def explore(
     protocol: Annotated[
-        str, typer.Argument(help="core, pbft, ..., FILE.py:Class, or a scenario for its protocol.")
+        str, typer.Argument(help="Protocol: core, pbft, ..., FILE.py:Class, or a scenario file.")
     ] = "core",
-    nodes: Annotated[int, typer.Option(min=4, max=7, help="Validators.")] = 4,
-    faults: Annotated[int, typer.Option(min=0, max=20, help="Most faults in a story.")] = 2,
+    nodes: Annotated[int, typer.Option(min=4, max=7, help="Number of validators.")] = 4,
+    faults: Annotated[int, typer.Option(min=0, max=20, help="Most faults per schedule.")] = 2,
     views: Annotated[
-        int, typer.Option(min=1, max=12, help="Faults strike in the time of so many calm views.")
+        int,
+        typer.Option(
+            min=1, max=12, help="Inject faults for the time that this many fault-free views take."
+        ),
     ] = 3,
     random: Annotated[
-        bool, typer.Option("--random", help="Draw stories instead of trying all.")
+        bool, typer.Option("--random", help="Try random schedules instead of all.")
     ] = False,
     paced: Paced = False,
     monitors: Monitored = False,
     epoch_blocks: EpochBlocks = None,
     minutes: Annotated[
-        float | None, typer.Option(min=0.01, help="Time to spend. Default: 1 with --random.")
+        float | None, typer.Option(min=0.01, help="Time limit. Default: none, or 1 with --random.")
     ] = None,
-    seed: Annotated[int, typer.Option(min=0, help="Seed of the first leader and of draws.")] = 1,
-    out: Annotated[Path, typer.Option(metavar="DIR", help="Folder for a story.")] = Path(
+    seed: Annotated[
+        int, typer.Option(min=0, help="Seed for the order of leaders and for --random.")
+    ] = 1,
+    out: Annotated[Path, typer.Option(metavar="DIR", help="Folder for a counterexample.")] = Path(
         "results/explore"
     ),
 ) -> int:
-    """Try every story of a few faults in a small network, the fewest first.
+    """Try every schedule of a few faults in a small network, shortest first.
 
-    Faults are cuts, restarts, a validator down, early timers and lies. Asks whether conflicting
-    blocks become final, and whether the healed network stands still. One fault takes seconds, two
-    take a minute, three up to an hour. Exits with 1 and the shortest story, as text, picture and
-    scenario, or with 3 if time or memory ran out.
+    The faults are partitions, restarts, crashes, early timers and Byzantine actions. The search
+    checks whether conflicting blocks become final, and whether the network stalls after it has
+    healed. One fault takes seconds, two take a minute, and three take up to an hour. The exit code
+    is 1 if there is a counterexample, which is shown as text and saved as a picture and a
+    scenario. It is 3 if time or memory ran out.
     """
     if protocol.lower() in ("core", "creto") or not protocol.isalpha():
-        os.environ[SWITCH] = "0"  # These may be pickled, which machine code cannot be.
+        os.environ[SWITCH] = "0"  # The search may pickle these, which needs interpreted classes.
     from sim.engine.run import graceful
     from sim.search.explore.network import SmallNetwork
     from sim.search.explore.search import Explorer
@@ -95,8 +102,9 @@ def explore(
     except ValueError as error:
         raise UsageError(f"{'--paced: ' * paced}{error}") from None
     screen.print(
-        f"{nodes} validators, {network.tolerated} of them may lie or go down. Faults strike in "
-        f"rounds 1 to {network.last_fault}; cuts and lies end with round {network.healed - 1}."
+        f"{nodes} validators, of which {network.tolerated} may be Byzantine or crash. Faults are "
+        f"injected in rounds 1 to {network.last_fault}. Partitions and Byzantine behaviour end "
+        f"after round {network.healed - 1}."
     )
     begun_s, cpu_s = time.monotonic(), time.process_time()
     end_s = begun_s + 60 * (minutes or (1 if random else float("inf")))
@@ -106,33 +114,36 @@ def explore(
             found = explorer.wander(faults) if random else explorer.exhaust(faults)
     screen.out(_counts(found, time.process_time() - cpu_s), style="dim")
     if found.broke:
-        _tell(screen, network, found, out)
+        _show_counterexample(screen, network, found, out)
         return FAILED
     if random:
-        screen.print(f"nothing in these random stories of up to {plural(faults, 'fault')}")
+        screen.print(
+            f"no counterexample among these random schedules of up to {plural(faults, 'fault')}"
+        )
     elif found.complete == faults:
         screen.out(f"nothing up to {plural(faults, 'fault')}", style="bold green")
     else:
         why = "" if stop.requested or time.monotonic() > end_s else ": memory ran short"
-        screen.print(join(_complete(found), f"{found.complete + 1} was not finished{why}", by="; "))
+        unfinished = f"the search with {plural(found.complete + 1, 'fault')} did not finish{why}"
+        screen.print(join(_complete(found), unfinished, by="; "))
     done = random or found.complete == faults
     return INTERRUPTED if stop.requested else MET if done else INCONCLUSIVE
 
 
 def _check_epochs(kind: str, blocks: int, views: int) -> None:
-    """Raise UsageError unless an epoch of so many blocks ends while faults strike."""
+    """Raise UsageError unless an epoch of `blocks` blocks ends while faults are injected."""
     if kind != "creto":
         raise UsageError(f"--epoch-blocks is for core only: {kind} has no epochs")
     if views <= blocks:
         raise UsageError(
-            f"--epoch-blocks {blocks} needs --views {blocks + 1} or more: "
-            "else no epoch ends while faults strike"
+            f"--epoch-blocks {blocks} needs --views {blocks + 1} or more, "
+            "so that an epoch ends while faults are injected"
         )
 
 
 def _counts(found: Exploration, cpu_s: float) -> str:
     alarms = plural(found.false_alarms, "false alarm") if found.false_alarms else ""
-    states = f"{found.states:,} states, stories ended: {found.healed:,}"
+    states = f"{found.states:,} states, {plural(found.healed, 'schedule')} completed"
     return join(states, alarms, f"{cpu_s:,.1f} s of CPU", by=", ")
 
 
@@ -143,7 +154,7 @@ def _is_spent(end_s: float) -> bool:
 
 @lru_cache(maxsize=1)
 def _memory_is_short(second: int) -> bool:
-    """Look once a second whether less than a twentieth of the machine's memory is left."""
+    """Return True if less than 5 % of the memory is available; checked once per `second`."""
     import psutil  # type: ignore[import-untyped]
 
     memory = psutil.virtual_memory()
@@ -157,15 +168,16 @@ def _complete(found: Exploration) -> str:
 def _line(found: Exploration, network: SmallNetwork) -> str:
     depth = f"round {found.round} of {network.last_fault}"
     if not 0 < found.round <= network.last_fault:
-        depth = f"{found.healed:,}{f' of {found.to_heal:,}' * bool(found.to_heal)} stories ended"
+        total = f" of {found.to_heal:,}" if found.to_heal else ""
+        depth = f"{found.healed:,}{total} schedules completed"
     return join(f"{found.states:,} states", depth, _complete(found))
 
 
-def _tell(screen: Console, network: SmallNetwork, found: Exploration, out: Path) -> None:
-    """Print a story, write its scenario, run that, and draw the run."""
-    from sim.analysis.message_trace import Stretch, scene
+def _show_counterexample(
+    screen: Console, network: SmallNetwork, found: Exploration, out: Path
+) -> None:
+    """Print a counterexample, save it as a scenario, run that scenario, and draw the run."""
     from sim.engine.run import run
-    from sim.plots.spacetime import draw
     from sim.plots.style import save_figure
     from sim.record.runs import open_run
     from sim.search.explore.counterexample import HEADLINES, Telling
@@ -173,14 +185,14 @@ def _tell(screen: Console, network: SmallNetwork, found: Exploration, out: Path)
 
     told = Telling(network, found.story)
     screen.print(f"{plural(len(found.story), 'fault')}: {HEADLINES[told.broke]}", style="bold red")
-    story, before = Table("round", "who: what", box=None, pad_edge=False), 0
+    story, before = Table("round", "validators: event", box=None, pad_edge=False), 0
     for number, is_fault, text in told.lines:
         line = Text(f"! {text}", "bold") if is_fault else Text(text)
         story.add_row(f"{number:>5}" * (number != before), line)
         before = number
     screen.print(story)
     if told.broke == STANDSTILL:
-        screen.print(f"Nothing more becomes final. In the end {told.standing()}.")
+        screen.print(f"No further block becomes final. At the end, {told.standing()}.")
     for breach in told.breaches:
         screen.print(Text(breach.text))
     name = f"{network.protocol['kind'].rpartition(':')[2].lower()}_{told.broke}"
@@ -189,19 +201,10 @@ def _tell(screen: Console, network: SmallNetwork, found: Exploration, out: Path)
     told.save(file := out / f"{name}.yaml")
     outcome = run(file, out, command=invocation())
     screen.out(f"{command_line('run', file)} repeats it: {outcome.verdict.outcome}")
-    stretch = Stretch(0, 0, 0, (2 * told.last + 1) * network.round_ns // 2)
     try:
-        figure = draw(scene(open_run(outcome.path), stretch), network.seed, range(network.size))
+        figure = told.figure(open_run(outcome.path))
     except ModuleNotFoundError as error:
         screen.out(f"no picture: {error}")
         return
-    axis, rounds = figure.axes[0], range(1, told.last + 1, 1 + told.last // 30)
-    axis.set_xticks([at * network.round_ns / 1e6 for at in rounds], list(map(str, rounds)))
-    axis.set_xlabel("round")
-    for at, node, text in told.deeds():
-        place = (at * network.round_ns / 1e6, node)
-        axis.annotate(
-            f"! {text}", place, (0, 7), textcoords="offset points", fontsize=7, weight=700
-        )
     for picture in save_figure(figure, out, name, png=True):
         screen.out(f"wrote {picture}")

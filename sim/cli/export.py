@@ -1,4 +1,4 @@
-"""What other programs read: reports, control evidence, OpenMetrics and deployment plans."""
+"""The commands `evidence`, `metrics` and `export`, which write files for other programs."""
 
 from __future__ import annotations
 
@@ -28,19 +28,22 @@ def evidence(
     run: RunFolder,
     framework: Annotated[
         str | None,
-        typer.Option(help="Print its controls: cmmc_l2, fedramp_moderate, gdpr or ncsc."),
+        typer.Option(
+            help="Print the controls of one framework: cmmc_l2, fedramp_moderate, gdpr or ncsc."
+        ),
     ] = None,
     out: ReportFile = None,
 ) -> None:
-    """List what a run shows for each control: mechanism, proof, level, and what it cannot show.
+    """List a run's evidence for each compliance control, and the limits of that evidence.
 
-    The whole table is written as Parquet. It certifies nothing.
+    Each control has a mechanism, a proof and a level. The complete table is written as Parquet. It
+    is not a certification.
     """
     from sim.export.report.controls import DISCLAIMER, FRAMEWORKS, write_evidence
     from sim.record.runs import open_run
 
     if framework is not None and framework not in FRAMEWORKS:
-        raise UsageError(f"--framework {framework}: one of {', '.join(FRAMEWORKS)}")
+        raise UsageError(f"--framework {framework}: expected one of {', '.join(FRAMEWORKS)}")
     written, lines = write_evidence(open_run(run), out)
     screen = console()
     if framework is None:
@@ -63,7 +66,7 @@ def _counts(lines: list[ControlEvidence]) -> Table:
 
 
 def _controls(lines: list[ControlEvidence]) -> Table:
-    """Return one row a control."""
+    """Return a table with one row per control."""
     colours = {"shown": "green", "contradicted": "red", "not in this run": "yellow"}
     controls = table(
         Column("control", no_wrap=True),
@@ -73,7 +76,7 @@ def _controls(lines: list[ControlEvidence]) -> Table:
         Column("mechanism; proof; limit", ratio=1),
     )
     for line in lines:
-        parts = (line.mechanism, line.proof, f"not: {line.limit}" if line.limit else "")
+        parts = (line.mechanism, line.proof, f"not shown: {line.limit}" if line.limit else "")
         shown = Text(line.shown, style=colours.get(line.shown, "dim"))
         text = "; ".join(filter(None, parts))
         controls.add_row(line.control, line.level, shown, f"{line.rows:,}", text)
@@ -97,10 +100,10 @@ def metrics(
     replicate: Annotated[int, typer.Option(min=0, help="Replicate of the point.")] = 0,
     no_code: NoCode = False,
 ) -> None:
-    """Write the figures that the alert rules of a run saw each second, as OpenMetrics.
+    """Write the values that a run's alert rules saw in each second, as OpenMetrics.
 
-    For the dashboards and rules that `export` writes. Runs don't keep these figures: the replicate
-    is simulated again, and its datasets are compared with those of the run.
+    The dashboards and rules that `export` writes can read this file. Runs do not store these
+    values, so the replicate is simulated again, and its tables are compared with those of the run.
     """
     from datetime import UTC, datetime
 
@@ -126,9 +129,11 @@ def metrics(
     )
     if found.silent:
         silent = ", ".join(metric.name for metric in found.silent)
-        screen.out(f"nothing of these in the run: {silent}")
+        screen.out(f"metrics without samples in this run: {silent}")
     screen.out(f"wrote {file}")
-    screen.out(f"into Prometheus: promtool tsdb create-blocks-from openmetrics {file} DATA")
+    screen.out(
+        f"to import it into Prometheus: promtool tsdb create-blocks-from openmetrics {file} DATA"
+    )
 
 
 @app.command(epilog="Example: creto-sim export million_agents --to plans")
@@ -142,10 +147,10 @@ def export(
 ) -> int:
     """Write deployment plans of the simulated network, with its alert rules and dashboards.
 
-    CloudFormation, ARM, Kubernetes, Helm, Prometheus rules and Grafana dashboards: topology,
-    limits, settings and alert rules are the scenario's. All plans are inspected first, and none is
-    written if one lacks what a deployment must have. Their README.md says what was checked, and
-    what was not: no provider has read them, and nothing was started.
+    The plans are for CloudFormation, ARM, Kubernetes, Helm, Prometheus and Grafana. Their topology,
+    limits, settings and alert rules come from the scenario. All plans are checked first, and none
+    is written if one of them fails a check. Their README.md says what was checked. No provider has
+    validated the plans, and nothing is deployed.
     """
     from sim.export.deploy import plans as deployment
     from sim.export.deploy.checks import CHECKS
@@ -171,12 +176,12 @@ def export(
     for site in whole.sites:
         reached = [other.region for other in whole.reached(site)]
         everywhere = len(reached) == len(whole.sites)
-        shown = "all regions" if everywhere else ", ".join(reached) or "nobody"
+        shown = "all regions" if everywhere else ", ".join(reached) or "no region"
         sites.add_row(site.region, site.block, str(site.zones), str(site.validators), shown)
     screen.print(sites)
     screen.print(
-        f"{plural(len(CHECKS), 'check')} of what the plans state found nothing wrong. Not checked: "
-        f"whether a provider accepts them, and whether the network starts"
+        f"The plans passed {plural(len(CHECKS), 'check')}. Not checked: whether a provider accepts "
+        "them, and whether the network starts."
     )
     for what in dict.fromkeys(plan.what for plan in plans):
         paths = [plan.path for plan in plans if plan.what == what]

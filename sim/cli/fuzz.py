@@ -1,4 +1,4 @@
-"""`fuzz` and `shrink`: search for a scenario that breaks an invariant, and make it small."""
+"""The commands `fuzz` and `shrink`: find a scenario that breaks an invariant, and minimise it."""
 
 from __future__ import annotations
 
@@ -34,8 +34,8 @@ ProtocolOption = Annotated[
     str | None,
     typer.Option(
         metavar="KIND",
-        help="pbft, simplex, ..., FILE.py:Class, or a scenario file, whose protocol and own "
-        "attacks, faults and monitors are taken. Default: the main protocol.",
+        help="Protocol to test: pbft, simplex, ..., or FILE.py:Class. A scenario file gives its "
+        "protocol and its user-defined attacks, faults and monitors. Default: the main protocol.",
     ),
 ]
 
@@ -43,23 +43,23 @@ ProtocolOption = Annotated[
 @app.command(epilog="Example: creto-sim fuzz --runs 1000 --seed 7")
 @with_exit_code
 def fuzz(
-    runs: Annotated[int | None, typer.Option(min=1, help="Scenarios to run.")] = None,
+    runs: Annotated[int | None, typer.Option(min=1, help="Number of scenarios to run.")] = None,
     minutes: Annotated[
-        float | None, typer.Option(min=0.01, help="Wall-clock time to spend.")
+        float | None, typer.Option(min=0.01, help="Wall-clock time to spend, in minutes.")
     ] = None,
-    seed: Annotated[int, typer.Option(min=0, help="Seed of the scenarios.")] = 1,
+    seed: Annotated[int, typer.Option(min=0, help="Seed of the random scenarios.")] = 1,
     first: Annotated[int, typer.Option(min=0, help="Number of the first scenario.")] = 0,
     workers: Annotated[
         int | None,
         typer.Option(
-            min=0, help="Worker processes; 0 runs all in this process. Default: one a core."
+            min=0, help="Worker processes; 0 runs everything here. Default: one per core."
         ),
     ] = None,
     out: Annotated[
-        Path, typer.Option("--out", metavar="DIR", help="Folder for the failures.")
+        Path, typer.Option("--out", metavar="DIR", help="Folder for the failing scenarios.")
     ] = Path("results/fuzz"),
     most_failures: Annotated[
-        int, typer.Option(min=1, help="Different failures after which to stop.")
+        int, typer.Option(min=1, help="Stop once this many different monitors have failed.")
     ] = 5,
     show: Annotated[
         int | None,
@@ -67,11 +67,12 @@ def fuzz(
     ] = None,
     protocol: ProtocolOption = None,
 ) -> int:
-    """Run random scenarios until an invariant breaks; shrink what breaks it to a few lines.
+    """Run random scenarios until an invariant breaks, and shrink each failure to a few lines.
 
-    Each scenario has a phase in which anything may go wrong, and a healed one in which the chain
-    has to move. Scenario K of a seed is always the same. A failure is saved as a file that
-    `creto-sim run` alone reproduces. Exits with 1 if something broke, with 3 if a worker failed.
+    In the first phase of each scenario, any faults and attacks may occur. In the second, all are
+    healed and the chain must commit again. Scenario K of a seed is always the same. A failure is
+    saved as a scenario file that `creto-sim run` reproduces. The exit code is 1 if an invariant
+    broke, and 3 if a worker failed.
     """
     from sim.search.fuzz.campaign import get_ready, search
     from sim.study.runner import warm_up
@@ -81,7 +82,7 @@ def fuzz(
     if show is not None:
         return _show(parts, seed, show)
     if runs is None and minutes is None:
-        raise UsageError("a search needs a budget: --runs 1000, or --minutes 5")
+        raise UsageError("give the search a budget, such as --runs 1000 or --minutes 5")
     screen = console()
     try:
         with _fuzz_progress(screen, minutes) as progress:
@@ -130,7 +131,7 @@ def _fuzz_progress(
 
     def line() -> str:
         if last is None or not last.tally.runs:
-            # Workers try a first scenario before they take any.
+            # Each worker runs a warm-up scenario before its first task.
             return with_elapsed("starting", time.monotonic() - began_s)
         return _search_line(last, minutes, pace)
 
@@ -139,7 +140,7 @@ def _fuzz_progress(
 
 
 def _search_line(progress: FuzzProgress, minutes: float | None, pace: Pace) -> str:
-    """Return scenarios, rate, time left and failures of a search."""
+    """Return the status line of a search: scenarios, rate, time left and failures."""
     tally, rate, left_s = progress.tally, pace.rate(), None
     if progress.runs is not None:
         left_s = pace.left_s(progress.runs)
@@ -158,7 +159,7 @@ def _search_line(progress: FuzzProgress, minutes: float | None, pace: Pace) -> s
 
 
 def _print_search(screen: Console, found: Search) -> None:
-    """Print failures, errors, and what the search proves."""
+    """Print the failures, the errors, and the confidence bound on the share of failures."""
     tally = found.tally
     for failure in found.failures:
         _print_failure(screen, failure)
@@ -168,16 +169,17 @@ def _print_search(screen: Console, found: Search) -> None:
         bounds = found.interval_ppm if tally.failed_below else (found.bound_ppm,)
         shares = " to ".join(f"{ppm / 10_000:.3g} %" for ppm in bounds)
         screen.out(
-            f"{tally.failed_below:,} of {tally.below:,} scenarios below the limits violated: "
-            f"{'' if tally.failed_below else 'below '}{shares} at 95 % confidence (exact binomial)",
+            f"{tally.failed_below:,} of {tally.below:,} scenarios below the limits violated an "
+            f"invariant: {'' if tally.failed_below else 'below '}{shares} at 95 % confidence "
+            "(exact binomial)",
             style="bold red" if tally.failed_below else "bold green",
         )
     if tally.over:
         screen.out(
             f"{tally.over:,} above the limits: {tally.conflicts:,} with conflicting commits, "
-            f"{tally.failed - tally.failed_below:,} in which something else broke"
+            f"{tally.failed - tally.failed_below:,} with another violation"
         )
-    rate = f"{tally.runs_per_cpu_minute:,.0f} scenarios a CPU-minute"
+    rate = f"{tally.runs_per_cpu_minute:,.0f} scenarios per CPU-minute"
     screen.out(f"seed {found.seed}, {found.wall_s:,.1f} s wall clock, {rate}", style="dim")
 
 
@@ -204,32 +206,26 @@ def shrink(
             "--out",
             "-o",
             metavar="FILE",
-            help="File to write. Default: beside the scenario, or here for one that ships.",
+            help="File to write. Default: beside the scenario, or in the working folder for a "
+            "shipped scenario.",
         ),
     ] = None,
     monitor: Annotated[
         str | None,
-        typer.Option(help="Monitor that has to keep failing. Default: the first that fails."),
+        typer.Option(help="Monitor that must keep failing. Default: the first that fails."),
     ] = None,
 ) -> None:
-    """Make a scenario that breaks an invariant as small as possible, by delta debugging."""
+    """Minimise a scenario that breaks an invariant, by delta debugging."""
     from sim.scenario.load import load_scenario
-    from sim.search.fuzz.campaign import Failure, reduced, save
-    from sim.search.fuzz.probe import probe
+    from sim.search.fuzz.campaign import failure_of, reduced, save
     from sim.search.fuzz.shrink import MOST_PROBES
-    from sim.settings.fields import to_plain
 
     file = find(scenario)
-    plain: dict[str, Any] = to_plain(load_scenario(file))
-    found = probe(plain)
-    if not found.breaches:
-        raise UsageError(f"{label(file)}: no invariant breaks; there is nothing to shrink")
-    if monitor is not None and monitor not in found.monitors:
-        raise UsageError(
-            f"{label(file)}: {monitor} holds; what breaks: {', '.join(found.monitors)}"
-        )
-    screen, tried = console(), list[None]()
-    failure = Failure(0, monitor or found.monitors[0], found.breaches, plain)
+    loaded, screen, tried = load_scenario(file), console(), list[None]()
+    try:
+        failure = failure_of(loaded, monitor)
+    except ValueError as error:
+        raise UsageError(f"{label(file)}: {error}") from None
     with live_line(screen, lambda: f"shrinking: {len(tried)} of at most {MOST_PROBES} runs"):
         small = reduced(failure, lambda: tried.append(None))
     folder = Path() if ships(file) else file.parent

@@ -1,4 +1,4 @@
-"""`live`: a scenario as real processes, beside its simulation."""
+"""The command `live`: run a scenario as real processes, and compare it with its simulation."""
 
 from __future__ import annotations
 
@@ -49,28 +49,29 @@ def live(
         LinkMode,
         typer.Option(
             metavar="HOW",
-            help="emulated: the scenario's delays on both sides. none: on neither. real: only in "
-            "the simulation, for machines that are that far apart.",
+            help="Where the scenario's link delays apply. emulated: in the processes and in the "
+            "simulation. none: in neither. real: only in the simulation, for machines whose own "
+            "links have these delays.",
         ),
     ] = LinkMode.EMULATED,
     hosts: Annotated[
         Path | None,
         typer.Option(
             metavar="FILE",
-            help="A line a machine: its address, then the command that starts Python there. "
-            "Default: this machine, on loopback.",
+            help="File with one line per machine: its address, then the command that starts Python "
+            "there. Default: this machine, on loopback.",
         ),
     ] = None,
     save: Annotated[
         Path | None,
-        typer.Option(metavar="FILE", help="Write the scenario with the measured costs."),
+        typer.Option(metavar="FILE", help="Save the scenario with the measured process costs."),
     ] = None,
 ) -> int:
-    """Run a scenario as real processes, and show its simulation beside them.
+    """Run a scenario as real processes, and compare the results with its simulation.
 
-    One process a validator, with sockets and real signatures, for as long as the scenario
-    lasts. Exits with 1 if they commit conflicting blocks, and with 3 if they commit none or lose
-    messages at a limit.
+    Each validator is a process with real sockets and signatures, and runs for the duration of the
+    scenario. The exit code is 1 if the processes commit conflicting blocks, and 3 if they commit
+    none or lose messages at a limit.
     """
     from sim.live.comparison import compare, without_links
     from sim.live.plan import LiveError, LivePlan, Machine, read_machines
@@ -101,8 +102,11 @@ def live(
             print_error(f"creto-sim: {reason}")
         return USAGE
     if both.conflict is not None:
-        screen.print(f"real validators differ at height {both.conflict}", style="bold red")
-        screen.print("creto-sim run and explore show whether and how simulated ones do")
+        screen.print(
+            f"real validators committed conflicting blocks at height {both.conflict}",
+            style="bold red",
+        )
+        screen.print("Use creto-sim run or explore to look for this conflict in a simulation.")
         return FAILED
     _print(screen, both, links)
     for warning in _warnings(both):
@@ -119,10 +123,10 @@ def _warnings(both: SideBySide) -> Iterator[str]:
     if lost := [each for each in both.twin.fallen_away() if not each.startswith("expect")]:
         yield f"the run ended too early for {', '.join(lost)}"
     if both.others > _BUSY:
-        yield f"other programs took {both.others:.0%} of this machine: real figures may be too slow"
+        yield f"other programs took {both.others:.0%} of the CPU, which may distort the real run"
     for reason, count in both.refused.items():
-        remedy = "; a frame holds 32 MiB: lower consensus.max_block_transactions"
-        lost_frames = f"{plural(count, 'real message')} lost as {reason}, so the sides differ"
+        remedy = "; a frame holds at most 32 MiB, so lower consensus.max_block_transactions"
+        lost_frames = f"{plural(count, 'real message')} lost ({reason}), unlike in the simulation"
         yield lost_frames + remedy * (reason == "too_large")
 
 
@@ -141,8 +145,8 @@ def _print(screen: Console, both: SideBySide, links: LinkMode) -> None:
     screen.print(both.twin.title, style="bold")
     size = f"{validators.count} processes on {cores}, {amount(both.twin.duration_ns, 'ns')}"
     screen.print(f"{both.twin.protocol.kind}, {size}, links: {links}")
-    steps = table("in the pilot", *figures(*costs))
-    steps.add_row("one step", *("none" if each[0] == "0" else each for each in costs.values()))
+    steps = table("pilot run", *figures(*costs))
+    steps.add_row("time per step", *("none" if each[0] == "0" else each for each in costs.values()))
     screen.print(steps)
     shown = table("", *figures("real", "simulated", "ratio", "paced", "ratio"))
     for (name, unit), real in both.real.items():

@@ -1,4 +1,4 @@
-"""`replay`: run a part of a run again; compare it and show it message by message."""
+"""The command `replay`: repeat a time window of a run, and show it message by message."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ import typer
 from rich.console import Console
 from rich.text import Text
 
+from sim.analysis.formatting import amount
 from sim.cli.consent import NoCode, ask_for_consent
 from sim.cli.exit_codes import FAILED, MET, UsageError, invocation, with_exit_code
 from sim.cli.options import RunFolder, duration_ns
@@ -25,36 +26,41 @@ if TYPE_CHECKING:
 app = typer.Typer()
 
 EVENTS = 60
-"""Events that are printed; more of them are counted."""
+"""The number of events that are printed. The rest are only counted."""
 _GLYPHS_BESIDE = 40
-"""Validators whose glyphs fit into the line of the event; more get lines of their own."""
+"""With more validators than this, their state symbols get lines of their own."""
+
+From = Annotated[
+    str | None,
+    typer.Option(
+        "--from",
+        metavar="TIME",
+        help="Start of the time window, such as '12.5 s'. Default: the window of the first "
+        "violation.",
+    ),
+]
+Validators = Annotated[
+    str | None,
+    typer.Option(metavar="IDS", help="Validators to show, such as 0,3,10-14. Default: all."),
+]
 
 
 @app.command(epilog="Example: creto-sim replay results/smoke/latest --from '1 s' --to '1.5 s'")
 @with_exit_code
 def replay(
     run: RunFolder,
-    from_: Annotated[
-        str | None,
-        typer.Option(
-            "--from",
-            metavar="TIME",
-            help="Start of the replayed part: '12.5 s'. Default: the window of the first "
-            "violation.",
-        ),
+    from_: From = None,
+    to: Annotated[
+        str | None, typer.Option(metavar="TIME", help="End of the time window, inclusive.")
     ] = None,
-    to: Annotated[str | None, typer.Option(metavar="TIME", help="Its end, included.")] = None,
     detail: Annotated[
-        str, typer.Option(metavar="LEVEL", help="Tables to keep of it: blocks or messages.")
+        str, typer.Option(metavar="LEVEL", help="Detail to record: blocks or messages.")
     ] = "messages",
     point: Annotated[int | None, typer.Option(min=0, help="Point of a sweep.")] = None,
     replicate: Annotated[int | None, typer.Option(min=0, help="Replicate of the point.")] = None,
-    validators: Annotated[
-        str | None,
-        typer.Option(metavar="IDS", help="Validators to show: 0,3,10-14. Default: all."),
-    ] = None,
-    rows: Annotated[int, typer.Option(min=0, help="Messages to print.")] = 30,
-    png: Annotated[bool, typer.Option("--png", help="Draw a PNG beside the SVG.")] = False,
+    validators: Validators = None,
+    rows: Annotated[int, typer.Option(min=0, help="Number of messages to print.")] = 30,
+    png: Annotated[bool, typer.Option("--png", help="Also save the diagram as PNG.")] = False,
     out: Annotated[
         Path | None,
         typer.Option(
@@ -63,24 +69,25 @@ def replay(
     ] = None,
     no_code: NoCode = False,
 ) -> int:
-    """Run a part of a run again, exactly, and show it message by message.
+    """Repeat a time window of a run exactly, and show it message by message.
 
-    The run starts from the beginning with the recorded scenario and seed, in a new run directory
-    beside the first. Tables that both keep are compared; exits with 1 if they differ. Printed are a
-    line for each event with the state of each validator, and the messages; a space-time diagram is
-    drawn (needs the extra `report`).
+    The simulation starts from the beginning, with the recorded scenario and seed, and writes a new
+    run directory. The tables that both runs have are compared, and the exit code is 1 if they
+    differ. The command prints each event with the state of every validator, lists the messages,
+    and draws a space-time diagram (which needs the extra `report`).
     """
     from sim.record.runs import open_run
     from sim.study.replay import compare_replay
     from sim.study.replay import replay as run_again
 
     if detail not in ("blocks", "messages"):
-        raise UsageError(f"--detail {detail}: blocks or messages")
+        raise UsageError(f"--detail {detail}: expected blocks or messages")
     first = open_run(run)
     stretch = _stretch(first, from_, to, point, replicate)
     ask_for_consent(first.path, no_code)
     screen = console()
-    screen.out(f"replaying {_seconds(stretch.from_ns)} to {_seconds(stretch.to_ns)} of {run}")
+    start, end = (amount(time_ns, "ns", 7) for time_ns in (stretch.from_ns, stretch.to_ns))
+    screen.out(f"replaying {start} to {end} of {run}")
     if len(first.settings) > 1:
         screen.out(f"point {stretch.point}, replicate {stretch.replicate}")
     with run_progress(screen) as status:
@@ -100,7 +107,7 @@ def replay(
     same = compare_replay(first, second)
     if detail == "messages":
         _print_replay(screen, second, stretch, validators, rows, png)
-    _print_sameness(screen, first, same)
+    _print_comparison(screen, first, same)
     screen.out(outcome.path)
     return FAILED if same.different else MET
 
@@ -108,7 +115,7 @@ def replay(
 def _stretch(
     run: Run, begin: str | None, end: str | None, point: int | None, replicate: int | None
 ) -> Stretch:
-    """Return the part of the run that the options name, or that of the first violation."""
+    """Return the time window that the options give, or the window of the first violation."""
     from sim.analysis.message_trace import Stretch
     from sim.study.replay import first_violation
 
@@ -117,15 +124,11 @@ def _stretch(
     if begin is None or end is None:
         found = first_violation(run, point=point, replicate=replicate)
         if found is None:
-            raise UsageError("no violation is recorded there; name a part by --from and --to")
+            raise UsageError("no violation is recorded; choose a time window with --from and --to")
         return found
     return Stretch(
         point or 0, replicate or 0, duration_ns("--from", begin), duration_ns("--to", end)
     )
-
-
-def _seconds(time_ns: int) -> str:
-    return f"{time_ns / 1e9:.6f} s"
 
 
 def chosen(text: str | None, count: int) -> tuple[int, ...]:
@@ -136,10 +139,10 @@ def chosen(text: str | None, count: int) -> tuple[int, ...]:
     for part in text.split(","):
         match = re.fullmatch(r"\s*(\d+)(?:\s*-\s*(\d+))?\s*", part)
         if match is None:
-            raise UsageError(f"--validators {text}: identities and ranges, as in 0,3,10-14")
+            raise UsageError(f"--validators {text}: expected numbers and ranges, such as 0,3,10-14")
         first, last = int(match[1]), int(match[2] or match[1])
         if last >= count or first > last:
-            raise UsageError(f"--validators {part.strip()}: there are 0 to {count - 1}")
+            raise UsageError(f"--validators {part.strip()}: the validators are 0 to {count - 1}")
         found += range(first, last + 1)
     return tuple(dict.fromkeys(found))
 
@@ -165,7 +168,7 @@ def _print_replay(
 
 
 def _print_events(screen: Console, shown: Scene, nodes: Sequence[int]) -> None:
-    """Print one line an event, with one glyph a validator."""
+    """Print one line per event, with a state symbol for each validator."""
     from sim.analysis.message_trace import GLYPHS, cluster_lines
 
     lines = cluster_lines(shown, nodes)
@@ -184,7 +187,7 @@ def _print_events(screen: Console, shown: Scene, nodes: Sequence[int]) -> None:
             for start in range(0, len(line.glyphs), width):
                 screen.out(f"    {line.glyphs[start : start + width]}", style="dim")
     if len(lines) > EVENTS:
-        screen.out(f"{plural(len(lines) - EVENTS, 'more event')}: replay a shorter part to see all")
+        screen.out(f"{plural(len(lines) - EVENTS, 'more event')}: shorten the window to see all")
 
 
 def _print_messages(screen: Console, shown: Scene, nodes: Sequence[int], rows: int) -> None:
@@ -215,10 +218,10 @@ def _print_messages(screen: Console, shown: Scene, nodes: Sequence[int], rows: i
     counts = messages.group_by("outcome").len().sort("outcome").rows()
     words = ", ".join(f"{count:,} {outcome.replace('_', ' ')}" for outcome, count in counts)
     more = f", {min(rows, messages.height):,} shown" if rows < messages.height else ""
-    screen.out(f"{plural(messages.height, 'message')} under way in it: {words or 'none'}{more}")
+    screen.out(f"{plural(messages.height, 'message')} in the window: {words or 'none'}{more}")
 
 
-def _print_sameness(screen: Console, run: Run, same: ReplayComparison) -> None:
+def _print_comparison(screen: Console, run: Run, same: ReplayComparison) -> None:
     """Print that the tables of both runs are equal, or where and perhaps why they differ."""
     from sim.record.machine import changed_versions
 
@@ -229,7 +232,7 @@ def _print_sameness(screen: Console, run: Run, same: ReplayComparison) -> None:
             screen.out(f"made with another version of {name}")
         return
     if same.left_out:
-        screen.out(f"not compared, as their rows have no time: {', '.join(same.left_out)}")
+        screen.out(f"not compared, because their rows have no time: {', '.join(same.left_out)}")
     screen.out(
-        f"exact: {same.rows:,} rows of {same.tables} tables in the stretch are those of the run"
+        f"exact: {same.rows:,} rows of {same.tables} tables in the window match the original run"
     )

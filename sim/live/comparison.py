@@ -15,8 +15,9 @@ from typing import Any
 
 import polars as pl
 
-from sim.engine.build import Replicate, build
+from sim.engine.build import Replicate
 from sim.engine.genesis import validator_regions
+from sim.engine.probe import Probe
 from sim.engine.row_stream import RowStream
 from sim.engine.validators.clients import ClientPayload
 from sim.live.launch import run_live
@@ -91,10 +92,10 @@ class _Rows(NullRecorder):
 
     def figures(self, scenario: Scenario, messages: int, sent_bytes: int, cpu_ns: int) -> Figures:
         blocks = sum(row["status"] == "committed" for row in self.rows["blocks"])
-        found: Figures = {("blocks a second", ""): blocks * SECOND_NS / scenario.duration_ns}
+        found: Figures = {("blocks per second", ""): blocks * SECOND_NS / scenario.duration_ns}
         if scenario.clients:
             ended = sum(row["count"] for row in self.rows["latency"])
-            found["transactions a second", ""] = ended * SECOND_NS / scenario.duration_ns
+            found["transactions per second", ""] = ended * SECOND_NS / scenario.duration_ns
         for name, metric in _TIMES.items():
             measure = next(each.measure for each in METRICS if each.name == metric)
             if measure and (scenario.clients or not name.startswith("commit")):
@@ -105,7 +106,7 @@ class _Rows(NullRecorder):
             ("CPU time", "ns", cpu_ns),
         )
         for name, unit, total in sums:
-            found[f"{name} a block", unit] = total / blocks if blocks else None
+            found[f"{name} per block", unit] = total / blocks if blocks else None
         return found
 
 
@@ -144,12 +145,11 @@ def _pace(world: Replicate, process: Process, reports: Sequence[ProcessReport]) 
 
 
 def simulated(twin: Scenario, pace_of: Sequence[ProcessReport] = ()) -> Figures:
-    world = build(twin, 0, rows := _Rows())
+    probe = Probe(twin, rows=(rows := _Rows()))
+    world = probe.world
     if twin.validators.process and twin.validators.process.verify_ns:
         _pace(world, twin.validators.process, pace_of)
-    world.start()
-    world.advance(twin.duration_ns)
-    world.close(twin.duration_ns)
+    probe.run().end()
     rows.rows["ending"] = [{"time_ns": twin.duration_ns}]
     cpu_ns = sum(node.cpu.busy_ns for node in world.nodes)
     return rows.figures(twin, *world.traffic.offered(), cpu_ns)

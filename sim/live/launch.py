@@ -80,7 +80,7 @@ def _answers(hosts: list[_RemoteHost], more_s: float = 0) -> list[Any]:
         try:
             said[host] = host.answers.recv()
         except (EOFError, OSError):
-            raise LiveError(f"{host.name} has ended") from None
+            raise LiveError(f"{host.name} ended unexpectedly") from None
         if isinstance(said[host], Exception):
             raise said[host]
     return [said[host] for host in hosts]

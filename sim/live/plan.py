@@ -58,7 +58,7 @@ def obstacles(scenario: Scenario) -> Iterator[str]:
     stated["validators.candidates"] = scenario.validators.candidates
     stated["clients.batches"] = scenario.clients and scenario.clients.batches
     for key in filter(stated.get, stated):
-        yield f"{key}: can only be simulated" + "; `clients` run live" * (key == "agents")
+        yield f"{key}: can only be simulated" + "; use `clients` instead" * (key == "agents")
     if scenario.signatures and scenario.signatures.kind not in ("ml-dsa-87", "ed25519"):
         yield "signatures: real processes sign with ml-dsa-87 or ed25519"
     if scenario.consensus.dissemination.kind != "star":
@@ -70,9 +70,9 @@ def obstacles(scenario: Scenario) -> Iterator[str]:
         if rule.kind not in ("drop", "delay"):
             yield f"network.rules.{index}: {rule.kind} can only be simulated"
     if scenario.validators.count > MAX_PROCESSES:
-        yield f"validators.count: at most {MAX_PROCESSES} run live"
+        yield f"validators.count: a live run has at most {MAX_PROCESSES} validators"
     if scenario.duration_ns > MAX_LIMIT_NS:
-        yield "duration: at most 10 min run live; try --set duration=20s"
+        yield "duration: a live run lasts at most 10 min; try --set duration=20s"
 
 
 def downtimes(resolved: ResolvedScenario) -> list[list[tuple[int, int]]]:
@@ -98,10 +98,10 @@ def read_machines(file: Path) -> tuple[Machine, ...]:
             if words := shlex.split(text, comments=True):
                 address = ipaddress.ip_address(words[0])
                 if address.is_global or address.is_unspecified or address.is_multicast:
-                    raise ValueError(f"{address} is no loopback or private address of one machine")
+                    raise ValueError(f"{address} is not a loopback or private unicast address")
                 machines.append(Machine(str(address), tuple(words[1:])))
         except ValueError as error:
             errors.append(f"{file}:{number}:{len(text) - len(text.lstrip()) + 1}: {error}")
     if errors or not machines:
-        raise LiveError("\n".join(errors) or f"{file}:1:1: names no address")
+        raise LiveError("\n".join(errors) or f"{file}:1:1: the file has no address")
     return tuple(machines)

@@ -171,9 +171,9 @@ def test_a_careless_start_gets_its_story_picture_and_scenario(tmp_path, monkeypa
     code.write_text(code.read_text().replace("if safe and", "if"))
     told = runner.invoke(app, command)
     assert told.exit_code == 1
-    assert "its blocks pass over their parent" in told.output
+    assert "its blocks skip their parent" in told.output
     assert Path("results/explore/myprotocol_conflict.svg").stat().st_size > 10_000
-    assert "begins to lie" in Path("results/explore/myprotocol_conflict.svg").read_text()
+    assert "turns Byzantine" in Path("results/explore/myprotocol_conflict.svg").read_text()
     again = runner.invoke(app, ["run", "results/explore/myprotocol_conflict.yaml"])
     assert (again.exit_code, "agreement broken" in again.output) == (1, True)
 

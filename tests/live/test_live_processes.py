@@ -34,7 +34,12 @@ def test_a_small_case_is_near_its_simulation_which_can_be_saved(tmp_path):
     far = ("--set", "consensus.timer_base=2s", "--set", "clients={rate: 100 /s}")
     told = live(FILE, "--set", "duration=3s", *far, "--save", tmp_path / "twin.yaml")
     assert told.exit_code == 0, told.output
-    for figure in ("blocks a second", "block latency, p50", "messages a block", "bytes a block"):
+    for figure in (
+        "blocks per second",
+        "block latency, p50",
+        "messages per block",
+        "bytes per block",
+    ):
         (line,) = (each for each in told.output.splitlines() if figure in each)
         assert 0.3 < float(line.split()[-1]) < 3, told.output
     assert "commit latency, p50" in told.output

@@ -10,6 +10,7 @@ import polars as pl
 import pytest
 from typer.testing import CliRunner
 
+from sim.analysis.formatting import amount
 from sim.analysis.message_trace import (
     ClusterView,
     ReplayEvent,
@@ -237,7 +238,8 @@ def test_the_command_shows_and_compares(stall: tuple[Run, Scene]) -> None:
     assert found is not None
     first = call("replay", run.path, "--validators", "0,4-6", "--rows", "0")
     assert first.exit_code == 0, first.output
-    assert f"replaying {found.from_ns / 1e9:.6f} s to {found.to_ns / 1e9:.6f} s" in first.output
+    start, end = amount(found.from_ns, "ns", 7), amount(found.to_ns, "ns", 7)
+    assert f"replaying {start} to {end} of" in first.output
     assert "validators 0, 4, 5, 6" in first.output
     refused = call("verify", path)
     assert refused.exit_code == 3

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from sim.engine.genesis import Census, validator_regions
+from sim.engine.genesis import Census, stakes, validator_regions
 from sim.protocol.units import PPM
 from sim.scenario.model import Scenario
 from sim.scenario.offered import longitude_udeg
@@ -28,7 +28,8 @@ from sim.world.agents.directory_settings import (
 )
 from sim.world.agents.kinds import MESSAGE
 from sim.world.agents.settings import Agents, AlwaysOn, Direct, EntryGateway, Uniform
-from sim.world.crypto.costs import CostModel
+from sim.world.chance import Chance
+from sim.world.crypto.costs import CostModel, load_costs
 from sim.world.crypto.suites import SIGNATURE_BYTES
 from sim.world.network.regions import custom_region, known_regions
 from sim.world.network.tables import NetworkTables, build_tables, uniform_tables
@@ -247,3 +248,13 @@ def _traffic(agents: Agents) -> tuple[plane.Traffic, ...]:
         for kind, flow in flows.items()
         if flow is not None
     )
+
+
+def plane_of(scenario: Scenario, chance: Chance) -> tuple[plane.PlaneParameters, NetworkTables]:
+    """Return the agent model's parameters and link delays, for use without a complete run."""
+    tables = network_tables(scenario)
+    census = Census(validator_regions(scenario), stakes(scenario.validators, chance), (), chance)
+    costs = load_costs(scenario.crypto.costs, scenario.crypto.suite)
+    parameters = plane_parameters(scenario, tables, census, costs)
+    assert parameters is not None
+    return parameters, tables

@@ -4,39 +4,45 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
+from sim.analysis.message_trace import Stretch, scene
 from sim.engine.validators.lockstep import Letter
+from sim.plots.spacetime import draw
 from sim.protocol.messages import TimeoutMessage, VoteMessage, proposed_block
 from sim.protocol.words import NIL, YES, Word
+from sim.record.runs import Run
 from sim.scenario.own import seen_from
 from sim.search.explore.network import BREACH, CUTS, SmallNetwork, Step, Story
 from sim.search.explore.watched import CONFLICT, CONTRADICTION, STANDSTILL, WatchedNode
 from sim.search.fuzz.probe import probe
 from sim.search.fuzz.text import scenario_text
 
+if TYPE_CHECKING:
+    from matplotlib.figure import Figure
+
 HEADLINES = {
     CONFLICT: "two conflicting blocks become final",
-    CONTRADICTION: "an honest validator goes back on what it has signed",
-    STANDSTILL: "a healed network stands still",
-    BREACH: "a monitor finds an invariant broken",
+    CONTRADICTION: "an honest validator contradicts a message that it has signed",
+    STANDSTILL: "the network stalls after it has healed",
+    BREACH: "a monitor finds a broken invariant",
 }
 _FAULTS = {
-    "unheard": "from now on nobody hears {0}",
-    "deaf": "from now on {0} hears nobody",
-    "apart": "from now on the network is cut between {all} and the rest",
-    "alone_hears": "from now on only {0} hears anybody",
-    "heal": "the cut heals",
-    "down": "{0} goes down for good",
-    "restart": "{0} restarts, and loses what was on its way to it",
-    "early": "the timer of {0} runs out early",
-    "two_faced": "{0} begins to lie: {1} gets other blocks and votes from it than the rest",
-    "withhold": "{0} begins to keep all its messages from {1}",
-    "stale": "{0} begins to lie: its blocks pass over their parent",
-    "rewrite": "{0} begins to lie: its blocks stand on genesis",
-    "forge": "{0} begins to lie: it sends certificates that it alone has signed",
-    "invent": "{0} begins to lie: it sends a history that it alone has certified",
-    "flood": "{0} begins to lie: it sends hundreds of twins of each of its blocks",
+    "unheard": "from now on, all messages from {0} are lost",
+    "deaf": "from now on, all messages to {0} are lost",
+    "apart": "a partition separates {all} from the rest",
+    "alone_hears": "from now on, only {0} receives messages",
+    "heal": "the partition heals",
+    "down": "{0} crashes and stays down",
+    "restart": "{0} restarts, and loses the messages in flight to it",
+    "early": "the timer of {0} fires early",
+    "two_faced": "{0} turns Byzantine: it sends {1} other blocks and votes than it sends the rest",
+    "withhold": "{0} turns Byzantine: it withholds all its messages from {1}",
+    "stale": "{0} turns Byzantine: its blocks skip their parent",
+    "rewrite": "{0} turns Byzantine: its blocks extend genesis",
+    "forge": "{0} turns Byzantine: it sends certificates that it alone has signed",
+    "invent": "{0} turns Byzantine: it sends a chain that it alone has certified",
+    "flood": "{0} turns Byzantine: it sends hundreds of versions of each of its blocks",
 }
 _PROPOSALS_TOLD = 4
 _AFTER_THE_HEAL = 6
@@ -52,7 +58,7 @@ def fault_text(step: Step, story: Story) -> str:
     cuts = [each for each in story[: story.index(step) + 1] if each.kind in CUTS]
     replaces = step in cuts[1:] and "heal" not in (step.kind, cuts[-2].kind)
     text = _FAULTS[step.kind].format(*step.nodes, all=_listed(step.nodes))
-    return f"the cut heals, but {text}" if replaces else text
+    return f"the partition heals, but {text}" if replaces else text
 
 
 class Telling:
@@ -72,7 +78,7 @@ class Telling:
         self.last = healed + _AFTER_THE_HEAL if self.broke == STANDSTILL else last
         lines = [(step.round, True, fault_text(step, story)) for step in story]
         if any(step.kind not in ("down", "restart", "early") for step in story):
-            lines.append((healed, True, "all links are whole again, and nobody lies"))
+            lines.append((healed, True, "all links work again, and Byzantine behaviour ends"))
         lines += [(at, False, f"{_listed(who)}: {act}") for (at, act), who in self._acts.items()]
         self.lines = sorted((x for x in lines if x[0] <= self.last), key=lambda line: line[0])
 
@@ -88,7 +94,7 @@ class Telling:
         ]
         if node.broke == CONFLICT:
             acts.append(
-                "holds {} final, and has to commit its rival {}".format(
+                "has committed {}, and now has to commit the conflicting {}".format(
                     *map(self._name, node.rivals)
                 )
             )
@@ -98,7 +104,7 @@ class Telling:
                 self._acts.setdefault((number, act), []).append(me)
 
     def _name(self, block: bytes) -> str:
-        return self._names.get(block, "nil" if block == NIL else "a block that it shows to nobody")
+        return self._names.get(block, "nil" if block == NIL else "a block that was never sent")
 
     def _words(self, message: Any) -> str:
         """Return what a message says; nothing for requests and their answers."""
@@ -118,10 +124,10 @@ class Telling:
         height = f" of height {message.height}" if message.height else ""
         return f"{phase}{subject} in view {message.view}{height}"
 
-    def deeds(self) -> list[tuple[int, int, str]]:
+    def _marks(self) -> list[tuple[int, int, str]]:
         """Return round, validator and a few words for the faults that a run's picture lacks."""
         return [
-            (at, nodes[0], "its timer runs out early" if kind == "early" else "begins to lie")
+            (at, nodes[0], "its timer fires early" if kind == "early" else "turns Byzantine")
             for at, kind, nodes in self.story
             if kind not in (*CUTS, "down", "restart")
         ]
@@ -149,3 +155,18 @@ class Telling:
         path.parent.mkdir(parents=True, exist_ok=True)
         comments = [f"creto-sim explore: {HEADLINES[self.broke]}", *faults]
         path.write_text(scenario_text(plain, comments), encoding="utf-8")
+
+    def figure(self, run: Run) -> Figure:
+        """Draw the space-time diagram of a run of the saved scenario, with its faults marked."""
+        network = self.network
+        window = Stretch(0, 0, 0, (2 * self.last + 1) * network.round_ns // 2)
+        figure = draw(scene(run, window), network.seed, range(network.size))
+        axis, rounds = figure.axes[0], range(1, self.last + 1, 1 + self.last // 30)
+        axis.set_xticks([at * network.round_ns / 1e6 for at in rounds], list(map(str, rounds)))
+        axis.set_xlabel("round")
+        for at, node, text in self._marks():
+            place = (at * network.round_ns / 1e6, node)
+            axis.annotate(
+                f"! {text}", place, (0, 7), textcoords="offset points", fontsize=7, weight=700
+            )
+        return figure

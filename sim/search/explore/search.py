@@ -128,7 +128,7 @@ class Explorer:
     def exhaust(self, faults: int) -> Exploration:
         """Try all stories of up to so many faults."""
         if not self._symmetry and core() != "interpreted":
-            raise ValueError(f"this machine code cannot be copied: set {SWITCH}=0")
+            raise ValueError(f"the states of a compiled protocol cannot be copied: set {SWITCH}=0")
         with _no_collections(), suppress(_Over):
             while self.found.complete < faults:
                 self._all_of(self.found.complete + 1)
@@ -209,7 +209,9 @@ class Explorer:
 
     def _is_real(self, story: Story, broke: str) -> bool:
         if self._symmetry and broke != BREACH and not self.network.play(story)[0]:
-            raise AuthorError("these rules tell quorums apart: take `symmetric = True` out")
+            raise AuthorError(
+                "these rules depend on who signed a quorum: remove `symmetric = True`"
+            )
         for jitter in JITTERS if broke == STANDSTILL else ():
             run = probe(self.network.scenario(story, jitter))
             assert not run.refused, run.refused

@@ -20,12 +20,14 @@ from sim.engine.run import graceful, rare_collections
 from sim.monitor.binomial import interval_ppm, upper_bound_ppm
 from sim.record.machine import cpu_time_ns
 from sim.scenario.load import load_scenario
+from sim.scenario.model import Scenario
 from sim.scenario.own import seen_from
 from sim.search.fuzz.around import draw_around
 from sim.search.fuzz.generate import draw
 from sim.search.fuzz.probe import BrokenInvariant, probe
 from sim.search.fuzz.shrink import shrink
 from sim.search.fuzz.text import scenario_text
+from sim.settings.fields import to_plain
 from sim.study.runner import warm_up
 from sim.study.workers import (
     HereSlot,
@@ -184,7 +186,11 @@ class _Source:
                 self.found[monitor] = failure
 
     def failed(self, task: Task, reason: str) -> None:
-        what = f"shrinking {task.monitor}" if isinstance(task, Failure) else f"from {task.first}"
+        what = (
+            f"shrinking {task.monitor}"
+            if isinstance(task, Failure)
+            else f"batch from scenario {task.first}"
+        )
         self.errors.append(f"{what}: {reason}")
 
 
@@ -217,6 +223,20 @@ def work(task: Task) -> Result:
                 failures.append(Failure(number, monitor, found.breaches, plain))
     tally.cpu_ns = cpu_time_ns() - began
     return tally, failures
+
+
+def failure_of(scenario: Scenario, monitor: str | None = None) -> Failure:
+    """Run a scenario and return the failure of `monitor`, or of the first monitor that fails.
+
+    Raises ValueError if there is no such failure.
+    """
+    plain: dict[str, Any] = to_plain(scenario)
+    found = probe(plain)
+    if not found.breaches:
+        raise ValueError("no invariant breaks, so there is nothing to shrink")
+    if monitor is not None and monitor not in found.monitors:
+        raise ValueError(f"{monitor} holds; the monitors that fail are {', '.join(found.monitors)}")
+    return Failure(0, monitor or found.monitors[0], found.breaches, plain)
 
 
 def reduced(failure: Failure, tried: Callable[[], object] = int) -> Failure:

@@ -1,0 +1,91 @@
+"""Verify a stored run: check its files against its manifest, and repeat it in a fresh process."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+import tempfile
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+
+from sim.record.compare import TableDifference, check_digests, compare_digests
+from sim.record.machine import changed_versions
+from sim.record.own_files import changes
+from sim.record.runs import Run, RunError, open_run
+from sim.record.stored_scenario import scenario_to_simulate
+
+HASH_SEED = "4211"
+"""PYTHONHASHSEED of the second run. It differs from the usual values, which are random or zero."""
+
+
+class NotVerifiable(RunError):
+    """The run is a replay or is incomplete, or a file that it used has changed since."""
+
+
+class RepeatFailed(RuntimeError):
+    """The second process ended without a run. The message has its standard error."""
+
+
+@dataclass(frozen=True, slots=True)
+class Verification:
+    """The result of `verify`. The run is reproduced if `damaged` and `different` are empty."""
+
+    damaged: tuple[TableDifference, ...] = ()
+    """Tables whose files do not match the manifest. If there are any, the run was not repeated."""
+    different: tuple[TableDifference, ...] = ()
+    """Tables that differ in the second run."""
+    other_versions: Mapping[str, tuple[str, str]] = field(default_factory=dict)
+    """For each package whose version has changed: the run's version and the installed one."""
+
+
+def verify(run: Run, files_checked: Callable[[Verification], None] | None = None) -> Verification:
+    """Check a run's files, repeat the run under another hash seed, and compare every digest.
+
+    Repeating a run executes the user-defined classes in it. `files_checked` is called with the
+    result so far before any of them is executed, and may raise an exception to prevent that.
+    Raises NotVerifiable or RepeatFailed.
+    """
+    if run.replay_of is not None:
+        raise NotVerifiable(f"{run.path}: this is a replay; verify the original run instead")
+    if run.state != "complete":
+        raise NotVerifiable(
+            f"{run.path}: the run {run.standing}; only a complete run can be verified"
+        )
+    if edited := changes(run.path, run.manifest):
+        raise NotVerifiable("\n".join(edited))
+    if damaged := check_digests(run):
+        return Verification(damaged=tuple(damaged))
+    found = Verification(other_versions=changed_versions(run.manifest["versions"]))
+    if files_checked is not None:
+        files_checked(found)
+    scenario_to_simulate(run)  # Raises an exact error if the stored scenario cannot run here.
+    with tempfile.TemporaryDirectory(prefix="creto-sim-verify-") as folder:
+        return replace(found, different=tuple(compare_digests(run, _repeat(run, Path(folder)))))
+
+
+def _repeat(run: Run, folder: Path) -> Run:
+    """Run the scenario of `run` in another process, with its results in `folder`."""
+    scenario = run.path / "scenario.yaml"
+    ended = subprocess.run(
+        [sys.executable, "-P", "-m", "sim", "run", str(scenario), "--quiet", "--out", str(folder)],
+        env={
+            **os.environ,
+            "PYTHONHASHSEED": HASH_SEED,
+            # The printed path must arrive unchanged, whatever the terminal's encoding is.
+            "PYTHONIOENCODING": "utf-8",
+            # The child imports what this process imports, and nothing from the working folder.
+            "PYTHONPATH": os.pathsep.join(filter(None, sys.path)),
+        },
+        capture_output=True,
+        check=False,
+        encoding="utf-8",
+        errors="surrogateescape",
+    )
+    lines = ended.stdout.splitlines()
+    if not lines or not Path(lines[-1]).is_dir():
+        raise RepeatFailed(
+            f"the second run failed with exit code {ended.returncode}:\n{ended.stderr}"
+        )
+    return open_run(lines[-1])

@@ -1,1 +1,1 @@
-"""The SimPy loop: build, drivers, clock, run."""
+"""The simulation engine: it builds a replicate from a scenario, and runs it on an event loop."""

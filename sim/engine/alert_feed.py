@@ -1,7 +1,7 @@
-"""The alert feed: every metric that alert rules may name, second by second.
+"""Compute every metric that alert rules can refer to, second by second.
 
-Metrics come from the rows of a run, so that rules see what the tables hold, and from the state of
-the validators. Must not know: what rules say.
+The metrics come from the rows of the run, so that the rules see what the tables hold, and from the
+state of the validators.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ if TYPE_CHECKING:
 
 _P50_PPM, _P99_PPM = 500_000, 990_000
 _HEARD_AFTER = 3
-"""Messages of a second to a region from which on it says something that none arrived."""
+"""A region counts as silent only if at least this many messages were sent to it in a second."""
 _NOTHING = (0, 0)
 _AGENTS_OWN = (
     "not_registered",
@@ -45,13 +45,13 @@ _AGENTS_OWN = (
     "gateway_registrations",
     "all_registrations",
 )
-"""Reasons of drops that are the agents' doing, or a limit's: not the network's."""
+"""The reasons for drops that the agents or a limit cause, rather than the network."""
 _NOT_THE_LEADERS = ("disk_full", "wrong_epoch")
 """Reasons to reject a proposal that do not blame its leader. The proof that ends an epoch can
 overtake the epoch's last proposal, which then arrives in the wrong epoch."""
 _SOURCE_LOSSES = ("link_rule", "sender_down")
 _OFFERED, _RETRIED, _DROPPED = 0, 3, 4
-"""Codes of outcomes in the agent plane's rows of `traffic`."""
+"""The codes of outcomes in the agent model's rows of `traffic`."""
 
 
 class AlertFeed:
@@ -68,14 +68,14 @@ class AlertFeed:
         """The newest row of the table `epochs`."""
         self._weights: dict[int, int] = {}
         self._weights_before: dict[int, int] = {}
-        """Of the validators in that epoch, and in the one before it."""
+        """The validators' weights in the current epoch, and in the previous one."""
         self._missed_ppm = self._most_members = 0
         self._unbonded: set[int] = set()
         """Validators that have unbonded stake since their last row in the table `validators`."""
         self._first_level = scenario.quorum.initial_level
         self._accused: dict[int, None] = {}
         self._proven_peak_ppm = 0
-        """Since the last sample: an offender may be accused and excluded between two."""
+        """The peak since the last sample, as an offender may be excluded before the next one."""
         self._block_ns: list[int] = []
         self._certified_ns: list[int] = []
         self._interval_ns = block_interval_ns(scenario.consensus, scenario.protocol)
@@ -85,7 +85,7 @@ class AlertFeed:
         self._heard_before: dict[tuple[str, str], list[int]] = {}
         """By pair of regions: messages sent and arrived, in this second and the one before."""
         self._signed = _NOTHING
-        """Signatures that key services granted so far, and how long they took."""
+        """The number of signatures that key services have granted, and their total duration."""
         self._seen_ns = 0
         self._servers = servers_of(scenario)
         self._behind = scenario.consensus.epoch_blocks
@@ -130,11 +130,11 @@ class AlertFeed:
         sums[series] = sums.get(series, 0) + by
 
     def gauge(self, metric: str, value: int, series: str = "") -> None:
-        """State a gauge of the running second; it is forgotten with the second."""
+        """Set a gauge for the current second. It is cleared when the second ends."""
         self._gauges.setdefault(metric, {})[series] = value
 
     def state(self, figures: Iterable[tuple[str, str, int]]) -> None:
-        """State what other parts know: (metric, series, value); counters since the start."""
+        """Set (metric, series, value) from other components. Counters are totals so far."""
         for metric, series, value in figures:
             if METRIC[metric].counter:
                 self._sums.setdefault(metric, {})[series] = value
@@ -153,9 +153,9 @@ class AlertFeed:
         monitors: Monitors,
         plane: AgentPlane | None,
     ) -> None:
-        """Evaluate the rules on the second that ends now, if it is a whole one.
+        """Evaluate the rules on the second that ends now, if it is a whole second.
 
-        `chains` by identity; none if validators run a baseline.
+        `chains` are indexed by validator, and are empty if the validators run a baseline.
         """
         if now_ns % GRID_NS or now_ns <= self._seen_ns:
             return
@@ -185,10 +185,10 @@ class AlertFeed:
         return [rule for rule, _ in self.rules.firing()]
 
     def _latency(self, metric: str, took_ns: list[int], now_ns: int) -> None:
-        """State the p99 of the last second's blocks, and keep it for two block intervals.
+        """Set the p99 latency of the last second's blocks, and hold it for two block intervals.
 
-        A slowly paced chain has seconds without a block. Each of them would otherwise restart the
-        wait of a rule, which could then never fire.
+        A slowly paced chain has seconds without a block. Each of them would otherwise restart a
+        rule's waiting period, so that the rule could never fire.
         """
         if took_ns:
             rank = -(-len(took_ns) * _P99_PPM // PPM)
@@ -200,7 +200,7 @@ class AlertFeed:
                 self.gauge(metric, value)
 
     def _silent_pairs(self) -> int:
-        """Count pairs where enough was sent a second ago, and nothing has arrived since then."""
+        """Count the region pairs with enough traffic a second ago, but no arrivals since."""
         now, before = self._heard, self._heard_before
         self._heard, self._heard_before = {}, now
         return sum(
@@ -230,7 +230,7 @@ class AlertFeed:
         self.gauge("halting_coalition", silent)
 
     def _validators(self, nodes: Sequence[Node], chains: Sequence[Chain]) -> None:
-        # Candidates without a vote are there or not as they like.
+        # Candidates without voting weight are free to be offline.
         members = [node for node in nodes if self._weights.get(node.id, 0)]
         down = [node.id for node in members if not node.up]
         weight = sum(self._weights[node] for node in down)
@@ -242,7 +242,7 @@ class AlertFeed:
         self.gauge("validators_behind", sum(h + self._behind < front for h in heights))
 
     def _struck(self, nodes: Sequence[Node]) -> None:
-        """State what faults of disks and key services do."""
+        """Set the gauges for faults of disks and key services."""
         struck = [node.validator for node in nodes if isinstance(node.validator, Machine)]
         self.gauge("disks_struck", sum(not core.disk.sound for core in struck))
         self.gauge("keys_out_of_reach", sum(core.unsigned > 0 for core in struck))
@@ -440,7 +440,7 @@ _OF_REGISTRY = {
 
 
 def _sums(codes: Any, counts: Any, words: Sequence[str]) -> dict[str, int]:
-    """Add up counts by the word of their code, words in the order of codes."""
+    """Sum counts by the string of their code, in the order of the codes."""
     totals = np.zeros(len(words), dtype=np.int64)
     np.add.at(totals, codes, counts)
     found = [int(code) for code in np.flatnonzero(totals)]

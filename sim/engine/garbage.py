@@ -9,10 +9,13 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 _COLLECT_EVERY = 1_000_000
-"""New containers between two looks for cycles; Python's own 700 costs a tenth of a run."""
+"""New containers between two collections. Python's default of 700 costs a tenth of a run."""
 _SWITCH_EVERY_S = 0.00005
-"""How long one thread may keep another from running Python. The agents' thread needs little of it,
-but often, and would wait for Python's own 5 ms each time."""
+"""The interval at which threads switch the GIL.
+
+The agents' thread needs the GIL briefly but often, and would otherwise wait for Python's default of
+5 ms each time.
+"""
 _WORK_PER_COLLECTION = 20
 """Between two full collections, a process works this many times as long as the first one took."""
 _LONGEST_WAIT_NS = 2_000_000_000
@@ -20,10 +23,10 @@ _LONGEST_WAIT_NS = 2_000_000_000
 
 
 class OldWorlds:
-    """Frees the worlds of earlier runs, which are full of reference cycles.
+    """Frees the objects of earlier runs, which are full of reference cycles.
 
-    A full collection searches all that the process holds, and that can take longer than a small
-    run. So several small runs share one, and at most two CPU-seconds of them are left lying.
+    A full collection traverses everything in the process, which can take longer than a small run.
+    Several small runs therefore share one, and at most two CPU-seconds' worth of garbage is left.
     """
 
     def __init__(self) -> None:
@@ -33,10 +36,10 @@ class OldWorlds:
         self.frozen_for_a_run = False
 
     def can_freeze(self) -> bool:
-        """Return True if nothing is set aside by `gc.freeze`.
+        """Return True if no objects are frozen by `gc.freeze`.
 
-        Python walks through all that is frozen to count it, so a process that has set its imports
-        aside is asked only once.
+        Counting frozen objects traverses all of them, so a process that has frozen its imports is
+        asked only once.
         """
         if self.frozen_for_a_run:
             return False
@@ -61,11 +64,12 @@ _OLD_WORLDS = OldWorlds()
 
 @contextmanager
 def rare_collections(*, large: bool = False) -> Iterator[None]:
-    """Collect reference cycles seldom (cores and deliveries make none); switch threads quickly.
+    """Make garbage collections rare and thread switches quick, for the duration of a run.
 
-    What is built lives as long as the run and is set aside (`gc.freeze`), unless the process has
-    set its imports aside for good: then many runs are to come, and each one's world has to go.
-    `large`: the world takes much memory, however little time its run may take.
+    Cores and deliveries create no reference cycles. The objects built so far live as long as the
+    run and are frozen (`gc.freeze`), unless the process has already frozen its imports: it then
+    expects many runs, and each run's objects must be freed. `large` says that the run takes much
+    memory, however short it is.
     """
     before = gc.get_threshold()
     _OLD_WORLDS.collect(large=large)
@@ -81,7 +85,7 @@ def rare_collections(*, large: bool = False) -> Iterator[None]:
     finally:
         sys.setswitchinterval(switch_s)
         if alone:
-            gc.freeze()  # What the run made is old, too: else the next allocation searches it all.
+            gc.freeze()  # Mark the run's objects as old, or the next allocation traverses them all.
         gc.set_threshold(*before)
         if alone:
             gc.unfreeze()

@@ -1,4 +1,4 @@
-"""Resolve who and where: regions, stakes and selections of a scenario, before the first event."""
+"""Resolve a scenario's regions, stakes and selections of validators, before the first event."""
 
 from __future__ import annotations
 
@@ -54,9 +54,9 @@ def stakes(validators: Validators, chance: Chance) -> list[int]:
 
 
 class Census:
-    """The validators that selections choose from; draws are keyed by what asks.
+    """The validators from which selections choose. Random draws are keyed by their purpose.
 
-    `regions`: of every identity; `stakes`, `weights`: of the genesis validators.
+    `regions` covers all validators, and `stakes` and `weights` cover the genesis validators.
     """
 
     def __init__(
@@ -114,9 +114,9 @@ def leader_seed(chance: Chance) -> int:
 def ledger_of(
     scenario: Scenario, genesis: list[int], identities: int, past: EarlierRun | None, chance: Chance
 ) -> Ledger:
-    """Return the ledger at genesis: stakes as drawn, wallets that cover what operations move.
+    """Return the genesis ledger, with the drawn stakes and enough free funds for all operations.
 
-    `past`: what an earlier run left, instead of the stakes and reputations of the scenario.
+    With `past`, the stakes and reputations come from an earlier run instead of the scenario.
     """
     validators = scenario.validators
     wallets = [0] * identities
@@ -134,7 +134,7 @@ def ledger_of(
         account._replace(free=free) for account, free in zip(accounts, wallets, strict=True)
     ]
     if past is not None:
-        # What was on its way out is out: the runs are further apart than any unbonding.
+        # Unbonding stake is now free, since the runs are further apart than any unbonding period.
         accounts = [
             account._replace(
                 stake=kept.stake, reputation=kept.reputation, free=account.free + kept.unbonding

@@ -1,9 +1,9 @@
 """Decide whether a chain has halted when its run ends: whether a quorum can ever sign again.
 
-The answer comes from the state of the validators and from what the scenario has scheduled, not
-from gaps between commits. Whatever might still recover counts as recovered, so the weight found is
-an upper bound, and a chain that is not shown to have halted has at most stalled.
-`sim/docs/halts.md` lists the cases.
+The answer comes from the state of the validators and from what the scenario has scheduled, not from
+gaps between commits. Whatever might still recover counts as recovered, so the weight found is an
+upper bound, and a chain that is not shown to have halted has at most stalled.
+`sim/docs/model/halts.md` lists the cases.
 """
 
 from __future__ import annotations
@@ -47,7 +47,8 @@ def standing(world: Replicate) -> Standing:
 class _PermanentFaults:
     """A `System` that only notes which validators a fault stops from signing.
 
-    Each fault that never ends begins on it once more, so faults of a user's own count like ours.
+    Each permanent fault is applied to it once more, so user-defined faults count like built-in
+    ones.
     """
 
     def __init__(self) -> None:
@@ -134,14 +135,14 @@ class _Losses:
                 self.last_ns = max(self.last_ns, timed.start_ns)
 
     def _lasts(self, timed: TimedAttack, node: int) -> bool:
-        """Return whether an attack is on for a member, and neither ends nor can be rolled back."""
+        """Return whether an attack is active in a member, and cannot end or be rolled back."""
         now_ns = self._world.now_ns
         rollouts = (each for each in self._world.resolved.releases if each.course is timed.version)
         stays = all(_stays(each, now_ns) for each in rollouts)
         return timed.end_ns == FOREVER_NS and timed.is_on(node, now_ns) and stays
 
     def _best_link_rules(self) -> Iterator[LinkRule]:
-        """Yield the cuts that never heal, among the rules that might shield a message from them."""
+        """Yield the permanent partitions, and the rules that might let a message past them."""
         now_ns = self._world.now_ns
         for rule in self._world.transport.links.rules:
             always = replace(
@@ -156,7 +157,7 @@ class _Losses:
 
 
 def _stays(rollout: RolloutState, now_ns: int) -> bool:
-    """Return whether a rollout has not been called off, and nothing can call it off any more."""
+    """Return whether a rollout has not been aborted, and can no longer be."""
     can_be_noticed = rollout.course.noticed_ns is not None
     return rollout.cause == "none" and not can_be_noticed and not rollout.watched(now_ns)
 
@@ -258,7 +259,7 @@ def _epochs(world: Replicate) -> Sequence[EpochParameters]:
 
 
 def _quorum(world: Replicate, epoch: EpochParameters) -> int:
-    """Return the weight that a certificate needs; of a user's protocol, that of any phase."""
+    """Return a certificate's weight; for a user-defined protocol, the lowest of any phase."""
     if not is_own(world.scenario.protocol.kind):
         return epoch.quorum
     replicas = [core for core in map(_core, world.nodes) if isinstance(core, Replica)]

@@ -1,4 +1,4 @@
-"""Keep the state on a user's modules and classes inside one replicate."""
+"""Keep the state of user-defined modules and classes from leaking between replicates."""
 
 from __future__ import annotations
 

@@ -1,7 +1,6 @@
-"""Keep what a run leaves in its store, and begin a run from the store of another one.
+"""Write a run's accounts to its store, and start a run from the store of an earlier one.
 
-Owns: when accounts are written, and that an audit log is believed only if it hashes to its heads.
-Must not know: RocksDB.
+A stored audit log is accepted only if it hashes to its tree heads.
 """
 
 from __future__ import annotations
@@ -19,7 +18,7 @@ from sim.world.compliance.merkle import MerkleTree
 
 
 class EarlierRun(NamedTuple):
-    """What an earlier run left: accounts by validator, size and root of its audit log."""
+    """The final state of an earlier run: its accounts, and the size and root of its audit log."""
 
     accounts: list[Kept]
     size: int
@@ -34,7 +33,10 @@ def keep_accounts(store: RocksStore, row: Mapping[str, Any]) -> None:
 
 @contextmanager
 def kept_store(scenario: Scenario, folder: Path) -> Iterator[RocksStore | None]:
-    """Make the store of a replicate beside its tables, closed at the end; None in memory."""
+    """Create a replicate's store beside its tables, and close it at the end.
+
+    Yields None unless the scenario has `storage: rocksdb`.
+    """
     if scenario.storage != "rocksdb":
         yield None
         return
@@ -46,10 +48,10 @@ def kept_store(scenario: Scenario, folder: Path) -> Iterator[RocksStore | None]:
 
 
 def past_of(scenario: Scenario, replicate: int) -> EarlierRun | None:
-    """Read what the scenario starts from; None where it starts anew.
+    """Read the run that the scenario starts from, or return None if it has no `start_from`.
 
-    The same replicate of the other run, or its first. StoreError: there is none, its accounts do
-    not fit the validators, or its audit log is corrupt.
+    This reads the same replicate of that run, or else its first. Raises StoreError if there is no
+    store, if its accounts do not match the validators, or if its audit log is corrupt.
     """
     if scenario.start_from is None:
         return None
@@ -71,7 +73,7 @@ def past_of(scenario: Scenario, replicate: int) -> EarlierRun | None:
 
 
 def checked_log(store: RocksStore, name: str) -> tuple[int, bytes]:
-    """Hash a stored audit log and hold it against its heads; return size and root."""
+    """Check a stored audit log against its tree heads, and return its size and root."""
     tree = MerkleTree()
     for _, leaf in store.records():
         tree.append(leaf)

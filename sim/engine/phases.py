@@ -1,6 +1,6 @@
-"""The phases of a run: building, compiling kernels, simulating, writing tables.
+"""The phases of a run: building, compiling kernels, simulating, and writing tables.
 
-Numba reports when it compiles, whichever kernel and whoever calls it.
+Compilation is detected through Numba's events, whichever kernel is compiled and whoever calls it.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ class PhaseReporter:
         self._send()
 
     def compiles(self, change: int) -> None:
-        """Count a kernel that begins to compile (1) or has ended (-1): compilations nest."""
+        """Count a compilation that begins (1) or ends (-1). Compilations can be nested."""
         before, self._depth = self._depth, self._depth + change
         if (before == 0) != (self._depth == 0):
             self._send()
@@ -42,9 +42,10 @@ class PhaseReporter:
 
 @contextmanager
 def phases(report: Callable[[Phase], None] | None, *, kernels: bool) -> Iterator[PhaseReporter]:
-    """Yield what a run calls as each phase begins: it passes them to `report`, with compilation.
+    """Yield a reporter that passes a run's phases, including compilation, to `report`.
 
-    `kernels`: whether the run has any. Without them, or without `report`, Numba is not loaded.
+    `kernels` says whether the run has kernels. Without them or without `report`, Numba is not
+    loaded.
     """
     reporter = PhaseReporter(report)
     if report is None or not kernels:
@@ -55,7 +56,7 @@ def phases(report: Callable[[Phase], None] | None, *, kernels: bool) -> Iterator
     thread = threading.get_ident()
 
     class CompileListener(event.Listener):
-        """Follows what this thread compiles, not what another run does."""
+        """Follows the compilations of this thread, and ignores those of other runs."""
 
         def on_start(self, event: Any) -> None:
             if threading.get_ident() == thread:

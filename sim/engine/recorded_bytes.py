@@ -13,7 +13,7 @@ UNQUEUED_KINDS = frozenset(("directory_lookup", "directory_record", "compliance"
 
 
 class RecordedBytes:
-    """Listens to the rows of `traffic`. `offered`: the bytes that uplinks should have sent."""
+    """Listens to the rows of `traffic`. `offered` is the bytes that uplinks should have sent."""
 
     def __init__(self, rows: RowStream) -> None:
         self.offered = 0

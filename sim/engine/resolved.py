@@ -1,6 +1,6 @@
-"""Resolve a scenario for one replicate: places, stakes, cores, computers, attacks and rollouts.
+"""Resolve a scenario for one replicate: regions, stakes, cores, nodes, attacks and rollouts.
 
-Must not know how these parts are connected: `build` does that.
+`build.py` then connects these parts.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ from sim.world.network.tables import NetworkTables
 
 @dataclass(frozen=True, slots=True)
 class ResolvedScenario:
-    """A scenario with everything that it leaves to chance or to defaults: what `build` connects."""
+    """A scenario with all its random choices and defaults resolved, ready for `build`."""
 
     scenario: Scenario
     chance: Chance
@@ -49,7 +49,7 @@ class ResolvedScenario:
     chained: bool
     """Whether each block has one parent."""
     first: EpochParameters
-    """What the first epoch pins. A baseline has no other epoch."""
+    """The parameters of the first epoch. A baseline has no other epoch."""
     census: Census
     core: Callable[[int], Core]
     """Returns a new core for a validator."""
@@ -62,12 +62,12 @@ class ResolvedScenario:
 
     @property
     def owned(self) -> int:
-        """Bitmap of the validators that an adversary owns, or may take over."""
+        """Bitmap of the validators that an adversary controls, or may corrupt."""
         return sum(1 << node for node in self.validator_attacks)
 
     @property
     def honest(self) -> int:
-        """Bitmap of the validators that no adversary owns when the run begins."""
+        """Bitmap of the validators that are honest when the run begins."""
         lost = (
             node
             for node, es in self.validator_attacks.items()
@@ -122,7 +122,7 @@ def resolve(scenario: Scenario, chance: Chance) -> ResolvedScenario:
 
 
 def _replicas(scenario: Scenario, genesis: list[int], chance: Chance) -> Callable[[int], Replica]:
-    """Return what makes the cores of a protocol of rules. Each replicate draws its own leaders."""
+    """Return a factory for the cores of a `Rules` protocol, with this replicate's leaders."""
     rules, settings = protocols.rules_of(scenario.protocol)
     loaded = scenario.agents is not None or scenario.clients is not None
     beacon, parameters = leader_seed(chance), consensus_parameters(scenario)
@@ -137,7 +137,7 @@ def _nodes(scenario: Scenario, core: Callable[[int], Core], regions: list[int]) 
     paced = network.lanes == "shared" or network.flow_limit_bits_per_s < lane
 
     def link(*, up: bool) -> AccessLink:
-        # A flow is paced once, where it leaves; a limit above the lane's rate never binds.
+        # A flow is paced once, at its uplink. A limit above the lane's rate has no effect.
         return AccessLink(
             network.bandwidth_bits_per_s,
             consensus_share_ppm=network.consensus_share_ppm,

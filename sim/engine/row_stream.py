@@ -1,4 +1,4 @@
-"""The one stream of rows: listeners see them on their way to the recorder."""
+"""The stream of a replicate's rows, which listeners see on their way to the recorder."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from typing import Any, TypeAlias
 from sim.record.recorder import Sink
 
 Listeners: TypeAlias = defaultdict[str, list[Callable[[Any], None]]]
-"""What to call with the rows of a table."""
+"""The listeners of each table."""
 
 
 class RowStream:
@@ -24,11 +24,11 @@ class RowStream:
         self.keeps = recorder.keeps
         self.latency = recorder.latency
         self.on_row: Listeners = defaultdict(list)
-        """Called with each row, by column, unless rows come as columns."""
+        """Called with each row as a mapping, except for rows that are added as columns."""
         self.on_columns: Listeners = defaultdict(list)
-        """Called with rows as columns. Those of the agent plane are arrays of codes."""
+        """Called with rows as columns. The agent model's columns are arrays of codes."""
         self.on_rows: Listeners = defaultdict(list)
-        """Called with rows as tuples, in the order that their writer names."""
+        """Called with rows as tuples, in the column order that their writer gives."""
 
     def append(self, table: str, columns: Mapping[str, Any]) -> None:
         """Add rows, given as columns."""

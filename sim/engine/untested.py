@@ -1,7 +1,7 @@
-"""What a scenario states and its run does not come to: faults and attacks that never strike.
+"""Find the faults and attacks that a scenario states but that never occur in its run.
 
-Owns the sentences that say so, before a run and after it. Must not know what that means for an
-expectation: the verdict decides.
+This module words the warnings, before a run and after it. The verdict decides what they mean for an
+expectation.
 """
 
 from __future__ import annotations
@@ -23,11 +23,11 @@ if TYPE_CHECKING:
     from sim.engine.resolved import ResolvedScenario
 
 _RUNS_FORESEEN = 32
-"""Runs of a study whose faults are drawn beforehand."""
+"""The number of a study's runs whose faults are drawn in advance."""
 
 
 def absent(resolved: ResolvedScenario) -> dict[str, str]:
-    """Return the events that a replicate, run to its end, did not come to: name -> why."""
+    """Return the faults and attacks that never occurred in a replicate, each with the reason."""
     scenario = resolved.scenario
     found = dict.fromkeys(_idle_faults(scenario, resolved.census), "it never struck")
     owning = [timed for each in resolved.validator_attacks.values() for timed in each]
@@ -44,7 +44,7 @@ def absent(resolved: ResolvedScenario) -> dict[str, str]:
 
 
 def foreseen(scenario: Scenario) -> list[str]:
-    """Return a sentence for each thing that is known not to be tested before anything runs."""
+    """Return a warning for each part of a scenario that is known in advance to go untested."""
     found: dict[str, list[str]] = {}
     points = scenario.points()
     runs = list(islice(product(range(scenario.replicates), points), _RUNS_FORESEEN))
@@ -72,7 +72,7 @@ def _foreseen(scenario: Scenario, replicate: int) -> Iterator[str]:
 
 
 def _idle_faults(scenario: Scenario, census: Census) -> Iterator[str]:
-    """Yield the names of the faults that never begin, or strike nobody."""
+    """Yield the names of the faults that never begin, or that affect no validator."""
     struck = {
         each.index
         for each in fault_injections(scenario, census)
@@ -84,7 +84,7 @@ def _idle_faults(scenario: Scenario, census: Census) -> Iterator[str]:
 
 
 def _is_out_of_reach(when: Any, scenario: Scenario) -> bool:
-    """Return True if a trigger has no chance, or waits for more views than fit into the run."""
+    """Return True if a trigger has probability 0, or needs more views than fit into the run."""
     consensus = scenario.consensus
     match when:
         case ByProbability():
@@ -96,5 +96,5 @@ def _is_out_of_reach(when: Any, scenario: Scenario) -> bool:
         case _:
             return False
     view_ns = min(consensus.min_block_interval_ns, consensus.timer_base_ns)
-    # Twice the run: fast clocks and leaders that don't wait shorten some views.
+    # Allow twice the duration, since fast clocks and leaders that do not wait shorten views.
     return isinstance(scenario.protocol, Creto) and views * view_ns > 2 * scenario.duration_ns

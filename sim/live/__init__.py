@@ -1,1 +1,1 @@
-"""The same core over asyncio sockets on loopback."""
+"""Run the same protocol cores as real processes, connected by asyncio sockets."""

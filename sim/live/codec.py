@@ -1,9 +1,9 @@
-"""Messages as bytes: one encoding a message, and every other input refused with a reason.
+"""Encode and decode the main protocol's messages, and refuse malformed input with a reason.
 
-Owns the format and its bounds. Must not know sockets, or what messages mean: a decoded message is
-well-formed (the edge can list its signatures, the core can judge it), not true. Block ids are never
-read: they are computed again. Numbers are unsigned and big-endian, whatever varies in length says
-its length first, and nothing has two encodings, so that equal messages are equal bytes.
+A decoded message is well-formed, so its signatures can be listed and the core can examine it, but
+it need not be valid. Block ids are recomputed rather than read. Numbers are unsigned and
+big-endian, and every value of variable length is preceded by its length. No value has two
+encodings, so equal messages are equal bytes.
 """
 
 from __future__ import annotations
@@ -47,20 +47,20 @@ from sim.world.crypto.suites import SIGNATURE_BYTES
 OPERATIONS = ("register", "top_up", "unbond", "unjail")
 """The kinds of sim.protocol.types.Operation, in the order of their codes."""
 MAX_ITEMS = 65_536
-"""Of any list in a message; what a list may hold in a block is for the core."""
+"""The longest list in a message. The core enforces the tighter limits of blocks."""
 MAX_BITMAP_BYTES = 128
-"""1,024 identities."""
+"""Enough for 1,024 validators."""
 MAX_BLOCK_DEPTH = 8
-"""Evidence carries blocks, and blocks carry evidence: how deep that may go."""
+"""The limit on nesting, which arises because blocks carry evidence and evidence carries blocks."""
 _ID_BYTES = 32
 
 
 class Malformed(ValueError):
-    """Input that is no message, or a message that cannot be sent. `reason` is one word.
+    """Input that is not a message, or a message that cannot be encoded.
 
-    truncated | trailing | unknown_kind | out_of_range | too_long | too_many | too_deep |
-    not_canonical | signature_count | id_length | empty_path | mixed_views; and from sockets:
-    too_large | empty | wrong_greeting | forged_greeting | crowded.
+    `reason` is one of truncated, trailing, unknown_kind, out_of_range, too_long, too_many,
+    too_deep, not_canonical, signature_count, id_length, empty_path and mixed_views. Sockets add
+    too_large, empty, wrong_greeting, forged_greeting and crowded.
     """
 
     def __init__(self, reason: str) -> None:
@@ -72,7 +72,7 @@ class ByteReader(BytesIO):
     """Bytes that are read once, from front to back."""
 
     def take(self, count: int) -> bytes:
-        """Return the next `count` bytes; refuse when there are fewer."""
+        """Return the next `count` bytes. Raises Malformed if there are fewer."""
         taken = self.read(count)
         if len(taken) < count:
             raise Malformed("truncated")
@@ -103,7 +103,7 @@ def _write_id(value: bytes, out: bytearray, depth: int) -> None:
 
 
 def at_most(limit: int, width_bytes: int) -> Codec:
-    """Bytes of any length up to `limit`, the length in front."""
+    """Return a codec for up to `limit` bytes, preceded by their length."""
 
     def write(value: bytes, out: bytearray, depth: int) -> None:
         if len(value) > limit:
@@ -120,7 +120,7 @@ def at_most(limit: int, width_bytes: int) -> Codec:
 
 
 def one_of(names: tuple[Any, ...]) -> Codec:
-    """A name, as its place in `names`."""
+    """Return a codec that writes one of `names` as its index."""
 
     def write(value: Any, out: bytearray, depth: int) -> None:
         if value not in names:
@@ -137,7 +137,7 @@ def one_of(names: tuple[Any, ...]) -> Codec:
 
 
 def optional(shape: Codec, nothing: Any = None) -> Codec:
-    """`nothing` as 0, anything else as 1 and its own encoding."""
+    """Return a codec that writes `nothing` as 0, and any other value as 1 and its encoding."""
 
     def write(value: Any, out: bytearray, depth: int) -> None:
         out.append(value != nothing)
@@ -154,7 +154,7 @@ def optional(shape: Codec, nothing: Any = None) -> Codec:
 
 
 def many(shape: Codec) -> Codec:
-    """A tuple, its length in front."""
+    """Return a codec for a tuple, preceded by its length."""
 
     def write(value: tuple[Any, ...], out: bytearray, depth: int) -> None:
         if len(value) > MAX_ITEMS:
@@ -173,7 +173,7 @@ def many(shape: Codec) -> Codec:
 
 
 def checked(shape: Codec, reason: str, holds: Callable[[Any], object]) -> Codec:
-    """A value that is refused for `reason`, written or read, unless it `holds`."""
+    """Return a codec that raises Malformed(reason) for values for which `holds` is false."""
 
     def write(value: Any, out: bytearray, depth: int) -> None:
         shape.write(value, out, depth)
@@ -190,10 +190,10 @@ def checked(shape: Codec, reason: str, holds: Callable[[Any], object]) -> Codec:
 
 
 def record(make: Callable[..., Any], **shapes: Codec) -> Codec:
-    """All fields that `make` takes, in its order; no names, no length.
+    """Return a codec for the fields that `make` takes, in their order and without their names.
 
-    `shapes` names those that are neither numbers nor the `signature`. Errors: TypeError for a field
-    that `make` does not take.
+    `shapes` gives the codecs of the fields that are neither numbers nor the `signature`. Raises
+    TypeError for a field that `make` does not take.
     """
     taken = tuple(inspect.signature(make).parameters)
     if not shapes.keys() <= set(taken):
@@ -213,7 +213,7 @@ def record(make: Callable[..., Any], **shapes: Codec) -> Codec:
 NUMBER = Codec(_write_number, lambda source, depth: source.number(8))
 ID = Codec(_write_id, lambda source, depth: source.take(_ID_BYTES))
 SIGNATURE = at_most(SIGNATURE_BYTES, 2)
-"""Empty or a mark when signatures are modelled."""
+"""A modelled signature is empty or a short marker."""
 _BITMAP_BYTES = at_most(MAX_BITMAP_BYTES, 1)
 
 
@@ -300,7 +300,7 @@ _SHAPES: dict[type, dict[str, Codec]] = {
         "certificate": optional(CERTIFICATE),
     },
 }
-"""A message's kind on the wire is its place here."""
+"""A message's position in this map is its type code on the wire."""
 _CODES = {kind: code for code, kind in enumerate(_SHAPES)}
 _MESSAGES = [record(kind, **shapes) for kind, shapes in _SHAPES.items()]
 
@@ -322,14 +322,14 @@ MESSAGE = Codec(_write_message, _read_message)
 
 
 def encode(value: Any, shape: Codec = MESSAGE) -> bytes:
-    """Write a message or another value. Errors: Malformed when the format cannot say it."""
+    """Encode a message or another value. Raises Malformed if the format cannot express it."""
     out = bytearray()
     shape.write(value, out, 0)
     return bytes(out)
 
 
 def decode(data: bytes, shape: Codec = MESSAGE) -> Any:
-    """Read it back: `encode(decode(data)) == data`. Errors: Malformed for anything else."""
+    """Decode a value, such that `encode(decode(data)) == data`. Raises Malformed otherwise."""
     source = ByteReader(data)
     value = shape.read(source, 0)
     if source.read(1):

@@ -1,8 +1,9 @@
-"""One scenario, simulated and real, measured alike.
+"""Run one scenario as real processes and as a simulation, and measure both in the same way.
 
-A short pilot under another seed gives the CPU time of single steps on these machines. The
-simulation takes those and nothing else from real processes; the run that judges it comes later.
-A second simulation is also told how fast the cores were during that run: shared machines vary.
+A short pilot run with another seed measures the CPU time of single steps on these machines. The
+simulation takes only these times from real processes, and the run with which it is compared comes
+later. Since shared machines vary in speed, a second, paced simulation is also given the speed of
+the cores during that run.
 """
 
 from __future__ import annotations
@@ -34,7 +35,7 @@ from sim.scenario.protocols import Constant
 from sim.scenario.sections import Process
 
 LOOPBACK_NS = 50_000
-"""From a write to a loopback socket until an idle core runs its reader (assumption)."""
+"""The assumed time from a write to a loopback socket until an idle core runs the reader."""
 _PILOT_NS = 4 * SECOND_NS
 _STEPS = ("receive_ns", "send_ns", "block_ns", "propose_ns")
 _TIMES = {
@@ -45,20 +46,21 @@ _TIMES = {
     "longest gap": "longest_commit_gap_ns",
 }
 Figures = dict[tuple[str, str], float | None]
-"""By name and unit."""
+"""Measured values by name and unit."""
 
 
 @dataclass(frozen=True, slots=True)
 class SideBySide:
-    """`twin`: the scenario as it was simulated. `blocks`: how many the real validators committed.
+    """The results of a real run and of its simulations.
 
-    `conflict`: the first height at which two of them differ.
+    `twin` is the scenario as it was simulated. `blocks` counts the blocks that the real validators
+    committed, and `conflict` is the first height at which two of them differ.
     """
 
     twin: Scenario
     simulated: Figures
     paced: Figures
-    """Simulated with cores as fast, moment by moment, as they were in the real run."""
+    """The results of a simulation whose cores followed the speed of the real ones over time."""
     real: Figures
     blocks: int
     conflict: int | None
@@ -67,7 +69,7 @@ class SideBySide:
     """Share of this machine's cores that other programs took during the real run."""
 
     def ratio(self, figure: tuple[str, str], *, paced: bool = False) -> float | None:
-        """Return real over simulated; None if either is missing, or only a bound."""
+        """Return real divided by simulated, or None if either is missing or only a bound."""
         real, simulated = self.real[figure], (self.paced if paced else self.simulated)[figure]
         if isinstance(real, AtLeast) or isinstance(simulated, AtLeast):
             return None
@@ -75,7 +77,7 @@ class SideBySide:
 
 
 class _Rows(NullRecorder):
-    """The tables that the figures need, in memory."""
+    """Keeps the tables that the comparison needs in memory."""
 
     def __init__(self) -> None:
         self.rows: dict[str, list[dict[str, Any]]] = defaultdict(list)
@@ -118,12 +120,13 @@ def without_links(scenario: Scenario) -> Scenario:
 
 
 def measured_costs(reports: Sequence[ProcessReport], cores: int) -> Process:
-    """Return the mean cost of each step. CPU time that no step has booked goes to `receive`."""
+    """Return the mean cost of each step. CPU time that belongs to no step counts as `receive`."""
     spent = sum((each.spent_ns for each in reports), Counter[str]())
     counts = sum((each.counts for each in reports), Counter[str]())
     spent["receive"] = sum(each.cpu_ns for each in reports) - spent.total()
     means = {f"{step}_ns": round(spent[step] // count, -3) for step, count in counts.items()}
-    # The short waits are those for the disk alone: the simulation adds those for a core itself.
+    # Take the lower quartile: the short waits are those for the disk alone. The simulation adds the
+    # waits for a core itself.
     waits = sorted(wait for each in reports for wait in each.stored_ns) or [0]
     return Process(
         cores=cores,
@@ -133,7 +136,7 @@ def measured_costs(reports: Sequence[ProcessReport], cores: int) -> Process:
 
 
 def _pace(world: Replicate, process: Process, reports: Sequence[ProcessReport]) -> None:
-    """Make each simulated core as fast, moment by moment, as the real one verified signatures."""
+    """Make each simulated core follow the speed at which the real one verified signatures."""
     cores = process.cores or len(reports)
     for core in range(cores):
         sharing = [each for each in reports if each.me % cores == core]
@@ -205,9 +208,10 @@ def _busy_s() -> float:
 
 
 def compare(plan: LivePlan, phase: Callable[[str, int], None] = lambda *_: None) -> SideBySide:
-    """Run the pilot, the real run and the simulation. Raises LiveError.
+    """Run the pilot, the real run and the simulations. Raises LiveError.
 
-    `phase` is told what begins, and for how long, or 0.
+    `phase` is called with the name of each phase that begins, and its duration in ns (0 if
+    unknown).
     """
     scenario = plan.scenario
     if reasons := list(obstacles(scenario)):

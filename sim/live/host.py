@@ -1,7 +1,8 @@
-"""The parent of one machine's validators: `python -m sim.live.host`, spoken to on standard input.
+"""The parent process of one machine's validators: `python -m sim.live.host`.
 
-Nothing outlives whoever started it: the host ends when its input does, a validator when its host
-does, and each of them by an alarm that the kernel rings. Files have no names.
+It takes its orders on standard input. No process outlives the one that started it: the host ends
+when its input closes, a validator ends when its host does, and each also sets a kernel alarm as a
+last resort. All files are anonymous temporary files.
 """
 
 from __future__ import annotations
@@ -35,9 +36,9 @@ from sim.world.crypto.signer import RealSigner
 from sim.world.crypto.suites import suite
 
 HELLO = b"creto-sim host\n"
-"""Comes before all that a host says; a remote shell may have said other things."""
+"""Marks the start of a host's output, since a remote shell may print other text first."""
 PATIENCE_S = 120
-"""Time to start, and beyond the scenario's duration to report."""
+"""The time allowed for starting, and for reporting after the scenario has ended."""
 _SCHED_SETATTR = {"x86_64": 314, "aarch64": 274}
 _SLICE_NS = 100_000_000
 
@@ -52,17 +53,18 @@ def _cores() -> list[int]:
     return list(range(os.cpu_count() or 1))
 
 
-def _told(error: Exception) -> Exception:
+def _picklable(error: Exception) -> Exception:
     """Return an error in a form that another process can raise."""
     if isinstance(error, AuthorError | LiveError):
         return error
     return RuntimeError("".join(traceback.format_exception(error)))
 
 
-def _keep_to(core: int) -> None:
-    """Ask Linux for one core, kept until this process waits: so the simulation shares cores.
+def _pin_to(core: int) -> None:
+    """Pin this process to one core, and ask Linux not to preempt it until it waits.
 
-    Python has no call for the length of a slice, and older kernels ignore it.
+    The simulation shares cores in the same way. Python has no call that sets the length of a time
+    slice, and older kernels ignore the request.
     """
     if sys.platform == "linux":
         os.sched_setaffinity(0, [core])
@@ -71,10 +73,12 @@ def _keep_to(core: int) -> None:
             ctypes.CDLL(None).syscall(number, 0, asked, 0)
 
 
-def _validate(process: ValidatorProcess, signer: RealSigner, host: Connection, core: int) -> None:
-    """Be a validator."""
+def _run_validator(
+    process: ValidatorProcess, signer: RealSigner, host: Connection, core: int
+) -> None:
+    """Run one validator in this process."""
     _limit(process.plan)
-    _keep_to(core)
+    _pin_to(core)
     stated = process.plan.scenario.validators.process
     # epoll rounds timers up to milliseconds, select does not.
     loop = asyncio.SelectorEventLoop(selectors.SelectSelector())
@@ -83,14 +87,14 @@ def _validate(process: ValidatorProcess, signer: RealSigner, host: Connection, c
         with tempfile.TemporaryFile() if stated and stated.storage_ns else nullcontext() as disk:
             loop.run_until_complete(process.run(signer, disk, host))
     except Exception as error:
-        host.send(_told(error))
+        host.send(_picklable(error))
 
 
 class _Host:
     def __init__(self, orders: Connection, answers: Connection) -> None:
         self._orders, self._answers = orders, answers
         self._children: dict[Connection, tuple[int, int]] = {}
-        """Validator and process id."""
+        """For each child's connection, its validator and process id."""
         self._lifeline = os.pipe()
 
     def serve(self) -> None:
@@ -130,8 +134,8 @@ class _Host:
             self._answers.close()
             watcher = threading.Thread(target=self._end_with_host)
             watcher.start()
-            _validate(process, signer, there, core)
-            watcher.join()  # Its sockets stay open until all have ended.
+            _run_validator(process, signer, there, core)
+            watcher.join()  # Keep the sockets open until all validators have ended.
         finally:
             os._exit(1)
 
@@ -140,7 +144,7 @@ class _Host:
         os._exit(0)
 
     def _gather(self) -> list[Any]:
-        """Return the next word of each validator. Raises EOFError when nobody waits for them."""
+        """Return the next message of each validator. Raises EOFError if the launcher has gone."""
         said: dict[Any, Any] = {}
         while silent := [child for child in self._children if child not in said]:
             child: Any = wait([self._orders, *silent])[0]
@@ -162,7 +166,7 @@ class _Host:
 
 
 def _reserved(address: str) -> socket.socket:
-    """Return a socket that keeps a port for a validator, also while that is down."""
+    """Return a socket that reserves a port for a validator, even while the validator is down."""
     keeper = socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET)
     try:
         keeper.bind((address, 0))
@@ -174,14 +178,14 @@ def _reserved(address: str) -> socket.socket:
 
 def main() -> None:
     answers = Connection(os.dup(1))
-    os.dup2(2, 1)  # What a user's protocol prints is no answer.
+    os.dup2(2, 1)  # Keep what a user's protocol prints out of the answers.
     host = _Host(Connection(0), answers)
     try:
         os.write(answers.fileno(), HELLO)
         host.serve()
     except Exception as error:
         with suppress(OSError):
-            answers.send(_told(error))
+            answers.send(_picklable(error))
     finally:
         host.end()
     os._exit(0)

@@ -1,4 +1,4 @@
-"""Run a plan for real: start a host on each machine, agree on a time, and collect the reports."""
+"""Launch a live run: start a host on each machine, agree on a start time, collect the reports."""
 
 from __future__ import annotations
 
@@ -18,12 +18,12 @@ from sim.live.plan import LiveError, LivePlan, Machine
 from sim.live.process import ProcessReport
 
 _LEAD_NS = 200_000_000
-"""From the order to start until the start, beyond the longest round trip to a host."""
+"""The delay between the order to start and the start, in addition to the longest round trip."""
 _PINGS = 8
 
 
 class _RemoteHost:
-    """A host's process and the pipes to it. It ends when they close."""
+    """A host process and the pipes to it. The process ends when the pipes close."""
 
     def __init__(self, machine: Machine) -> None:
         command = [*(machine.command or [sys.executable]), "-P", "-m", "sim.live.host"]
@@ -49,11 +49,11 @@ class _RemoteHost:
             said = (said + byte)[-len(HELLO) :]
 
     def tell(self, order: Any) -> None:
-        with suppress(BrokenPipeError):  # Its next answer says so.
+        with suppress(BrokenPipeError):  # Reading its next answer reports the error.
             self._orders.send(order)
 
     def clock(self) -> tuple[int, int]:
-        """Return a round trip, and by how much its clock is ahead, to half of that."""
+        """Return a round-trip time, and the host's clock offset to within half of that time."""
         before_ns = time.monotonic_ns()
         self.tell(None)
         there_ns, after_ns = _answers([self])[0], time.monotonic_ns()

@@ -1,7 +1,7 @@
-"""One validator's line to one peer: a bounded queue, and a connection made anew when it is lost.
+"""A validator's outgoing connection to one peer, with a bounded queue and reconnection.
 
-Owns reconnecting and what waits meanwhile. Must not know messages: it carries frames. What a broken
-connection had taken is lost, as on any network; the protocol's timers make up for it.
+It carries frames and does not interpret them. Frames that were written to a connection that then
+broke are lost, as on any network, and the protocol's timers recover from that.
 """
 
 from __future__ import annotations
@@ -14,17 +14,17 @@ from sim.live.codec import Malformed
 
 QUEUED_FRAMES = 4_096
 QUEUED_BYTES = 64 << 20
-"""Past either bound the oldest frame gives way: the newest has the highest view."""
+"""Beyond either limit the oldest frame is dropped, because the newest has the highest view."""
 RETRY_FIRST_S = 0.005
 RETRY_LAST_S = 0.25
 CONNECT_S = 2.0
-"""A connection that is not greeted within this is tried again."""
+"""A connection whose handshake takes longer than this is tried again."""
 
 Connection = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 
 
 async def hang_up(writer: asyncio.StreamWriter) -> None:
-    """Close at once, whatever is still unsent, and wait until the socket is gone."""
+    """Close a connection at once, discarding unsent data, and wait until the socket is gone."""
     writer.transport.abort()
     try:
         await writer.wait_closed()
@@ -33,7 +33,7 @@ async def hang_up(writer: asyncio.StreamWriter) -> None:
 
 
 class PeerQueue:
-    """Frames to one peer, in order. `connect` dials and greets; `run` never ends by itself."""
+    """Sends frames to one peer in order. `connect` opens a connection and does the handshake."""
 
     def __init__(self, connect: Callable[[], Awaitable[Connection]]) -> None:
         self._connect = connect
@@ -42,7 +42,7 @@ class PeerQueue:
         self._wake = asyncio.Event()
         self._open: asyncio.WriteTransport | None = None
         self.worth_trying = asyncio.Event()
-        """Cleared by who knows that the peer is down: nobody dials meanwhile."""
+        """Cleared while the peer is known to be down, which suspends attempts to connect."""
         self.worth_trying.set()
         self.dropped = 0
         self.connections = 0
@@ -50,7 +50,7 @@ class PeerQueue:
         self.sent = 0
 
     def send(self, content: bytes) -> None:
-        """Write a frame at once if nothing is before it, else queue it; never waits."""
+        """Write a frame at once if no other is waiting, and otherwise queue it. Never blocks."""
         line = self._open
         if line and not (self._queue or line.is_closing() or line.get_write_buffer_size()):
             line.write(content)
@@ -91,7 +91,7 @@ class PeerQueue:
             await hang_up(writer)
 
     async def _pump(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        """Send what is queued until the peer hangs up."""
+        """Send the queued frames until the peer closes the connection."""
         ended = asyncio.create_task(self._watch(reader))
         try:
             while not ended.done():
@@ -109,7 +109,7 @@ class PeerQueue:
             await asyncio.wait((ended,))
 
     async def _watch(self, reader: asyncio.StreamReader) -> None:
-        """Return when the peer hangs up: it has nothing more to say after its challenge."""
+        """Return when the peer closes the connection. It sends nothing after its challenge."""
         try:
             await reader.read(1)
         except OSError:

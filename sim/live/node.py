@@ -1,7 +1,7 @@
-"""One validator on sockets: the dispatch from effect to action, as the engine's driver has it.
+"""Drive one validator over sockets, by carrying out its effects as the engine's driver does.
 
-The core runs unchanged, one event at a time: whatever reads a socket or a timer calls `handle`,
-which never waits. Must not know whether its peers share its process.
+The core runs unchanged, one event at a time. Sockets and timers call `handle`, which never blocks.
+A node works the same whether or not its peers share its process.
 """
 
 from __future__ import annotations
@@ -47,20 +47,21 @@ HOST = "127.0.0.1"
 
 
 def seconds(duration_ns: int) -> float:
-    """Convert at the border to asyncio, the only place where time is a float."""
+    """Convert a duration to the floating-point seconds that asyncio takes."""
     return duration_ns / 1_000_000_000
 
 
 class Surroundings:
-    """What a node knows of its network, and whom it tells what happens."""
+    """A node's view of its network, and the receiver of its observations and errors."""
 
     def __init__(self, network: bytes, size: int, order_key: int, payload: Payload) -> None:
         self.network, self.size, self.order_key, self.payload = network, size, order_key, payload
         self.sent: Callable[[int, Message, int], None] | None = None
         self.ports: dict[int, int] = {}
-        """By validator that listens now."""
+        """The port of each validator that is listening."""
         self.refused: Counter[tuple[int, int | None, str]] = Counter()
-        """Connections closed and messages not sent, by node, peer (None: a stranger) and reason."""
+        """Counts closed connections and unsent messages by node, peer (None if unknown) and reason.
+        """
         self.began_ns = time.monotonic_ns()
 
     def now_ns(self) -> int:
@@ -75,15 +76,15 @@ class Surroundings:
         raise NotImplementedError
 
     def observed(self, node: LiveNode, observation: Any) -> None:
-        """Take in an observation of a validator."""
+        """Handle an observation that a validator has emitted."""
         raise NotImplementedError
 
 
 async def _stop_listening(server: asyncio.Server) -> None:
-    """Accept nothing more, then close.
+    """Stop accepting connections, and then close the server.
 
-    asyncio accepts a connection in one turn of the loop and ties it to its server in the next; one
-    whose server was closed in between would leak.
+    asyncio accepts a connection in one iteration of the loop and attaches it to its server in the
+    next. The connection would leak if the server were closed in between.
     """
     loop = asyncio.get_running_loop()
     for listener in server.sockets:
@@ -95,7 +96,7 @@ async def _stop_listening(server: asyncio.Server) -> None:
 
 
 class LiveNode:
-    """Drive one validator. `open` before `start` or `restart`; `close` is a crash or the end."""
+    """Drives one validator. Call `open` before `start` or `restart`, and `close` for a crash."""
 
     def __init__(
         self, validator: Any, edge: Signatures, signer: Signer, cluster: Surroundings
@@ -118,7 +119,7 @@ class LiveNode:
         self._tasks: list[asyncio.Task[None]] = []
         self._incoming: dict[asyncio.StreamWriter, asyncio.Task[None]] = {}
         self._callers: dict[int, asyncio.Task[None]] = {}
-        """By peer that has greeted: what reads its newest connection."""
+        """For each authenticated peer, the task that reads its newest connection."""
         self._server: asyncio.Server | None = None
         self._signed_last: tuple[Message, Message] | None = None
         self._framed_last: tuple[Message, bytes] | None = None
@@ -134,7 +135,7 @@ class LiveNode:
     # -- life ---------------------------------------------------------------------------------
 
     async def open(self) -> None:
-        """Listen on its address, and begin to dial every peer."""
+        """Listen on the validator's address, and start connecting to every peer."""
         self.life += 1
         self._server = await asyncio.start_server(self._accepted, *self._cluster.address(self.id))
         self._cluster.ports[self.id] = self._server.sockets[0].getsockname()[1]
@@ -146,18 +147,18 @@ class LiveNode:
                 self._tasks.append(asyncio.create_task(line.run()))
 
     def start(self, operations: tuple[Operation, ...]) -> None:
-        """Wake the core for the first time and hand it its operator's `operations`, in order."""
+        """Start the core for the first time, and submit its operator's `operations` in order."""
         self.handle(Started())
         for operation in operations:
             self.handle(OperationSubmitted(self.edge.sign_operation(operation)))
 
     def restart(self, *, amnesia: bool) -> None:
-        """Wake the core after a crash with what was persisted, or with nothing."""
+        """Restart the core after a crash, with its persisted state unless `amnesia` is set."""
         state = None if amnesia or self.persisted is None else decode(self.persisted, STATE)
         self.handle(Restarted(state))
 
     def silence(self) -> None:
-        """Handle nothing any more: no event reaches the core until it is opened again."""
+        """Cancel all timers, and pass no event to the core until the node is opened again."""
         self.up = False
         for timer in (*self._timers.values(), *self._later.values()):
             timer.cancel()
@@ -166,7 +167,7 @@ class LiveNode:
         self._answers.clear()
 
     async def close(self) -> None:
-        """Fall silent and give up every socket and task; what was persisted stays."""
+        """Stop the node and release all its sockets and tasks. The persisted state remains."""
         self.silence()
         self._cluster.ports.pop(self.id, None)
         server, self._server = self._server, None
@@ -176,7 +177,7 @@ class LiveNode:
         for task in ending:
             task.cancel()
         await asyncio.gather(*ending, return_exceptions=True)
-        # A task that was cancelled before it began has hung up nothing.
+        # A task that was cancelled before it began has not closed its connection.
         for writer in self._incoming:
             writer.transport.abort()
         self._tasks.clear()
@@ -187,7 +188,7 @@ class LiveNode:
     # -- sockets ------------------------------------------------------------------------------
 
     async def _connect(self, to: int) -> Connection:
-        """Dial a peer and greet it."""
+        """Connect to a peer and answer its challenge."""
         host, port = self._cluster.address(to)
         if not port:
             raise ConnectionRefusedError(f"validator {to} is down")
@@ -201,7 +202,7 @@ class LiveNode:
         return reader, writer
 
     def _accepted(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        """Take up a connection at once, so that `close` finds it even before its task has begun."""
+        """Register a connection at once, so that `close` finds it before its task has begun."""
         if self.up and len(self._incoming) < 2 * self._cluster.size:
             self._incoming[writer] = asyncio.create_task(self._take(reader, writer))
         else:
@@ -209,7 +210,7 @@ class LiveNode:
             writer.transport.abort()
 
     async def _take(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        """Find out who dialled and take its messages until it stops or says something malformed."""
+        """Authenticate a peer, and read its messages until it stops or sends a malformed one."""
         cluster, sender = self._cluster, None
         try:
             async with asyncio.timeout(CONNECT_S):
@@ -221,7 +222,7 @@ class LiveNode:
                     identities=cluster.size,
                     signer=self._signer,
                 )
-            # One connection a peer, the newest: an older one may be a dead end.
+            # Keep only a peer's newest connection, since an older one may be dead.
             if sender in self._callers:
                 self._callers[sender].cancel()
             self._callers[sender] = self._incoming[writer]
@@ -253,7 +254,7 @@ class LiveNode:
         return not self.edge.needs_verification(sender) or self.edge.verify(sender, message)
 
     def _deliver(self, sender: int, message: Message) -> None:
-        """Hand a message that arrived to the core, its signatures checked."""
+        """Verify the signatures of a message that has arrived, and pass it to the core."""
         verified = sender == self.id or self._holds(sender, message)
         if type(message) is BlocksResponse:
             self.handle(BlocksReceived(sender, message, verified))
@@ -263,18 +264,18 @@ class LiveNode:
     # -- events in ----------------------------------------------------------------------------
 
     def handle(self, event: Event) -> None:
-        """Pass one event to the core and carry out its effects, answers included."""
+        """Pass one event to the core and carry out its effects, including immediate answers."""
         if not self.up:
             return
         try:
             self._answers.appendleft(event)
-            now_ns = self._cluster.now_ns()  # Answers come at the time of their questions.
+            now_ns = self._cluster.now_ns()  # An immediate answer has the time of its request.
             while self._answers:
                 effects = self.validator.handle(self._answers.popleft(), now_ns)
                 self.handled_ns = self._cluster.now_ns()
                 self._execute(effects)
         except Exception as error:
-            # Timers and loop callbacks have nobody above them who would see it.
+            # Timers and loop callbacks have no caller that would see the exception.
             self._cluster.failed(error)
 
     def _execute(self, effects: list[Effect]) -> None:
@@ -290,7 +291,7 @@ class LiveNode:
     def _observed(self, effect: Any) -> None:
         if type(effect) is EpochChanged:
             chain = self.validator.chain
-            # Nobody shares this ledger: what the core has let go of, nobody asks for.
+            # This ledger is not shared, so it can forget whatever the core has pruned.
             chain.ledger.forget(((chain.tree.lowest_height, chain.tree.highest_height()),))
         elif type(effect) is Dropped and effect.refs:
             self._cluster.payload.give_back(self.id, effect.refs)
@@ -299,7 +300,7 @@ class LiveNode:
     def _send(self, effect: Send) -> None:
         message = self._signed(effect.message)
         if effect.to == self.id:
-            # Later, not now: a core handles one event at a time.
+            # Deliver it later, because a core handles one event at a time.
             asyncio.get_running_loop().call_soon(self._loop_back, self.life, message)
         else:
             self._queue(effect.to, message)
@@ -317,7 +318,7 @@ class LiveNode:
             self._queue(peer, message)
 
     def _signed(self, message: Message) -> Message:
-        """Sign what is this validator's own; once, however often the object is sent."""
+        """Add this validator's signatures to a message, only once if it is sent repeatedly."""
         if self._signed_last is None or self._signed_last[0] is not message:
             owes = self.edge.needs_signature(self.id, message)
             made = self._sign(message) if owes else message
@@ -340,7 +341,7 @@ class LiveNode:
         self.lines[to].send(content)
 
     def _set_timer(self, effect: SetTimer) -> None:
-        """Arm the latest timer of its purpose; a superseded one never reaches the core."""
+        """Set a timer, and cancel the previous timer of the same purpose."""
         purpose = effect.timer_id[2]
         armed = self._timers.get(purpose)
         if armed is not None:
@@ -370,7 +371,7 @@ class LiveNode:
         self._after(wait_ns, lambda: self.handle(answer))
 
     def _after(self, wait_ns: int, act: Callable[[], None]) -> None:
-        """Call `act` later, unless the validator goes down before."""
+        """Call `act` after `wait_ns`, unless the validator goes down first."""
         self._later[act] = asyncio.get_running_loop().call_later(seconds(wait_ns), self._due, act)
 
     def _due(self, act: Callable[[], None]) -> None:

@@ -1,4 +1,4 @@
-"""What a live run is asked to do, where, and what of a scenario it cannot do."""
+"""The plan of a live run: its scenario and machines, and the settings that it cannot support."""
 
 from __future__ import annotations
 
@@ -24,11 +24,14 @@ _ONLY_SIMULATED = (
 
 
 class LiveError(Exception):
-    """A live run cannot start or go on; each line of the text is one reason."""
+    """A live run cannot start or continue. Each line of the message is one reason."""
 
 
 class Machine(NamedTuple):
-    """Where validators listen, and the command that starts Python there; none: this Python."""
+    """The address at which validators listen, and the command that starts Python there.
+
+    Without a command, this Python is used.
+    """
 
     address: str = HOST
     command: tuple[str, ...] = ()
@@ -36,9 +39,9 @@ class Machine(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class LivePlan:
-    """Validator i runs on machine i modulo their number.
+    """A scenario and its machines. Validator i runs on machine i modulo the number of machines.
 
-    `holds_back`: whether messages are delayed as the scenario's links would delay them.
+    `holds_back` says whether messages are delayed as the scenario's links would delay them.
     """
 
     scenario: Scenario
@@ -47,7 +50,7 @@ class LivePlan:
 
     @property
     def apart(self) -> int:
-        """The number of machines that have cores of their own: loopback addresses are one."""
+        """The number of separate machines. If all addresses are loopback addresses, that is 1."""
         here = all(ipaddress.ip_address(each.address).is_loopback for each in self.machines)
         return 1 if here else len(self.machines)
 
@@ -76,7 +79,7 @@ def obstacles(scenario: Scenario) -> Iterator[str]:
 
 
 def downtimes(resolved: ResolvedScenario) -> list[list[tuple[int, int]]]:
-    """Return for each validator from when until when it is down, in order and without overlap."""
+    """Return each validator's intervals of downtime, in order and without overlap."""
     end_ns = resolved.scenario.duration_ns
     found: list[list[tuple[int, int]]] = [[] for _ in resolved.nodes]
     for each in sorted(fault_injections(resolved.scenario, resolved.census), key=lambda e: e.at_ns):
@@ -88,7 +91,7 @@ def downtimes(resolved: ResolvedScenario) -> list[list[tuple[int, int]]]:
 
 
 def read_machines(file: Path) -> tuple[Machine, ...]:
-    """Read lines of an address and a command. Raises LiveError with all that is wrong."""
+    """Read a file with an address and a command per line. Raises LiveError with all its errors."""
     raw = file.read_bytes()
     wide = raw[:2] in (b"\xff\xfe", b"\xfe\xff")
     lines = raw.decode("utf-16" if wide else "utf-8-sig", "surrogateescape").splitlines()

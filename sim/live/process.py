@@ -1,7 +1,7 @@
-"""One validator as a process of its own: delayed links, its timetable, and what it reports.
+"""One validator as a process: its emulated links, its scheduled crashes, and its report.
 
-A frame says when it is due, by the scenario's links, and its receiver holds it back until then. The
-bytes of clients' transactions follow the message that names them.
+Each frame carries the time at which the scenario's links would deliver it, and the receiver holds
+it back until then. The bytes of clients' transactions follow the message that refers to them.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ from sim.world.network.links import LinkRules
 from sim.world.payload import NoPayload, Payload
 
 _HEAD = struct.Struct(">qI")
-"""When a frame is due, and the length of its message."""
+"""A frame's header: its delivery time, and the length of its message."""
 PACE_NS = 20_000_000
 _PAGE = bytes(4096)
 
@@ -53,19 +53,19 @@ class ProcessReport:
     proposals: dict[BlockId, tuple[int, int, int, tuple[PayloadRef, ...]]] = field(
         default_factory=dict
     )
-    """Of its own blocks: time, epoch, height, transactions."""
+    """For each block that it proposed: the time, epoch, height and payload."""
     commits: list[tuple[int, BlockId, int]] = field(default_factory=list)
-    """Time, block, and its place in the order of commits."""
+    """For each commit: the time, the block and its height."""
     epochs: dict[int, tuple[tuple[int, ...], int, int]] = field(default_factory=dict)
-    """Weights, quorum and height of the root."""
+    """For each epoch: the weights, the quorum and the height of its root."""
     spent_ns: Counter[str] = field(default_factory=Counter)
     counts: Counter[str] = field(default_factory=Counter)
-    """Both by the costs of `validators.process`."""
+    """`spent_ns` and `counts` are keyed by the steps of `validators.process`."""
     pace_ns: Counter[int] = field(default_factory=Counter)
     verified: Counter[int] = field(default_factory=Counter)
-    """CPU time and number of verifications in each `PACE_NS`: fixed work, which gauges its core."""
+    """The CPU time and number of verifications per `PACE_NS`, which measure the core's speed."""
     stored_ns: list[int] = field(default_factory=list)
-    """Each wait for the disk, and then for its core."""
+    """The duration of each wait for the disk, including the wait for a core after it."""
     refused: Counter[str] = field(default_factory=Counter)
     """Frames that it could not read or queue, by reason."""
     cpu_ns: int = 0
@@ -73,7 +73,7 @@ class ProcessReport:
 
 
 class ProcessNode(LiveNode):
-    """A node that takes the CPU time of all that it does."""
+    """A node that measures the CPU time of each of its steps."""
 
     def __init__(
         self, process: ValidatorProcess, signer: RealSigner, disk: IO[bytes] | None
@@ -91,11 +91,11 @@ class ProcessNode(LiveNode):
         self._booked_ns = 0
 
     def _clock_ns(self) -> int:
-        """Return the CPU time so far that is not booked."""
+        """Return the CPU time so far that has not been charged to a step."""
         return time.thread_time_ns() - self._booked_ns
 
     def _book(self, cost: str, since_ns: int, count: int = 1) -> int:
-        """Book and return the CPU time since a reading of the clock, less what was booked since."""
+        """Charge the step `cost` with the uncharged CPU time since `since_ns`, and return it."""
         spent_ns = self._clock_ns() - since_ns
         self._booked_ns += spent_ns
         self._report.spent_ns[cost] += spent_ns
@@ -107,7 +107,8 @@ class ProcessNode(LiveNode):
             return await super()._connect(to)
         except ConnectionRefusedError:
             if to not in self._callers or self._callers[to].done():
-                self.lines[to].worth_trying.clear()  # It is down, and dials when it is back.
+                # The peer is down, and will connect when it is back.
+                self.lines[to].worth_trying.clear()
             raise
 
     async def _listen(self, sender: int, reader: asyncio.StreamReader) -> None:
@@ -179,7 +180,7 @@ class ProcessNode(LiveNode):
         self._book("send", since_ns)
 
     def _due_ns(self, to: int, message: Message, size_bytes: int) -> int | None:
-        """Return when a copy arrives over the scenario's link; None if a rule drops it."""
+        """Return when a message arrives over the scenario's link, or None if a rule drops it."""
         due_ns, bits = self._cluster.now_ns(), self._draws.bits(to, message)
         verdict = self._rules.judge(self.id, to, due_ns, bits)
         if self._held:
@@ -195,7 +196,7 @@ class ProcessNode(LiveNode):
 
 
 class ValidatorProcess(Surroundings):
-    """The life of one validator, from its first connection to its report."""
+    """Runs one validator, from its first connection to its report."""
 
     def __init__(
         self, me: int, plan: LivePlan, resolved: ResolvedScenario, book: dict[int, tuple[str, int]]
@@ -234,7 +235,7 @@ class ValidatorProcess(Surroundings):
             self._failure.result()
 
     async def run(self, signer: RealSigner, disk: IO[bytes] | None, host: Connection) -> None:
-        """Connect, say so, hear when to start, live through the timetable, and report."""
+        """Connect to the peers, wait for the start time, run with the crashes, and report."""
         self._failure = asyncio.get_running_loop().create_future()
         node, report, down = ProcessNode(self, signer, disk), self.report, downtimes(self.resolved)
         late = [i for i, spans in enumerate(down) if spans and spans[0][0] == 0]
@@ -244,7 +245,7 @@ class ValidatorProcess(Surroundings):
             await asyncio.sleep(0.02)
         host.send(None)
         self.began_ns = await asyncio.to_thread(host.recv)
-        # Nothing is read meanwhile: the core has its first event before any message.
+        # Block the loop while waiting, so that the core starts before it reads any message.
         time.sleep(max(0, seconds(-self.now_ns())))
         cpu_ns = time.thread_time_ns()
         if node.id in late:
@@ -262,7 +263,7 @@ class ValidatorProcess(Surroundings):
         node.silence()
         report.cpu_ns = time.thread_time_ns() - cpu_ns
         for (_, peer, reason), count in self.refused.items():
-            if peer is not None and reason not in ("lost", "truncated"):  # Those are crashes.
+            if peer is not None and reason not in ("lost", "truncated"):  # Crashes cause these two.
                 report.refused[reason] += count
         report.refused["queue_full"] += sum(each.dropped for each in node.lines.values())
         report.refused = +report.refused

@@ -1,8 +1,8 @@
-"""Frames on a stream, and the greeting by which a connection says whose it is.
+"""Frames on a stream, and the handshake that authenticates a connection.
 
-Owns lengths, their bound, and what is signed before the first message. Must not know messages.
-A frame is its length in 4 bytes and its content. A connection carries messages one way, from who
-dialled to who listens; the listener sends one frame only, its challenge.
+A frame is a length of 4 bytes followed by the content. A connection carries messages in one
+direction, from the peer that connected to the listener. The listener sends only one frame, which is
+its challenge.
 """
 
 from __future__ import annotations
@@ -24,8 +24,10 @@ MAX_GREETING_BYTES = 8_192
 
 
 class Greeting(NamedTuple):
-    """The first frame of who dials. `network`: genesis block id; the signature answers a challenge
-    and covers all of it, so that nobody speaks in another's name."""
+    """The first frame of a peer that connects. `network` is the id of the genesis block.
+
+    The signature covers the challenge and all other fields, so no peer can impersonate another.
+    """
 
     version: int
     network: bytes
@@ -41,15 +43,15 @@ _GREETING = record(Greeting, network=ID)
 
 
 def frame(content: bytes) -> bytes:
-    """Put the length in front."""
+    """Return the content preceded by its length."""
     return len(content).to_bytes(LENGTH_BYTES, "big") + content
 
 
 async def read_frame(reader: StreamReader, limit_bytes: int = MAX_FRAME_BYTES) -> bytes | None:
-    """Return the next frame's content, None where the stream ends between two frames.
+    """Return the next frame's content, or None if the stream ends between two frames.
 
-    Nothing is kept of a frame longer than `limit_bytes`. Errors: Malformed (too_large, empty,
-    truncated), OSError.
+    A frame longer than `limit_bytes` is not read. Raises Malformed (too_large, empty or truncated)
+    or OSError.
     """
     try:
         length = int.from_bytes(await reader.readexactly(LENGTH_BYTES), "big")
@@ -67,7 +69,7 @@ async def read_frame(reader: StreamReader, limit_bytes: int = MAX_FRAME_BYTES) -
 async def dial(
     reader: StreamReader, writer: StreamWriter, *, network: bytes, me: int, to: int, signer: Signer
 ) -> None:
-    """Answer the listener's challenge. Errors: Malformed, OSError."""
+    """Answer the listener's challenge. Raises Malformed or OSError."""
     challenge = await read_frame(reader, CHALLENGE_BYTES)
     if challenge is None or len(challenge) != CHALLENGE_BYTES:
         raise Malformed("wrong_greeting")
@@ -86,7 +88,7 @@ async def welcome(
     identities: int,
     signer: Signer,
 ) -> int:
-    """Challenge who dialled and return who it is. Errors: Malformed, OSError."""
+    """Challenge a peer that has connected, and return its number. Raises Malformed or OSError."""
     challenge = os.urandom(CHALLENGE_BYTES)
     writer.write(frame(challenge))
     await writer.drain()

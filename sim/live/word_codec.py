@@ -1,4 +1,4 @@
-"""Messages of a protocol of rules as bytes. Their format follows from what its phases hold."""
+"""Encode the messages of a `Rules` protocol, in a format derived from its phases' types."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ def _mapped(shape: Codec, out: Callable[[Any], Any], back: Callable[[Any], Any])
 
 
 def _row(*shapes: Codec) -> Codec:
-    """A tuple of a fixed length."""
+    """Return a codec for a tuple of fixed length."""
 
     def write(value: Any, out: bytearray, depth: int) -> None:
         for shape, item in zip(shapes, value, strict=True):
@@ -46,7 +46,10 @@ def _row(*shapes: Codec) -> Codec:
 
 
 def _either(kinds: Sequence[Any], shape_of: Callable[[Any], Codec]) -> Codec:
-    """A value of one of some types, its place among them in front. `object` takes the rest."""
+    """Return a codec for a value of one of `kinds`, preceded by the index of its type.
+
+    The type `object` matches any value.
+    """
 
     def write(value: Any, out: bytearray, depth: int) -> None:
         for place, kind in enumerate(kinds):
@@ -78,7 +81,7 @@ _NOTHING = Codec(lambda value, out, depth: None, lambda source, depth: None)
 
 
 def codec_of(phases: tuple[Phase, ...]) -> Codec:
-    """Return the format of all messages of a protocol; whatever it reads is well typed."""
+    """Return the codec for all messages of a protocol. It decodes only well-typed values."""
     phase, flag = one_of(phases), one_of((False, True))
 
     @cache

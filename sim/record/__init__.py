@@ -1,1 +1,1 @@
-"""Run directories, tables, digests."""
+"""Record the tables of a run, store them in its directory, and compute their digests."""

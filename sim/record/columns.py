@@ -1,8 +1,7 @@
-"""Check rows against the column dictionary, and make frames of them.
+"""Check rows against the table definitions, and turn them into frames.
 
-Checked rows are arrays until many have come together: each call of Polars costs as much as a
-thousand values, and hands Python to another thread.
-Must not know: buffers, files.
+Checked rows stay NumPy arrays until many have accumulated, because each call to Polars costs as
+much as a thousand values and lets another thread take the GIL.
 """
 
 from __future__ import annotations
@@ -24,7 +23,7 @@ class RecordError(ValueError):
 
 
 class CheckedColumn(NamedTuple):
-    """Integers; or, with `words`, the places of texts among those."""
+    """A column of integers or, if there are `words`, of indices into these strings."""
 
     values: NDArray[Any]
     words: Sequence[str] = ()
@@ -35,10 +34,10 @@ Chunk: TypeAlias = list[CheckedColumn]
 
 
 def checked(table: Table, columns: Mapping[str, Any], vocabularies: Vocabularies) -> Chunk:
-    """Return a copy of some rows; a scalar int or str stands for a whole column.
+    """Check and copy some rows. A scalar int or str stands for a whole column.
 
-    `columns` must have exactly the table's names. Integers come as lists or integer arrays, ids as
-    bytes of 32 or 64 hex digits, words as words or as integer codes of their vocabulary.
+    `columns` must have exactly the table's names. Integers are given as lists or integer arrays,
+    ids as 32 bytes or 64 hex digits, and labels as strings or as integer codes of their vocabulary.
     Raises RecordError.
     """
     if columns.keys() != set(table.names):
@@ -47,7 +46,7 @@ def checked(table: Table, columns: Mapping[str, Any], vocabularies: Vocabularies
         raise RecordError(f"table {table.name!r}: missing {missing}, unknown {unknown}")
     lengths = {n: len(v) for n, v in columns.items() if not isinstance(v, int | str)}
     if len(set(lengths.values())) != 1:
-        raise RecordError(f"table {table.name!r}: columns of one length wanted, not {lengths}")
+        raise RecordError(f"table {table.name!r}: expected columns of one length, not {lengths}")
     length = next(iter(lengths.values()))
     chunk = []
     for column in table.columns:
@@ -66,7 +65,7 @@ def joined(table: Table, chunks: Sequence[Chunk]) -> pl.DataFrame:
 
 
 def frame_of(table: Table, columns: Mapping[str, Any], vocabularies: Vocabularies) -> pl.DataFrame:
-    """Return a frame of rows that are `checked`."""
+    """Check rows with `checked`, and return them as a frame."""
     return joined(table, [checked(table, columns, vocabularies)])
 
 
@@ -95,7 +94,7 @@ def _column(table: Table, column: Column, values: Any, vocabularies: Vocabularie
 
 
 def _coded(values: Sequence[Any]) -> CheckedColumn:
-    """Return the different values, and which of them each one is."""
+    """Return the distinct values, and the index of each value among them."""
     distinct = list(dict.fromkeys(values))
     places = dict(zip(distinct, range(len(distinct)), strict=True))
     codes = np.fromiter(map(places.__getitem__, values), np.uint32, len(values))
@@ -111,7 +110,7 @@ def _integers(table: Table, column: Column, values: Any) -> NDArray[Any]:
     if isinstance(values, np.ndarray):
         array = values
         if array.dtype.kind not in "iu" or array.ndim != 1:
-            raise _fail(table, column, f"a flat integer array wanted, not {array.dtype}")
+            raise _fail(table, column, f"expected a flat integer array, not {array.dtype}")
         if array.size and not np.can_cast(array.dtype, wanted):
             least, most, limits = int(array.min()), int(array.max()), np.iinfo(wanted)
             if least < limits.min or most > limits.max:
@@ -119,7 +118,7 @@ def _integers(table: Table, column: Column, values: Any) -> NDArray[Any]:
         return array.astype(wanted)
     for value in () if set(map(type, values)) == {int} else values:
         if type(value) is not int and not isinstance(value, np.integer):
-            raise _fail(table, column, f"an integer wanted, not {value!r}")
+            raise _fail(table, column, f"expected an integer, not {value!r}")
     try:
         return np.array(values, dtype=wanted)
     except OverflowError:
@@ -130,7 +129,7 @@ def _integers(table: Table, column: Column, values: Any) -> NDArray[Any]:
 def _id(table: Table, column: Column, value: Any) -> str:
     text = value.hex() if isinstance(value, bytes) else value
     if not isinstance(text, str) or len(text) != 64:
-        raise _fail(table, column, f"32 bytes or 64 hex digits wanted, not {value!r}")
+        raise _fail(table, column, f"expected 32 bytes or 64 hex digits, not {value!r}")
     return text
 
 
@@ -151,8 +150,8 @@ def _words(table: Table, column: Column, values: Any, vocabularies: Vocabularies
         if type(value) is int and words and 0 <= value < len(words):
             word = words[value]
         if not isinstance(word, str):
-            raise _fail(table, column, f"a word wanted, not {value!r}")
+            raise _fail(table, column, f"expected a string, not {value!r}")
         if column.values and word not in column.values:
-            raise _fail(table, column, f"one of {list(column.values)} wanted, not {value!r}")
+            raise _fail(table, column, f"expected one of {list(column.values)}, not {value!r}")
         out.append(word)
     return _coded(out)

@@ -16,15 +16,16 @@ from sim.record.tables import table_of
 
 _PIECE = 1 << 18
 UNREADABLE = "unreadable"
-"""The digest of a file that is no Parquet file any more."""
+"""Stands for the digest of a file that can no longer be read as Parquet."""
 
 
 @dataclass(frozen=True, slots=True)
 class TableDifference:
-    """One table of one replicate that differs; `row` counts from 0 in canonical order.
+    """A table of one replicate that differs. `row` counts from 0 in canonical order.
 
-    A digest is None where that run has no such table; a row is None where that table has ended,
-    and `row` is None where the rows as stored are equal (a file changed after the run).
+    A digest is None if that run has no such table, and `left_row` or `right_row` is None if that
+    table has ended. `row` is None if the stored rows are equal, which means that a file changed
+    after the run.
     """
 
     point: int
@@ -43,7 +44,7 @@ class TableDifference:
         if self.right_digest == UNREADABLE:
             return f"{place}: the file cannot be read"
         if self.row is None:
-            return f"{place}: digests differ, the rows as stored do not"
+            return f"{place}: the digests differ, but the stored rows do not"
         return f"{place}, row {self.row}: {_words(self.left_row)} != {_words(self.right_row)}"
 
 

@@ -1,9 +1,9 @@
-"""The canonical order of tables, and digests of tables, replicates and runs.
+"""The canonical order of tables, and the digests of tables, replicates and runs.
 
-A table's digest covers its name, its columns and its rows in canonical order: rows of one key
-merged, then sorted by every column. So it does not depend on part files, on slices or on the order
-of appends. Wall-clock columns are left out. Each column is hashed on its own, so that a table can
-be hashed piece by piece.
+A table's digest covers its name, its columns, and its rows in canonical order: rows with the same
+key are merged, and then sorted by every column. The digest therefore does not depend on part files,
+on slices, or on the order in which rows were added. Wall-clock columns are left out. Each column is
+hashed separately, so that a table can be hashed piece by piece.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ def canonical(table: Table, rows: pl.LazyFrame | pl.DataFrame) -> pl.DataFrame:
 
 
 def _ranked(words: pl.Series) -> pl.Series:
-    """Code words by their rank among those that occur: Python and UTF-8 order agree."""
+    """Encode strings by their rank among those that occur. Python and UTF-8 sort them alike."""
     return words.cast(pl.Enum(sorted(words.unique().to_list())))
 
 
@@ -80,7 +80,7 @@ def _merged_by_columns(table: Table, frame: pl.DataFrame) -> pl.DataFrame:
 
 
 def _merged_in_order(table: Table, frame: pl.DataFrame) -> pl.DataFrame:
-    """Merge neighbours of one key; `frame` is sorted by it."""
+    """Merge adjacent rows with the same key. `frame` must be sorted by that key."""
     key = frame.get_column(_KEY).to_numpy()
     first = np.flatnonzero(np.concatenate(([True], key[1:] != key[:-1])))
     if first.size == frame.height:
@@ -93,14 +93,14 @@ def _merged_in_order(table: Table, frame: pl.DataFrame) -> pl.DataFrame:
 
 
 class TableDigest(NamedTuple):
-    """Rows in canonical form, and the digest over them (64 hex digits)."""
+    """The number of rows in canonical form, and their digest as 64 hex digits."""
 
     rows: int
     digest: str
 
 
 class TableHash:
-    """Digest of one table, fed with canonical pieces in order."""
+    """Computes the digest of one table from its canonical pieces, in order."""
 
     def __init__(self, table: Table) -> None:
         self._table = table
@@ -120,7 +120,10 @@ class TableHash:
                 self._hashes[column.name].update(_bytes(column, values))
 
     def _update_runs(self, name: str, words: pl.Series) -> None:
-        """Hash words as runs, which sorted tables are full of; the last one stays open."""
+        """Hash strings by run length, since sorted tables have long runs.
+
+        The last run stays open.
+        """
         values, lengths = _runs(words)
         word, length = self._runs.get(name, ("", 0))
         if values[:1] == [word]:
@@ -131,7 +134,7 @@ class TableHash:
         self._hashes[name].update(b"".join(map(_run_bytes, values, lengths)))
 
     def result(self) -> TableDigest:
-        """Return rows and digest; the last call."""
+        """Return the number of rows and the digest. Call this once, after the last piece."""
         for name, (word, length) in self._runs.items():
             self._hashes[name].update(_run_bytes(word, length))
         content = tuple(
@@ -182,10 +185,10 @@ def digest_of_nothing(name: str) -> TableDigest:
 
 
 def replicate_digest(tables: Mapping[str, str]) -> str:
-    """Digest over table digests, by table name."""
+    """Return a replicate's digest from the digests of its tables, given by name."""
     return digest("replicate", tuple((name, tables[name]) for name in sorted(tables))).hex()
 
 
 def run_digest(replicates: Iterable[tuple[int, int, str]]) -> str:
-    """Digest over (point, replicate, digest), in that order."""
+    """Return a run's digest from the (point, replicate, digest) of its replicates."""
     return digest("run", tuple(sorted(replicates))).hex()

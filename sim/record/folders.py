@@ -1,4 +1,4 @@
-"""Folders of runs: a new one for each run, and the link `latest` beside them."""
+"""Create a new folder for each run, and the link `latest` beside these folders."""
 
 from __future__ import annotations
 
@@ -12,9 +12,9 @@ from sim.scenario.naming import marked
 from sim.scenario.run_folders import LATEST
 
 _RESERVED = re.compile(r"(?:con|prn|aux|nul|com\d|lpt\d)(?=\.|$)", re.IGNORECASE)
-"""Names of devices: Windows has no folders called so, whatever follows a dot."""
+"""Device names, which Windows does not allow as folder names, even with an extension."""
 _LONGEST = 100
-"""Characters, here all of one byte: paths of 260 have to hold the root and what is in a run too."""
+"""The longest folder name, in ASCII characters. A whole path on Windows must fit into 260."""
 
 
 def folder_name(scenario: str) -> str:
@@ -25,12 +25,12 @@ def folder_name(scenario: str) -> str:
 
 
 def is_text(path: Path) -> bool:
-    """Return True if a path is text in this locale: other bytes are read as lone surrogates."""
+    """Return True if a path decodes in this locale. Other bytes appear as lone surrogates."""
     return not any("\ud800" <= character <= "\udfff" for character in str(path))
 
 
 def fresh_folder(parent: Path, stem: str) -> Path:
-    """Make a new folder and return it; a second run in one second gets a number."""
+    """Create and return a new folder. If the name is taken, a number is appended."""
     parent.mkdir(parents=True, exist_ok=True)
     for number in range(1, 10_000):
         path = parent / (stem if number == 1 else f"{stem}-{number}")
@@ -44,7 +44,7 @@ def fresh_folder(parent: Path, stem: str) -> Path:
 
 
 def point_latest(path: Path) -> None:
-    """Link `latest` beside the run to it; do nothing on a file system without links."""
+    """Point the link `latest` to a run. Do nothing on a file system without links."""
     link = path.parent / LATEST
     temporary = path.parent / f".latest.{path.name}"
     with contextlib.suppress(OSError):

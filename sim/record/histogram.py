@@ -1,8 +1,8 @@
-"""Logarithmic latency buckets: 32 an octave, in integers.
+"""Logarithmic latency buckets, with 32 buckets per octave, in integer arithmetic.
 
-Values below 64 ns have a bucket each; above, a bucket is 1/32 of an octave wide, so its
-upper edge exceeds any value in it by less than 1/32 (3.2 %). `sim.world.latency_buckets` has the
-formula.
+Each value below 64 ns has its own bucket. Above that, a bucket is 1/32 of an octave wide, so its
+upper edge exceeds any value in it by less than 1/32 (3.2 %). The formula is in
+`sim.world.latency_buckets`.
 """
 
 from __future__ import annotations
@@ -17,11 +17,11 @@ from sim.world.latency_buckets import SUB_BITS
 
 SUB_BUCKETS = 1 << SUB_BITS
 BUCKETS = (63 - SUB_BITS + 1) * SUB_BUCKETS
-"""Buckets of all values from 0 to 2**63 - 1."""
+"""The number of buckets that cover all values from 0 to 2**63 - 1."""
 
 
 class AtLeast(int):
-    """A figure that may be larger: what it measures had not ended when the run did."""
+    """A lower bound: the thing that it measures had not finished when the run ended."""
 
     __slots__ = ()
 
@@ -45,10 +45,10 @@ def bucket_edges(bucket: int) -> tuple[int, int]:
 
 
 def quantile_ns(counts: Mapping[int, int], ppm: int) -> int | None:
-    """Return the upper edge of the bucket that holds the quantile; None without any value.
+    """Return the upper edge of the bucket that holds a quantile, or None if there are no values.
 
-    `counts`: bucket -> how many. `ppm`: 500_000 for the median. The rank is ceil(ppm x total), so
-    the answer is never below the exact quantile and less than 1/32 above it.
+    `counts` maps buckets to counts, and `ppm` is 500_000 for the median. The rank is ceil(ppm x
+    total), so the result is never below the exact quantile, and less than 1/32 above it.
     """
     total = sum(counts.values())
     if total == 0:
@@ -65,13 +65,13 @@ def quantile_ns(counts: Mapping[int, int], ppm: int) -> int | None:
 def open_quantile_ns(
     counts: Mapping[int, int], ages_ns: Mapping[int, int], ppm: int, *, exact: bool = False
 ) -> int | None:
-    """Return the time within which a share of things ends, those included that have not yet.
+    """Return a quantile of durations, some of which have not ended (are right-censored).
 
-    `counts`: bucket -> how many ended; `ages_ns`: age -> how many had not. What is still under way
-    counts as taking longer than its age, and says nothing beyond it (product-limit estimate: Kaplan
-    and Meier, "Nonparametric estimation from incomplete observations", JASA 53, 1958). Where too
-    few have ended it is `AtLeast` what it would be if all ended now. Without ages it is
-    `quantile_ns`. `exact`: `counts` are by time, not by bucket.
+    `counts` maps buckets to the number that ended, or exact times if `exact` is set. `ages_ns` maps
+    ages to the number that had not ended; each of these is only known to take longer than its age.
+    The result is the product-limit estimate (Kaplan and Meier, "Nonparametric estimation from
+    incomplete observations", JASA 53, 1958). If too few have ended for that, the result is
+    `AtLeast` the quantile that would hold if all ended now. Without ages, it equals `quantile_ns`.
     """
     at_risk = sum(counts.values()) + sum(ages_ns.values())
     if at_risk == 0:

@@ -1,7 +1,8 @@
 """The outcomes of the agents' and clients' requests, second by second, read from the tables.
 
-At any time each offered request has exactly one of the `OUTCOMES`; `sim/docs/outcomes.md` defines
-them. Tables count by second, so ages and beginnings are known to a second.
+At any time, each offered request has exactly one of the `OUTCOMES`, which
+`sim/docs/model/outcomes.md` defines. The tables count per second, so ages and start times have a
+resolution of one second.
 """
 
 from __future__ import annotations
@@ -42,7 +43,7 @@ _EXPIRED = frozenset(("expired", "requester_offline"))
 _PARTS = 4
 """An overload's backlog grows through each of this many parts of the second half of a run."""
 _GROWS_PPM = 50_000
-"""It grows by at least this share of what is offered in that half."""
+"""The backlog must grow by at least this share of the requests offered in that half."""
 
 
 def outcome_of(reason: str) -> str:
@@ -51,7 +52,7 @@ def outcome_of(reason: str) -> str:
 
 
 def few(query: pl.LazyFrame) -> pl.DataFrame:
-    """Collect a query that reads few rows, or keeps most: streaming would only cost time."""
+    """Collect a query that reads few rows or keeps most of them, for which streaming is slower."""
     return query.collect(engine="in-memory")
 
 
@@ -64,7 +65,7 @@ def ended_ns(tables: Tables) -> int | None:
 
 
 def flows(tables: Tables) -> pl.LazyFrame:
-    """Return the agents' traffic by second: a run with steps has a table of its own for it."""
+    """Return the agents' traffic per second. A run with `record.step` keeps it in `flows`."""
     with suppress(NotRecorded):
         if few(tables("flows").head(1)).height:
             return tables("flows")
@@ -78,9 +79,9 @@ class RequestCounts:
     end_ns: int
     offered: I64
     entered: Mapping[str, I64]
-    """By outcome: how many requests took it on in that second, less those that left it."""
+    """For each outcome, the requests that entered it in each second, minus those that left it."""
     dropped: Mapping[str, I64]
-    """By reason: how many requests were given up."""
+    """For each reason, the number of requests that were dropped."""
     released: int
     """Messages that left a store because their receivers came back."""
 
@@ -95,22 +96,23 @@ class RequestCounts:
 
     @property
     def backlog(self) -> list[int]:
-        """How many requests waited in the network as each whole second ended."""
+        """The number of requests that were waiting in the network at the end of each second."""
         waiting = self.entered["waiting"].cumsum()[: self.end_ns // SECOND_NS]
         # Runs of earlier releases lack the rows `released`: without them the sum is too low.
         return list(waiting.clip(min=0).tolist())
 
     @property
     def over_a_limit(self) -> I64:
-        """How many requests limits refused in each second."""
+        """The number of requests that were refused at a limit in each second."""
         counts = (each for reason, each in self.dropped.items() if reason in _OVER_A_LIMIT)
         return sum(counts, np.zeros_like(self.offered))
 
     def unanswered_ages_ns(self, failed_at_least_ns: int = 0) -> dict[int, int]:
-        """Return the ages of the admitted requests that wait or have failed: age -> how many.
+        """Count the admitted requests that are waiting or have failed, by age.
 
-        The tables do not say when these were offered, so they count as the newest that they can
-        be: a gateway serves in the order of arrival. Where one gateway lags, its own are older.
+        The tables do not say when these requests were offered. They count as the newest possible
+        ones, since a gateway serves in order of arrival. If one gateway lags behind, its requests
+        are really older.
         """
         admitted = (self.offered - self.entered["refused"]).clip(min=0).tolist()
         failures = self.entered["failed"].tolist()
@@ -127,9 +129,9 @@ class RequestCounts:
         return dict(+ages)
 
     def late_ages_ns(self, served: Mapping[int, int]) -> dict[int, int]:
-        """Return the unanswered ages, with each failed request later than all that were served.
+        """Return the ages of unanswered requests, with failed ones counted as the slowest.
 
-        `served`: latency bucket -> how many.
+        `served` maps latency buckets to the number of served requests.
         """
         return self.unanswered_ages_ns(bucket_edges(max(served, default=0))[1])
 
@@ -143,10 +145,10 @@ class RequestCounts:
 
     @cached_property
     def overloaded_since_ns(self) -> int | None:
-        """Since when the backlog grows, up to the end of the run; None if it does not.
+        """The time from which the backlog grows until the end of the run, or None.
 
-        It has to grow through the whole second half of the run. The overload begins with the last
-        second before which fewer requests waited than are offered in one second.
+        The backlog must grow throughout the second half of the run. The overload begins after the
+        last second at whose end no more requests were waiting than are offered per second.
         """
         waiting = self.backlog
         seconds = len(waiting)

@@ -28,7 +28,7 @@ def keep(folder: Path, files: Mapping[str, tuple[Path, bytes]]) -> dict[str, dic
 
 
 def seal(folder: Path, manifest: Mapping[str, Any]) -> dict[str, str]:
-    """Return what a manifest with copies also states: who made the run, and in which folder."""
+    """Return the manifest's entries that identify who made a run, and in which folder."""
     return {"own_signature": signature(_signed(manifest)), "own_place": _place(folder)}
 
 

@@ -1,8 +1,9 @@
-"""The recorder: it buffers rows, and writes the tables of one replicate.
+"""The recorder, which buffers the rows of one replicate and writes its tables.
 
-Memory does not grow with duration: a full buffer is merged (in tables whose rows of one key add up)
-or written as a part file, in a thread, which also begins to sort the parts. `close` ends that, and
-returns the tables' digests. Small tables need no parts and no threads: they are written together.
+Its memory does not grow with the duration of the run. A full buffer is either merged, in tables
+whose rows add up by key, or written as a part file by a thread that also starts sorting the parts.
+`close` finishes the sorting and returns the digests. Small tables need neither parts nor threads,
+and are written together.
 """
 
 from __future__ import annotations
@@ -28,7 +29,7 @@ from sim.record.store import whole_file, write_frame, write_small_frames
 from sim.record.tables import DETAILS, TABLES, Table, table_of
 
 SharedParts = dict[str, list[tuple[TablePart, bytes]]]
-"""By table: its parts, named without a folder, each with the digest of its file."""
+"""For each table, its part files without their folder, each with its digest."""
 
 
 def _one(value: Any) -> Any:
@@ -40,22 +41,22 @@ BUFFER_ROWS = 1 << 16
 BUFFER_BYTES = 32 << 20
 """Bytes that all tables together may hold in memory."""
 _MERGED_SHARE = 0.9
-"""Where merging leaves more of a full buffer, as of the agents' rows, it is not tried again."""
+"""If merging leaves more than this share of a full buffer, that table is not merged early again."""
 _CLOSED_AT_ONCE = 2
-"""Tables that are sorted and written at a time: one waits for the disk, or for Python, less."""
+"""The number of tables that are sorted and written at a time, to overlap waits for disk and GIL."""
 _VALUE_BYTES = {"int": 8, "uint": 8, "enum": 4, "label": 24, "id": 80}
-"""In a frame. A text takes a view of 16 bytes, which Polars' own estimate leaves out."""
+"""The size of a value in a frame. Strings include a 16-byte view that Polars' estimate omits."""
 _SERIES_BYTES = 512
-"""Of a column without its values: a frame of few rows is mostly that."""
+"""The fixed size of a column, which dominates in a frame of few rows."""
 
 _ROW_OVERHEAD_BYTES = 64
-"""Size of a buffered row's tuple, beside 40 bytes a value (sys.getsizeof, CPython 3.11)."""
+"""The size of a buffered row's tuple, plus 40 bytes per value (sys.getsizeof, CPython 3.11)."""
 
 PARTS = "parts"
 
 
 class Window(NamedTuple):
-    """A part of the simulated time, both ends included, that is kept at more detail."""
+    """An interval of simulated time, including both ends, that is recorded in more detail."""
 
     from_ns: int
     to_ns: int
@@ -67,7 +68,7 @@ class Window(NamedTuple):
 
 
 class Sink(Protocol):
-    """What takes rows: the recorder, or something that reads them on their way to it."""
+    """A receiver of rows: the recorder, or a stage that processes rows on their way to it."""
 
     def keeps(self, table: str) -> bool: ...
 
@@ -98,20 +99,20 @@ class NullRecorder:
         return False
 
     def append(self, *rows: Any, **values: Any) -> None:
-        """Drop what any of these methods is given."""
+        """Discard the rows."""
 
     append_row = append_rows = latency = append
 
 
 class _Taken(NamedTuple):
-    """What a buffer held. Whichever thread writes it makes the frame."""
+    """The rows taken from a buffer. The thread that writes them builds the frame."""
 
     table: Table
     chunks: list[Chunk]
     frames: list[pl.DataFrame]
 
     def frame(self) -> pl.DataFrame:
-        """Return all rows, once: the chunks are dropped."""
+        """Return all rows as a frame. Call this only once, because it clears the chunks."""
         more = [joined(self.table, self.chunks)] if self.chunks else []
         self.chunks.clear()
         frames = self.frames + more
@@ -124,7 +125,7 @@ class _Buffer:
     def __init__(self, table: Table, window: Window | None, writer: TableWriter) -> None:
         self.table, self.writer = table, writer
         self.window = window
-        """Keep rows of this window only; None keeps all."""
+        """Only rows in this window are kept. With None, all rows are kept."""
         self.span = (0, 0)
         if window is not None:
             self.span = (table.names.index(table.span[0]), table.names.index(table.span[1]))
@@ -138,7 +139,7 @@ class _Buffer:
         self.chunks: list[Chunk] = []
         self.frames: list[pl.DataFrame] = []
         self.held_rows = 0
-        """In chunks and frames."""
+        """The number of rows in `chunks` and `frames`."""
         self.row_bytes = _ROW_OVERHEAD_BYTES + 40 * len(table.columns)
         self._held_row_bytes = sum(_VALUE_BYTES[column.dtype] for column in table.columns)
         self.bytes = 0
@@ -154,7 +155,7 @@ class _Buffer:
                 row = []
             if row and self._fits(row):
                 return row
-        # `frame_of` also takes codes and NumPy integers, and has the texts of all errors.
+        # `frame_of` also accepts codes and NumPy integers, and words all error messages.
         return frame_of(self.table, {n: _one(v) for n, v in values.items()}, vocabularies).row(0)
 
     def _fits(self, row: list[Any]) -> bool:
@@ -180,11 +181,11 @@ class _Buffer:
         return len(self.rows) + self.held_rows
 
     def is_small(self) -> bool:
-        """Return True if the table has few rows, and all of them are still here."""
+        """Return True if the table has few rows, all of which are still in memory."""
         return not self.writer.parts and self.height() <= SMALL_ROWS
 
     def size(self) -> int:
-        """Return how many values the table has by now, in memory and in parts."""
+        """Return the number of values in the table so far, in memory and in parts."""
         return (self.height() + sum(part.height for part in self.writer.parts)) * len(self._names)
 
     def wants(self, row: Sequence[Any]) -> bool:
@@ -235,7 +236,7 @@ class _Buffer:
 
 
 def _link(file: Path, folder: Path) -> bytes:
-    """Make a file appear in another folder, by a copy where links fail; return its digest."""
+    """Hard-link a file into another folder, or copy it if that fails. Return its digest."""
     twin = folder / file.name
     twin.unlink(missing_ok=True)
     try:
@@ -249,9 +250,9 @@ def _link(file: Path, folder: Path) -> bytes:
 class Recorder:
     """Records the tables of one replicate in `directory`.
 
-    `vocabularies` turn integer codes into words: by vocabulary name (`region`, `kind`, `reason`)
-    the words in the order of their codes. `window`: of the tables that `detail` does not keep but
-    the window's does, rows are kept whose span meets it. Use as a context manager, or call `close`.
+    `vocabularies` translate integer codes into strings: each of `region`, `kind` and `reason` lists
+    its strings in the order of their codes. Tables that only the detail of `window` includes keep
+    the rows that overlap the window. Use the recorder as a context manager, or call `close`.
     """
 
     def __init__(
@@ -290,7 +291,7 @@ class Recorder:
         self._shared: SharedParts = {}
         self._writer = ThreadPoolExecutor(1, "parts")
         self._writing: list[tuple[Future[None], int]] = []
-        """Parts that were begun, oldest first, with the bytes that each holds meanwhile."""
+        """The parts that are being written, oldest first, with the memory that each holds."""
         self._make_folder()
 
     def _make_folder(self) -> None:
@@ -302,10 +303,10 @@ class Recorder:
         return table in self._buffers
 
     def append(self, table: str, columns: Mapping[str, Any]) -> None:
-        """Add columns of one length; a scalar int or str stands for a whole column.
+        """Add columns of equal length. A scalar int or str stands for a whole column.
 
-        Rows that neither detail nor window keep are dropped. Values are checked and copied: raises
-        KeyError (no such table) and RecordError (rows that do not fit).
+        Rows that neither the detail nor the window includes are dropped. Values are checked and
+        copied. Raises KeyError for an unknown table, and RecordError for invalid rows.
         """
         buffer = self._buffers.get(table)
         if buffer is None:
@@ -318,7 +319,7 @@ class Recorder:
             self._make_room(buffer)
 
     def append_row(self, table: str, **values: Any) -> None:
-        """Add one row; the same checks as `append`."""
+        """Add one row, with the checks of `append`."""
         buffer = self._buffers.get(table)
         if buffer is None:
             self._refuse(table)
@@ -333,9 +334,9 @@ class Recorder:
             self._make_room(buffer)
 
     def append_rows(self, table: str, names: Sequence[str], rows: Sequence[Sequence[Any]]) -> None:
-        """Add rows at once, each with its values in the order of `names`; the checks of `append`.
+        """Add rows whose values are in the order of `names`, with the checks of `append`.
 
-        Rows of another length than `names` raise ValueError.
+        Raises ValueError if a row's length differs from that of `names`.
         """
         if rows:
             self.append(table, dict(zip(names, zip(*rows, strict=True), strict=True)))
@@ -366,7 +367,7 @@ class Recorder:
             raise RecordError("the table 'runs' is written by the run directory")
 
     def _make_room(self, fullest: _Buffer) -> None:
-        """Shrink one buffer, or write all if their sum is too large; files come in a thread."""
+        """Merge or write one full buffer, or write all buffers if together they are too large."""
         self._wait_for_parts(but_bytes=self._buffer_bytes * 3 // 2)
         if self._held_bytes >= self._buffer_bytes:
             for buffer in self._buffers.values():
@@ -409,9 +410,10 @@ class Recorder:
                 parts[number] = part._replace(source=path)
 
     def _wait_for_parts(self, but_bytes: int = 0) -> None:
-        """Wait until parts of at most so many bytes are left; raise the first error of the others.
+        """Wait until the pending parts hold at most `but_bytes`, and raise the first write error.
 
-        Sorting a piece takes as long as a few buffers take to fill: the run should not wait for it.
+        Sorting a piece takes as long as filling a few buffers, so the run leaves some parts pending
+        rather than wait for each.
         """
         left = sum(size for _, size in self._writing)
         ended = []
@@ -432,7 +434,7 @@ class Recorder:
             self._store_parts(buffer)
 
     def share_parts(self, folder: Path) -> SharedParts:
-        """Write all buffers, and put the parts into a second folder too; return what they are."""
+        """Write all buffers, link the part files into a second folder, and return their list."""
         self.flush()
         for name, buffer in self._buffers.items():
             shared = self._shared.setdefault(name, [])
@@ -443,7 +445,7 @@ class Recorder:
         return self._shared
 
     def adopt_parts(self, folder: Path, parts: SharedParts) -> None:
-        """Begin with the rows that another recorder shared; RecordError if any are damaged."""
+        """Start from the parts that another recorder shared. Raises RecordError if damaged."""
         for name, shared in parts.items():
             for part, digest in shared:
                 file = str(part.source)
@@ -453,10 +455,10 @@ class Recorder:
         self._shared = parts
 
     def close(self) -> dict[str, TableDigest]:
-        """Write every table in canonical order, remove the parts, return rows and digests.
+        """Write every table in canonical order, remove the parts, and return the digests.
 
-        Tables without rows have a digest and no file; optional ones not even that, so that a part
-        that is off leaves no trace. A second call raises RecordError.
+        A table without rows has a digest but no file. An optional table without rows has neither,
+        so a disabled feature does not affect the run's digest. A second call raises RecordError.
         """
         if self._closed:
             raise RecordError("the recorder is closed")
@@ -475,7 +477,7 @@ class Recorder:
     def _write_tables(self, buffers: list[_Buffer]) -> dict[str, TableDigest]:
         """Write the tables that have rows, and remove the parts."""
         small = [buffer for buffer in buffers if buffer.is_small()]
-        # The largest first, so that the threads end together.
+        # Start with the largest tables, so that the threads finish together.
         large = sorted((b for b in buffers if b not in small), key=_Buffer.size, reverse=True)
         files = {b.table.name: self.directory / f"{b.table.name}.parquet" for b in large}
         frames: dict[str, pl.DataFrame] = {}
@@ -515,7 +517,7 @@ class MemoryRecorder(Recorder):
         super().__init__(Path(), detail=detail, window=window, vocabularies=vocabularies)
 
     def _make_folder(self) -> None:
-        """Make nothing."""
+        """Create no folder."""
 
     def _begin_part(self, buffer: _Buffer, *, merge_only: bool) -> None:
         """Leave the rows in their buffer."""

@@ -1,11 +1,11 @@
-"""What a run leaves to a later one: audit log, stakes and reputations in RocksDB.
+"""Store the audit log, stakes and reputations of a run in RocksDB, for a later run to start from.
 
-Owns: the column families `audit`, `reputation` and `stake`, their keys, and that what is read back
-is what was written. Must not know: ledgers, logs, who writes when. RocksDB comes with `rocksdict`,
+The store has the column families `audit`, `reputation` and `stake`. It needs `rocksdict`, which is
 an extra.
 
-Keys are big-endian, so that they sort: sequence (8 bytes) in `audit`, epoch (8) and validator (4)
-in the others. Values: the leaf of a record; a score; bonded and unbonding stake (8 bytes each).
+Keys are big-endian, so that they sort numerically. In `audit`, the key is a sequence number (8
+bytes) and the value is the record's leaf. In the others, the key is an epoch (8 bytes) and a
+validator (4 bytes), and the value is a score, or the bonded and the unbonding stake (8 bytes each).
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ _SCORE, _STAKE = Struct(">Q"), Struct(">QQ")
 
 
 class StoreError(RunError):
-    """A store that is missing, of another shape, or corrupt; says where."""
+    """A store is missing, has another layout, or is corrupt. The message says where."""
 
 
 class Kept(NamedTuple):
@@ -36,7 +36,7 @@ class Kept(NamedTuple):
 
 
 class RocksStore:
-    """One store. `create` makes a new one to write to, `read` opens one that is there."""
+    """A RocksDB store. `create` makes a new one for writing, and `read` opens an existing one."""
 
     def __init__(self, database: Any, path: Path, batches: Any) -> None:
         self._database = database
@@ -46,7 +46,7 @@ class RocksStore:
 
     @staticmethod
     def create(path: Path) -> RocksStore:
-        """Make an empty store in a new folder. ModuleNotFoundError: rocksdict is missing."""
+        """Create an empty store in a new folder. Raises ModuleNotFoundError without rocksdict."""
         library = _library()
         options = library.Options(raw_mode=True)
         options.create_if_missing(True)
@@ -57,12 +57,12 @@ class RocksStore:
 
     @staticmethod
     def read(path: Path) -> RocksStore:
-        """Open a store for reading. StoreError: there is none, or it cannot be opened."""
+        """Open a store for reading. Raises StoreError if it is missing or cannot be opened."""
         library = _library()
         families = {name: library.Options(raw_mode=True) for name in FAMILIES}
         if not (path / "CURRENT").is_file():
             raise StoreError(
-                f"{path.parent.name}: has no store; run its scenario with `storage: rocksdb`"
+                f"{path.parent.name}: no store; run its scenario with `storage: rocksdb`"
             )
         try:
             database = library.Rdict(
@@ -71,7 +71,7 @@ class RocksStore:
                 column_families=families,
                 access_type=library.AccessType.read_only(),
             )
-        # rocksdict raises plain exceptions, with what RocksDB says.
+        # rocksdict raises plain exceptions that carry RocksDB's message.
         except Exception as error:
             raise StoreError(f"{path.parent.name}/{path.name}: cannot be opened: {error}") from None
         return RocksStore(database, path, library.WriteBatch)
@@ -79,7 +79,7 @@ class RocksStore:
     # Writing
 
     def write_records(self, first: int, leaves: Sequence[bytes]) -> None:
-        """Write records of the audit log from sequence `first` on, all or none."""
+        """Atomically write records of the audit log, starting at the sequence number `first`."""
         rows = [(_PLACE.pack(first + i), leaf) for i, leaf in enumerate(leaves)]
         self._write("audit", rows)
 
@@ -90,7 +90,7 @@ class RocksStore:
         self._write("stake", [(key, _STAKE.pack(account.stake, account.unbonding))])
 
     def write_head(self, size: int, root: bytes) -> None:
-        """Write a root that the audit log had at a size."""
+        """Write the Merkle root that the audit log had at a given size."""
         self._database.put(b"head" + _PLACE.pack(size), root)
 
     def _write(self, family: str, rows: list[tuple[bytes, bytes]]) -> None:
@@ -101,7 +101,7 @@ class RocksStore:
         self._database.write(batch)
 
     def close(self) -> None:
-        """Close it. RocksDB's own log goes: it names paths of this machine."""
+        """Close the store, and delete RocksDB's own log, which contains paths of this machine."""
         for family in self._families.values():
             family.close()
         self._database.close()
@@ -111,7 +111,7 @@ class RocksStore:
     # Reading
 
     def records(self) -> Iterator[tuple[int, bytes]]:
-        """Yield (sequence, leaf) in order. StoreError: one is missing."""
+        """Yield (sequence, leaf) in order. Raises StoreError if a record is missing."""
         for expected, (key, leaf) in enumerate(self._families["audit"].items()):
             (sequence,) = _PLACE.unpack(key)
             if sequence != expected:

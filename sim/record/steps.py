@@ -1,7 +1,7 @@
-"""Sums by step instead of by second (`record.step`), on the way to the recorder.
+"""Aggregate rows per `record.step` instead of per second, on their way to the recorder.
 
-Alert rules have seen each second before, and what backlogs and ages follow from stays by second, in
-the table `flows`: no metric, alert or verdict depends on the step.
+Alert rules see each second before this stage, and the counts from which backlogs and ages follow
+are kept per second in the table `flows`. No metric, alert or verdict therefore depends on the step.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ STEPPED = frozenset(
 
 
 class _CodedSums:
-    """Rows of the agents' plane, merged by key while their words are still small integers."""
+    """Merges the agent model's rows by key, while their labels are still integer codes."""
 
     def __init__(self, table: Table, columns: Mapping[str, Any]) -> None:
         self._words = {name: word for name, word in columns.items() if isinstance(word, str)}
@@ -31,7 +31,7 @@ class _CodedSums:
         self._shape = (1 << 62 // len(self._names),) * len(self._names)
         self._merges = {c.name: REDUCE[c.merge] for c in table.columns if c.merge != "key"}
         self._keys: I64 = np.array([1 << 62])
-        """Ascending; the last one is above all and stands for no row."""
+        """The keys in ascending order. The last one is a sentinel above all others."""
         self._sums = {name: np.zeros(1, np.int64) for name in self._merges}
 
     def add(self, columns: Mapping[str, Any]) -> None:
@@ -55,13 +55,14 @@ class _CodedSums:
 
 
 class SteppedRecorder:
-    """Stands before a recorder, and gives each row the first second of its step."""
+    """A stage before a recorder that moves each row to the first second of its step."""
 
     def __init__(self, recorder: Sink, step_s: int) -> None:
         self._recorder, self._step_s = recorder, step_s
         self.keeps = recorder.keeps
         self._open: dict[tuple[str, ...], _CodedSums] = {}
-        """By table, and by the words that stand for whole columns."""
+        """The sums of the current step, by table and by the strings that stand for whole columns.
+        """
         self._flows: list[dict[str, Any]] = []
         self._first = 0
         """The first second of the step that is open."""
@@ -70,7 +71,7 @@ class SteppedRecorder:
         return second - second % self._step_s
 
     def append(self, table: str, columns: Mapping[str, Any]) -> None:
-        """Add rows of the agents' plane, or of a table that has no steps."""
+        """Add rows of the agent model, or of a table that is not aggregated."""
         if table not in STEPPED:
             self._recorder.append(table, columns)
             return
@@ -121,7 +122,7 @@ class SteppedRecorder:
         self._recorder.latency(kind, source_region, destination_region, inside_ns, latency_ns)
 
     def flush(self) -> None:
-        """Hand the open step to the recorder, which merges it with any more that comes of it."""
+        """Pass the current step to the recorder, which merges it with any later rows of it."""
         for (table, *_), sums in self._open.items():
             self._recorder.append(table, sums.columns(self._first))
         if flows := self._flows:
@@ -131,12 +132,12 @@ class SteppedRecorder:
 
 
 def stepped(recorder: Sink, step_ns: int | None) -> Sink:
-    """Return what takes the rows of a run."""
+    """Return the sink for a run's rows: the recorder, or a `SteppedRecorder` before it."""
     step_s = (step_ns or SECOND_NS) // SECOND_NS
     return recorder if step_s == 1 else SteppedRecorder(recorder, step_s)
 
 
 def end_step(sink: Sink) -> None:
-    """Hand on the open step, if `sink` has steps."""
+    """Flush the current step, if `sink` aggregates by step."""
     if isinstance(sink, SteppedRecorder):
         sink.flush()

@@ -43,7 +43,7 @@ class RunCode:
 
 
 def code_of(run: Run, scenario: Scenario, *, checkpoints: bool = False) -> RunCode:
-    """Return the code of a run with its `recorded_scenario`; `checkpoints`: as a resume needs."""
+    """Return the code that simulating a run would execute; with `checkpoints`, resuming it."""
     actions: dict[str, None] = {}
     for plain in scenario.plain_points():
         for _, part in own_parts(plain):

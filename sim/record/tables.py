@@ -1,4 +1,4 @@
-"""The tables of a run. `tables.toml` is their dictionary: columns, units and meanings."""
+"""The tables of a run, as `tables.toml` defines them: their columns, units and meanings."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from typing import Any
 import polars as pl
 
 DETAILS: tuple[str, ...] = ("rounds", "blocks", "messages")
-"""Levels of detail, least first; each keeps what the ones before it keep."""
+"""The levels of detail, in ascending order. Each includes the tables of those before it."""
 
 NO_ID = "0" * 64
 """The value of an id column in a row without that id."""
@@ -19,7 +19,7 @@ NO_ID = "0" * 64
 
 @dataclass(frozen=True, slots=True)
 class Column:
-    """One column. `merge`: how its values are combined when rows of one key are merged."""
+    """A column. `merge` says how its values are combined when rows with one key are merged."""
 
     name: str
     dtype: str
@@ -27,12 +27,12 @@ class Column:
     values: tuple[str, ...] = ()
     """The whole vocabulary of an `enum`, in the order of its integer codes."""
     first_values: tuple[str, ...] = ()
-    """Those of `values` that the column had from the start, which a digest names."""
+    """The `values` that the column had originally. Only these enter the header of a digest."""
     vocabulary: str = ""
     """The recorder's vocabulary that turns integer codes of a `label` into words."""
     merge: str = "key"
     wall: bool = False
-    """Measured on the machine that ran: never part of a digest."""
+    """Whether the value is measured on the host machine, and so is left out of digests."""
 
     @property
     def storage(self) -> Any:
@@ -53,10 +53,9 @@ class Table:
     columns: tuple[Column, ...]
     detail: str = "rounds"
     optional: bool = False
-    """True for a part that a scenario may leave out: without rows the table is in no digest."""
+    """True for the table of an optional feature. Without rows, it enters no digest."""
     span: tuple[str, str] = ("time_ns", "time_ns")
-    """The columns with the begin and the end of a row. A window keeps the rows whose span meets
-    it."""
+    """The columns with a row's start and end. A window keeps the rows that overlap it."""
 
     @property
     def names(self) -> tuple[str, ...]:
@@ -115,7 +114,7 @@ TABLES = _read()
 
 
 def table_of(name: str) -> Table:
-    """Return the table of a name; KeyError with the names there are for one that does not exist."""
+    """Return a table by name. Raises KeyError, which lists the tables, for an unknown name."""
     try:
         return TABLES[name]
     except KeyError:

@@ -27,7 +27,7 @@ BASES: Mapping[str, type] = {
     "faults": ValidatorFault,
     "monitors": Invariant,
 }
-_CLOCK = "is a clock of this machine: simulated time is `self.now_ns`, and `self.timer` waits"
+_CLOCK = "reads the real clock: use `self.now_ns` for simulated time, and `self.timer` to wait"
 _CHANCE = "differs from run to run: `self.coin(...)` gives random bits that follow the seed"
 _FORBIDDEN = dict.fromkeys(("time", "datetime"), _CLOCK) | dict.fromkeys(
     ("random", "secrets", "uuid", "urandom"), _CHANCE
@@ -36,7 +36,7 @@ _SPEAKING = ("say", "propose", "repeat", "spoke")
 
 
 def own_parts(plain: Mapping[str, Any]) -> Iterator[tuple[Place, dict[str, Any]]]:
-    """Yield the parts of plain YAML values that name a class of a user's own, with their paths."""
+    """Yield the parts of plain YAML values that name a user-defined class, with their paths."""
     for section in BASES:
         value = plain.get(section)
         for index, part in enumerate(value if isinstance(value, list) else [value]):
@@ -55,14 +55,16 @@ def seen_from(folder: Path, plain: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def checked(plain: Mapping[str, Any]) -> tuple[list[Finding], list[ScenarioError]]:
-    """Load the own classes of plain YAML values; return what is wrong with these, and in files."""
+    """Load a scenario's user-defined classes. Return the errors in the YAML and in their files."""
     findings, errors = list[Finding](), list[ScenarioError]()
     for path, part in own_parts(plain):
         kind, base, given = part["kind"], BASES[str(path[0])], part.get("settings")
         try:
             made = load(kind)
             if not issubclass(made, base):
-                raise ImportError(f"`{kind}` is no subclass of `{base.__module__}.{base.__name__}`")
+                raise ImportError(
+                    f"`{kind}` is not a subclass of `{base.__module__}.{base.__name__}`"
+                )
             _, wrong = settings_of(made, base, given if isinstance(given, dict) else None)
         except (Exception, SystemExit) as error:
             place = AuthorError.place(error)
@@ -73,7 +75,7 @@ def checked(plain: Mapping[str, Any]) -> tuple[list[Finding], list[ScenarioError
                 errors.append(ScenarioError(_shown(kind, place[0]), *place[1:3], said))
             continue
         findings += [((*path, "settings", *inside), text) for inside, text in wrong]
-        findings += [((*path, "kind"), text) for text in _misfits(made, base)]
+        findings += [((*path, "kind"), text) for text in _uncalled_methods(made, base)]
         if base is Rules:
             errors += [
                 ScenarioError(_shown(kind, file), node.lineno, node.col_offset + 1, text)
@@ -87,8 +89,8 @@ def _shown(kind: str, name: str) -> str:
     return os.path.relpath(kind.file.with_name(name)) if isinstance(kind, OwnKind) else name
 
 
-def _misfits(made: type, base: type) -> Iterator[str]:
-    """Yield the methods that nothing would call, for their name or their parameters."""
+def _uncalled_methods(made: type, base: type) -> Iterator[str]:
+    """Yield an error for each method that would never be called, due to its name or signature."""
     called = {n: f for n, f in inspect.getmembers(base, inspect.isfunction) if n[0] != "_"}
     own = {n: f for n, f in inspect.getmembers(made, inspect.isfunction) if n[0] != "_"}
     untouched = [name for name in called if own.get(name) is called[name]]
@@ -108,7 +110,7 @@ def _misfits(made: type, base: type) -> Iterator[str]:
 
 
 def _mistakes(protocol: type[Rules], kind: OwnKind) -> Iterator[tuple[str, Any, str]]:
-    """Yield what the text of a protocol shows to be wrong: file, place and a sentence."""
+    """Yield the file, node and message of each mistake that a protocol's source text shows."""
     trees = {
         file: ast.parse(python_text(text)) for file, text in kind.sources if file.endswith(".py")
     }
@@ -128,14 +130,15 @@ def _mistakes(protocol: type[Rules], kind: OwnKind) -> Iterator[tuple[str, Any, 
             case ast.Call(ast.Attribute(attr=act), [ast.Name() as phase, *_]) if act in _SPEAKING:
                 said[phase.id] = (file, node)
                 if not any(each.arg == "proof" for each in node.keywords):
-                    spoken_at.add(phase)  # With a proof it may be there just to pass that on.
+                    # With a proof, the message may only serve to forward that proof.
+                    spoken_at.add(phase)
             case ast.Name(id=name) | ast.Attribute(attr=name) if node not in spoken_at:
                 read.add(name)
     for name in [each.__name__ for each in phases_of(protocol)]:
         if name in said and name in classes and name not in read:
             yield (
                 *said[name],
-                f"`{name}` is said, but no rule takes it: ask `self.said({name}, ...)`",
+                f"`{name}` is sent, but no rule reads it: use `self.said({name}, ...)`",
             )
     if protocol.__bases__ == (Rules,) and protocol.__name__ in classes:
         if protocol.upon is Rules.upon:

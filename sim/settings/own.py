@@ -29,8 +29,17 @@ from typing import Annotated, Any, TypeAlias
 
 from sim.protocol.rules import OWN_MARK, AuthorError
 from sim.settings.errors import Finding, Key
-from sim.settings.fields import Count, Flag, Marker, Text, duration, share, size, yaml_key
-from sim.settings.fields import marker_of as stated_marker
+from sim.settings.fields import (
+    Count,
+    Flag,
+    Marker,
+    Text,
+    duration,
+    marker_of,
+    share,
+    size,
+    yaml_key,
+)
 from sim.settings.input_files import file_content
 from sim.settings.own_state import fingerprints, state_of
 from sim.settings.quantities import QuantityError
@@ -38,14 +47,14 @@ from sim.settings.spellings import hint
 from sim.text import python_text
 
 Sources: TypeAlias = tuple[tuple[str, bytes], ...]
-"""Files by their path from the first one, which holds the class."""
+"""Files by their path relative to the first one, which defines the class."""
 
 COPIES = "own"
 """The folder in which a run keeps copies of its inputs."""
 PATTERN = r"(?:.+\.py|[A-Za-z_][\w.]*):[A-Za-z_]\w*"
 _OF_EFFECTS = ("begin", "change", "edit", "on_alarm")
 _EXECUTED: dict[str, tuple[str, object]] = {}
-"""For each module made of a file: the digest of its sources, and its state when it was new."""
+"""For each module loaded from a file: the digest of its sources, and its initial state."""
 _BY_UNIT = {"ns": duration("0 s", "365 d"), "bytes": size("0 B", "1 GiB"), "ppm": share()}
 _BY_TYPE = {int: Count(-(2**62), 2**62), bool: Flag(), str: Text(1_000)}
 
@@ -102,7 +111,7 @@ def _named_data(tree: ast.AST, folder: Path) -> dict[str, bytes]:
 
 
 def imports(tree: ast.AST) -> Iterator[tuple[ast.stmt, list[str]]]:
-    """Yield each import of a module with the parts of what it names: `os`, `urandom`."""
+    """Yield each import statement with the parts of the imported name, such as `os`, `urandom`."""
     for node in ast.walk(tree):
         if isinstance(node, ast.Import | ast.ImportFrom):
             origin = getattr(node, "module", None) or ""
@@ -120,7 +129,7 @@ def located(kind: str) -> OwnKind:
 
 
 def _home(kind: str) -> ModuleType:
-    """Return the module of a class, which is executed if it has not been."""
+    """Return the module of a class, and execute it first if necessary."""
     place = kind.rpartition(":")[0]
     if not place.endswith(".py"):
         module = importlib.import_module(place)
@@ -169,7 +178,7 @@ def _digest(sources: Sources) -> str:
 
 
 def _name(sources: Sources, file: str) -> str:
-    """Return the name of a file's module. It has a digest, so that two `mine.py` stay apart."""
+    """Return the module name for a file. It includes a digest, so that two `mine.py` differ."""
     return f"own_{_digest(sources)}_{PurePath(file).name.removesuffix('.py')}"
 
 
@@ -212,7 +221,9 @@ def _module(sources: Sources, file: str) -> ModuleType:
     except BaseException as error:
         del sys.modules[name]
         if isinstance(error, FileNotFoundError) and "creto-sim-own-" in str(error.filename):
-            error.strerror = "a file beside your code is only there if one string names its path"
+            error.strerror = (
+                "to use a data file, write its relative path as one string in your code"
+            )
             error.filename = str(error.filename).partition(_data_folder(sources).name)[2][1:]
         raise
     _EXECUTED[name] = _digest(sources), fingerprints(state_of([module]))
@@ -222,17 +233,18 @@ def _module(sources: Sources, file: str) -> ModuleType:
 def settings_of(
     kind: Any, base: type, given: Mapping[str, Any] | None
 ) -> tuple[dict[str, Any], list[Finding]]:
-    """Return the settings of a class by attribute, defaults included, and what is wrong with them.
+    """Return a class's settings by attribute, with their defaults, and the errors in `given`.
 
-    Settings are the annotated attributes that the class adds to `base`. A marker, a name's last
-    part (`_ns`, `_bytes`, `_ppm`) or the type (int, bool, str) says how each is written.
+    The settings are the annotated attributes that the class adds to `base`. The notation of each
+    follows from its marker, from the suffix of its name (`_ns`, `_bytes`, `_ppm`), or from its type
+    (int, bool, str).
     """
     inherited = {name for each in base.__mro__ for name in vars(each).get("__annotations__", ())}
     declared = getattr(kind, "__dataclass_fields__", {})
     values, findings, left, known = {}, list[Finding](), dict(given or {}), []
     for name, type_ in typing.get_type_hints(kind, include_extras=True).items():
         unit = _BY_UNIT.get(name.rpartition("_")[2]) if type_ is int else None
-        marker = stated_marker(type_, Marker) or unit or _BY_TYPE.get(type_)
+        marker = marker_of(type_, Marker) or unit or _BY_TYPE.get(type_)
         if marker is None or name in inherited or name.startswith("_"):
             continue
         known.append(key := yaml_key(name))
@@ -251,7 +263,7 @@ def settings_of(
 
 
 def instance(part: Any, base: type) -> Any:
-    """Return a new object of a part's own class, with the part's fields and its settings."""
+    """Create an object of a part's user-defined class, with the part's fields and settings."""
     kind = load(part.kind)
     made = kind.__new__(kind)
     stated = {item.name: getattr(part, item.name) for item in fields(part)}
@@ -265,7 +277,7 @@ def instance(part: Any, base: type) -> Any:
 
 
 def _call(method: Any, *given: Any, **named: Any) -> Any:
-    """Call a method of a user's own. An error says what it was called with."""
+    """Call a user-defined method. If it raises an exception, the error names the arguments."""
     try:
         result = method(*given, **named)
         result = list(result) if inspect.isgenerator(result) else result
@@ -284,7 +296,7 @@ def _call(method: Any, *given: Any, **named: Any) -> Any:
 
 @dataclass(frozen=True, slots=True)
 class AnySettings(Marker):
-    """A map of single values, which only the class that they are for can judge."""
+    """A map of scalar values, which only the user-defined class can validate."""
 
     def parse(self, value: object) -> dict[str, Any]:
         if not isinstance(value, dict) or any(isinstance(v, dict | list) for v in value.values()):
@@ -299,7 +311,7 @@ class AnySettings(Marker):
 
 
 def is_own(kind: object) -> bool:
-    """Return whether a value names a class of a user's own."""
+    """Return whether a value names a user-defined class."""
     return isinstance(kind, str) and re.fullmatch(PATTERN, kind) is not None
 
 

@@ -144,7 +144,7 @@ def test_check_finds_all_at_once():
     with pytest.raises(ScenarioErrors) as caught:
         load("protocol.settings={timout: 1 s}", "seed=many")
     for words in (
-        "`Confirm` is said, but no rule takes it",
+        "`Confirm` is sent, but no rule reads it",
         "no rule calls `self.commit`",
         "did you mean `timeout`",
         "seed:",
@@ -157,7 +157,7 @@ def test_check_finds_all_at_once():
     [
         ("none.py:A", "is not a file"),
         ("mine.py:MyProtcol", "did you mean"),
-        ("mine.py:Vote", "no subclass"),
+        ("mine.py:Vote", "not a subclass"),
         ("mine.py", "file.py:Class"),
         ("no.such:A", "No module named"),
     ],

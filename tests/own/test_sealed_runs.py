@@ -146,7 +146,7 @@ def test_a_table_beside_own_code_is_kept():
     Path("waits.txt").write_text("7")
     reads = "from pathlib import Path\nN = int(Path(__file__).with_name({}).read_text())\n"
     Path("mine.py").write_text(PLAIN + reads.format("'waits' + '.txt'"))
-    with pytest.raises(ScenarioErrors, match="only there if one string names its path"):
+    with pytest.raises(ScenarioErrors, match="write its relative path as one string"):
         load(OWN)
     Path("mine.py").write_text(PLAIN + reads.format("'waits.txt'"))
     run = simulate(load(OWN)).path

@@ -99,14 +99,14 @@ def test_codes_become_words(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("change", "words"),
     [
-        ({"time_ns": 1.5}, "column 'time_ns': an integer wanted, not 1.5"),
-        ({"time_ns": True}, "an integer wanted, not True"),
+        ({"time_ns": 1.5}, "column 'time_ns': expected an integer, not 1.5"),
+        ({"time_ns": True}, "expected an integer, not True"),
         ({"time_ns": 2**63}, "does not fit int64"),
         (
             {"reason": "boredom"},
-            "one of ['certificate', 'timeout', 'epoch', 'sync', 'join'] wanted",
+            "expected one of ['certificate', 'timeout', 'epoch', 'sync', 'join']",
         ),
-        ({"reason": 5}, "a word wanted, not 5"),
+        ({"reason": 5}, "expected a string, not 5"),
         ({"extra": 1}, "unknown ['extra']"),
     ],
 )
@@ -128,8 +128,8 @@ def test_rows_that_do_not_fit_are_refused_by_name(
 @pytest.mark.parametrize(
     ("columns", "words"),
     [
-        (view(1) | {"time_ns": np.array([1.0])}, "a flat integer array wanted, not float64"),
-        (view(1) | {"time_ns": [1, 2], "node": [1, 2, 3]}, "columns of one length wanted"),
+        (view(1) | {"time_ns": np.array([1.0])}, "expected a flat integer array, not float64"),
+        (view(1) | {"time_ns": [1, 2], "node": [1, 2, 3]}, "expected columns of one length"),
         (view(1) | {"time_ns": np.array([2**63], np.uint64)}, "do not fit int64"),
         (view(1) | {"time_ns": [1], "reason": np.array([9])}, "codes 9 to 9 outside 0 to 4"),
         ({"time_ns": [1]}, "missing ['node', 'epoch', 'view', 'reason']"),
@@ -147,7 +147,7 @@ def test_an_id_has_32_bytes(tmp_path: Path) -> None:
     row = example_row(TABLES["commits"])
     recorder = Recorder(tmp_path / "r")
     for bad in (b"short", "ab", 12, None):
-        with pytest.raises(RecordError, match="32 bytes or 64 hex digits wanted"):
+        with pytest.raises(RecordError, match="expected 32 bytes or 64 hex digits"):
             recorder.append_row("commits", **row | {"block": bad})
 
 

@@ -1,1 +1,1 @@
-"""The agents' plane in a run: its parameters, its rows, its links."""
+"""Connect the agent model to a run: its parameters, its rows, and its share of the links."""

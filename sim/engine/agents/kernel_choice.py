@@ -1,7 +1,7 @@
-"""Decide whether a replicate's agents begin on compiled kernels or on their sources.
+"""Decide whether a replicate's agents start on compiled or on interpreted kernels.
 
-Compiling takes half a minute of CPU the first time; a small run is over before that. Results are
-the same. Must not know: how kernels are compiled.
+The first compilation takes half a minute of CPU time, which is longer than a small run takes when
+interpreted. The results are the same.
 """
 
 from __future__ import annotations
@@ -15,14 +15,17 @@ from sim.world.kernels.compiler import COMPILING_S, Patience
 
 _MESSAGE_S = 0.8e-3
 _GATEWAY_S = 0.1e-3
-"""CPU time from the sources: of a message, and of a gateway in a cell of the grid. Measured with 4
-and 150 validators. Lookups and registrations come on top: if they are many, `patient` notices."""
+"""The interpreted CPU time per message, and per gateway and time step.
+
+Both were measured with 4 and 150 validators. Lookups and registrations are not included; if there
+are many, `patient` notices that during the run.
+"""
 
 
 def takes_sources(scenario: Scenario) -> bool:
-    """Return whether a replicate should begin on the kernels' sources.
+    """Return whether a replicate should start on interpreted kernels.
 
-    Many small runs in one process are a large one: what those before it spent counts, too.
+    Earlier runs in this process count too, since many small runs cost as much as a large one.
     """
     if scenario.agents is None:
         return False

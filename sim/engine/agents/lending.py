@@ -1,9 +1,8 @@
-"""Lend unused capacity between the lanes of each link, at every boundary of the grid.
+"""Lend unused capacity between the lanes (traffic classes) of each link, once per time step.
 
-Owns the one moment, once in 100 simulated ms and before everything else then, at which the agents'
-use of the cell that ends is told to the validators' lanes, and the agents get their rates for the
-cell that begins. The rule itself is `sim.world.network.stations.SharedLane`'s.
-Must not know: what is sent.
+Every 100 simulated ms, before any other event at that time, the agents' use during the last step is
+reported to the validators' lanes, and the agents get their rates for the next step. The lending
+rule itself is in `sim.world.network.stations.SharedLane`.
 """
 
 from __future__ import annotations
@@ -24,17 +23,17 @@ if TYPE_CHECKING:
 
 
 class Lending:
-    """The agents' lanes of all links, from the plane's side and from the validators'."""
+    """Keeps the agents' lanes in the agent model and on the validators' links in step."""
 
     def __init__(self, env: Loop, plane: AgentPlane, nodes: list[Node]) -> None:
         self._env = env
         self._plane = plane
         self._lanes = tuple([_agents_lane(node.links[way]) for node in nodes] for way in range(2))
         self._reserved = tuple([lane.reserved_bits_per_s for lane in way] for way in self._lanes)
-        """Rates that the plane was built with."""
+        """The rates with which the agent model was built."""
 
     def start(self) -> None:
-        """Lend nothing in the first cell; arm the first boundary."""
+        """Lend nothing during the first time step, and schedule the end of that step."""
         for lane in (lane for way in self._lanes for lane in way):
             lane.book(-1, lane.reserved_bits_per_s * GRID_NS // SECOND_NS)
         self._env.at(GRID_NS, self._boundary, GRID_NS, URGENT)
@@ -49,11 +48,11 @@ class Lending:
         self._env.at(now_ns + GRID_NS, self._boundary, now_ns + GRID_NS, URGENT)
 
     def renew(self, now_ns: int) -> None:
-        """Set the rates in force at the plane, which is at `now_ns`: throttles, then loans."""
+        """Give the agent model, which is at `now_ns`, its rates after throttling and lending."""
         cell = now_ns // GRID_NS
         up, down = (
             tuple(
-                # Rounded up: what is lent is never exceeded.
+                # Rounded up, so that the agents never exceed the lent rate.
                 -(-reserved * PPM // lane.rate_in(cell))
                 for lane, reserved in zip(lanes, own, strict=True)
             )

@@ -1,7 +1,7 @@
-"""Resolve what the agent plane needs of a scenario beyond the agents' own settings.
+"""Derive the agent model's parameters from a scenario.
 
-Owns: which regions, gateways, shards and zones there are, and how links are split. The settings of
-the section `agents` go to the plane as they are.
+This module determines the regions, gateways, shards and zones, and how links are divided. The
+settings of the section `agents` are passed on unchanged.
 """
 
 from __future__ import annotations
@@ -51,7 +51,7 @@ def region_names(scenario: Scenario) -> tuple[str, ...]:
 
 
 def network_tables(scenario: Scenario) -> NetworkTables:
-    """Build the tables of `region_names`."""
+    """Build the tables of delay and loss between the regions of `region_names`."""
     delays, loss_ppb = scenario.network.delays, scenario.network.loss_ppb
     names = region_names(scenario)
     if isinstance(delays, Constant):
@@ -73,7 +73,7 @@ def plane_parameters(
     costs: CostModel,
     assaults: tuple[plane.Assault, ...] = (),
 ) -> plane.PlaneParameters | None:
-    """Return what the agent plane is built from; None for a scenario without agents."""
+    """Return the agent model's parameters, or None for a scenario without agents."""
     agents = scenario.agents
     if agents is None:
         return None
@@ -127,7 +127,7 @@ def _gateways(scenario: Scenario, agents: Agents, census: Census) -> tuple[int, 
 
 
 def registration_bytes(agents: Agents) -> int:
-    """Return the length of a registration, also where the workload has none."""
+    """Return the size of a registration, even if the workload has no registrations."""
     flow = agents.workload.registrations
     return RECORD_BYTES if flow is None else flow.size_bytes
 
@@ -140,7 +140,7 @@ def shard_hosts(scenario: Scenario, census: Census) -> tuple[int, ...]:
 
 
 def _sample_ppm(record: Record) -> int:
-    """Return the share of messages whose exact times are written, somewhere in the run."""
+    """Return the share of messages whose exact times are recorded in any part of the run."""
     window = record.window
     exact = record.detail == "messages" or (window is not None and window.detail == "messages")
     return record.sample_ppm if exact else 0
@@ -149,7 +149,7 @@ def _sample_ppm(record: Record) -> int:
 def _lanes(
     network: Network, hop: Direct | EntryGateway
 ) -> tuple[int, int, plane.RelayParameters | None]:
-    """Split the agents' part of a link: rates of messages and of transaction batches, relays."""
+    """Divide the agents' share of a link between messages, transaction batches and relays."""
     lane = network.bandwidth_bits_per_s * (PPM - network.consensus_share_ppm) // PPM
     spread = lane * network.dissemination_share_ppm // PPM
     if isinstance(hop, Direct):
@@ -190,10 +190,10 @@ def _dht(directory: Directory, gateways: tuple[int, ...], census: Census) -> pla
 
 
 def _zones(gateways: tuple[int, ...], census: Census) -> tuple[int, ...]:
-    """Return the zone of each node: gateways of a region take its zones in turn, others its first.
+    """Return each node's zone. A region's gateways fill its zones in turn; others use the first.
 
-    Zones are numbered over all regions, in the order of nodes. A region of the scenario's own has
-    one zone.
+    Zones are numbered across all regions, in the order of the nodes. A user-defined region has one
+    zone.
     """
     known, turns = known_regions(), dict.fromkeys(census.regions, 0)
     number: dict[tuple[str, int], int] = {}
@@ -208,7 +208,7 @@ def _zones(gateways: tuple[int, ...], census: Census) -> tuple[int, ...]:
 
 
 def _shards(wanted: int | None, gateways: tuple[int, ...], census: Census) -> tuple[int, ...]:
-    """Return the hosts of shards: all gateways, or so many taken from each region in turn."""
+    """Return the shards' hosts: all gateways, or `wanted` of them from each region in turn."""
     if wanted is None or wanted >= len(gateways):
         return gateways
     by_region: dict[str, list[int]] = {}

@@ -16,17 +16,17 @@ VOCABULARIES = {
     "reason": ("", *REASONS),
     "station": STATION_CLASSES,
 }
-"""Words by code, for the recorder; the code of a reason is 1 or more."""
+"""The recorder's strings for the agent model's codes. The codes of reasons start at 1."""
 _SAMPLED = ("delivered", "stored", "dropped")
 
 Columns = dict[str, Any]
 
 
 def record_rows(rows: Drained, recorder: Sink, *, record_bytes: int, batches: bool) -> None:
-    """Append everything that the agent model has drained.
+    """Append all rows that were drained from the agent model.
 
-    `record_bytes`: the size of a record of the directory. `batches`: whether the table of that name
-    is kept.
+    `record_bytes` is the size of a directory record. `batches` says whether the table `batches` is
+    kept.
     """
     checks = rows.copy_stations["class"] == STATION_CLASSES.index("cpu")
     sent, lookups, moved = rows.batches, rows.lookups, rows.records["records"]
@@ -68,7 +68,7 @@ def _where(columns: Columns, chosen: Any) -> Columns:
 
 
 def _sampled(samples: Columns) -> Columns:
-    """Return the columns of samples that the recorder keeps otherwise, and how messages ended."""
+    """Return the columns of samples that need converting for the recorder, and their outcomes."""
     delivered = samples["reason"] == DELIVERED
     return {
         "message": samples["message"].astype(np.uint64),

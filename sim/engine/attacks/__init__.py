@@ -1,1 +1,1 @@
-"""A scenario's attacks in a run: who, when, and how they get at what they own."""
+"""Connect a scenario's attacks to a run: their attackers, their timing, and their hooks."""

@@ -1,7 +1,7 @@
-"""Put attacks between the driver and the cores of the validators they own, while they last.
+"""Insert attacks between the driver and the cores of Byzantine validators.
 
-An attacked core sees what the core is told, edits what the core asks for, and answers the attacks'
-own alarms. Must not know what an attack is up to.
+While an attack is active, it sees the core's events, edits the core's effects, and handles its own
+alarms. This module does not depend on what any attack does.
 """
 
 from __future__ import annotations
@@ -22,10 +22,10 @@ from sim.protocol.validator import Validator
 
 @dataclass(frozen=True, slots=True, eq=False)
 class TimedAttack:
-    """One attack (its `place` in the scenario) and when it is on.
+    """An attack, its index in the scenario (`place`), and when it is active.
 
-    start_ns <= now < end_ns, of a version only with members that run it, and then wherever
-    `trigger` says so; None: always.
+    It is active while start_ns <= now < end_ns and `trigger`, if there is one, holds. An attack
+    that belongs to a software version is active only in the validators that run that version.
     """
 
     place: int
@@ -34,23 +34,23 @@ class TimedAttack:
     end_ns: int
     trigger: Trigger | None = None
     version: RolloutProgress | None = None
-    """The rollout whose version it is."""
+    """The rollout of the software version that contains this attack."""
     strikes: Strikes = field(default_factory=Strikes)
 
     @property
     def starts_honest(self) -> bool:
-        """Whether its members are honest until more happens than that it begins."""
+        """Whether its validators stay honest until they are corrupted or upgraded."""
         return self.attack.corrupts or self.version is not None
 
     def is_on(self, me: int, now_ns: int) -> bool:
-        """Return whether it is on for member `me`, triggers apart."""
+        """Return whether it is active in validator `me`, regardless of its trigger."""
         if not self.start_ns <= now_ns < self.end_ns:
             return False
         return self.version is None or me in self.version.running
 
 
 class AttackToken(NamedTuple):
-    """The token of an alarm: the rank of the attack that asked for it, and its own token."""
+    """An alarm's token: the index (`rank`) of the attack that set it, and the attack's token."""
 
     rank: int
     token: Any
@@ -59,15 +59,15 @@ class AttackToken(NamedTuple):
 class AttackedCore:
     """A core whose events and effects pass through attacks, in the scenario's order.
 
-    It stands in the core's place: `handle` returns what leaves the validator. A trigger holds back
-    all that an attack does: it begins when the trigger first holds, and an alarm that is due while
-    the trigger does not hold waits until it holds again.
+    It takes the core's place, so `handle` returns the effects that leave the validator. A trigger
+    holds back everything that an attack does: the attack begins when the trigger first holds, and
+    an alarm that is due while it does not hold waits until it holds again.
     """
 
     def __init__(self, core: Validator, attacks: tuple[TimedAttack, ...]) -> None:
         self.core = core
         self.host: Core = core
-        """What runs the core: itself, or the struck computer under it."""
+        """The object that handles events: the core, or the faulty machine around it."""
         self._me = core.me
         self._attacks = attacks
         self._begun = [False] * len(attacks)
@@ -79,7 +79,7 @@ class AttackedCore:
         return self.core.chain
 
     def handle(self, event: Event, now_ns: int) -> list[Any]:
-        """Pass `event` to the attacks that are on, then, unless one keeps it, to the core."""
+        """Pass `event` to the active attacks, and then to the core unless one consumes it."""
         if isinstance(event, Restarted):
             self._begun = [False] * len(self._begun)
             self._waiting = [[] for _ in self._attacks]
@@ -94,7 +94,7 @@ class AttackedCore:
         return self.edit(list(self.host.handle(event, now_ns)), now_ns)
 
     def edit(self, effects: list[Edited], now_ns: int) -> list[Edited]:
-        """Pass `effects` through all attacks that are on; what one holds back the next edits."""
+        """Pass `effects` through all active attacks. Later attacks also edit delayed effects."""
         for rank, timed in enumerate(self._attacks):
             if timed.is_on(self._me, now_ns):
                 effects = self._edited(effects, rank, now_ns)
@@ -111,14 +111,14 @@ class AttackedCore:
         for (acts, delay_ns), run in groupby(effects, kind):
             part: list[Edited] = [e.effect if isinstance(e, Delayed) else e for e in run]
             if acts:
-                # An effect may speak of a view in which the trigger holds and the core is not.
+                # The trigger may hold for the effect's view, though not for the core's view.
                 out += self._engage(rank, now_ns)
                 part = _addressed(timed.attack.edit(self._me, part, now_ns), rank)
             out += part if delay_ns is None else _delayed(part, delay_ns)
         return out
 
     def on_alarm(self, alarm: AttackToken | None, now_ns: int) -> list[Edited]:
-        """Return what an alarm, or (None) the start of an attack, leads to."""
+        """Return the effects of an alarm, or of the start of an attack if `alarm` is None."""
         out = self._follow(now_ns)
         if alarm is None:
             return out
@@ -145,7 +145,7 @@ class AttackedCore:
         return out
 
     def _engage(self, rank: int, now_ns: int) -> list[Edited]:
-        """Note that an attack acts now; return what it begins with, if it has not begun yet."""
+        """Record that an attack acts now, and return its initial effects the first time."""
         timed = self._attacks[rank]
         timed.strikes.note(self._me, not timed.attack.is_dormant(self._me), now_ns)
         if self._begun[rank]:
@@ -154,7 +154,7 @@ class AttackedCore:
         return _addressed(timed.attack.begin(self._me, now_ns), rank)
 
     def _acts(self, timed: TimedAttack, now_ns: int, effect: Edited | None) -> bool:
-        """Return whether an attack is on and its trigger holds for an effect, or (None) now."""
+        """Return whether an attack is active and its trigger holds, for `effect` or else now."""
         if not timed.is_on(self._me, now_ns):
             return False
         if timed.trigger is None:
@@ -166,7 +166,7 @@ class AttackedCore:
 
 
 def _delayed(effects: list[Edited], delay_ns: int) -> list[Edited]:
-    """Hold effects back, those that are held back already for so much longer."""
+    """Delay effects by `delay_ns`, in addition to any delay that they already have."""
     return [
         Delayed(effect.effect, effect.delay_ns + delay_ns)
         if isinstance(effect, Delayed)

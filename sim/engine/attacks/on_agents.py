@@ -1,7 +1,4 @@
-"""Find out when a scenario's attacks on agents and their directory are on, and switch them.
-
-Must not know what an attack does, nor how the plane carries it out.
-"""
+"""Switch a scenario's attacks on agents and on their directory on and off."""
 
 from __future__ import annotations
 
@@ -30,12 +27,12 @@ from sim.world.network.tables import NetworkTables
 
 
 class TimedAgentAttack(NamedTuple):
-    """An attack on agents (its `place` in the scenario), and when it is on."""
+    """An attack on agents, its index in the scenario (`place`), and when it is active."""
 
     place: int
     attack: AgentAttack
     assault: Assault
-    """What the agent plane carries out while it is on."""
+    """The behaviour that the agent model carries out while the attack is active."""
     start_ns: int
     end_ns: int
     trigger: Trigger | None
@@ -44,7 +41,7 @@ class TimedAgentAttack(NamedTuple):
 def agent_attacks(
     scenario: Scenario, tables: NetworkTables, census: Census, chance: Chance
 ) -> tuple[TimedAgentAttack, ...]:
-    """Return the attacks on agents in the scenario's order: that of the plane's assaults."""
+    """Return the attacks on agents in the scenario's order, which the agent model also uses."""
     found: list[TimedAgentAttack] = []
     for place, attack in enumerate(scenario.adversaries):
         if isinstance(attack, AgentAttack):
@@ -69,12 +66,12 @@ def agent_attacks(
 
 
 def turning_points(attacks: tuple[TimedAgentAttack, ...]) -> list[int]:
-    """Return the times at which attacks begin and end; triggers look at the grid's boundaries."""
+    """Return the times at which attacks begin and end. Triggers only act between time steps."""
     return [time for timed in attacks for time in (timed.start_ns, timed.end_ns)]
 
 
 class AgentAttackSchedule:
-    """Turn attacks on agents on and off: at their times, and by their triggers on the grid."""
+    """Switches attacks on agents at their start and end, and by their triggers at each step."""
 
     def __init__(
         self,
@@ -89,13 +86,13 @@ class AgentAttackSchedule:
         self._plane = plane
         self._nodes = driver.nodes
         self._cores = [node.validator for node in driver.nodes]
-        """As built: faults and attacks put themselves in their places later."""
+        """The original cores. Faults and attacks later replace them in the nodes with wrappers."""
         self._recorder = recorder
         self._monitors = monitors
         self._on = [False] * len(attacks)
 
     def schedule(self, scenario: Scenario) -> None:
-        """Put beginnings and ends into the loop, before what else happens then."""
+        """Schedule the start and end of each attack, ahead of other events at the same time."""
         for rank, timed in enumerate(self._attacks):
             self._env.at(timed.start_ns, self._begin, rank, URGENT)
             if timed.end_ns <= scenario.duration_ns:
@@ -112,7 +109,7 @@ class AgentAttackSchedule:
         self._monitors.healed(self._env.now)
 
     def _check_trigger(self, rank: int) -> None:
-        """Turn an attack on or off by its trigger, now and at each boundary of the grid."""
+        """Switch an attack on or off by its trigger, now and after each time step."""
         timed, now = self._attacks[rank], self._env.now
         if now >= timed.end_ns:
             return
@@ -123,7 +120,7 @@ class AgentAttackSchedule:
         self._env.at((now // GRID_NS + 1) * GRID_NS, self._check_trigger, rank, URGENT)
 
     def _public_core(self) -> Validator | None:
-        """Return the core of the first validator that is up: what it knows everybody can know."""
+        """Return the core of the first running validator, whose state counts as public."""
         for node, core in zip(self._nodes, self._cores, strict=True):
             if node.up:
                 return cast("Validator", core)

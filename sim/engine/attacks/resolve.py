@@ -1,7 +1,4 @@
-"""Find out whom a scenario's attacks by validators own, and when; and put them in their place.
-
-Must not know what an attack does.
-"""
+"""Determine which validators each attack controls and when, and attach the attacks to them."""
 
 from __future__ import annotations
 
@@ -33,9 +30,10 @@ from sim.world.network.links import FOREVER_NS
 def validator_attacks(
     scenario: Scenario, census: Census, chance: Chance, releases: Sequence[RolloutState]
 ) -> dict[int, list[TimedAttack]]:
-    """Return the attacks by the validator they own, ascending; members share one attack.
+    """Return the attacks of each Byzantine validator, in ascending order of validators.
 
-    `releases`: the rollouts, whose versions an adversary may own.
+    The members of a coalition share one attack object. `releases` are the rollouts, since an attack
+    may belong to a software version.
     """
     courses = {release.index: release.course for release in releases}
     found: dict[int, list[TimedAttack]] = {}
@@ -64,11 +62,11 @@ def attach(
     monitors: Monitors,
     census: Census,
 ) -> None:
-    """Put attacks in the place of the cores they own, and their times into the event loop."""
+    """Wrap the cores of Byzantine validators in their attacks, and schedule starts and ends."""
     cores = {node: driver.nodes[node].validator for node in attacks}
     joined: dict[int, None] = {}
     for node, owners in attacks.items():
-        # A baseline's core has what an attack asks of one: an id, an epoch and a view.
+        # A baseline's core has all that an attack needs: an id, an epoch and a view.
         core = cast("Validator", cores[node])
         driver.nodes[node].take_over(AttackedCore(core, tuple(owners)))
         for timed in owners:
@@ -86,7 +84,7 @@ def attach(
 def _record(
     scenario: Scenario, recorder: Sink, timed: TimedAttack, node: int, strikes: bool, time_ns: int
 ) -> None:
-    """Write to the table `faults` that a member begins to strike, or stops."""
+    """Record in the table `faults` that an attacker becomes active or inactive."""
     if time_ns > scenario.duration_ns or (strikes and time_ns == scenario.duration_ns):
         return
     rollout = "" if timed.version is None else timed.version.rollout.name or ""
@@ -107,7 +105,7 @@ def _begin(due: tuple[Driver, int]) -> None:
 def _coalition(
     timed: TimedAttack, cores: dict[int, Any], driver: Driver, census: Census
 ) -> Coalition:
-    """Return what the members of an attack have of their own. `cores`: by member."""
+    """Return the coalition of an attack, with its members' `cores` and signing keys."""
 
     def second_core(me: int) -> Validator:
         core = cores[me]

@@ -1,4 +1,4 @@
-"""Track when each member of an attack really strikes, and tell those who need to know."""
+"""Track when each attacker is really active, and notify listeners of changes."""
 
 from __future__ import annotations
 
@@ -6,10 +6,10 @@ from collections.abc import Callable
 
 
 class Strikes:
-    """The members that strike now, for one attack by validators.
+    """The members of one attack by validators that are active now.
 
-    Listeners are called with a member, whether it begins or stops, and the time. The times of one
-    member never go back, and every strike lasts at least 1 ns, so that its beginning and its end
+    Listeners are called with a member, whether it becomes active or inactive, and the time. A
+    member's times never decrease, and each active period lasts at least 1 ns, so its start and end
     can be paired by their times alone.
     """
 
@@ -19,7 +19,7 @@ class Strikes:
         self._earliest_ns: dict[int, int] = {}
 
     def note(self, member: int, strikes: bool, now_ns: int) -> None:
-        """Note whether a member strikes now. Listeners hear of changes only."""
+        """Record whether a member is active now. Listeners are only called if that has changed."""
         if strikes == (member in self.members):
             return
         time_ns = max(now_ns, self._earliest_ns.get(member, 0))

@@ -1,4 +1,4 @@
-"""Cut the sides of twins apart only while they strike, where that is not known beforehand."""
+"""Partition the sides of a Twins attack only while it is active, if that varies at run time."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from sim.world.network.links import LinkRules
 
 
 def waiting_twins(attacks: Iterable[list[TimedAttack]]) -> list[TimedAttack]:
-    """Return the twins, each once, whose cut waits for a trigger or for a rollout."""
+    """Return each Twins attack whose partition depends on a trigger or on a rollout."""
     found = {
         timed.place: timed
         for of_member in attacks
@@ -29,10 +29,10 @@ def waiting_twins(attacks: Iterable[list[TimedAttack]]) -> list[TimedAttack]:
 
 
 class TwinsCut:
-    """Keeps the link rules of one twins attack in force while any of its members strikes.
+    """Keeps the link rules of one Twins attack in force while any of its members is active.
 
-    Validators feel a change at once, agents from the next boundary of the plane's grid, up to which
-    the plane may be solved already.
+    A change affects validators at once. It affects agents from the next time step, because the
+    agent model may already have computed the current one.
     """
 
     def __init__(
@@ -43,7 +43,7 @@ class TwinsCut:
         self._is_cut = False
 
     def follow(self) -> None:
-        """Open the links now, and follow the attack from here on."""
+        """Lift the partition now, and follow the attack's activity from here on."""
         self._links.suspend(self._cause, on=True)
         self._strikes.listeners.append(self._changed)
 

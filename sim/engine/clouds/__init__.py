@@ -1,1 +1,1 @@
-"""A scenario's clouds in a run: keys, trails, copies, standbys."""
+"""The cloud services of a run: key services, audit trails, replication and standby sites."""

@@ -1,13 +1,14 @@
 """Replicate the records of regions to their standby sites.
 
-Owns: when records are written, who sends them, their way over the links (the sender's consensus
-lane, the wire, the site's own downlink), and the rows that say how far the copies are behind.
-Must not know: which regions are lost, and how they recover.
+This module decides when records are written and who sends them, carries them over the sender's
+consensus lane, the network and the site's downlink, and records the replication lag. `standby.py`
+handles the loss and recovery of regions.
 
-A block is a record of every region at its first commit anywhere; what the sender had of the chain
-then is what the record holds. Pieces of at most 100 ms of the stream's rate leave one after the
-other, so that consensus gets between them. A link that drops or corrupts is tried again later: the
-transport under the stream is reliable. In `traffic` its pieces have the kind `replication`.
+A block becomes a record in every region when it is first committed anywhere, and the record holds
+the sender's state of the chain at that time. Records are sent one piece at a time, each of at most
+100 ms at the stream's rate, so that consensus messages get in between. The transport is reliable: a
+piece that a link drops or corrupts is sent again later. In the table `traffic`, pieces have the
+kind `replication`.
 """
 
 from __future__ import annotations
@@ -38,7 +39,7 @@ if TYPE_CHECKING:
     from sim.engine.resolved import ResolvedScenario
 
 RETRY_NS = NS
-"""When a cut link is tried again (assumption: about the retransmission timeout of TCP)."""
+"""The delay before a broken link is tried again (assumed: about TCP's retransmission timeout)."""
 _PIECES_PER_S = 10
 
 
@@ -47,7 +48,7 @@ class Marks(NamedTuple):
 
     height: int
     signed: tuple[PersistentState | None, ...]
-    """By index among the region's validators."""
+    """The persisted state of each of the region's validators, in the order of `Pair.members`."""
 
 
 Copy: TypeAlias = ReplicatedRecord[Marks]
@@ -61,7 +62,7 @@ class Pair:
     site: str
     members: tuple[int, ...]
     host: int
-    """A validator that has always been at the site. Promoted validators use its links."""
+    """A validator whose home is the site. Promoted validators use its links."""
     number: int
     stream: Stream[Marks]
     depot: Lane
@@ -73,13 +74,14 @@ class Pair:
     away: bool = False
     """Whether the region's validators run at the site, so that nothing is sent."""
     unsaved_bytes: int = 0
-    """Written since the last backup, or while the validators were away."""
+    """The bytes written since the last backup, or while the validators ran at the site."""
 
 
 class Replication:
-    """All streams of a run.
+    """The replication streams of a run.
 
-    A warm standby receives records as they are written, a standby from backups each whole backup.
+    A warm standby receives records as they are written, and a backup standby receives whole
+    backups.
     """
 
     def __init__(
@@ -104,7 +106,7 @@ class Replication:
         self._row = sink.append_row
 
     def start(self) -> None:
-        """Start the clocks of records and backups."""
+        """Schedule the first records and the first backup."""
         self._env.at(SECOND_NS, self._second, SECOND_NS, LAST)
         if self._backup_every_ns is not None:
             self._env.at(self._backup_every_ns, self._back_up, self._backup_every_ns, URGENT)
@@ -130,7 +132,7 @@ class Replication:
         return self._tables.delay_ns(home, site, bits)
 
     def send_back(self, pair: Pair, arrived: Callable[[Pair], None]) -> None:
-        """Copy home what was written while the validators were away; then call `arrived`."""
+        """Copy home what the validators wrote at the site, and then call `arrived`."""
         size, pair.unsaved_bytes = max(1, pair.unsaved_bytes), 0
         taken = serialisation_ns(size, self.bits_per_s) + self.delay_ns(pair)
         ends = self._tables.index(pair.site), self._tables.index(pair.region)
@@ -138,7 +140,7 @@ class Replication:
         self._env.at(self._env.now + taken, lambda _: arrived(pair))
 
     def resume(self, pair: Pair) -> None:
-        """Restart the stream once the validators are back; the site then knows what they know."""
+        """Restart the stream once the validators are back, with the site up to date."""
         pair.away = False
         pair.unsaved_bytes = 0
         pair.stream.restart(ReplicatedRecord(self._env.now, 1, self.marks(pair)))
@@ -167,7 +169,7 @@ class Replication:
                 self._pump(pair)
 
     def rate_bits_per_s(self, now_ns: int) -> int:
-        """Return the rate at which a region writes beside the chain."""
+        """Return the rate at which a region writes records other than the chain."""
         rates = (each.rate_bits_per_s for each in reversed(self._rates) if each.at_ns <= now_ns)
         return next(rates, 0)
 
@@ -248,7 +250,7 @@ class Replication:
 
 
 def piece_bytes(stream_bits_per_s: int) -> int:
-    """Return the size of a piece: what a stream transfers in a tenth of a second."""
+    """Return the size of a piece, which a stream transfers in a tenth of a second."""
     return max(1, stream_bits_per_s // 8 // _PIECES_PER_S)
 
 

@@ -1,7 +1,4 @@
-"""What the scenario's clouds mean for a run: closed links, and recovery of lost regions.
-
-Must not know: plans, templates, faults.
-"""
+"""Set up the replication and recovery of regions from a scenario's `clouds` section."""
 
 from __future__ import annotations
 
@@ -25,7 +22,7 @@ if TYPE_CHECKING:
 
 
 def stages_of(scenario: Scenario) -> Stages:
-    """Return how a scenario's network recovers."""
+    """Return the settings that determine the stages of a recovery."""
     clouds, consensus = scenario.clouds or Clouds(), scenario.consensus
     return Stages(
         recovery=clouds.recovery,
@@ -38,7 +35,7 @@ def stages_of(scenario: Scenario) -> Stages:
 
 
 def pairs_of(scenario: Scenario, sites: Sequence[str]) -> list[Pair]:
-    """Return each region with a standby site. `sites`: region of each identity."""
+    """Return each region that has a standby site. `sites` gives each validator's region."""
     if scenario.clouds is None:
         return []
     recovery, network = scenario.clouds.recovery, scenario.network

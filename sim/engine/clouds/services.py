@@ -1,11 +1,10 @@
-"""The clouds' services in a run: key services, and the clouds' own audit trails.
+"""The key services and the cloud providers' audit trails in a run.
 
-Owns: one key service a region, shared by its validators; what trails record of the run, and when a
-record can be read outside its region; the tables `signatures`, `trail` and `trail_losses`. Must not
-know: plans, links, what is signed.
+Each region has one key service, which its validators share. This module writes the tables
+`signatures`, `trail` and `trail_losses`.
 
-A record leaves its region after a delay of its own. Nothing leaves a lost region: its records come
-out when the region is back, or never.
+A trail record can be read outside its region after a random delay. Nothing leaves a region that is
+lost: its records are delivered when it returns, or never.
 """
 
 from __future__ import annotations
@@ -46,7 +45,7 @@ class _Loss(NamedTuple):
 
 
 class RegionTrail:
-    """One region's trail. Calls come in non-decreasing time, records up to a second late."""
+    """One region's audit trail. Calls come in time order; records may be up to a second late."""
 
     def __init__(self, region: str, delay: Distribution, chance: Chance, recorder: Sink) -> None:
         self._region = region
@@ -55,7 +54,7 @@ class RegionTrail:
         self._recorder = recorder
         self._under_way: list[_Record] = []
         self._ages: list[tuple[int, int]] = []
-        """(time, number) of these records, oldest first, and of some that have left since."""
+        """A heap of (time, number) of the undelivered records, and of some delivered since."""
         self._left: dict[int, None] = {}
         self._number = 0
         self._newest_ns = NEVER
@@ -63,7 +62,7 @@ class RegionTrail:
         self._loss: _Loss | None = None
 
     def note(self, time_ns: int, source: str, action: str, acts: int) -> None:
-        """Record acts. They can be read outside once the record has left the region."""
+        """Record actions. They become readable outside the region when the record is delivered."""
         due_ns = time_ns + self._delay.draw_ns(self._stream)
         self._number += 1
         record = _Record(due_ns, self._number, time_ns, source, action, acts)
@@ -71,7 +70,7 @@ class RegionTrail:
         heapq.heappush(self._ages, (time_ns, self._number))
 
     def deliver(self, now_ns: int) -> None:
-        """Write the records that have left by now."""
+        """Write the records that have been delivered by now."""
         until_ns = now_ns if self._loss is None else self._loss.time_ns
         while self._under_way and self._under_way[0].due_ns <= until_ns:
             record = heapq.heappop(self._under_way)
@@ -111,7 +110,7 @@ class RegionTrail:
         return self._ages[0][0] if self._ages else now_ns
 
     def finish(self, now_ns: int) -> None:
-        """Write the records that have not left by the end of the run."""
+        """Write the records that are still undelivered at the end of the run."""
         self.deliver(now_ns)
         for record in sorted(self._under_way):
             self._write(record, NEVER)
@@ -145,7 +144,7 @@ class RegionTrail:
 
 
 class KeyServiceUse:
-    """One region's service, as its validators use it. Sums are of the running second."""
+    """One region's key service, and its validators' use of it in the current second."""
 
     __slots__ = ("asked", "longest_ns", "nodes", "region", "service", "took_ns")
 
@@ -156,14 +155,14 @@ class KeyServiceUse:
         self.asked = self.took_ns = self.longest_ns = 0
 
     def signed(self, took_ns: int) -> None:
-        """Count a signature that was there `took_ns` after it was asked for."""
+        """Count a signature that arrived `took_ns` after it was requested."""
         self.asked += 1
         self.took_ns += took_ns
         self.longest_ns = max(self.longest_ns, took_ns)
 
 
 class KeyServices:
-    """All accounts of a run, regions in the order of their first validators."""
+    """The key services of a run, in the order of their regions' first validators."""
 
     def __init__(self, clouds: Clouds | None, regions: Sequence[str], chance: Chance) -> None:
         found = [(region, custody_of(clouds, region)) for region in dict.fromkeys(regions)]
@@ -190,11 +189,11 @@ class KeyServices:
 
 
 _LOSING = ("region_outage", "provider_outage")
-"""Faults that also stop the cloud's own services. Those of a zone run in other zones too."""
+"""The faults that also stop the cloud's own services. A zone outage does not."""
 
 
 class CloudServices:
-    """Key services and trails of a run. `regions`: of each identity."""
+    """The key services and audit trails of a run. `regions` gives each validator's region."""
 
     def __init__(
         self, clouds: Clouds | None, regions: Sequence[str], chance: Chance, recorder: Sink
@@ -210,7 +209,7 @@ class CloudServices:
         }
 
     def note(self, region: str, time_ns: int, source: str, action: str, acts: int) -> None:
-        """Record acts in a region, if its trail is followed."""
+        """Record actions in a region, if the scenario models its trail."""
         if region in self._trails:
             self._trails[region].note(time_ns, source, action, acts)
 
@@ -221,7 +220,7 @@ class CloudServices:
                 (trail.lost if lost else trail.back)(now_ns)
 
     def struck(self, injection: Injection, now_ns: int, *, begins: bool) -> None:
-        """Record a fault of machines in the trails of their regions. Lost regions stop first."""
+        """Record a machine fault in its regions' trails, after an outage has stopped delivery."""
         if injection.kind in _LOSING:
             self.turn(injection.target, now_ns, lost=begins)
         action = f"{injection.kind}_{'begin' if begins else 'end'}"
@@ -244,11 +243,11 @@ class CloudServices:
             trail.deliver(now_ns)
 
     def figures(self, now_ns: int) -> Iterator[tuple[str, str, int]]:
-        """Yield (metric, series, value) of what alert rules are told."""
+        """Yield (metric, series, value) for the alert rules."""
         for region, trail in self._trails.items():
             yield "trail_lag", region, trail.lag_ns(now_ns)
 
     def finish(self, now_ns: int) -> None:
-        """Write the records that have not left by the end of the run."""
+        """Write the records that are still undelivered at the end of the run."""
         for trail in self._trails.values():
             trail.finish(now_ns)

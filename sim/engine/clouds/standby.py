@@ -1,15 +1,17 @@
 """Promote the validators of a lost region at its standby site, and fail back when it returns.
 
-Owns: health checks, the decision, promotion, routing and fail-back as steps in simulated time, and
-their rows. Must not know: what a fault is made of, how records travel.
+Health checks, the decision, promotion, routing and fail-back are steps in simulated time, and each
+is recorded in the table `recovery`.
 
-Nobody is promoted while the running weight is a quorum, or while validators of the region still run
-unreachably: an identity never runs twice. A promoted validator has the blocks of the site's copy.
-Before it signs, it fetches the missing blocks up to the newest certificate from the validators that
-are left, and it votes in later views only. So it contradicts nothing that it may have signed in the
-lost region, as long as a quorum and the rest overlap. If they don't, what only the lost region knew
-is gone. Left out: an epoch that only the lost region had opened (in its first view a validator may
-vote again), and a second move of validators that have moved.
+No validator is promoted while the running weight is a quorum, or while the region's validators are
+unreachable but still running, so one identity never runs twice. A promoted validator starts with
+the blocks of the site's copy. Before it signs, it fetches the missing blocks up to the newest
+certificate from the remaining validators, and it votes only in later views. It therefore
+contradicts nothing that it may have signed in the lost region, provided that every quorum overlaps
+the remaining validators. Otherwise, whatever only the lost region knew is gone.
+
+Two cases are not modelled: an epoch that only the lost region had started (a validator may vote
+again in its first view), and a second move of validators that have already moved.
 """
 
 from __future__ import annotations
@@ -57,7 +59,7 @@ class RegionState:
     failed: int = 0
     """Consecutive failed health checks."""
     lost_ns: int = -1
-    """When it was lost; reset once a block that was proposed later is committed."""
+    """When it was lost. This is reset once a block that was proposed later is committed."""
     gone: bool = False
     """Whether the health checks have found it lost."""
     ordered: bool = False
@@ -116,7 +118,7 @@ class Standby:
         now, fault = self._env.now, injection.fault
         for state in self._regions:
             if isinstance(fault, Outage) and not fault.cut_off and state.promoted:
-                self._strike(state, injection, begins)
+                self._apply_site_outage(state, injection, begins)
             if begins and state.lost_ns < 0 and not state.promoted and self._lost(state, injection):
                 state.lost_ns = now
                 self._note(state, "lost", state.pair.stream.age_ns(now))
@@ -132,7 +134,7 @@ class Standby:
     def _concerns(self, state: RegionState, injection: Injection) -> bool:
         return any(node in injection.nodes for node in state.pair.members)
 
-    def _strike(self, state: RegionState, injection: Injection, begins: bool) -> None:
+    def _apply_site_outage(self, state: RegionState, injection: Injection, begins: bool) -> None:
         """Stop or restart promoted validators in an outage of their site. They keep their state."""
         site = state.pair.site
         if injection.target not in (site, provider_of(site)):
@@ -148,7 +150,7 @@ class Standby:
         if not begins:
             self._came_back(state)
 
-    def _sound(self, state: RegionState) -> bool:
+    def _machines_are_up(self, state: RegionState) -> bool:
         return all(self._injector.machine_is_up(node) for node in state.pair.members)
 
     def _note_chain_is_back(self, block: Block, now_ns: int) -> None:
@@ -280,7 +282,8 @@ class Standby:
         copy = pair.stream.copy
         cores = [self._restored(node, copy) for node in pair.members]
         best = self._best()
-        # A round trip, and what they lack, one after the other from who has the newest certificate.
+        # Fetching takes a round trip, plus sending each core's missing blocks in turn from the
+        # validator with the newest certificate.
         taken = 2 * self._replication.delay_ns(pair)
         if best is not None:
             fetched = sum(load(core, chain_of(best), None) for core in cores)
@@ -330,11 +333,11 @@ class Standby:
         return max(up, key=newest, default=None)
 
     def _floor(self, copy: Copy) -> PersistentState | None:
-        """Return the state that keeps promoted validators from voting up to the newest view, V.
+        """Return the state that stops promoted validators from voting up to the newest view, V.
 
-        They time out in V, because the remaining validators may need that to leave it. A lost
-        validator can have voted in V + 1 at most, and then one of them proposed there: it will not
-        do so again, and nobody votes in a view without a proposal.
+        They still time out in V, because the remaining validators may need that to leave it. A lost
+        validator can have voted in V + 1 at most, and only if a lost validator proposed in that
+        view. That one will not propose there again, and nobody votes in a view without a proposal.
         """
         up = [node for node in self._nodes if node.up]
         states = [s for s in (*(n.persisted for n in up), *copy.marks.signed) if s is not None]
@@ -354,7 +357,7 @@ class Standby:
 
     def _came_back(self, state: RegionState) -> None:
         """Note that a lost region is back, and schedule its fail-back."""
-        if state.returning or state.struck or not self._sound(state):
+        if state.returning or state.struck or not self._machines_are_up(state):
             return
         self._note(state, "returned")
         if self._recovery.fail_back is not None:
@@ -370,7 +373,7 @@ class Standby:
 
     def _stop_fail_back(self, state: RegionState) -> bool:
         """Stop the fail-back if the region has failed again; return whether it is stopped."""
-        if self._sound(state) and not state.struck:
+        if self._machines_are_up(state) and not state.struck:
             return False
         state.returning = False
         return True

@@ -1,5 +1,5 @@
-"""Compliance in a run: people, services, subjects and insiders on the loop's clock.
+"""Compliance in a run: staff, services, data subjects and insiders, in simulated time.
 
-`office` wires it and is all that the rest of the engine knows; mechanisms are those of
-`sim.world.compliance`.
+`runtime.py` connects these parts, and is the only module that the rest of the engine uses. The
+mechanisms themselves are in `sim.world.compliance`.
 """

@@ -1,11 +1,8 @@
-"""What all parts of a compliance runtime share: settings, log, access controller, messages.
+"""The state that all compliance parts share: settings, audit log, access control and network.
 
-Owns: how an act is recorded and counted, and messages between regions. Must not know: what the
-parts do.
-
-Messages of compliance meet the run's link rules, loss and delay, and cost both ends encryption.
-They are few and small next to consensus: they are not queued on the links. Their bytes are in the
-table `traffic`, and their CPU time is in `stations`.
+Compliance messages are subject to the run's link rules, loss and delay, and cost both ends CPU time
+for encryption. They are few and small compared with consensus traffic, so they are not queued on
+the links. Their bytes are in the table `traffic`, and their CPU time is in `stations`.
 """
 
 from __future__ import annotations
@@ -29,12 +26,12 @@ from sim.world.crypto.costs import CostModel
 from sim.world.network.links import added_ns, stopped
 
 ALLOWED, DENIED, REFUSED = "", "denied", "refused"
-"""Result of an act. Refused: it could not be recorded, so it did not happen."""
+"""The results of an action. A refused action did not happen, because it could not be logged."""
 _KIB = 1024
 
 
 class ComplianceNetwork:
-    """Hosts of compliance by region, and messages between them."""
+    """The hosts of the compliance services in each region, and the messages between them."""
 
     def __init__(self, setting: ResolvedScenario, transport: Transport, transit: Transit) -> None:
         self._env = setting.env
@@ -57,10 +54,10 @@ class ComplianceNetwork:
     def send(
         self, source: Node | None, target: Node | None, size_bytes: int, *, fresh: bool = False
     ) -> int | None:
-        """Return how long a message that leaves now takes; None if it does not arrive.
+        """Return the delay of a message that is sent now, or None if it does not arrive.
 
-        `fresh`: over a new connection, with a handshake. Both ends are charged. The caller checks
-        that the receiver is still up when the message arrives.
+        With `fresh`, it needs a new connection and a handshake. Both ends are charged CPU time. The
+        caller must check that the receiver is still up when the message arrives.
         """
         if source is None or target is None or not source.up or not target.up:
             return None
@@ -93,7 +90,7 @@ class ComplianceNetwork:
 
 @dataclass(slots=True)
 class ComplianceContext:
-    """What each part of a compliance runtime is made with."""
+    """The objects from which each compliance part is built."""
 
     env: Loop
     settings: Compliance
@@ -104,7 +101,7 @@ class ComplianceContext:
     log: AuditLogger
     access: AccessController
     refused: int = 0
-    """Acts that did not happen because they could not be recorded."""
+    """The number of actions that did not happen because they could not be logged."""
     inspections: dict[str, int] = field(default_factory=lambda: {"log": 0, "erasure": 0})
     """Inspections so far, of the log and of all replicas."""
 
@@ -118,7 +115,7 @@ class ComplianceContext:
         acts: int = 1,
         detail: str = "",
     ) -> None:
-        """Write acts to the audit log, or count them as refused if it cannot be written."""
+        """Write actions to the audit log, or count them as refused if it cannot be written."""
         try:
             self.log.append(self.env.now, actor, action, target, outcome, count=acts, detail=detail)
         except LogUnwritable:
@@ -161,7 +158,7 @@ class CompliancePart:
         self._access = context.access
 
     def _every(self, pause_ns: int, act: Callable[[], None]) -> None:
-        """Call `act` each time that a pause is over."""
+        """Call `act` every `pause_ns`, starting one period from now."""
 
         def again(_: None) -> None:
             self._env.at(self._env.now + pause_ns, again)
@@ -172,7 +169,7 @@ class CompliancePart:
     def _at_random(
         self, rate_nhz: int, draws: str, act: Callable[[np.random.Generator], None]
     ) -> None:
-        """Call `act`, with the stream of its draws, at the times of a Poisson process."""
+        """Call `act` at the times of a Poisson process, passing it the random stream `draws`."""
         if not rate_nhz:
             return
         stream = self._chance.stream(draws)

@@ -1,7 +1,6 @@
 """The events of the `compliance` section: requests, holds, revocations, breaches, log faults.
 
-Owns: what each kind of event does, in one method, and the table of breaches. Must not know: how
-requests are handled or acts decided.
+Each kind of event has one method. This module also writes the table `breaches`.
 """
 
 from __future__ import annotations
@@ -24,7 +23,7 @@ _REGION_NS = SECOND_NS
 
 
 class Events(CompliancePart):
-    """All events of a run. `subjects`: None without personal data."""
+    """The compliance events of a run. `subjects` is None if there is no personal data."""
 
     def __init__(
         self,
@@ -78,7 +77,7 @@ class Events(CompliancePart):
         try:
             change(name, event.case, self._env.now)
         except (LogUnwritable, RequestRefused):
-            # Not recorded, or never placed: nothing has changed.
+            # The change could not be logged, or the hold was never placed, so nothing has changed.
             return
 
     @_begin.register
@@ -120,7 +119,7 @@ class Events(CompliancePart):
         try:
             breach = self._register.enter(event.at_ns, now, tokens, high_risk=event.high_risk)
         except LogUnwritable:
-            # The register is a record of its own and holds the breach all the same.
+            # The register is separate from the log, and holds the breach anyway.
             breach = self._register.entries[-1]
         self._processor_ns.append(processor_ns)
         self._incidents.open("breach", f"breach/{breach.number}")

@@ -1,8 +1,8 @@
-"""Insiders: what they do to the log, to rights and to erasures, and when it is found out.
+"""Insider attacks on the audit log, on access rights and on erasures, and their detection.
 
-Owns: carrying out the attacks, the views that a keeper of the log shows, and the table that matches
-each act with its discovery. An act that nobody can find has the reason why. Must not know: how
-findings come about.
+This module carries out the attacks, provides the versions of the log that its keeper shows, and
+writes the table `insiders`, which matches each action with its detection. For an action that cannot
+be detected, the table gives the reason.
 """
 
 from __future__ import annotations
@@ -34,9 +34,10 @@ WITH_KEY = "the rows are where nobody inspects, and their keeper has a key"
 
 @dataclass(slots=True)
 class Act:
-    """One act of an insider. `reason`: why nobody can find it, empty while somebody can.
+    """One action of an insider.
 
-    `looks`: how many inspections there had been before.
+    `reason` says why it cannot be detected, and is empty if it can. `looks` is the number of
+    inspections before it.
     """
 
     insider: int
@@ -53,10 +54,10 @@ class Act:
 
 
 class Insiders(CompliancePart):
-    """All insiders of a run.
+    """The insiders of a run.
 
-    `save()` writes the table of the log up to now, before the log is changed. `manager`: None
-    without personal data.
+    `save()` writes the log's table up to now, and is called before the log is changed. `manager` is
+    None if there is no personal data.
     """
 
     def __init__(
@@ -77,7 +78,7 @@ class Insiders(CompliancePart):
         """Findings that no act explains."""
         self._shut_out = False
         self._split: tuple[int, SplitView] | None = None
-        """The first record that differs between the views, and who is shown which."""
+        """The first record that differs between the views, and the attack that splits them."""
         self._last_key: int | None = None
         """Generation of the keeper's key that an insider had when it was shut out."""
         self._evaders: dict[str, tuple[int, ErasureEvasion]] = {}
@@ -112,7 +113,8 @@ class Insiders(CompliancePart):
         whole = covered if insider.reach == "witnessed" else len(log)
         least = 0 if insider.reach == "witnessed" else covered
         if whole - least < 1 or log.first:
-            # Nothing there yet, or contents are archived: the tree cannot be rebuilt over them.
+            # The log has no such record yet, or records are archived and the tree cannot be
+            # rebuilt.
             self._note(index, insider.kind, "log", "store").outcome = "nothing"
             return
         place = (least + whole) // 2
@@ -150,7 +152,7 @@ class Insiders(CompliancePart):
         self._note(index, insider.kind, "log", f"{shown} of {witnesses} witnesses", reason)
 
     def _view(self, place: int) -> AuditLogger:
-        """Return the log that is shown to a witness, by its place; -1: to an auditor."""
+        """Return the log that is shown to the witness with index `place`, or to an auditor (-1)."""
         if self._split is None or not self._deceived(place):
             return self.log
         since = self._split[0]
@@ -165,9 +167,10 @@ class Insiders(CompliancePart):
         return shown_to >= len(self._heads.witnesses) if place < 0 else place < shown_to
 
     def _signing_key(self, place: int) -> int | None:
-        """Return the generation of the key that signs for a witness; None: the newest.
+        """Return the generation of the key that signs for a witness, or None for the newest.
 
-        An insider has the newest key until it is shut out, and then only the one before.
+        An insider has the newest key until it is shut out, and keeps only that older key
+        afterwards.
         """
         if self._split is None or not self._deceived(place):
             return None
@@ -215,7 +218,7 @@ class Insiders(CompliancePart):
         return "hidden" if insider.hidden else "kept"
 
     def explains(self, token: str) -> bool:
-        """Return whether a known act is why the rows of an erased subject can still be read."""
+        """Return whether a known action explains why an erased subject's rows are readable."""
         return any(
             act.target.endswith(f"/{token}") and (act.found_ns >= 0 or act.reason)
             for act in self.acts
@@ -224,7 +227,7 @@ class Insiders(CompliancePart):
     # Discovery
 
     def shut_out(self) -> None:
-        """Isolate the store: nobody can tamper any more, and the next key stays unknown to them."""
+        """Isolate the log's store, which ends tampering and hides the next key from insiders."""
         self._shut_out = True
         self._last_key = self._heads.keys.generation(self._heads.keeper)
 
@@ -233,7 +236,7 @@ class Insiders(CompliancePart):
         self._evaders.pop(replica, None)
 
     def found(self, by: str, kind: str, what: str) -> bool:
-        """Match a finding with the acts; return whether it is the first that reveals one."""
+        """Match a finding with the insiders' actions; return whether it reveals a new one."""
         family = "erasure" if kind == "orphan_rows" else "log"
         mine = [
             act
@@ -251,7 +254,7 @@ class Insiders(CompliancePart):
         return bool(news)
 
     def passed_silently(self) -> list[Act]:
-        """Return acts that a later inspection should have found and did not find."""
+        """Return the actions that a later inspection should have detected, but did not."""
         return [
             act
             for act in self.acts

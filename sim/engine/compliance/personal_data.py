@@ -1,12 +1,12 @@
 """Personal data in a run: requests of data subjects, and services that process their data.
 
-Owns: the life of each request from its start to its last replica, one process each; the copies of
-the consents at the replicas; each read of a row; the tables `requests` and `processing`. Must not
-know: who attacks.
+Each request is a process that lasts until its last replica has acted. This module also models the
+replicas' copies of the consents and each read of a row, and writes the tables `requests` and
+`processing`.
 
-A replica acts on the consents that it has received. One that has received none for longer than the
-bound processes nothing: so the bound on a withdrawal holds in an outage too, at the price of
-availability.
+A replica acts on the consents that it has received. If it has had no update for longer than the
+propagation bound, it processes nothing. The bound on a withdrawal therefore holds during an outage
+too, at the cost of availability.
 """
 
 from __future__ import annotations
@@ -41,12 +41,12 @@ from sim.world.compliance.settings import Data, Service
 from sim.world.network.stations import Cpu
 
 CONSENTS_BYTES = 1_024
-"""Of a message that brings a replica up to date (assumption)."""
+"""The size of a message that updates a replica's consents (assumption)."""
 REFRESHES = 4
 """Refreshes within the bound on staleness: three may be lost in a row (assumption)."""
 REQUESTS = ("access", "export", "erasure", "withdrawal")
 REQUEST_BYTES = 512
-"""Of a message that asks a replica to delete, or confirms it, with its signature left out."""
+"""The size of a request to delete, or of its confirmation, without the signature."""
 
 
 def name_of(subject: int) -> str:
@@ -56,7 +56,7 @@ def name_of(subject: int) -> str:
 
 @dataclass(slots=True)
 class Request:
-    """One request, as its table has it; times in ns, -1 not yet."""
+    """One row of the table `requests`. A time is -1 until its step has happened."""
 
     request: int
     """Its number."""
@@ -77,10 +77,10 @@ class Request:
 
 
 class Subjects(CompliancePart):
-    """All subjects of a run, with their rows and requests.
+    """The data subjects of a run, with their rows and requests.
 
-    `evasion(replica, token)`: what the keeper of a replica does instead of deleting. `push(heard)`:
-    sends the current consents to all replicas and calls `heard` when all have them.
+    `evasion(replica, token)` returns what a replica's keeper does instead of deleting.
+    `push(heard)` sends the current consents to all replicas, and calls `heard` once all have them.
     """
 
     def __init__(
@@ -104,7 +104,7 @@ class Subjects(CompliancePart):
         self.home = data.regions[0]
         self.requests: list[Request] = []
 
-    # Who there is
+    # The population
 
     def start(self) -> None:
         """Import the population, and start the requests at their rates."""
@@ -125,7 +125,7 @@ class Subjects(CompliancePart):
         return mix(self._key, subject, purpose) % PPM < self._data.consenting_ppm
 
     def stored(self, subject: int, purposes: Sequence[str]) -> list[tuple[str, dict[str, str]]]:
-        """Return what is stored of a subject: rows of synthetic text, by purpose."""
+        """Return a subject's stored data: rows of synthetic text, each with its purpose."""
         size = self._data.row_size_bytes
         rows: list[tuple[str, dict[str, str]]] = []
         for purpose in purposes:
@@ -144,16 +144,16 @@ class Subjects(CompliancePart):
             number += self._data.rows * consents
         return -1
 
-    # Asking
+    # Requests
 
     def _draw(self, kind: str, stream: np.random.Generator) -> None:
-        """Start a request of a subject, about a purpose, that are drawn."""
+        """Start a request of a random subject about a random purpose."""
         subject = int(stream.integers(self._data.subjects))
         purpose = self._data.purposes[int(stream.integers(len(self._data.purposes)))]
         self.ask(kind, subject, purpose)
 
     def ask(self, kind: str, subject: int, purpose: str = "") -> None:
-        """Start a request of a subject. That of an unknown or erased subject is refused at once."""
+        """Start a subject's request. It is refused at once if the subject is unknown or erased."""
         known = self.manager.subjects.get(name_of(subject))
         now = self._env.now
         token = known.token if known is not None else ""
@@ -221,7 +221,7 @@ class Subjects(CompliancePart):
     # Serving
 
     def _hand_out(self, request: Request, subject: int) -> None:
-        """Export the data of a subject. Raises Refused if it differs from what was stored."""
+        """Export a subject's data. Raises RequestRefused if it differs from what was stored."""
         now, name = self._env.now, name_of(subject)
         request.decided_ns = now
         text = self.manager.export(name, now, replica=self.home)
@@ -283,9 +283,9 @@ class Subjects(CompliancePart):
     # Tables
 
     def unexplained(self, explained: Callable[[str], bool]) -> list[Request]:
-        """Return complete erasures whose data can still be read, and not because of an insider.
+        """Return the completed erasures whose data is still readable without an insider's help.
 
-        `explained(token)`: whether a known act of an insider is the cause.
+        `explained(token)` says whether a known action of an insider is the cause.
         """
         now = self._env.now
         found = []
@@ -333,7 +333,7 @@ class Processing(CompliancePart):
         """See `Subjects.row_of`."""
         self._home = data.regions[0]
         self._heard_ns = dict.fromkeys(data.regions, 0)
-        """By replica: up to when it has received all consents."""
+        """For each replica, the time up to which it has received all consents."""
         self._waiting: list[tuple[int, Callable[[], object]]] = []
         """Withdrawals that some replica has not received: (when, what to call)."""
 

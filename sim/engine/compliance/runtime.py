@@ -1,8 +1,7 @@
-"""Compliance wired into a run: the log, the access controller, the data, and all who use them.
+"""Connect the compliance parts to a run: the audit log, access control, data, and their users.
 
-Owns: the making of every part, what validators and agents do that compliance records, the end of
-each second (counts, rotation, retention, rows of the log), and the end of the run. Must not know:
-how a part works.
+This module builds the parts, logs the actions of validators and agents, does the work that is due
+each second (counts, rotation, retention and the log's rows), and makes the final checks.
 """
 
 from __future__ import annotations
@@ -59,7 +58,7 @@ ACTIONS: Mapping[str, str] = {
 }
 """The action that a class of agents requests, by kind of traffic."""
 REFUSING = (NOT_REGISTERED, RATE_LIMITED, GATEWAY_REGISTRATIONS, ALL_REGISTRATIONS)
-"""Reasons of the agent plane for which a gateway refuses agents."""
+"""The agent model's reasons for a drop that mean that a gateway refused the agent."""
 
 
 def _context(setting: ResolvedScenario, rows: Sink, transport: Transport) -> ComplianceContext:
@@ -82,7 +81,7 @@ def _context(setting: ResolvedScenario, rows: Sink, transport: Transport) -> Com
 
 
 def _witnesses(audit: Audit, census: Census) -> tuple[int, ...]:
-    """Return who co-signs. One more is drawn, since the keeper is left out."""
+    """Choose the witnesses that co-sign. One extra is drawn, since the keeper is excluded."""
     chosen, wanted = audit.witnesses, len(census.stakes)
     if isinstance(chosen, Random | ByCount):
         wanted = chosen.random if isinstance(chosen, Random) else chosen.count
@@ -92,7 +91,7 @@ def _witnesses(audit: Audit, census: Census) -> tuple[int, ...]:
 
 
 class ComplianceRuntime(CompliancePart):
-    """The compliance of one replicate."""
+    """All compliance parts of one replicate."""
 
     def __init__(
         self,
@@ -165,10 +164,10 @@ class ComplianceRuntime(CompliancePart):
             self._every(self._settings.data.inspect_every_ns, self._inspect_replicas)
         self.events.start()
 
-    # What validators and agents do
+    # Actions of validators and agents
 
     def heard(self, table: str, values: Mapping[str, Any]) -> None:
-        """Record in the log what a row of the validators' tables says."""
+        """Write an audit record for a row of the validators' tables, if it calls for one."""
         record = self._context.record
         if table == "epochs":
             if self._env.now:
@@ -187,10 +186,10 @@ class ComplianceRuntime(CompliancePart):
                 record("protocol", "slash", about, detail=f"{values['slashed']} for {kind}")
 
     def admitted(self, traffic: Mapping[str, I64]) -> None:
-        """Record what the agent plane counted in the last second.
+        """Log the agents' traffic of the last second, as counts rather than single messages.
 
-        Every message offered was decided for its class at its gateway, from the cache; what the
-        gateway then refused is recorded as denied, with the plane's reason. Counts, not messages.
+        Each offered message counts as a cached access decision for its class at its gateway.
+        Messages that the gateway then refused are logged as denied, with the agent model's reason.
         """
         columns = [
             traffic[name].tolist() for name in ("kind", "source_region", "outcome", "reason")
@@ -214,7 +213,7 @@ class ComplianceRuntime(CompliancePart):
     # Findings
 
     def _report_finding(self, by: str, kind: str, what: str) -> None:
-        """Match a finding with the insiders' acts; open an incident if it reveals one."""
+        """Match a finding with the insiders' actions, and open an incident if it reveals one."""
         if self.insiders.found(by, kind, what):
             orphans = kind == "orphan_rows"
             self.incidents.open(
@@ -276,7 +275,8 @@ class ComplianceRuntime(CompliancePart):
     def figures(self, now_ns: int) -> Iterator[tuple[str, str, int]]:
         """Yield (metric, series, value) for alert rules and dashboards.
 
-        Counters count since the start. The age of something that does not exist is left out.
+        Counters are totals since the start. An age is left out if there is nothing to measure it
+        on.
         """
         heads, log = self.heads, self.log
         newest = heads.kept[-1].head if heads.kept else None
@@ -340,7 +340,7 @@ class ComplianceRuntime(CompliancePart):
         self._saved = len(self.log)
 
     def finish(self, now_ns: int) -> None:
-        """Check what only the end can show, and write the remaining tables."""
+        """Make the checks that need the complete run, and write the remaining tables."""
         self._flush(now_ns, everything=True)
         for by, kind, what in self.insiders.unexplained:
             self._intact.changed(now_ns, by=by, finding=kind, what=what)

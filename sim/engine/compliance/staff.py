@@ -1,10 +1,10 @@
-"""People and services that act, and how they respond to incidents.
+"""The people and services that act under access control, and their response to incidents.
 
-Owns: who is on duty, routine acts and their mistakes, what opens an incident, playbooks. Must not
-know: what an act changes; the effects of a playbook's steps are handed in.
+This module models who is on duty, routine actions and mistakes, the causes of incidents, and
+playbooks. The caller supplies the effects of a playbook's steps.
 
-Source: NIST SP 800-61 rev. 2 section 3 (detect, contain, recover, report); the delays between
-steps are the scenario's.
+Source: NIST SP 800-61 rev. 2, section 3 (detect, contain, recover, report). The scenario gives the
+delays between steps.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ PLAYBOOKS: Mapping[str, tuple[str, ...]] = {
     "breach": ("contain", "notify", "close"),
     "alert": ("inspect", "notify", "close"),
 }
-"""By cause: the steps in order."""
+"""The steps of the playbook for each cause, in order."""
 _ROLES: Mapping[str, tuple[str, ...]] = {
     "contain": ("security_officer",),
     "slash": ("security_officer",),
@@ -47,7 +47,7 @@ _ROLES: Mapping[str, tuple[str, ...]] = {
     "close": ("security_officer",),
 }
 Effect = Callable[[str, str], None]
-"""What a step does: (cause, whom it concerns)."""
+"""The effect of a step. It is called with the cause and the subject of the incident."""
 
 
 class Staff(CompliancePart):
@@ -57,7 +57,7 @@ class Staff(CompliancePart):
         super().__init__(context)
         settings, access = context.settings, context.access
         self.on_denial: Callable[[str], None] = lambda name: None
-        """Called with the name of each principal that is denied an act."""
+        """Called with the name of each principal that is denied an action."""
         self.on_lock_out: Callable[[str], None] = lambda name: None
         """Called with the name of each person that is locked out."""
         self.people: dict[str, Person] = {person.name: person for person in settings.people}
@@ -80,7 +80,7 @@ class Staff(CompliancePart):
         return ""
 
     def second_person(self, first: str) -> str:
-        """Return another person, logged on, who can approve an act; empty if there is none."""
+        """Return another logged-on person who can approve an action, or "" if there is none."""
         for name in self.people:
             if name != first and self._access.principals[name].roles and self._present(name):
                 return name
@@ -96,9 +96,10 @@ class Staff(CompliancePart):
         mfa: bool = True,
         approved: bool = False,
     ) -> str:
-        """Request an act of a person, who logs on first if needed; return ALLOWED or why not.
+        """Have a person request an action, after logging on if needed; return the decision.
 
-        `approved`: a second person approves it, if there is one.
+        The decision is ALLOWED, DENIED or REFUSED. With `approved`, a second person approves the
+        action if one is available.
         """
         now = self._env.now
         try:
@@ -117,7 +118,7 @@ class Staff(CompliancePart):
         return ALLOWED if decision.allowed else DENIED
 
     def _present(self, name: str) -> bool:
-        """Log a person on if needed; return whether it has a session."""
+        """Log a person on if needed, and return whether that person has a session."""
         now = self._env.now
         if not self._access.lapsed(name, now):
             return True
@@ -128,9 +129,10 @@ class Staff(CompliancePart):
         return not reason
 
     def serve(self, name: str, action: str, region: str) -> tuple[str, int]:
-        """Decide an act of a service at a region's gateway; return the result and how stale it is.
+        """Decide a service's action at a region's gateway; return the result and its staleness.
 
-        Staleness is the time since the revocation for an allow that came after it, else -1.
+        If the action was allowed after a revocation, the staleness is the time since then.
+        Otherwise it is -1.
         """
         now = self._env.now
         stale = self._access.stale_allows
@@ -150,7 +152,7 @@ class Staff(CompliancePart):
         return ALLOWED, lag
 
     def admit(self, name: str, action: str, region: str, acts: int) -> None:
-        """Decide acts of a class of agents that the agent plane counted in the last second."""
+        """Decide the actions of a class of agents that were counted in the last second."""
         now, gateway = self._env.now, (region, f"gateway/{region}")
         try:
             self._access.routine(name, action, gateway, now, count=acts, acted_ns=max(0, now - 1))
@@ -162,7 +164,7 @@ class Staff(CompliancePart):
     # Routine
 
     def start(self) -> None:
-        """Start the routine acts of everybody who has a rate."""
+        """Start the routine actions of every person who has a rate."""
         for name, person in self.people.items():
             act = partial(self._routine, person)
             self._at_random(person.rate_nhz, f"compliance/people/{name}", act)
@@ -175,13 +177,13 @@ class Staff(CompliancePart):
         elif "auditor" in person.roles:
             self.act(person.name, "read_audit", LOG)
         elif "operator" in person.roles:
-            # One act in ten is a change (assumption).
+            # One action in ten is a change (assumption).
             action = "rotate_key" if which == 0 else "inspect"
             if self.on_validator(person.name, action, node) == ALLOWED and which == 0:
                 self.on_key_rotation(node)
 
     def _theirs(self, person: Person, stream: np.random.Generator) -> int:
-        """Draw a validator of those that a person may act on."""
+        """Draw one of the validators on which a person may act."""
         regions = self._network.regions
         own = [i for i, r in enumerate(regions) if person.region in (None, r)]
         return own[int(stream.integers(len(own)))]
@@ -189,13 +191,13 @@ class Staff(CompliancePart):
     def on_validator(
         self, name: str, action: str, node: int, *, mfa: bool = True, approved: bool = False
     ) -> str:
-        """Request an act of a person on a validator; see `act`."""
+        """Have a person request an action on a validator; see `act`."""
         target = ("Validator", f"validator/{node}")
         region = {"region": self._network.regions[node]}
         return self.act(name, action, target, attributes=region, mfa=mfa, approved=approved)
 
     def _mistake(self, person: Person, which: int, node: int) -> None:
-        """Make a mistake: a failed log-on, no second factor, or an act of another role."""
+        """Make a mistake: a failed log-on, no second factor, or an action of another role."""
         now = self._env.now
         if which < 4:
             try:
@@ -211,10 +213,10 @@ class Staff(CompliancePart):
 
 
 class Incidents(CompliancePart):
-    """All incidents of a run; one is open at a time for each cause and whom it concerns.
+    """The incidents of a run. At most one is open for each cause and subject.
 
-    `effects`: what a step does beside being recorded. `keeper`: the validator whose key is rotated
-    in an incident that concerns no validator.
+    `effects` gives what a step does besides being recorded. `keeper` is the validator whose key is
+    rotated in an incident that concerns no validator.
     """
 
     def __init__(
@@ -269,7 +271,7 @@ class Incidents(CompliancePart):
         del self._open[cause, who]
 
     def _take(self, number: int, cause: str, step: str, who: str) -> tuple[str, str]:
-        """Have a person take a step; return who, and the outcome."""
+        """Have a person carry out a step, and return that person and the outcome."""
         duty = (self._staff.on_duty(role, but=who) for role in _ROLES[step])
         actor = next((name for name in duty if name), "")
         if not actor:

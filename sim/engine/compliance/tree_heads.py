@@ -1,8 +1,7 @@
-"""Heads of the audit log at each epoch: signed, co-signed, exchanged, and checked against the log.
+"""The audit log's signed tree heads, which witnesses co-sign at each epoch and then exchange.
 
-Owns: when a head is signed, which witnesses co-sign it, and the auditor's inspections. Signing and
-verifying are charged to the validators' processors. Must not know: what is in the log, what an
-insider does to it.
+This module also models the auditor's inspections, which check the log against the heads. Signing
+and verifying are charged to the validators' CPUs.
 """
 
 from __future__ import annotations
@@ -24,9 +23,9 @@ from sim.world.crypto.suites import SIGNATURE_BYTES
 
 HEAD_BYTES = 5 * 8 + HASH_BYTES + SIGNATURE_BYTES
 TRIES = 5
-"""How often a witness is asked; then the next epoch's head has to do (assumption)."""
+"""The number of requests to a witness, after which it waits for the next head (assumption)."""
 FIRST_PAUSE_NS = 500_000_000
-"""Before the second try; each further pause is twice as long (assumption)."""
+"""The pause before the second try. Each further pause is twice as long (assumption)."""
 
 
 @dataclass(slots=True)
@@ -69,7 +68,7 @@ class TreeHeads(CompliancePart):
         self.signing_key: Callable[[int], int | None] = lambda witness: None
         """Returns the generation of the keeper's key that signs for a witness; None: the newest."""
         self.kept: list[SignedHead] = []
-        """Co-signed heads in order: what exists outside of the log's keeper."""
+        """The co-signed heads in order. They are all that exists outside the log's keeper."""
         self.rounds: list[WitnessRound] = []
         self.refusals = 0
         """Heads that a witness refused to co-sign."""
@@ -84,7 +83,7 @@ class TreeHeads(CompliancePart):
         """The number of records that a co-signed head covers."""
         return max((signed.head.size for signed in self.kept), default=0)
 
-    # Taking a head
+    # Signing a head
 
     def epoch(self, epoch: int) -> None:
         """Sign the head of an epoch that begins now."""
@@ -152,7 +151,7 @@ class TreeHeads(CompliancePart):
             return
         in_force = self.keys.in_force(self.keeper, signed.signature)
         if not in_force and self.signing_key(place) is None:
-            # The key was rotated while the head was under way: who has the new one signs again.
+            # The key was rotated while the head was in flight, so the keeper signs again.
             if (back := self._network.send(target, source, HEAD_BYTES)) is not None:
                 yield self._env.timeout(back)
                 yield self._work(source, self._sign_ns(head.epoch, self.keeper))
@@ -181,7 +180,7 @@ class TreeHeads(CompliancePart):
             about.cosigned += 1
             about.complete_ns = self._env.now
 
-    # Showing it around
+    # Gossip between witnesses
 
     def _gossip(self, place: int, signed: SignedHead) -> None:
         for other in range(len(self.witnesses)):

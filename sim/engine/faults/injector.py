@@ -1,8 +1,8 @@
-"""Inject faults: begin and end them at their times, on validators and on the agent plane.
+"""Inject faults: begin and end them at their times, in validators and in the agent model.
 
-Owns the present state of crashes, slowdowns, throttles and impaired machines. Overlapping faults of
-one kind on one validator count once each: it is up again when every crash has ended, and the
-strongest slowdown or throttle of those in force applies.
+The injector holds the current state of crashes, slowdowns, throttles and impaired machines. If
+faults of one kind overlap on a validator, it is up again once every crash has ended, and the
+strongest slowdown or throttle in force applies.
 """
 
 from __future__ import annotations
@@ -22,13 +22,12 @@ from sim.engine.validators.node import Node
 from sim.faults.base import Injection
 from sim.faults.machine import Disk, switch
 from sim.monitor.base import NOBODY
+from sim.protocol.units import PPM
 from sim.protocol.validator import Validator
 from sim.record.recorder import Sink
 from sim.world.agents.changes import NodeDown, NodeUp, ServiceRate
 from sim.world.chance import Chance
 from sim.world.crypto.key_service import KeyService
-
-_WHOLE = 1_000_000
 
 
 def change_times(injections: list[Injection], duration_ns: int) -> list[int]:
@@ -101,7 +100,7 @@ class FaultInjector:
         self._crashes = [0] * len(self.nodes)
         self._forgot = [False] * len(self.nodes)
         self._away = [False] * len(self.nodes)
-        """Whether a validator runs elsewhere: faults of its own machine do not reach it."""
+        """Whether each validator runs elsewhere, out of reach of its own machine's faults."""
         self._homes = [node.region for node in self.nodes]
         self.told: Callable[[Injection, bool], None] | None = None
         """Called after a fault has begun (True) or ended."""
@@ -112,14 +111,16 @@ class FaultInjector:
         self._services: dict[tuple[object, ...], list[KeyService]] = {}
 
     def schedule(self, injections: list[Injection], duration_ns: int) -> None:
-        """Put the beginning and end of each fault into the loop, before what happens then."""
+        """Schedule the start and end of each fault, ahead of other events at the same time."""
         for injection in injections:
             for when_ns, begins in injection.fault.turns(injection, duration_ns):
                 self.env.at(when_ns, self._due, (injection, begins), URGENT)
 
     def add_machines(self, injections: list[Injection]) -> None:
-        """Put a machine with a clock, a disk and keys under each core that a fault of machines
-        strikes, or whose keys lie in a service."""
+        """Wrap cores in a `Machine`, which has a clock, a disk and keys, where one is needed.
+
+        A validator needs one if a machine fault affects it, or if its keys are in a key service.
+        """
         struck = [node for each in injections if each.fault.on_machines for node in each.nodes]
         remote = [node for account in self.clouds.keys.accounts for node in account.nodes]
         for node in dict.fromkeys((*struck, *remote)):
@@ -173,7 +174,7 @@ class FaultInjector:
             self.nodes[node].persisted = None
             self._forgot[node] = True
         if not self._crashes[node] and not self._away[node]:
-            # Whichever of overlapping crashes ends last: what one of them has wiped stays wiped.
+            # If any of the overlapping crashes wiped the state, it stays wiped.
             amnesia, self._forgot[node] = self._forgot[node], False
             self.start(node, amnesia=amnesia)
 
@@ -182,12 +183,12 @@ class FaultInjector:
         return not self._crashes[node]
 
     def leave(self, node: int, *, away: bool) -> None:
-        """Note that a validator, which does not run now, will run elsewhere, or at home again."""
+        """Note that a stopped validator will next run at a standby site, or at home again."""
         self._away[node] = away
         self._forgot[node] = False
 
     def stop(self, node: int) -> None:
-        """Stop a validator where it runs: what waits or is in service there is lost."""
+        """Stop a validator. All work that is queued or in service there is lost."""
         victim = self.nodes[node]
         victim.up = False
         victim.life += 1
@@ -211,7 +212,7 @@ class FaultInjector:
         self._revive(victim, amnesia)
 
     def replace(self, node: int, core: Validator) -> None:
-        """Put another core under a validator that does not run now; no adversary owns it."""
+        """Replace the core of a stopped validator that is not Byzantine."""
         machine = self._machines.get(node)
         if machine is None:
             self.nodes[node].validator = core
@@ -220,14 +221,14 @@ class FaultInjector:
 
     def slow(self, node: int, factor_ppm: int, *, on: bool) -> None:
         switch(self._slow[node], factor_ppm, on)
-        self.nodes[node].cpu.set_slowdown(max(self._slow[node], default=_WHOLE))
+        self.nodes[node].cpu.set_slowdown(max(self._slow[node], default=PPM))
         self._slow_gateway(node)
 
     def throttle(self, node: int, left_ppm: int, *, on: bool) -> None:
         switch(self._throttled[node], left_ppm, on)
-        left = min(self._throttled[node], default=_WHOLE)
+        left = min(self._throttled[node], default=PPM)
         for link in self.nodes[node].links:
-            link.set_rate(max(2, self._rates[node] * left // _WHOLE))
+            link.set_rate(max(2, self._rates[node] * left // PPM))
         self._slow_gateway(node)
 
     def _slow_gateway(self, node: int) -> None:
@@ -235,8 +236,8 @@ class FaultInjector:
             return
         change = ServiceRate(
             node=node,
-            service_ppm=max(self._slow[node], default=_WHOLE),
-            links_ppm=_WHOLE * _WHOLE // min(self._throttled[node], default=_WHOLE),
+            service_ppm=max(self._slow[node], default=PPM),
+            links_ppm=PPM * PPM // min(self._throttled[node], default=PPM),
         )
         self._plane.apply(change, self.env.now)
         if self._plane.lending is not None:

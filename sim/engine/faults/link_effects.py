@@ -1,8 +1,8 @@
-"""Reduce link rules to what the agent plane knows of a link: blocked, slower, or lossier.
+"""Reduce link rules to their effect in the agent model: a link is blocked, slower or lossier.
 
-Validators draw a verdict for each message. The plane takes the probability that a message is lost
-and the mean added delay of those that arrive. Corruption loses a message there, and duplication
-does nothing, because gateways drop second copies.
+Validators draw a verdict for each message. The agent model instead takes the probability that a
+message is lost, and the mean added delay of those that arrive. There, corruption loses a message,
+and duplication has no effect because gateways drop second copies.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ Nodes: TypeAlias = tuple[int, ...]
 
 
 class LinkEffect(NamedTuple):
-    """What rules add to a link; the fields are those of the plane's `LinkChange`."""
+    """The effect of rules on a link, with the fields of the agent model's `LinkChange`."""
 
     blocked: bool
     extra_delay_ns: int
@@ -31,7 +31,7 @@ def link_effects(
 ) -> Iterator[tuple[Nodes, dict[LinkEffect, Nodes]]]:
     """Yield groups of senders, each with its receivers by effect. Every link appears once.
 
-    `rules`: those in force, as `LinkRules.in_force` orders them.
+    `rules` are the rules in force, in the order of `LinkRules.in_force`.
     """
     ends = [(rule.sources.members(sites), rule.destinations.members(sites)) for rule in rules]
     alike: dict[tuple[tuple[bool, bool], ...], list[int]] = {}
@@ -53,7 +53,7 @@ def link_effects(
 
 
 def _joint_effect(rules: list[LinkRule]) -> LinkEffect:
-    """Return the effect of all rules of one link. Exact fractions keep it free of their order."""
+    """Return the joint effect of a link's rules. Exact fractions make their order irrelevant."""
     arriving, delay_ns = Fraction(1), Fraction(0)
     for _, of_cause in groupby(rules, attrgetter("cause")):
         share, total_ns = _arrivals(list(of_cause))

@@ -1,4 +1,4 @@
-"""Apply to the agent plane what faults do to gateways, links and agents."""
+"""Apply the effects of faults on gateways, links and agents to the agent model."""
 
 from __future__ import annotations
 
@@ -15,29 +15,29 @@ if TYPE_CHECKING:
 
 
 class PlaneFaults:
-    """Faults as changes of the agent plane; `now_ns` of each call is the loop's present."""
+    """Applies faults to the agent model. `now_ns` is always the event loop's current time."""
 
     def __init__(self, plane: AgentPlane, links: LinkRules, sites: Sequence[str]) -> None:
         self._plane = plane
         self._links = links
         self._sites = sites
         self.lending: Lending | None = None
-        """What sets the links' rates where lanes are shared."""
+        """Sets the links' rates if lanes are shared."""
 
     def apply(self, change: Change, now_ns: int) -> None:
-        """Solve the plane up to now, then change it."""
+        """Advance the agent model to now, and then apply a change."""
         self._plane.advance(now_ns)
         self._plane.apply(change)
 
     def attack(self, place: int, on: bool, now_ns: int) -> None:
-        """Begin or end the attack at `place` of the plane's parameters."""
+        """Begin or end the attack with the index `place` in the agent model's parameters."""
         self.apply(Attack(place, on), now_ns)
 
     def rules_changed(self, now_ns: int) -> None:
         """Give every link the joint effect of the rules in force.
 
         A link goes straight from its old state to its new one. If it were open for an instant in
-        between, the registry would send the copies that a cut holds back.
+        between, the registry would send the copies that a partition holds back.
         """
         self._plane.advance(now_ns)
         rules = self._links.in_force(now_ns)

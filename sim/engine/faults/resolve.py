@@ -1,7 +1,4 @@
-"""Resolve a scenario's faults and link rules: whom they strike, and when.
-
-Must not know what a fault does.
-"""
+"""Resolve a scenario's faults and link rules to the validators that they affect, and when."""
 
 from __future__ import annotations
 
@@ -60,32 +57,33 @@ def link_rules(
 
 
 def fault_order(scenario: Scenario) -> list[int]:
-    """Return the places of the faults ordered by `at`, then by their settings.
+    """Return the indices of the faults, ordered by `at` and then by their settings.
 
-    Faults are numbered for their draws and carried out in this order, so the order in which a file
-    lists them changes nothing.
+    Faults are numbered for their random draws and carried out in this order, so their order in the
+    file has no effect.
     """
     faults = scenario.faults
     return sorted(range(len(faults)), key=lambda i: (faults[i].at_ns, repr(faults[i])))
 
 
 def fault_key(scenario: Scenario, index: int) -> str:
-    """Name the draws of the fault at `index`."""
+    """Return the name of the random draws of the fault at `index`."""
     name = scenario.faults[index].name
     return f"fault/{fault_order(scenario).index(index) if name is None else name}"
 
 
 def version_of(scenario: Scenario, selection: Any) -> int | None:
-    """Return the place of the rollout whose version an adversary owns; None: it owns none."""
+    """Return the index of the rollout whose version an adversary controls, or None."""
     if not isinstance(selection, RunningVersion):
         return None
     return [fault.name for fault in scenario.faults].index(selection.rollout)
 
 
 def members_of(scenario: Scenario, census: Census, index: int) -> tuple[int, ...]:
-    """Return the validators that the adversary at `index` owns, or will while they run a version.
+    """Return the validators that the adversary at `index` controls.
 
-    Those of a version are ascending, and all that its rollout means to reach.
+    For an adversary in a software version, these are all validators that the rollout is meant to
+    reach, in ascending order.
     """
     adversary: Any = scenario.adversaries[index]
     place = version_of(scenario, adversary.nodes)
@@ -96,20 +94,20 @@ def members_of(scenario: Scenario, census: Census, index: int) -> tuple[int, ...
 
 
 def attack_key(index: int) -> str:
-    """Name the draws of the adversary at `index`."""
+    """Return the name of the random draws of the adversary at `index`."""
     return f"adversary/{index}"
 
 
 def _link_ends(rule: OnLinks, census: Census) -> tuple[tuple[int, ...], ...]:
-    """Return the validators at each end of a rule's links; none: everyone."""
+    """Return the validators at each end of a rule's links. An empty end means all of them."""
     both = rule.between or (rule.source, rule.target)
     return tuple(() if end is None else ends(end, census) for end in both)
 
 
 def fault_injections(scenario: Scenario, census: Census) -> list[Injection]:
-    """Return the faults of a scenario with the validators that they strike, and when.
+    """Return the faults of a scenario with the validators that they affect, and when.
 
-    Rollouts are left out: what becomes of one may depend on the run (`sim.engine.faults.rollouts`).
+    Rollouts are left out, because their course can depend on the run; see `rollouts.py`.
     """
     found: list[Injection] = []
     for index in fault_order(scenario):
@@ -139,7 +137,7 @@ def fault_injections(scenario: Scenario, census: Census) -> list[Injection]:
 def _injections(
     fault: Any, index: int, draws: str, census: Census, duration_ns: int
 ) -> Iterator[Injection]:
-    """Yield whom a fault strikes, and when: together, each at its own times, or one each time."""
+    """Yield a fault's occurrences: on all targets at once, on each separately, or on one."""
 
     def spans(name: str) -> list[Span]:
         return list(fault.spans(census.stream(f"{draws}/{name}"), duration_ns))
@@ -165,7 +163,7 @@ def _injections(
 
 
 def _targets(fault: Any, draws: str, census: Census) -> Iterator[tuple[Any, ...]]:
-    """Yield the validators, the name and the groups of each target that a fault may strike."""
+    """Yield the validators, the name and the groups of each possible target of a fault."""
     if isinstance(fault, ValidatorFault):
         yield from (((node,),) for node in census.select(fault.nodes, draws))
     elif isinstance(fault, Outage):
@@ -189,13 +187,13 @@ def _end_text(end: End | None) -> str:
 def firewall_rules(clouds: Clouds | None, sites: Sequence[str]) -> tuple[LinkRule, ...]:
     """Return the link rules that drop what security groups would refuse.
 
-    `sites`: region or zone of each identity. No other rule opens a link that no allowance opens.
-    Where agents, operators and metrics come from is for plans alone: a run has no addresses outside
-    the validators' networks.
+    `sites` gives each validator's region or zone. No other rule can open a link that the firewall
+    closes. The source addresses of agents, operators and metrics matter only for deployment plans,
+    since a run has no addresses outside the validators' networks.
     """
     if clouds is None:
         return ()
-    # Inside a region too: machines of one network need an allowance as well.
+    # This applies within a region too: machines in one network also need an allow rule.
     regions = [site.partition("/")[0] for site in sites]
     return tuple(
         LinkRule(

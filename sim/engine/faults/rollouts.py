@@ -1,8 +1,8 @@
-"""Carry out rollouts: waves of restarts, what calls one off, and the return to the old version.
+"""Carry out rollouts: waves of restarts, aborts, and rollbacks to the old version.
 
-Owns the times of a rollout's steps, and its row. Observations are checked once a simulated second,
-after the alert rules: an abort depends on nothing but the run. Must not know what a version does:
-slow ones are faults, others are adversaries'.
+Abort conditions are checked once per simulated second, after the alert rules, so an abort depends
+only on the run. The behaviour of a version is defined elsewhere: a slow version is a fault, and a
+malicious one is an adversary.
 """
 
 from __future__ import annotations
@@ -23,16 +23,16 @@ from sim.faults.base import Injection
 from sim.faults.rollout import Rollout, RolloutProgress, Step, Wave
 from sim.monitor.alerts import GRID_NS
 from sim.monitor.monitors import Monitors
+from sim.protocol.units import PPM
 from sim.record.recorder import Sink
 from sim.scenario.model import Scenario
 
 _NEVER = -1
-_WHOLE = 1_000_000
 
 
 @dataclass(slots=True, eq=False)
 class RolloutState:
-    """How far one rollout has come. Times are -1 until they are reached."""
+    """The progress of one rollout. A time is -1 until it is reached."""
 
     index: int
     settings: Rollout
@@ -46,10 +46,10 @@ class RolloutState:
     aborted_ns: int = _NEVER
     back_ns: int = _NEVER
     broken: Mapping[str, int] = field(default_factory=dict)
-    """How often the invariants that can call it off had been violated when it began."""
+    """The violation counts, at its start, of the invariants that can abort it."""
 
     def watched(self, now_ns: int) -> bool:
-        """Return True if an observation at `now_ns` may call it off."""
+        """Return True if an observation at `now_ns` may abort the rollout."""
         abort, waves = self.settings.abort_on, self.course.waves
         if abort is None or self.cause != "none" or not waves[0].at_ns < now_ns:
             return False
@@ -89,11 +89,11 @@ def turning_points(found: Sequence[RolloutState], duration_ns: int) -> Iterator[
 
 @dataclass(slots=True, eq=False)
 class Rollouts:
-    """The rollouts of a run: their steps, what calls them off, and their rows."""
+    """The rollouts of a run: their steps, their aborts, and their rows."""
 
     states: Sequence[RolloutState]
     _attacks: Mapping[int, Sequence[TimedAttack]]
-    """By validator; an adversary may own whoever runs a version."""
+    """The attacks of each validator. An adversary may control all that run a version."""
     _injector: FaultInjector
     _driver: Driver
     _monitors: Monitors
@@ -112,14 +112,14 @@ class Rollouts:
                 at(wave.up_ns, self._start, (state, wave), URGENT)
 
     def check_aborts(self, now_ns: int) -> None:
-        """Call off the rollouts that the observations of the second that ends now are against."""
+        """Abort the rollouts whose abort conditions hold in the second that ends now."""
         if now_ns % GRID_NS:
             return
         for state in self.states:
             if not state.watched(now_ns):
                 continue
             abort = state.settings.abort_on
-            assert abort is not None, "rollouts that nothing can call off are left out"
+            assert abort is not None, "only rollouts with abort conditions are watched"
             seen = list(self._reasons(state, now_ns))
             if seen:
                 state.cause, state.what = seen[0]
@@ -174,10 +174,10 @@ class Rollouts:
                 self._chain.released(node)
         self._carry_out(state, state.course.back())
 
-    # -- versions that an adversary has -------------------------------------------------------
+    # -- versions that an adversary controls --------------------------------------------------
 
     def _owned(self, state: RolloutState) -> list[int]:
-        """Return the validators that an adversary owns once they run this version."""
+        """Return the validators that are Byzantine while they run this version."""
         return [
             node
             for node, attacks in self._attacks.items()
@@ -185,7 +185,7 @@ class Rollouts:
         ]
 
     def _hand_over(self, state: RolloutState, nodes: Sequence[int], *, begins: bool) -> None:
-        """Hand these validators to the adversaries that own the version, or take them back."""
+        """Hand validators to the adversaries that control the version, or take them back."""
         for node in nodes:
             for attack in self._attacks.get(node, ()):
                 if attack.version is not state.course:
@@ -195,11 +195,11 @@ class Rollouts:
                 if not begins:
                     attack.strikes.note(node, False, self._driver.env.now)
 
-    # -- what calls a rollout off -------------------------------------------------------------
+    # -- abort conditions ---------------------------------------------------------------------
 
     def _reasons(self, state: RolloutState, now_ns: int) -> Iterator[tuple[str, str]]:
         abort = state.settings.abort_on
-        assert abort is not None, "rollouts that nothing can call off are left out"
+        assert abort is not None, "only rollouts with abort conditions are watched"
         firing = () if self._alerts is None else self._alerts.firing()
         yield from (("alert", rule) for rule in abort.alerts if rule in firing)
         for name, count in self._broken(state).items():
@@ -210,7 +210,7 @@ class Rollouts:
             yield "no_commit", ""
 
     def _broken(self, state: RolloutState) -> dict[str, int]:
-        """Return how often each invariant that can call a rollout off has been violated so far."""
+        """Return the violation counts so far of the invariants that can abort a rollout."""
         abort = state.settings.abort_on
         names = () if abort is None else abort.monitors
         found = dict.fromkeys(names, 0)
@@ -232,7 +232,7 @@ class Rollouts:
             outcome="aborted" if course.called_off else outcome,
             validators=sum(len(wave.nodes) for wave in course.waves),
             reached=len(course.reached),
-            reached_weight_ppm=reached * _WHOLE // sum(weights),
+            reached_weight_ppm=reached * PPM // sum(weights),
             began_ns=state.settings.at_ns,
             new_ns=state.new_ns,
             cause=state.cause,

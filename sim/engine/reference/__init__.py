@@ -1,1 +1,1 @@
-"""The agents' plane with one SimPy process a message: slow, readable, the standard of exactness."""
+"""The reference model: a slow, readable agent model against which the kernels are tested."""

@@ -1,7 +1,4 @@
-"""The reference's DHT: lookups by the readable program, one process a question.
-
-Owns: how a question finds its host in a DHT. Must not know: columns, compiled lookups.
-"""
+"""The reference model's DHT, which routes each query with the interpreted lookup algorithm."""
 
 from __future__ import annotations
 
@@ -25,7 +22,7 @@ Steps = Generator[simpy.Event, Any, None]
 
 
 class DhtReference:
-    """All nodes, and the lookups among them."""
+    """The nodes of the DHT, and the lookups among them."""
 
     def __init__(self, plane: Reference) -> None:
         self.plane, self.p, self.env = plane, plane.p, plane.env
@@ -36,12 +33,12 @@ class DhtReference:
         self.paths = Paths(self.nodes.bundle)
 
     def attack(self, on: Collection[int]) -> None:
-        """Make owned nodes misbehave."""
+        """Make the attackers' nodes misbehave according to the active attacks `on`."""
         self.nodes.attack(on)
         self.paths = Paths(self.nodes.bundle)
 
     def find(self, query: Query, gateway: int) -> Steps:
-        """Look the host of a question up, and go there."""
+        """Look up the host for a query, and carry the query there."""
         plane, region = self.plane, self.p.node_region
         found = self._look_up(query, gateway)
         host = found.host if found.outcome == FOUND else -1
@@ -81,7 +78,7 @@ class DhtReference:
         return paths.route(source, key, home, now, query.ident, query.attempt)
 
     def look(self, boundary_ns: int) -> None:
-        """Learn who is up at a grid boundary."""
+        """Update which nodes are up, at the boundary between two time steps."""
         rows, nodes = self.nodes.bundle.node, self.nodes
         for member, node in enumerate(nodes.bundle.node_of.tolist()):
             if nodes.agents:

@@ -1,6 +1,6 @@
-"""The reference's meter of links: every transmission as an interval, summed by grid cell on demand.
+"""The reference model's link meter, which sums transmissions per time step (cell) on demand.
 
-Owns: what each node's uplink and downlink carried when. Must not know: columns, who borrows.
+It keeps each transmission on an uplink or downlink as an interval of time.
 """
 
 from __future__ import annotations
@@ -14,9 +14,9 @@ UP, DOWN = range(2)
 
 @dataclass(eq=False, slots=True)
 class Sending:
-    """Bits on one link from `start_ns` to `end_ns`; nothing is sent from `cut_ns` on.
+    """A transmission on one link from `start_ns` to `end_ns`, which a crash ends at `cut_ns`.
 
-    `last_cell`: what would be sent in later cells is booked to this one.
+    Bits that would be sent after the time step `last_cell` are counted in that step.
     """
 
     way: int
@@ -28,7 +28,7 @@ class Sending:
     cut_ns: int = NEVER
 
     def part(self, cell: int) -> int:
-        """Return the bits sent in a cell, rounded up."""
+        """Return the bits that are sent in a time step, rounded up."""
         begin_ns, end_ns = cell * GRID_NS, (cell + 1) * GRID_NS
         if begin_ns >= self.cut_ns or cell > self.last_cell:
             return 0
@@ -44,7 +44,7 @@ class Sending:
 
 
 class MeterReference:
-    """All transmissions that a cell still to come may have a part of."""
+    """The transmissions that may still contribute to a future time step."""
 
     def __init__(self, nodes: int) -> None:
         self.nodes = nodes
@@ -54,7 +54,7 @@ class MeterReference:
         self.sendings.append(sending)
 
     def crash(self, node: int, now_ns: int) -> None:
-        """Cut what a node is sending; what was reserved for it counts to the end of the cell."""
+        """End a node's transmissions. Those reserved ahead count until the end of the step."""
         edge_ns = -(-now_ns // GRID_NS) * GRID_NS
         for sending in self.sendings:
             if sending.node == node:
@@ -62,11 +62,11 @@ class MeterReference:
                 sending.cut_ns = min(sending.cut_ns, cut_ns)
 
     def take(self, now_ns: int) -> list[list[int]]:
-        """Return the bits by way and node in the cell that ends now."""
+        """Return the bits per direction and node in the time step that ends now."""
         cell = now_ns // GRID_NS - 1
         found = [[0] * self.nodes, [0] * self.nodes]
         for sending in self.sendings:
             found[sending.way][sending.node] += sending.part(cell)
-        # Booked to a last cell or sent beyond now: either way its end is still to come.
+        # Keep the transmissions that end later, whether or not they have a `last_cell`.
         self.sendings = [sending for sending in self.sendings if sending.end_ns > now_ns]
         return found

@@ -1,8 +1,4 @@
-"""Parts of the reference: stations, caches, links and the books, one object a thing.
-
-Owns: what a SimPy process of `sim.engine.reference.plane` meets on its way.
-Must not know: the order of stages, columns.
-"""
+"""The building blocks of the reference model: stations, caches, links and counters."""
 
 from __future__ import annotations
 
@@ -46,7 +42,7 @@ def at_priority(env: Clock, priority: int, delay_ns: int = 0) -> Any:
 
 
 class Lost(Exception):
-    """An attempt ended here, with a reason of `kinds`."""
+    """An attempt has failed. `reason` is one of the reasons in `kinds`."""
 
     def __init__(self, reason: int) -> None:
         # SimPy copies exceptions by their arguments.
@@ -71,16 +67,16 @@ class Message:
     """Why the attempt before this one was lost."""
     gateway: int = -1
     host: int = -1
-    """The gateway at which the directory says that its receiver is."""
+    """The gateway of its receiver, according to the directory."""
     source_region: int = 0
     target_region: int = 0
     over: Any = None
-    """Event of a closed loop that waits for this message's end."""
+    """The event on which a closed-loop agent waits for this message to finish."""
 
 
 @dataclass(eq=False, slots=True)
 class Job:
-    """What a station serves; `owner` is a message, a query or a batch."""
+    """A unit of work for a station. `owner` is a message, a query or a batch."""
 
     ident: int
     attempt: int
@@ -91,7 +87,7 @@ class Job:
 
 
 class ReferenceStation:
-    """c servers, FIFO by (arrival, id, attempt), that can be throttled and can crash."""
+    """A queue with servers, FIFO by (arrival, id, attempt), that can be throttled or crash."""
 
     def __init__(
         self,
@@ -110,7 +106,7 @@ class ReferenceStation:
         self.priority, self.servers, self.limit, self.full = priority, servers, limit, full
         self.down = down
         self.factor_ppm = self.reserved_ppm = PPM
-        """Length of a service now, and at the rate that is the lane's own."""
+        """The factors on service times: the current one, and the one at the lane's own rate."""
         self.meter: MeterReference | None = None
         self.way = 0
         self.of_copies = False
@@ -124,7 +120,7 @@ class ReferenceStation:
         self.called = False
 
     def serve(self, job: Job) -> simpy.Event:
-        """Return the event of the job's end; it fails with Lost."""
+        """Return an event that succeeds when the job is done, or fails with Lost."""
         job.arrived_ns = self.env.now
         job.done = self.env.event()
         self.arriving.append(job)
@@ -177,7 +173,7 @@ class ReferenceStation:
             if service_ns < whole_ns:
                 self.ledgers.note("borrowed")
             now, bits = self.env.now, job.owner.size_bytes * 8
-            # The bits of a copy are booked when it starts, as far ahead as cells are kept.
+            # A copy's bits are counted when it starts, up to the last time step that is kept.
             last = (now - 1) // kinds.GRID_NS + CELLS - 2 if self.of_copies else NEVER
             self.meter.sends(Sending(self.way, self.node, now, now + service_ns, bits, last))
         self.serving.append(job)
@@ -190,7 +186,7 @@ class ReferenceStation:
             self._call()
 
     def crash(self) -> None:
-        """Lose what waits and what is in service."""
+        """Drop the jobs that are waiting or in service."""
         if self.waiting:
             self.ledgers.note("crash_with_queue")
             lane = "copy_" if self.of_copies else ""
@@ -202,7 +198,7 @@ class ReferenceStation:
 
 
 class Query:
-    """One question to the registry, and who waits for its answer."""
+    """A query to the registry, and the messages that wait for its answer."""
 
     def __init__(self, key: int, leader: Message, asked_ns: int) -> None:
         self.key, self.kind = key, leader.kind
@@ -211,7 +207,7 @@ class Query:
         self.answered, self.found, self.failed_ns = False, True, NEVER
         self.source = leader.source
         self.gateway = self.host = self.home = self.secondary = -1
-        """Who asks, who answers; where the answer says that the agent is."""
+        """The gateway that asks, the host that answers, and the agent's gateways in the answer."""
 
     def wake(self, failure: Lost | None) -> None:
         waiting, self.waiting = self.waiting, []
@@ -257,7 +253,7 @@ class Cache:
 
 
 class OpenBatch:
-    """Messages for one next hop; its identity is its first message's."""
+    """A batch of messages for the same next hop. It has the id of its first message."""
 
     def __init__(self, first: Message, header_bytes: int) -> None:
         self.first, self.attempt = first, first.attempt
@@ -270,7 +266,7 @@ class OpenBatch:
 
 
 class ReferenceLinks:
-    """Links between nodes: the network tables and what faults add."""
+    """The links between nodes: the network tables, and the changes that faults make."""
 
     def __init__(self, parameters: PlaneParameters, network: NetworkTables) -> None:
         self.region = parameters.node_region
@@ -308,13 +304,13 @@ class ReferenceLinks:
 
 
 def second_of(time_ns: int) -> int:
-    """Second s is (s, s+1]."""
+    """Return the second in which a time is counted. Second s is the interval (s, s+1]."""
     return (time_ns - 1) // SECOND_NS
 
 
 @dataclass(eq=False)
 class Ledgers:
-    """What happened, counted by second."""
+    """The counts of everything that happened, per second."""
 
     parameters: PlaneParameters
     sample_key: int
@@ -333,7 +329,7 @@ class Ledgers:
     copy_stations: dict[tuple[int, int, int], list[int]] = field(default_factory=dict)
 
     def note(self, what: str) -> None:
-        """Count something that a test wants to have seen."""
+        """Count a case, so that tests can check that they have covered it."""
         self.notes[what] += 1
 
     def offer(self, m: Message, now_ns: int) -> None:
@@ -412,7 +408,7 @@ class Ledgers:
     def lookup(
         self, q: Query, now_ns: int, outcome: int, pair: tuple[int, int], sums: tuple[int, ...]
     ) -> None:
-        """Count a question by the regions of asker and host; `sums` from `depth` on."""
+        """Count a query by the regions of its gateway and host; `sums` starts at `depth`."""
         row = self.lookups.setdefault((second_of(now_ns), q.kind, *pair, outcome), [0] * 8)
         for i, value in enumerate((1, *sums)):
             row[i] += value
@@ -450,7 +446,7 @@ class Ledgers:
         )
 
     def drain(self, before_second: int | None) -> Drained:
-        """Hand out and forget rows of seconds before `before_second` (None: all)."""
+        """Return and remove the rows of the seconds before `before_second`, or all for None."""
 
         def due(second: int) -> bool:
             return before_second is None or second < before_second
@@ -461,7 +457,7 @@ class Ledgers:
         latency = [(*place, self.latency.pop(place)) for place in buckets]
         met = sorted(place for place in self.stations if due(place[0]))
         loads = [(place, self.stations.pop(place)) for place in met]
-        # Where somebody came first in line and nothing else happened there is nothing to tell.
+        # Leave out rows of zeros, which arise if a job only joined an empty queue.
         stations = [(*place, *load) for place, load in loads if any(load)]
         samples = sorted(row for row in self.samples if due(second_of(row[7])))
         self.samples = [row for row in self.samples if not due(second_of(row[7]))]

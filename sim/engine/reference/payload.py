@@ -1,6 +1,6 @@
-"""The reference's transaction batches: collected, sent to all validators, pulled, committed.
+"""The reference model's transaction batches: collected, disseminated, pulled and committed.
 
-Owns: one object per batch, and one SimPy process per copy. Must not know: columns.
+Each batch is one object, and each copy of it is one SimPy process.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ Steps = Generator[simpy.Event, Any, None]
 
 @dataclass(eq=False, slots=True)
 class TransactionBatch:
-    """A range of one gateway's transactions and where it is held since when."""
+    """A range of one gateway's transactions, and since when each validator holds it."""
 
     gateway: int
     size_bytes: int
@@ -69,7 +69,7 @@ class PayloadReference:
     # -- collecting ---------------------------------------------------------------------------
 
     def join(self, gateway: int, m: Message) -> simpy.Event:
-        """Return an event that succeeds at the close and fails if the gateway crashes before."""
+        """Return an event that succeeds when the batch closes, or fails at a crash before."""
         event = self.env.event()
         if not self.joining:
             at_priority(self.env, self.adding).callbacks.append(lambda _: self._instant())
@@ -108,7 +108,7 @@ class PayloadReference:
         self.env.process(self._publish(batch))
 
     def crash(self, node: int) -> None:
-        """Lose the open batch, and what was handed to the validator."""
+        """Drop a node's open batch, and forget which batches its validator was given."""
         batch = self.open.pop(node, None)
         for known in self.batches:
             known.handed[node] = False
@@ -149,7 +149,7 @@ class PayloadReference:
         return events
 
     def _follow(self, batch: TransactionBatch, sender: int, rank: int, left: simpy.Event) -> Steps:
-        """Take a copy to the validator of a rank, which passes it on before it checks it."""
+        """Carry a copy to the validator of a rank, which relays it before it verifies it."""
         receiver = batch.order[rank]
         try:
             yield left
@@ -173,9 +173,9 @@ class PayloadReference:
         return self.plane.stations.copy_uplink[sender].serve(Job(batch.uid, rank, up_ns, batch))
 
     def _cross(self, batch: TransactionBatch, sender: int, receiver: int, number: int) -> Steps:
-        """Take a copy that has left over the wire and a downlink; `number` keys its draws.
+        """Carry a sent copy over the network and a downlink. Raises Lost.
 
-        Raises Lost.
+        `number` is the key of its random draws.
         """
         flow = (int(number != receiver), sender, receiver)
 
@@ -197,7 +197,7 @@ class PayloadReference:
         count(DELIVERED)
 
     def _check(self, batch: TransactionBatch, node: int) -> simpy.Event:
-        """Hand a batch to a validator's workers, which all share its signatures."""
+        """Have a validator's workers verify a batch, sharing its signatures among them."""
         work_ns = -(-len(batch.members) // self.p.workers) * self.p.verify_ns
         return self.plane.stations.copy_cpu[node].serve(Job(batch.uid, 0, work_ns, batch))
 
@@ -219,7 +219,7 @@ class PayloadReference:
                 self.wanted.append((batch, validator))
 
     def request_wanted(self) -> None:
-        """Send the requests for all wanted copies, at a grid boundary."""
+        """Send the requests for all missing copies, at the boundary between two time steps."""
         wanted, self.wanted = self.wanted, []
         for batch, node in wanted:
             holders = [] if self.plane.down[node] else self._nearest_holders(batch, node)
@@ -251,7 +251,7 @@ class PayloadReference:
             self.plane.ledgers.note("pulled")
             yield from self._keep(batch, node)
 
-    # -- validators ask -----------------------------------------------------------------------
+    # -- queries of validators ----------------------------------------------------------------
 
     def new_refs(self, validator: int, now_ns: int) -> tuple[PayloadRef, ...]:
         refs = []

@@ -75,7 +75,7 @@ def job(m: Message, station: Workers) -> Job:
 
 
 class Reference:
-    """Solve the agent plane message by message. Same calls, same answers as `AgentPlane`."""
+    """Simulates agents message by message, with the interface and results of `AgentPlane`."""
 
     def __init__(self, parameters: PlaneParameters, network: NetworkTables, chance: Chance) -> None:
         self.p = parameters
@@ -108,7 +108,7 @@ class Reference:
     # -- the engine's calls -------------------------------------------------------------------
 
     def advance(self, now_ns: int, horizon_ns: int | None = None) -> None:
-        """Run everything up to and including `now_ns`. The reference never runs ahead."""
+        """Run everything up to and including `now_ns`. This model never runs ahead."""
         while self.next_cell * GRID_NS < now_ns:
             start_ns = self.next_cell * GRID_NS
             self._run_to(start_ns)
@@ -215,7 +215,7 @@ class Reference:
             self.env.process(self._loop(agent, traffic.size_bytes))
 
     def _loop(self, agent: int, size: int) -> Steps:
-        """Think, submit, wait for the commit or the last failure; for ever."""
+        """Repeat for ever: think, submit a transaction, and wait for its commit or failure."""
         key = self.keys["think"]
         while True:
             number = self._number(agent)
@@ -281,7 +281,7 @@ class Reference:
                 yield from self._locate(gateway, m)
                 host = m.host
                 if host == gateway:
-                    # A stale answer: this very gateway was the agent's, and knows that it moved.
+                    # The answer is stale: the agent was at this gateway, which knows that it moved.
                     raise Lost(kinds.MOVED)
                 hop = self.transit.next_hop(gateway, host, m.attempt)
                 yield self.transit.join(m, gateway, hop)
@@ -323,7 +323,7 @@ class Reference:
         yield self.env.timeout(jittered(median, spread, self.links.access_shape, bits))
 
     def wire_bytes(self, m: Message) -> int:
-        """Bytes of a message inside a batch: signatures do not compress."""
+        """Return a message's size inside a batch. Signatures do not compress."""
         t = self.traffic[m.kind]
         body = m.size - t.signature_bytes
         return -(-body * t.ratio_ppm // PPM) + t.signature_bytes
@@ -332,7 +332,7 @@ class Reference:
         return self.env.now < int(self.people.lease_until_ns[agent])
 
     def _admit(self, job: Job, node: int) -> int | None:
-        """Decide at arrival: registered, then the gateway's token bucket (GCRA)."""
+        """Check a message's registration on arrival, and then the gateway's rate limit (GCRA)."""
         m = job.owner
         if m.kind != kinds.REGISTRATION and self.env.now >= m.lease_ns:
             return kinds.NOT_REGISTERED
@@ -346,7 +346,7 @@ class Reference:
     # -- resolve ------------------------------------------------------------------------------
 
     def _locate(self, gateway: int, m: Message) -> Steps:
-        """Wait for the location or the registry's answer; unknown receivers end a message."""
+        """Wait for the answer of the cache or the registry. Raises Lost for an unknown receiver."""
         query: Query = yield self.caches[gateway].ask(m, gateway)
         if m.kind == MESSAGE and not query.found:
             raise Lost(kinds.UNKNOWN_TARGET)
@@ -380,7 +380,10 @@ class Reference:
             self.env.process(self.registry.query(query, gateway))
 
     def crossing_ns(self, a: int, b: int, ident: int, attempt: int, way: str) -> int:
-        """Return how long a transmission that begins now takes; `way`: its draws. Raises Lost."""
+        """Return the delay of a transmission that begins now, or raise Lost.
+
+        `way` is the name of its random draws.
+        """
         reason = self.links.verdict(a, b, mix(self.keys[f"{way}_loss"], ident, attempt))
         if reason is not None:
             raise Lost(reason)

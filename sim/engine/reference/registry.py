@@ -1,7 +1,7 @@
-"""The reference's registry: who holds a record, what it answers, what a crash takes with it.
+"""The reference model's registry: shard hosts, record versions, queries, and losses in crashes.
 
-Owns: hosts of shards, versions of records, one SimPy process a question, the desk at which
-gateways limit registrations and move agents. Must not know: columns.
+Each query is one SimPy process. The "desk" is the stage after ingress at which gateways limit
+registrations and move agents to a new home.
 """
 
 from __future__ import annotations
@@ -38,11 +38,11 @@ class RecordVersions:
     """The newest version of an agent's record, and the one before it."""
 
     coordinator: int = EVERYONE
-    """Node that wrote it; EVERYONE: all replicas have it."""
+    """The node that wrote it, or EVERYONE if all replicas have it."""
     written_ns: int = 0
     version: int = 0
     missed: int = 0
-    """Bitmap of the places in the shard's row whose copy a blocked link held back."""
+    """A bitmap of the shard's hosts, by position, whose copy a blocked link held back."""
     confirmed: tuple[int, ...] = ()
     """Nodes that had it when it was acknowledged."""
     before: tuple[int, int, int] = (0, 0, 0)
@@ -51,7 +51,7 @@ class RecordVersions:
 
 @dataclass(eq=False, slots=True)
 class Write:
-    """An acknowledged write that is not in force yet."""
+    """An acknowledged write that has not taken effect yet."""
 
     time_ns: int
     query: Query
@@ -91,7 +91,7 @@ class RegistryReference:
         return self.d.re_home or self.d.registration_limits is not None
 
     def pass_desk(self, m: Message, gateway: int) -> simpy.Event:
-        """Return the event of a message's leave to go on from ingress."""
+        """Return an event that succeeds if a message may continue after ingress."""
         event = self.env.event()
         if not self.arriving:
             at_priority(self.env, self.priority).callbacks.append(lambda _: self._desk_instant())
@@ -113,7 +113,7 @@ class RegistryReference:
             event.succeed()
 
     def _consider_move(self, m: Message, gateway: int) -> None:
-        """Move a sender whose home is known to be down to the gateway that it came to."""
+        """Move a sender whose home is known to be down to the gateway that it has reached."""
         people, agent = self.plane.people, m.source
         if not self.d.re_home or agent in self.moving:
             return
@@ -127,10 +127,10 @@ class RegistryReference:
             self.plane.caches[gateway].live.append(query)
             self.env.process(self.query(query, gateway))
 
-    # -- one question -------------------------------------------------------------------------
+    # -- one query ----------------------------------------------------------------------------
 
     def query(self, query: Query, gateway: int) -> Steps:
-        """Take a question to its coordinator and the answer back."""
+        """Carry a query to its coordinator, and the answer back."""
         ident, attempt, plane = query.ident, query.attempt, self.plane
         query.gateway = gateway
         asked_ns = self.env.now
@@ -160,7 +160,7 @@ class RegistryReference:
             plane.caches[gateway].live.remove(query)
 
     def _hop(self, query: Query, gateway: int) -> Steps:
-        """Go straight to the coordinator."""
+        """Send a query directly to its coordinator."""
         query.host = host = self._coordinator(query.key, gateway, query.attempt)
         region, away = self.p.node_region, int(host != gateway)
         pair = (region[gateway], region[host])
@@ -212,7 +212,7 @@ class RegistryReference:
             self.written.append(Write(self.env.now, query, host, held_back, confirmed))
 
     def _others(self, key: int, node: int) -> list[tuple[int, int]]:
-        """Return (place, host) of the copies besides a node's: in other regions than its own."""
+        """Return (position, host) of a record's other copies, outside the node's own region."""
         region = self.p.node_region
         row = enumerate(self.hosts[self.shard_of(key)])
         away = [(rank, host) for rank, host in row if region[host] != region[node]]
@@ -244,7 +244,7 @@ class RegistryReference:
         return event
 
     def _read(self, query: Query, host: int, witnesses: list[int]) -> None:
-        """Answer with the newest version that a witness has."""
+        """Answer with the newest version that one of the replicas `witnesses` has."""
         people, agent = self.plane.people, query.key
         lease, home, second = (
             int(column[agent]) for column in (people.lease_until_ns, people.home, people.secondary)
@@ -252,7 +252,7 @@ class RegistryReference:
         lie = self.lies[host]
         if self.d.recorded:
             newest = any(self._vouches(agent, node) for node in witnesses)
-            # Without an older version there is none to show.
+            # A host cannot give a stale answer if there is no older version.
             if not newest and not (lie == STALE_LIE and self.records[agent].version == 0):
                 lease, home, second = self.records[agent].before
                 lease = 0 if lie == DENY else lease
@@ -279,10 +279,10 @@ class RegistryReference:
         wire = jittered(links.median[a][b], links.spread[a][b], links.shape, bits)
         return self.env.now >= record.written_ns + self.d.replication_lag_ns + wire
 
-    # -- grid boundaries ----------------------------------------------------------------------
+    # -- boundaries between time steps --------------------------------------------------------
 
     def publish(self, boundary_ns: int) -> None:
-        """Put in force what was written up to this grid boundary, and look who is down."""
+        """Apply the writes made up to this boundary, and update which nodes are known down."""
         if boundary_ns <= self.viewed_ns:
             return
         self.viewed_ns = boundary_ns
@@ -315,7 +315,7 @@ class RegistryReference:
             people.lease_until_ns[agent] = write.time_ns + lease if lease else NEVER
 
     def _view(self, boundary_ns: int) -> None:
-        """Learn who is down for longer than the timeout; let others take over."""
+        """Mark the nodes that have been down for the timeout, and reassign their shards."""
         plane, timeout = self.plane, self.d.timeout_ns
         self.known_down, before = (
             [
@@ -347,7 +347,7 @@ class RegistryReference:
     # -- faults -------------------------------------------------------------------------------
 
     def crash(self, node: int) -> None:
-        """Fail what waits for a quorum at a node, and lose what no other replica was sent."""
+        """Fail the queries that wait for a quorum at a node, and lose its unreplicated writes."""
         for entry in [entry for entry in self.confirming if entry[0] == node]:
             self.confirming.remove(entry)
             entry[1].fail(Lost(kinds.CRASH))
@@ -364,7 +364,7 @@ class RegistryReference:
                 self._roll_back(agent)
 
     def _alone(self, written: Write | RecordVersions, agent: int) -> bool:
-        """Return whether no copy has left: it waits out the lag, or every link is blocked."""
+        """Return whether a write has no copy yet, due to replication lag or blocked links."""
         if isinstance(written, Write):
             node, time_ns = written.node, written.time_ns
         else:
@@ -374,7 +374,7 @@ class RegistryReference:
         return bool(others) and (waits or all(written.missed >> rank & 1 for rank in others))
 
     def attack(self, place: int, on: bool) -> None:
-        """Begin or end an assault."""
+        """Begin or end the attack with the index `place`."""
         self.attacks.pop(place, None)
         if on:
             self.attacks[place] = None
@@ -383,7 +383,7 @@ class RegistryReference:
         self.lies = self.p.lies(self.attacks)
 
     def lose_shards(self, change: CopiesLost) -> None:
-        """Delete copies of shards at their hosts; what others hold is made anew."""
+        """Delete copies of shards at their hosts, and restore them from surviving replicas."""
         left = {
             shard: [host for host in self.hosts[shard] if host not in change.nodes]
             for shard in change.shards
@@ -416,7 +416,7 @@ class RegistryReference:
         left: dict[int, list[int]],
         change: CopiesLost,
     ) -> bool:
-        """Return whether a write is lost where only the hosts in `left` keep their copies."""
+        """Return whether a write is lost if only the hosts in `left` keep their copies."""
         copies = left.get(self.shard_of(agent))
         if not copies:
             return copies is not None
@@ -446,7 +446,7 @@ class RegistryReference:
         people.home[agent], people.secondary[agent] = home, second
 
     def links_changed(self, change: LinkChange) -> None:
-        """Send the copies that a blocked link held back, where it lets them through now."""
+        """Send the copies that a blocked link held back, if it is open now."""
         if self.dht is not None:
             self.dht.nodes.cut(change)
         links = self.plane.links

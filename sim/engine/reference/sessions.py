@@ -1,6 +1,6 @@
-"""The reference's sessions: who comes, who goes, what is due on a return.
+"""The reference model's sessions: agents go offline and return, singly or in large numbers.
 
-Owns: one event an agent's next toggle; mass disconnects. Must not know: columns.
+Each agent has one pending event, for its next change of state.
 """
 
 from __future__ import annotations
@@ -88,7 +88,7 @@ class SessionsReference:
                     self._forget(agent, change.back_ns + spread, change.register_bytes)
 
     def _forget(self, agent: int, back_ns: int, size: int) -> None:
-        """End a registration; the agent registers anew once it is back."""
+        """Cancel an agent's registration. It registers again once it is back."""
         self.people.lease_until_ns[agent] = 0
         number = int(self.people.toggles[agent])
         ident = kinds.RECONNECT_ID_BIT | agent << kinds.ID_INDEX_BITS | number

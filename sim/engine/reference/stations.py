@@ -1,7 +1,6 @@
-"""The reference's stations: one of each class at every node, throttled, lent to, crashed together.
+"""The reference model's stations (queues with servers), one of each class at every node.
 
-Owns: which classes there are, their lines and limits, and the order of stages inside an instant.
-Must not know: what they serve, columns.
+This module also fixes the order in which the stages run within one instant.
 """
 
 from __future__ import annotations
@@ -13,14 +12,14 @@ from sim.engine.reference.parts import Clock, Ledgers, ReferenceStation
 from sim.world.agents import kinds
 from sim.world.agents.parameters import Link, PlaneParameters, Workers
 
-# Order inside an instant; SimPy's own events have 0 (urgent) and 1 (normal).
+# The order within one instant. SimPy's own events have the priorities 0 (urgent) and 1 (normal).
 INGRESS, DESK, CACHE, SHARD, BATCH, BATCH_TIMER, UPLINK, DOWNLINK = range(11, 19)
 RELAY, REBATCH, REBATCH_TIMER, RELAY_UPLINK, RELAY_DOWNLINK, EGRESS, STORE = range(19, 26)
 PAYLOAD, PAYLOAD_TIMER, COPY_UPLINK, COPY_DOWNLINK, COPY_CPU, FAULTS = range(26, 32)
 
 
 class StationsReference:
-    """All stations, by class and node; without relays, theirs are idle for ever."""
+    """All stations, by class and node. The relay stations stay idle if there are no relays."""
 
     def __init__(
         self,
@@ -78,20 +77,20 @@ class StationsReference:
         ]
 
     def throttle(self, node: int, service_ppm: int, links_ppm: int) -> None:
-        """Stretch a node's services and transmissions, from the next start."""
+        """Scale a node's service and transmission times, for jobs that start from now on."""
         for workers in self._workers:
             workers[node].factor_ppm = service_ppm
         for links in (*self._ups, *self._downs):
             links[node].factor_ppm = links[node].reserved_ppm = links_ppm
 
     def set_rates(self, uplink_ppm: tuple[int, ...], downlink_ppm: tuple[int, ...]) -> None:
-        """Stretch or shorten transmissions by node and direction, from the next start."""
+        """Scale transmission times by node and direction, for jobs that start from now on."""
         for way, rates in ((self._ups, uplink_ppm), (self._downs, downlink_ppm)):
             for links in way:
                 for node, ppm in enumerate(rates):
                     links[node].factor_ppm = ppm
 
     def crash(self, node: int) -> None:
-        """Lose what waits and is served at a node."""
+        """Drop the jobs that are waiting or in service at a node."""
         for stations in (*self._workers, *self._ups, *self._downs):
             stations[node].crash()

@@ -1,7 +1,4 @@
-"""The reference's batches between gateways: collected, closed, carried.
-
-Owns: open batches, one SimPy process a closed batch. Must not know: columns.
-"""
+"""The reference model's batches between gateways, with one SimPy process per closed batch."""
 
 from __future__ import annotations
 
@@ -22,7 +19,7 @@ Steps = Generator[simpy.Event, Any, None]
 
 
 class TransitReference:
-    """All batches on their way between gateways, of the first leg or of the second."""
+    """The batches in transit between gateways, on the first leg or on the relayed second."""
 
     def __init__(self, plane: Reference, priorities: tuple[int, int], *, second: bool) -> None:
         self.plane, self.p, self.env = plane, plane.p, plane.env
@@ -86,7 +83,7 @@ class TransitReference:
                 event.succeed()
 
     def next_hop(self, gateway: int, host: int, attempt: int) -> int:
-        """Return where a message leaves the first leg: at `host`, or where it enters its region."""
+        """Return the end of a message's first leg: `host`, or an entry gateway of its region."""
         region = self.p.node_region
         if self.p.relay is None or region[gateway] == region[host]:
             return host
@@ -100,7 +97,7 @@ class TransitReference:
         return up[0] if up else turn[0]
 
     def crash(self, node: int) -> None:
-        """Lose the open batches of a gateway."""
+        """Drop the open batches of a gateway."""
         for pair in [pair for pair in self.open if pair[0] == node]:
             for event in self.open.pop(pair).members:
                 event.fail(Lost(CRASH))

@@ -1,1 +1,1 @@
-"""Validators under SimPy: core, computer, links, and the rows that tell of them."""
+"""Simulated validators: their cores, CPUs and links, and the rows that they produce."""

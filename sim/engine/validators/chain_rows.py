@@ -1,8 +1,8 @@
-"""Turn what validators observe into rows: blocks, certificates, epochs, accounts, offences.
+"""Turn the validators' observations into rows: blocks, certificates, epochs, accounts, offences.
 
-What 150 validators observe alike becomes one row. A block is kept until it is final or orphaned, so
-memory is bounded by the blocks in flight. Baselines have no ledger: one epoch, and weights only.
-Must not judge: that is the monitors' part.
+An observation that many validators make becomes one row. A block is kept only until it is final or
+orphaned, so memory is bounded by the blocks in flight. Baselines have no ledger, so they have one
+epoch and only weights. This module only records; the monitors check invariants.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ from sim.protocol.effects import (
 )
 from sim.protocol.ledger import Ledger, LedgerState
 from sim.protocol.messages import Sizes, TimeoutMessage
-from sim.protocol.multi_signature import members as signers_of
+from sim.protocol.multi_signature import members
 from sim.protocol.types import QC, TC, Block, BlockId, EpochParameters, Evidence, Operation, digest
 from sim.protocol.units import PPM, SECOND_NS
 from sim.protocol.weighted_voting import effective_cap_ppm
@@ -37,11 +37,11 @@ from sim.record.tables import NO_ID, table_of
 from sim.world.recent import Recent
 
 _SETTLED_AFTER = 64
-"""A block so many heights below the highest commit is written, and forgotten."""
+"""A block this many heights below the highest commit is written and then forgotten."""
 _EPOCHS_KEPT = 64
-"""More than the blocks that are kept can belong to: an epoch has at least three blocks."""
+"""More epochs than the kept blocks can span, since an epoch has at least three blocks."""
 _ONCE_KEPT = 16_384
-"""Observations remembered so that those of 150 validators make one row."""
+"""The number of observations that are remembered, so that repeats do not make further rows."""
 
 
 class _BlockRecord:
@@ -52,15 +52,15 @@ class _BlockRecord:
         self.size_bytes = size_bytes
         self.proposed_ns = proposed_ns
         self.height = block.height
-        """Its place in the order of commits. In a graph of blocks only its commit tells."""
+        """Its position in the order of commits. In a DAG, this is only known at its commit."""
         self.certified_ns = self.committed_ns = self.quorum_ns = -1
         self.holders = [False] * validators
-        """Who has committed it, those of an adversary included."""
+        """Whether each validator has committed it, including Byzantine ones."""
         self.weight = 0
-        """Theirs, in the block's epoch."""
+        """The weight of these validators in the block's epoch."""
 
     def held_by(self, bitmap: int) -> int:
-        """Return how many of some validators have committed it."""
+        """Return how many of the validators in `bitmap` have committed the block."""
         return sum([bitmap >> node & 1 for node, holds in enumerate(self.holders) if holds])
 
 
@@ -74,10 +74,10 @@ class _Entered:
 
 
 class ChainRows:
-    """Write the tables of the validators.
+    """Writes the tables of the validators.
 
-    `honest`: bitmap of validators that no adversary owns. `ledger`: None where validators run a
-    baseline, which keeps what the `first` epoch pins for good.
+    `honest` is the bitmap of honest validators. `ledger` is None for a baseline, which keeps the
+    parameters of the `first` epoch throughout.
     """
 
     def __init__(
@@ -100,46 +100,48 @@ class ChainRows:
         self._ledger = ledger
         self._fixed = first if ledger is None else None
         self.first_commits: list[Callable[[Block, int], None]] = []
-        """Called with (block, now_ns) once validators of quorum weight have committed a block:
-        from then on it counts as committed, and so do its transactions. Parents come first."""
+        """Called with (block, now_ns) once a quorum has committed a block, parents first.
+
+        From then on, the block and its transactions count as committed.
+        """
         self._blocks: dict[BlockId, _BlockRecord] = {}
         self._epochs: dict[int, EpochParameters] = {}
         self._once = Recent(_ONCE_KEPT)
         self._rounds: dict[ViewChanged, _Entered] = {}
         self._counts: dict[tuple[int, str, str, str], int] = {}
         self.handlers = handlers_of(self)
-        """What to call for each type of observation, with (node, now_ns, observation)."""
+        """The handler of each type of observation. It takes (node, now_ns, observation)."""
         self._commits: list[tuple[int, int, int, int, int, bytes, bytes]] = []
         self._views: list[tuple[int, int, int, int, str]] = []
-        """Rows of the running second. They are written together: cheaper than one by one."""
+        """The rows of the current second. Writing them together is cheaper than one by one."""
         self._keeps_views = rows.keeps("views")
         self._keeps_commits = rows.keeps("commits")
         self.tip = first.root
         """The highest block that an honest validator has committed."""
         self.height = 0
-        """Its height."""
+        """The height of `tip`."""
         self._split = False
-        """Whether two histories were committed: which one lasts only the end of the run tells."""
+        """Whether two branches were committed. Which survives is only known at the end."""
         self._settled = 0
         """Height of the highest committed block that is written."""
         self.last_commit_ns = 0
-        """When a block was last committed for the first time; 0 before the first."""
+        """When the latest block was first committed, or 0 before the first commit."""
         self.blocks_committed = 0
         self.transactions_committed = 0
-        """Both with what is undone later, if histories are."""
+        """Both counts include commits that a reconciliation later undoes."""
         self._gave_up = (-1, -1)
-        """Epoch and view of the latest timeout that anybody signed."""
+        """The latest epoch and view in which any validator signed a timeout."""
         self._giving_up = 0
-        """Bitmap of who signed one in that view."""
+        """Bitmap of the validators that signed a timeout in that view."""
         self._closed_ns = 0
-        """When a second was last closed: in the end, when the run ended."""
+        """When the last second was closed. After the run, this is its end."""
 
     def corrupted(self, node: int) -> None:
-        """Count no commit of `node` any longer: an adversary has taken it over."""
+        """Stop counting the commits of `node`, which an adversary has corrupted."""
         self._honest &= ~(1 << node)
 
     def released(self, node: int) -> None:
-        """Count its commits again: the adversary has let go of it."""
+        """Count the commits of `node` again, since the adversary has released it."""
         self._honest |= 1 << node
 
     def proposed(self, block: Block, now_ns: int, size_bytes: int) -> None:
@@ -162,11 +164,11 @@ class ChainRows:
         return [(each.block, each.proposed_ns, each.committed_ns) for each in self._blocks.values()]
 
     def epoch_of(self, epoch: int) -> EpochParameters | None:
-        """Return what an epoch pinned; None before anyone entered it."""
+        """Return the parameters of an epoch, or None if no validator has entered it."""
         return self._fixed or self._epochs.get(epoch)
 
     def epochs(self) -> tuple[EpochParameters, ...]:
-        """Return what the epochs pinned that are still known, in order."""
+        """Return the parameters of the epochs that are still kept, in order."""
         return tuple(self._epochs.values())
 
     def _new(self, *key: object) -> bool:
@@ -177,16 +179,16 @@ class ChainRows:
     def first_certificate(
         self, node: int, now_ns: int, certificate: Certificate
     ) -> Certified | None:
-        """Return the observation of a certificate of words, if it is the first of its block."""
+        """Return an observation for a `Rules` certificate, if it is the first of its block."""
         _, view, height, value, signers, _ = certificate
         record, pinned = self._blocks.get(value), self._fixed
         if record is None or record.certified_ns >= 0 or record.block.view != view or not pinned:
             return None
-        weight = sum([pinned.weights.weights[who] for who in signers_of(signers)])
+        weight = sum([pinned.weights.weights[who] for who in members(signers)])
         seen = Certified(QC(height, view, value, signers), weight)
         if weight >= pinned.quorum:
             return seen
-        # Smaller quorums need not overlap: it is recorded, and no monitor judges it.
+        # Smaller quorums need not overlap, so the certificate is recorded but not monitored.
         self._certified(node, now_ns, seen)
         return None
 
@@ -250,7 +252,7 @@ class ChainRows:
         if record.height > self.height:
             self.height, self.tip = record.height, block.id
         else:
-            # Each validator commits height after height: another block has this height already.
+            # Validators commit height after height, so another block already has this height.
             self._split = True
         if self._ledger is not None:
             self._applied(block, self._ledger, now_ns)
@@ -258,7 +260,7 @@ class ChainRows:
             self._write_below(block.height - _SETTLED_AFTER)
 
     def _quorum_committed(self, record: _BlockRecord, now_ns: int) -> None:
-        """Count a block as committed; its parents with it, whatever weights their epoch had."""
+        """Count a block as committed, and its ancestors too, whatever their epoch's weights."""
         parent = self._blocks.get(record.block.parent)
         if parent is not None and parent.quorum_ns < 0 <= parent.committed_ns:
             self._quorum_committed(parent, now_ns)
@@ -286,10 +288,10 @@ class ChainRows:
                 self._settled = max(self._settled, record.block.height)
 
     def _history(self) -> set[BlockId]:
-        """Return the committed blocks, of those not written yet, that lasted.
+        """Return the unwritten committed blocks that are on the surviving branch.
 
-        Where histories part it is the one that more honest validators have committed: who gives way
-        commits the other's blocks.
+        At a fork, that is the branch that more honest validators have committed, since a validator
+        that gives way commits the other branch's blocks too.
         """
         following: dict[BlockId, list[_BlockRecord]] = {}
         committed = [record for record in self._blocks.values() if record.committed_ns >= 0]
@@ -345,7 +347,7 @@ class ChainRows:
             self.epoch(self._ledger.next_epoch(root).parameters, now_ns)
 
     def epoch(self, parameters: EpochParameters, now_ns: int) -> None:
-        """Record what an epoch pins, once, and every validator's account with it."""
+        """Record an epoch's parameters and every validator's account, once per epoch."""
         if parameters.epoch in self._epochs:
             return
         remember(self._epochs, parameters.epoch, parameters, _EPOCHS_KEPT)
@@ -354,17 +356,17 @@ class ChainRows:
         window = () if state is None else state.books.level.window
         signals = window[-1] if window else None
         weights = parameters.weights.weights
-        members = sum(w > 0 for w in weights)
-        cap = PPM // members
+        member_count = sum(w > 0 for w in weights)
+        cap = PPM // member_count
         if ledger is not None:
-            cap = effective_cap_ppm(members, ledger.parameters.weights)
+            cap = effective_cap_ppm(member_count, ledger.parameters.weights)
         self._row(
             "epochs",
             epoch=parameters.epoch,
             root=parameters.root.hex(),
             root_height=parameters.root_height,
             started_ns=now_ns,
-            members=members,
+            members=member_count,
             total_weight=parameters.weights.total,
             quorum=parameters.quorum,
             level=parameters.level,
@@ -417,7 +419,10 @@ class ChainRows:
             self._views.append((now_ns, node, seen.epoch, seen.view, seen.reason))
 
     def _timeout(self, node: int, now_ns: int, message: TimeoutMessage) -> None:
-        """Note who gives up the latest view: if they are too few, the chain halts there."""
+        """Note which validators time out in the latest view.
+
+        With too few, the chain stays there.
+        """
         view = (message.timeout.epoch, message.timeout.view)
         if view > self._gave_up:
             self._gave_up, self._giving_up = view, 0
@@ -511,7 +516,7 @@ class ChainRows:
             reason=reason,
         )
 
-    # -- counted ------------------------------------------------------------------------------
+    # -- observations that are only counted ---------------------------------------------------
 
     def _no_vote(self, node: int, now_ns: int, seen: NoVote) -> None:
         self._count(node, "no_vote", "proposal", seen.reason)
@@ -542,7 +547,7 @@ class ChainRows:
             gathered.clear()
 
     def finish(self) -> None:
-        """Write the blocks that are still open when the run ends; of rival histories one lasts."""
+        """Write the blocks that are still open at the end. Of rival branches, one survives."""
         history = self._history() if self._split and self._chained else None
         for key, record in self._blocks.items():
             undone = history is not None and record.committed_ns >= 0 and key not in history
@@ -551,7 +556,7 @@ class ChainRows:
         self._end()
 
     def _end(self) -> None:
-        """Write how the chain stands, and who still tries to go on."""
+        """Write the final height, and the weight that has timed out in the latest view."""
         epoch, view = self._gave_up
         pinned = self.epoch_of(epoch) if epoch >= 0 else None
         weights = () if pinned is None else pinned.weights.weights
@@ -574,7 +579,7 @@ def _transactions(block: Block) -> int:
 
 
 def _burned(before: LedgerState, after: LedgerState) -> dict[int, int]:
-    """Return what a block burned, by validator: it is all that stake can vanish by."""
+    """Return the stake that a block burned, by validator. Stake can vanish in no other way."""
     if after.books.stake.burned == before.books.stake.burned:
         return {}
 

@@ -1,8 +1,8 @@
 """Clients whose transactions travel ahead of the blocks, in batches that their validator sends.
 
-Transaction i goes to validator i mod n, and waits at its client while that is down or its share of
-the mempool is full. A leader proposes the batches that it holds; a voter waits for those it lacks.
-Left out: link rules, downlinks and outages of receivers, which delay no batch.
+Transaction i goes to validator i mod n. It waits at its client while that validator is down or has
+filled its share of the mempool. A leader proposes the batches that it holds, and a voter waits for
+those that it lacks. Link rules, downlinks and outages of receivers are not modelled for batches.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from sim.world.network.tcp import SEGMENT_BYTES, Connection
 
 _NS_NHZ = 10**18
 _PARTS = 16
-"""Parts of a batch whose latencies are told apart."""
+"""The number of parts of a batch whose latencies are counted separately."""
 _LOSS_BITS = 30
 _KIND = "transaction_batch"
 
@@ -33,7 +33,7 @@ _KIND = "transaction_batch"
 class _Batch(NamedTuple):
     ref: PayloadRef
     held_ns: list[int]
-    """From when each validator has it."""
+    """The time from which each validator holds the batch."""
 
 
 class BatchedPayload(ClientPayload):
@@ -73,7 +73,7 @@ class BatchedPayload(ClientPayload):
             self._env.at(1 + mix(self._key, node.id, count) % self._period_ns, self._close, node)
 
     def _close(self, node: Node) -> None:
-        """Send what the clients of a validator have submitted since its last batch."""
+        """Batch and send the transactions that a validator has received since its last batch."""
         now, me = self._env.now, node.id
         submitted = self._full(me, now)
         while node.up and self._closed[me] < submitted and len(self._open[me]) < self._room:
@@ -84,7 +84,7 @@ class BatchedPayload(ClientPayload):
         self._env.at(now + self._period_ns, self._close, node)
 
     def _spread(self, source: Node, ref: PayloadRef, now_ns: int) -> list[int]:
-        """Return when each validator has a batch. None overtakes an earlier one."""
+        """Return when each validator receives a batch. No batch overtakes an earlier one."""
         me, first, _, size = ref
         held, uplink = self._arrived_ns[me], source.links[0].agents
         medians = self._tables.median_ns[source.region].tolist()
@@ -140,7 +140,7 @@ class BatchedPayload(ClientPayload):
         return twice * _NS_NHZ // (2 * self._clients.rate_nhz)
 
     def commit(self, block: Block, now_ns: int) -> None:
-        """End the transactions of a block, but for those that a rival block has ended already."""
+        """Complete a block's transactions, except those that a rival block has completed."""
         for ref in filter(self._batch_of, block.payload):
             del self._open[ref.gateway][ref.first]
             self._ended[ref.gateway] = ref.last + 1

@@ -1,7 +1,7 @@
 """Simple clients as the validators' source of transactions: an even stream, without agents.
 
-Transaction i is submitted at (i + 1) / rate. Batches go to the validators in turn, and whoever
-proposes may take any batch that is full: the way of a transaction to a proposer is left out.
+Transaction i is submitted at (i + 1) / rate. Batches are assigned to the validators in turn, and
+any leader may propose any full batch. The path of a transaction to the leader is not modelled.
 """
 
 from __future__ import annotations
@@ -21,16 +21,16 @@ from sim.world.latency_buckets import bucket_of
 
 _NS_NHZ = SECOND_NS**2
 _BATCH_NS = 1_000_000
-"""A batch holds what is submitted in this time, and one transaction at least."""
+"""A batch holds the transactions that are submitted in this time, but at least one."""
 _BLOCKS_AHEAD = 8
-"""Full blocks' worth of batches that a proposer is shown beyond those committed."""
+"""A leader is offered enough uncommitted batches to fill this many blocks."""
 
 
 class ClientPayload:
     """The transactions of clients, and their rows in `traffic` and `latency`."""
 
     queued_bytes = 0
-    """Bytes that uplinks have taken on, and that are recorded only once they have left."""
+    """Bytes that wait on uplinks, and that are only recorded once they have been sent."""
 
     def __init__(
         self, clients: Clients, limits: Consensus, regions: Sequence[str], rows: RowStream
@@ -72,7 +72,7 @@ class ClientPayload:
         return now_ns if all(self._is_made(ref, now_ns) for ref in refs) else NEVER
 
     def give_back(self, validator: int, refs: tuple[PayloadRef, ...]) -> None:
-        """Do nothing: whatever is not committed is shown again."""
+        """Do nothing, since all uncommitted batches are offered again anyway."""
 
     def submitted_ns(self, ref: PayloadRef) -> int:
         """Return when the transactions of a batch were submitted, on average."""
@@ -80,7 +80,7 @@ class ClientPayload:
         return (2 * before + self._batch + 1) * _NS_NHZ // (2 * self._clients.rate_nhz)
 
     def commit(self, block: Block, now_ns: int) -> None:
-        """End the transactions of a block; those of a batch count as submitted in its middle."""
+        """Complete a block's transactions, with each batch's mean time of submission."""
         for ref in block.payload:
             number = ref.first // self._batch
             if self._is_made(ref, now_ns) and number >= self._ended[ref.gateway]:

@@ -1,8 +1,8 @@
-"""Execute the effects of validators under SimPy, and feed them events.
+"""Carry out the effects of simulated validators, and feed them their events.
 
-Owns the dispatch from effect to action, timers, what is persisted, and the answers to payload and
-block requests. The core runs unchanged: this file and `sim.live` are the only places that differ
-between a simulation and real sockets.
+The driver dispatches effects, runs timers, keeps the persisted state, and answers requests for
+payload and blocks. The core runs unchanged: only this module and `sim.live` differ between a
+simulation and real sockets.
 """
 
 from __future__ import annotations
@@ -50,7 +50,7 @@ from sim.world.payload import Payload
 
 
 def _handled(core: Core, event: Event, now_ns: int) -> list[Effect]:
-    """Call a core. Compiled, the call of a known class goes straight to its machine code."""
+    """Call a core. The branches let compiled code call the two known classes directly."""
     if isinstance(core, Validator):
         return core.handle(event, now_ns)
     if isinstance(core, Replica):
@@ -59,10 +59,10 @@ def _handled(core: Core, event: Event, now_ns: int) -> list[Effect]:
 
 
 class Driver(MessageReceiver):
-    """Drive all validators of one run.
+    """Drives all validators of one run.
 
-    `monitors` take in every observation, every message as it is signed, and every proposal as it is
-    made and as it leaves, in order.
+    The `monitors` receive, in order, every observation, every message when it is signed, and every
+    proposal when it is made and when it is sent.
     """
 
     def __init__(
@@ -115,7 +115,7 @@ class Driver(MessageReceiver):
                 self._answer(now)
 
     def _event(self, node: Node, sent: Transmission) -> Event:
-        """Return the event for the core of `node`; keep it if all receivers get the same."""
+        """Return the event for the core of `node`, and cache it if all receivers get the same."""
         sender, message, verified = sent.sender, sent.message, sent.verified
         doubted = verified and self.signatures.needs_verification(sender, message)
         if doubted and sender != node.id:
@@ -184,7 +184,7 @@ class Driver(MessageReceiver):
         self.queue.at(due, self.wake, (node, node.life, alarm.token))
 
     def wake(self, due: tuple[Node, int, Any]) -> None:
-        """Run the attack on `node`: its alarm is due, or (token None) its own start."""
+        """Run the attack on `node` for an alarm that is due, or for its start (token None)."""
         node, life, token = due
         if node.attacked is not None and node.up and life == node.life:
             self.execute(node, node.attacked.on_alarm(token, self.queue.now_ns))
@@ -194,7 +194,7 @@ class Driver(MessageReceiver):
         self.corrupted(node.id)
 
     def corrupted(self, node: int) -> None:
-        """Believe a validator no longer: an adversary has taken it over."""
+        """Stop treating a validator as honest, since an adversary has corrupted it."""
         self._monitors.corrupted(node)
         self._chain_rows.corrupted(node)
 
@@ -204,7 +204,7 @@ class Driver(MessageReceiver):
         self._monitors.observe(node.id, self.queue.now_ns, effect)
 
     def _certified(self, node: Node, effect: Certified) -> None:
-        # Who collected a certificate has verified its signatures one by one.
+        # The collector of a certificate has already verified its signatures one by one.
         self.transport.remember(node, ((effect.qc.id(), 0),))
         self._monitors.observe(node.id, self.queue.now_ns, effect)
 
@@ -242,14 +242,14 @@ class Driver(MessageReceiver):
         self.transport.broadcast(node, message, size, ready)
 
     def _proposed(self, node: Node, message: Message, size_bytes: int) -> None:
-        """Note a proposal as it leaves, unless its sender made it up in another's name."""
+        """Record a proposal when it is sent, unless the sender forged it in another's name."""
         now = self.queue.now_ns
         if isinstance(message, Proposal):
             if message.block.proposer == node.id or self.signatures.verify(node.id, message):
                 self._chain_rows.proposed(message.block, now, size_bytes)
                 self._monitors.proposed(message.block, now)
         elif isinstance(message, (Word, Again)) and not is_statement(message):
-            # A member may hide its proposal inside any message.
+            # An attacker may hide its proposal inside any message.
             for part in parts(message):
                 if isinstance(part, Block) and 0 <= part.view | part.epoch < FARTHEST:
                     self._chain_rows.proposed(part, now, size_bytes)
@@ -264,9 +264,10 @@ class Driver(MessageReceiver):
         return size
 
     def _signed(self, node: Node, message: Message) -> tuple[Message, int]:
-        """Sign a message for its sender, and charge the sender's computer for it.
+        """Sign a message for its sender, and charge the sender's CPU for it.
 
-        What one `handle` both sends to itself and broadcasts is one object, signed once.
+        A message that one `handle` both sends to itself and broadcasts is one object, and is signed
+        once.
         """
         last = self._last_signed
         if last[0] is message:
@@ -277,11 +278,12 @@ class Driver(MessageReceiver):
         return signed, ready
 
     def _set_timer(self, node: Node, effect: SetTimer) -> None:
-        """Arm the latest timer of its purpose; a superseded one never reaches the core.
+        """Set a timer. It replaces the previous timer of its purpose, which then never fires.
 
-        One call a purpose counts at a time: when it comes early it is put in again.
+        Each purpose has one valid entry in the event queue. If that entry is due before the timer,
+        it is scheduled again.
         """
-        fields: tuple[Any, ...] = effect  # Compiled, a typed id would be taken apart and made anew.
+        fields: tuple[Any, ...] = effect  # Compiled code would unpack and rebuild a typed id.
         timer_id = fields[0]
         purpose = timer_id[2]
         due = self.queue.now_ns + effect.delay_ns

@@ -1,8 +1,8 @@
-"""Run a core on a machine with a clock, a disk and keys that faults can impair.
+"""Run a core on a machine whose clock, disk and keys faults can impair.
 
-Owns what lies between a core and its caller (the driver, or an attack): the time that the core
-sees, and which of its own statements leave, and when. Statements that an adversary makes up itself
-don't pass here: it holds its keys. Must not know when faults begin.
+The machine sits between a core and its caller, which is the driver or an attack. It determines the
+time that the core sees, and whether and when the core's signed messages leave. Messages that an
+adversary creates itself do not pass through it, because the adversary holds the keys.
 """
 
 from __future__ import annotations
@@ -25,9 +25,9 @@ if TYPE_CHECKING:
 
 
 class Machine:
-    """A core with its machine; callers use it as the core.
+    """A core on its machine. Callers use it in place of the core.
 
-    `owes(me, message)` returns True if a message carries an unsigned statement of `me`.
+    `owes(me, message)` returns True if a message still needs a signature of `me`.
     """
 
     def __init__(
@@ -41,14 +41,14 @@ class Machine:
         self.unsigned = 0
         """Number of faults that prevent signing."""
         self.account: KeyServiceUse | None = None
-        """The key service's account that holds its keys; None: it holds them itself."""
+        """The key service that holds its keys, or None if it holds them itself."""
         self.services: list[KeyService] = []
         """Key services that must all grant a signature."""
         self.signed = self.signing_ns = 0
         """Number of signatures that services granted, and their total time."""
         self._unwritten: Persist | None = None
         self._last_ns = 0
-        """When the last of its own statements leaves; later ones never overtake it."""
+        """When its last signed message leaves. Later ones never overtake it."""
 
     @property
     def chain(self) -> Chain:
@@ -66,7 +66,7 @@ class Machine:
     def handle(self, event: Event, now_ns: int) -> list[Any]:
         """Pass `event` to the core with the time of its own clock; return what leaves, and when."""
         if isinstance(event, Restarted):
-            # What was not written is lost with the memory.
+            # State that was not written to disk is lost in the crash.
             self._unwritten = None
             self._last_ns = now_ns
             self.disk.crash(now_ns)
@@ -95,8 +95,10 @@ class Machine:
         return self.disk.sound and self.disk.durable_ns(now_ns) == now_ns >= self._last_ns
 
     def _delayed(self, effects: list[Any], now_ns: int) -> list[Any]:
-        """Persist state before statements leave, delay them until they are signed, and replace by a
-        refusal those that cannot leave."""
+        """Delay signed messages until the state is persisted and the signature is granted.
+
+        A message that cannot leave is replaced by an observation that says why.
+        """
         out: list[Any] = []
         if self._unwritten is not None:
             self._write(self._unwritten, now_ns, out)

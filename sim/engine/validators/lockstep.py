@@ -1,7 +1,7 @@
-"""A validator that acts in rounds: `explore` searches with it, and a run repeats a story with it.
+"""A validator that acts in rounds, for `explore` and for runs that repeat its counterexamples.
 
-In a round it takes all messages that have come, in one order, and then the timers that are due. As
-everywhere, a timer replaces the older one of its name.
+In each round, it handles all messages that have arrived, in a fixed order, and then the timers that
+are due. As in the driver, a timer replaces the previous one of the same name.
 """
 
 from __future__ import annotations
@@ -40,21 +40,21 @@ def signed(me: int, message: Message) -> Message:
 
 
 class RoundNode:
-    """A core with its clock, its timers, its disk, and the lies that it tells."""
+    """A core with its clock, its timers, its disk, and its Byzantine actions (`lies`)."""
 
     def __init__(self, core: Any, size: int, round_ns: int) -> None:
         self.core, self.size, self.round_ns = core, size, round_ns
         self.ahead_ns = -round_ns
-        """Its clock, less the true time: it starts in round 1."""
+        """Its clock minus the true time. Its clock reads 0 in round 1."""
         self.timers: dict[str, Any] = {}
-        """By name: when it is due, and its id."""
+        """The due time and id of each timer, by name."""
         self.disk: Any = None
         self.lies: tuple[tuple[str, int | None], ...] = ()
 
     def play(
         self, number: int, letters: list[Letter], deeds: Iterable[tuple[str, int | None]] = ()
     ) -> list[Any]:
-        """Play a round; return what is sent, to itself too, and what is observed."""
+        """Run one round. Return the messages sent, including to itself, and the observations."""
         out: list[Any] = []
         if number == 1:
             self._take(Started(), number, out)
@@ -77,12 +77,12 @@ class RoundNode:
         return out
 
     def next_round(self) -> int:
-        """Return the round in which its next timer runs out."""
+        """Return the round in which its next timer fires."""
         due_ns: int = min(self.timers.values(), default=(1 << 62,))[0]
         return -((self.ahead_ns - due_ns) // self.round_ns)
 
     def _in_order(self, letters: list[Letter]) -> list[Letter]:
-        """Order by sender, from its own next one round; those of one sender by what they hold."""
+        """Order messages by sender, cyclically from this validator, and then by content."""
         if len(letters) < 2:
             return letters
         me, size = self.core.me, self.size
@@ -99,7 +99,7 @@ class RoundNode:
             self._take(TimerFired(first[1]), number, out)
 
     def _take(self, event: Event, number: int, out: list[Any]) -> None:
-        """Hand the core an event, and at once all that it says to itself."""
+        """Pass an event to the core, followed at once by the messages that it sends itself."""
         me: int = self.core.me
         waiting, now_ns = [event], number * self.round_ns + self.ahead_ns
         while waiting:
@@ -121,7 +121,7 @@ class RoundNode:
                     out.append(effect)
 
     def _told(self, effect: Send | Broadcast) -> list[Send]:
-        """Return what each receiver of a message gets in its place."""
+        """Return what each receiver gets in place of a message, after the Byzantine actions."""
         found = []
         for to in [effect.to] if isinstance(effect, Send) else range(self.size):
             messages = [effect.message] * (to != self.core.me)
@@ -133,21 +133,21 @@ class RoundNode:
 
 
 def received(sender: int, message: Message) -> Event:
-    """Return the event of a message whose signatures hold."""
+    """Return the event for a message with valid signatures."""
     if type(message) is BlocksResponse:
         return BlocksReceived(sender, message)
     return new_tuple(MessageReceived, (sender, message, True))
 
 
 class LockstepCore:
-    """Stands in a core's place during a run: in rounds at first, then as things come."""
+    """Takes a core's place in a run. It acts in rounds at first, and then event by event."""
 
     def __init__(self, core: Any, size: int, lockstep: Lockstep) -> None:
         self._node, self._lockstep = RoundNode(core, size, lockstep.round_ns), lockstep
         self._letters: list[Letter] = []
         self._restarted = self._free = False
         self.received: Callable[[int, int, Message], None] | None = None
-        """Told of each letter that a round has taken: receiver, time, message."""
+        """Called with the receiver, the time and the message for each message of a round."""
 
     @property
     def chain(self) -> Any:
@@ -177,7 +177,8 @@ class LockstepCore:
             node.lies = ()
         epoch = getattr(node.core, "epoch", 0)
         out = node.play(number, self._letters, deeds + [(d.does, d.victim) for d in mine])
-        # Monitors see a round's effects after all its letters: not which came after an epoch's end.
+        # Monitors see a round's effects only after all its messages, so they could not tell which
+        # messages came after the end of an epoch.
         if self.received and not self._restarted and epoch == getattr(node.core, "epoch", 0):
             for _, message in self._letters:
                 self.received(node.core.me, now_ns, message)

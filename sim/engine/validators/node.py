@@ -1,4 +1,4 @@
-"""One validator of a run: its core, its computer and its lines, and what survives a crash."""
+"""One validator of a run: its core, its CPU and its links, and the state that survives a crash."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ class CoreUnderAttack(Core, Protocol):
 
 
 class ArmedTimer:
-    """The latest timer of one purpose. `wake_ns`: of the one call in the queue that counts."""
+    """The latest timer of one purpose. `wake_ns` is the time of its valid queue entry."""
 
     __slots__ = ("due_ns", "id", "wake_ns")
 
@@ -49,7 +49,10 @@ class ArmedTimer:
 
 
 class Node:
-    """Mutable state of one validator; `life` counts its restarts, so that old events die."""
+    """The mutable state of one validator.
+
+    `life` counts its crashes, so that events from before a crash can be discarded.
+    """
 
     __slots__ = (
         "attacked",
@@ -84,17 +87,17 @@ class Node:
         self.downlink: Lane = links[1].consensus
         self.up = True
         self.keys_elsewhere = False
-        """Whether a key service signs for it, so that its own processors don't."""
+        """Whether a key service signs for it, in which case signing costs it no CPU time."""
         self.life = 0
         self.sequence = 0
         self.persisted: PersistentState | None = None
         self.timers: dict[str, ArmedTimer] = {}
         self.relayed = Recent(_RELAYED_KEPT)
         self.leaving: deque[tuple[int, Any]] = deque()
-        """(when its last bit leaves, delivery) of what may still wait in the uplink."""
+        """The copies that may still wait in the uplink, each with the time its last bit leaves."""
         self.attacked: CoreUnderAttack | None = None
         self.copies: list[Validator] = []
-        """Further cores of this identity, in an adversary's hands."""
+        """Further cores with this identity, which an adversary runs."""
 
     def take_over(self, attacked: CoreUnderAttack) -> None:
         """Replace the core by an attacked one."""

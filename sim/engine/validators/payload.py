@@ -1,7 +1,7 @@
-"""The agent plane as the validators' source of transactions.
+"""The agent model as the validators' source of transactions.
 
-Owns: which references a validator has been given back, and the answers that all voters of one block
-share. The plane is advanced to the present before any question: the clock belongs to the loop.
+The event loop owns the clock, so the agent model is advanced to the current time before each query.
+Answers are cached, since all voters of one block ask the same.
 """
 
 from __future__ import annotations
@@ -17,9 +17,10 @@ if TYPE_CHECKING:
 
 
 class PlanePayload:
-    """The agent plane as the validators' source of transactions.
+    """Supplies validators with references to the agents' transaction batches.
 
-    `horizon(now_ns)`: time before which no fault touches the plane; it may be solved that far.
+    `horizon(now_ns)` returns the time before which no fault affects the agent model, so that the
+    model may run ahead up to it.
     """
 
     def __init__(self, plane: AgentPlane, horizon: Callable[[int], int]) -> None:
@@ -27,9 +28,9 @@ class PlanePayload:
         self._horizon = horizon
         self._returned: dict[int, list[PayloadRef]] = {}
         self._held: dict[int, tuple[tuple[PayloadRef, ...], list[int] | None]] = {}
-        """By reference list: when each validator holds all of it; None if some is made up."""
+        """For each list of references, when each validator holds all; None if any is forged."""
         self._solved_ns = 0
-        """How far the plane was solved when those were computed."""
+        """The time up to which the agent model had run when `_held` was computed."""
         self._ended: dict[int, int] = {}
         """By gateway: the transactions below this number are committed."""
 
@@ -53,13 +54,13 @@ class PlanePayload:
             return held
         if held == NEVER:
             self._plane.pull(validator, refs)
-        # The rest arrives after the time up to which the plane is solved.
+        # The rest arrives after the time up to which the agent model has run.
         return self._plane.now_ns + 1
 
     def _all_held(self, refs: tuple[PayloadRef, ...]) -> list[int] | None:
-        """Return when each validator holds all of `refs`: computed per block, not per voter.
+        """Return when each validator holds all of `refs`. This is computed once per block.
 
-        None if a member made some of them up: nobody will ever hold those.
+        Returns None if an attacker forged some of them, since no validator will ever hold those.
         """
         if self._plane.now_ns != self._solved_ns:
             self._solved_ns = self._plane.now_ns
@@ -75,10 +76,10 @@ class PlanePayload:
         self._returned.setdefault(validator, []).extend(self._plane.made(refs))
 
     def commit(self, block: Block, now_ns: int) -> None:
-        """End the transactions of a block, but for those that a rival block has ended already.
+        """Complete a block's transactions, except those that a rival block has completed.
 
-        Each branch commits a gateway's ranges in order and without gap. Two branches that were both
-        committed (safety is violated) end each transaction once, at its first commit.
+        Each branch commits a gateway's ranges in order and without gaps. If two branches were both
+        committed, which violates safety, each transaction is completed once, at its first commit.
         """
         ended = self._ended
         new = [ref for ref in block.payload if ref.first >= ended.get(ref.gateway, 0)]

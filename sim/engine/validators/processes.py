@@ -1,7 +1,8 @@
-"""Validators as processes: one thread each, a cost for everything, on cores that they may share.
+"""Model validators as single-threaded processes with a cost per step, on shared CPU cores.
 
-A core stays with a process until that has nothing left to do, or waits for its disk; then it goes
-to the one that has waited longest. A process verifies each signature once, however it comes.
+A process keeps its CPU core until it has nothing left to do or waits for its disk. The core then
+goes to the process that has waited longest. A process verifies each signature only once, in
+whichever message it arrives.
 """
 
 from __future__ import annotations
@@ -19,14 +20,14 @@ from sim.scenario.sections import Process
 from sim.world.chance import Chance, mix
 
 KEPT_A_VALIDATOR: Final = 32
-"""Signatures that a process remembers as verified, for each validator of the network."""
+"""The number of verified signatures that a process remembers, per validator of the network."""
 
 
 class CopyDraws:
-    """The bits that decide delay and loss of one sender's copies.
+    """The random bits that decide the delay and loss of one sender's messages.
 
-    They follow from what a copy is about, not from what was sent before it: so real processes,
-    whose events come in another order, meet the same delays.
+    They depend on a message's kind, view and receiver, and not on the order of sending. Real
+    processes, whose events come in another order, therefore see the same delays.
     """
 
     def __init__(self, chance: Chance, me: int, size: int) -> None:
@@ -44,7 +45,7 @@ class _SharedCore:
     def __init__(self) -> None:
         self.free_ns = 0
         self.ready: deque[_Thread] = deque()
-        """Who has something to do; the first runs."""
+        """The processes that have work to do. The first one is running."""
 
 
 class _Thread:
@@ -133,7 +134,7 @@ class ProcessTransport(Transport):
             self.queue.at(self.queue.now_ns, self._run, thread.core)
 
     def _run(self, core: _SharedCore) -> None:
-        """Begin with the next message on a core, once that is free."""
+        """Start on the next message on a CPU core, once that core is free."""
         now_ns = self.queue.now_ns
         if core.free_ns > now_ns:
             self.queue.at(core.free_ns, self._run, core)

@@ -1,4 +1,4 @@
-"""Rows of the table `stations` for the validators' own lines and computers; servers of stations."""
+"""The rows of the table `stations` for validators' links and CPUs, and the servers per station."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from sim.world.network.stations import Cpu, Lane
 
 
 class StationSums:
-    """A station of a validator, and how much of its running sums is written."""
+    """A validator's station, and the part of its running totals that has been written."""
 
     __slots__ = ("busy_ns", "lane", "name", "node", "served", "servers", "station", "wait_ns")
 
@@ -23,9 +23,9 @@ class StationSums:
 
 
 class StationRows:
-    """Differences of the stations' running sums from second to second.
+    """Writes the change of each station's running totals in every second.
 
-    Work is booked while it is done: what still waits belongs to the seconds to come.
+    Work counts in the second in which it is done, so queued work belongs to later seconds.
     """
 
     def __init__(self, rows: RowStream, nodes: list[Node]) -> None:

@@ -1,4 +1,4 @@
-"""Count validators' messages by second, kind and region pair, without an object a message."""
+"""Count validators' messages by second, kind and region pair, without an object per message."""
 
 from __future__ import annotations
 
@@ -43,9 +43,9 @@ class Flow:
 
 
 class ConsensusTraffic:
-    """The flows of all kinds.
+    """The message counts of all kinds.
 
-    `delivered`: messages handed to cores in the whole run, up to the last closed second.
+    `delivered` counts the messages that reached cores, from the start up to the last closed second.
     """
 
     __slots__ = ("_closed", "_flows", "_lost", "_names", "_other", "_rows", "delivered", "regions")
@@ -86,7 +86,7 @@ class ConsensusTraffic:
         cell[1] += size_bytes
 
     def offer_other(self, lane: str, kind: str, source: int, target: int, size_bytes: int) -> None:
-        """Count something that a validator sends beside consensus, from one region to another."""
+        """Count a message other than consensus that a validator sends between two regions."""
         cell = self._other.setdefault((lane, kind, source * self.regions + target), [0, 0])
         cell[0] += 1
         cell[1] += size_bytes

@@ -1,10 +1,11 @@
-"""Move messages between validators: uplink, wire, downlink, verification, core.
+"""Carry messages between validators: uplink, network, downlink, verification, core.
 
-Owns every instant between an effect and the event that it becomes at a peer. A delivery is one
-object that is due twice: when its last bit can have arrived (downlink), and when its verification
-is done (core). A node's own statements leave in the order in which it made them.
-Relays of a tree or gossip forward what they have decoded, before they verify it.
-Must not know: what messages mean, beyond their size and the signatures they carry.
+This module models all the time between an effect and the event that it causes at a peer. It looks
+only at a message's size and signatures. A delivery is one object that is scheduled for the arrival
+of its last bit, and again for the end of its verification. A node's own signed messages leave in
+the order in which it made them.
+
+Relays of a tree or of gossip forward a message before they verify it.
 """
 
 from __future__ import annotations
@@ -55,15 +56,16 @@ class BroadcastRelay:
         self.origin = origin
         self.message = message
         self.children = children
-        """Whom each node passes it to; None for gossip, where each draws its peers."""
+        """The nodes to which each node forwards it; None for gossip, where peers are random."""
         self.fanout = fanout
 
 
 class Transmission:
-    """What all copies of one transmission share. `sender`: whose message it is.
+    """The data that all copies of one message share. `sender` is its origin.
 
-    `work_ns`: what decoding and loose signatures cost a receiver; certificates come on top.
-    `risk`: draws of the loss hash below this can have lost a packet on the worst of all paths.
+    `work_ns` is the receiver's cost of decoding it and of verifying its single signatures, without
+    certificates. `risk` is a threshold on the random bits for loss: at or above it, no packet is
+    lost even on the worst path.
     """
 
     __slots__ = (
@@ -100,13 +102,13 @@ class Transmission:
         self.relay = relay
         self.verified = True
         self.proven = False
-        """Whether its signatures were in doubt, and a receiver has found that they hold."""
+        """Whether its signatures were in doubt, and a receiver has verified them."""
         self.risk = risk
         self.event: Any = None
         """The event for the receivers' cores: the same for all, so it is made once."""
 
     def corrupted(self) -> Transmission:
-        """Return what arrives in its place where its signatures no longer hold."""
+        """Return the transmission as it arrives after corruption, with invalid signatures."""
         load = Load(0, self.certificates)
         twin = Transmission(
             self.sender, self.message, self.size_bytes, load, self.work_ns, self.flow, self.relay
@@ -116,11 +118,11 @@ class Transmission:
 
 
 class QueuedCopy(QueuedEvent):
-    """One copy on its way to one receiver, between the regions of `pair`.
+    """One copy of a message on its way to one receiver, between the regions of `pair`.
 
-    It is due once for each stage: `ARRIVING` when its last bit can have come in at the earliest,
-    `RECEIVED` where the downlink was busy then, `VERIFIED` when the receiver's computer is done.
-    Nothing comes of it once it is `REVOKED`: its sender crashed before it had left.
+    It is scheduled once per stage: `ARRIVING` at the earliest arrival of its last bit, `RECEIVED`
+    if the downlink was busy then, and `VERIFIED` when the receiver's CPU is done. A `REVOKED` copy
+    is discarded, because its sender crashed before it had left.
     """
 
     __slots__ = ("life", "pair", "receiver", "stage", "transmission", "transport")
@@ -146,13 +148,13 @@ class QueuedCopy(QueuedEvent):
 
 
 NOWHERE = -1
-"""Stands for the epoch or view of a message that is about none."""
+"""Stands for the epoch or view of a message that has none."""
 
 
 class MessageTrace:
-    """Record single messages: copies that are under way at some time of the window, ends included.
+    """Records each copy that is in flight at some time in a window, including its ends.
 
-    Bounded by the messages in flight.
+    Its memory is bounded by the messages in flight.
     """
 
     def __init__(self, rows: RowStream, from_ns: int, to_ns: int) -> None:
@@ -160,7 +162,7 @@ class MessageTrace:
         self._from_ns = from_ns
         self._to_ns = to_ns
         self._open: dict[QueuedCopy, tuple[int, int, int]] = {}
-        """Copies on their way: their sender, when it handed them to its uplink, when they left."""
+        """For each copy in flight: its sender, when it was queued, and when it left."""
 
     def sent(self, copy: QueuedCopy, source: Node, now_ns: int, departed_ns: int) -> None:
         """Note a copy that is handed to its sender's uplink."""
@@ -198,9 +200,9 @@ class MessageTrace:
 
 
 def about(message: Message) -> tuple[int, int]:
-    """Return the epoch and the view that a message is about; NOWHERE for what it does not name.
+    """Return the epoch and view of a message, with NOWHERE for one that it does not have.
 
-    Of many votes or blocks it is the first one's.
+    For a message with several votes or blocks, these are taken from the first.
     """
     if isinstance(message, Word):
         return min(message.height, 1 << 62), min(message.view, 1 << 62)
@@ -217,10 +219,10 @@ def about(message: Message) -> tuple[int, int]:
 
 
 def repair_ns(loss_ppb: int, size_bytes: int, delay_ns: int, bits: int) -> int:
-    """Return the delay of repairing lost packets: the transport under us is reliable.
+    """Return the delay of retransmitting lost packets, since the transport is reliable.
 
-    Probability (n packets x loss) capped at 1, cost one more round trip: TCP and QUIC repair a loss
-    by fast retransmission.
+    With probability min(1, packets x loss), a message takes one more round trip, as with fast
+    retransmission in TCP and QUIC.
     """
     loss = loss_ppb * -(-size_bytes // _PACKET_BYTES)
     return 2 * delay_ns if (bits & LOSS_MASK) * 1_000_000_000 < loss << LOSS_BITS else 0
@@ -235,11 +237,11 @@ class MessageReceiver:
 
 
 class Transport:
-    """The wires and computers of all validators.
+    """The links and CPUs of all validators.
 
-    What reaches a core goes to `receiver`. `revocable`: validators may crash, so what has not
-    left yet has to be known. `aggregate_ns`: what each signer adds to the verification of a
-    certificate that is one signature.
+    Messages that reach a core go to `receiver`. `revocable` says that validators may crash, so
+    unsent copies must be tracked. `aggregate_ns` is the cost per signer of verifying a certificate
+    that is one aggregate signature.
     """
 
     def __init__(
@@ -275,9 +277,9 @@ class Transport:
         self.multiplied_bytes = 0
         """Bytes of copies that pass no uplink: duplicates, and those that a mesh of peers makes."""
         self._own = Flow("own", 1)
-        """Where messages to oneself are counted: nowhere."""
+        """Counts a node's messages to itself. These counts are never recorded."""
         self._statements: dict[type, tuple[int, Flow, int]] = {}
-        """Work, flow and risk of messages that are one statement: all of a kind are equal."""
+        """The cost, flow and loss threshold of each kind of message with one signature."""
         self._receiver = receiver
         self._order_key = chance.key("validators/broadcast-order")
         self._regions = np.array([node.region for node in nodes], dtype=np.int64)
@@ -286,7 +288,7 @@ class Transport:
         self._worst_loss = int(tables.loss_ppb.max())
         self._ruled = not links.idle
         self._by_chance = self._ruled or self._worst_loss > 0 or bool(tables.spread_ns.any())
-        """Whether any draw decides what becomes of a copy."""
+        """Whether the fate of a copy depends on any random draw."""
         self._revocable = revocable
         self._verified = RecentOfEach(len(nodes), _VERIFIED_KEPT)
         """Certificates that each node has verified."""
@@ -297,7 +299,7 @@ class Transport:
     # -- leaving ------------------------------------------------------------------------------
 
     def sign(self, node: Node) -> int:
-        """Return when `node` has signed a statement made now; a key service signed before now."""
+        """Return when `node` has signed a message made now. A key service has already done so."""
         node.sequence = number = node.sequence + 1
         if node.keys_elsewhere:
             return self.queue.now_ns
@@ -415,7 +417,7 @@ class Transport:
     def _launch(
         self, source: Node, sent: Transmission, to: int, departed: int, delay: int, bits: int
     ) -> None:
-        """Wake the receiver when the last bit can have come in at the earliest."""
+        """Schedule a copy for the earliest time at which its last bit can arrive."""
         target = self.nodes[to]
         size = sent.size_bytes
         pair = source.region * self._region_count + target.region
@@ -462,14 +464,14 @@ class Transport:
         return delay
 
     def _note(self, source: Node, departed_ns: int, event: QueuedCopy) -> None:
-        """Remember what leaves later, and forget what has left meanwhile."""
+        """Track a copy until it has left the uplink, and forget those that have left."""
         leaving, now = source.leaving, self.queue.now_ns
         while leaving and leaving[0][0] <= now:
             leaving.popleft()
         leaving.append((departed_ns, event))
 
     def revoke(self, source: Node) -> None:
-        """Lose what has not left a validator that crashes now: its last bit is still here."""
+        """Drop the copies whose last bit has not yet left a validator that crashes now."""
         now = self.queue.now_ns
         for departed_ns, event in source.leaving:
             if departed_ns > now:
@@ -513,7 +515,7 @@ class Transport:
             self.receive(event)
 
     def receive(self, event: QueuedCopy) -> None:
-        """Decode and verify what has come in, and relay it first where that is asked."""
+        """Decode and verify a copy that has arrived, after forwarding it if this is a relay."""
         node, sent = event.receiver, event.transmission
         if sent.relay is not None and not self._relay(node, event, sent.relay):
             return
@@ -576,4 +578,4 @@ class Transport:
 
 _ONE = Load(1)
 _SPREAD = (Proposal, TimeoutCertificateMessage, BlockWord)
-"""What is spread by tree or gossip; small statements always go straight."""
+"""The kinds that spread by tree or gossip. Small messages always go directly."""

@@ -1,6 +1,7 @@
-"""What a message costs its receiver: loose signatures, certificates, bytes to decode.
+"""Count the signatures in a message that its receiver must verify.
 
-A certificate counts once a node: who has verified it (or collected it) does not verify it again.
+A certificate counts once per node: a node that has verified or collected it does not verify it
+again.
 """
 
 from __future__ import annotations
@@ -25,7 +26,7 @@ from sim.protocol.words import Again, Certificate, Word, parts
 
 
 class Load(NamedTuple):
-    """Signatures to verify: `loose` ones one by one, `certificates` as (key, signatures)."""
+    """The signatures to verify: `loose` single ones, and `certificates` as (key, count)."""
 
     loose: int
     certificates: tuple[tuple[bytes, int], ...] = ()
@@ -35,7 +36,7 @@ _ONE = Load(1)
 NO_LOAD = Load(0)
 _ONE_STATEMENT = (VoteMessage, OperationMessage, TimeoutMessage)
 _TCS: dict[int, tuple[TC, tuple[tuple[bytes, int], ...]]] = {}
-"""Loads of TCs by object: whoever is behind is sent the same one, and its id hashes n timeouts."""
+"""A cache by object. Lagging validators all get the same TC, and its id hashes n timeouts."""
 _TCS_KEPT = 512
 
 
@@ -61,7 +62,7 @@ def load_of(message: Message) -> Load:
         return Load(blocks.loose + proof.loose, certificates)
     if isinstance(message, (Word, Again)):
         held = parts(message)
-        # Who holds a certificate of a value needs no other, whoever has signed it.
+        # A validator that holds a certificate for a value needs no other, whoever signed it.
         known = {c.signed_bytes(): c.signers.bit_count() for c in held if type(c) is Certificate}
         return Load(sum([isinstance(part, Word) for part in held]), tuple(known.items()))
     return NO_LOAD

@@ -1,1 +1,1 @@
-"""Everything that a few faults can do to a small network: `creto-sim explore`."""
+"""The search behind `creto-sim explore`: all schedules of a few faults in a small network."""

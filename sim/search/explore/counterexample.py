@@ -1,4 +1,4 @@
-"""Tell a story that `explore` has found: in words, as a scenario file, and as a run's picture."""
+"""Present a counterexample of `explore` as text, as a scenario file, and as a diagram."""
 
 from __future__ import annotations
 
@@ -44,9 +44,9 @@ _FAULTS = {
     "invent": "{0} turns Byzantine: it sends a chain that it alone has certified",
     "flood": "{0} turns Byzantine: it sends hundreds of versions of each of its blocks",
 }
-_PROPOSALS_TOLD = 4
+_PROPOSALS_SHOWN = 4
 _AFTER_THE_HEAL = 6
-"""Rounds of a standstill that are told."""
+"""The number of rounds of a stall that are shown."""
 
 
 def _listed(nodes: Iterable[int]) -> str:
@@ -62,7 +62,10 @@ def fault_text(step: Step, story: Story) -> str:
 
 
 class Telling:
-    """A story, played once more. `lines`: (round, whether it is a fault, sentence)."""
+    """A counterexample that has been replayed in order to describe it.
+
+    Each of `lines` has a round, whether it describes a fault, and a sentence.
+    """
 
     def __init__(self, network: SmallNetwork, story: Story) -> None:
         self.network, self.story = network, story
@@ -87,7 +90,7 @@ class Telling:
         self._nodes[me] = node
         acts = [self._words(message) for _, message in sent]
         proposals = [act for act in dict.fromkeys(acts) if act.startswith("Proposal")]
-        if untold := set(proposals[_PROPOSALS_TOLD:]):
+        if untold := set(proposals[_PROPOSALS_SHOWN:]):
             acts = [f"{len(untold)} more proposals" if act in untold else act for act in acts]
         acts += [
             f"{self._name(each)} is final at height {h}" for h, each in enumerate(node.chain, 1)
@@ -107,7 +110,7 @@ class Telling:
         return self._names.get(block, "nil" if block == NIL else "a block that was never sent")
 
     def _words(self, message: Any) -> str:
-        """Return what a message says; nothing for requests and their answers."""
+        """Describe a message. Requests and their responses give an empty text."""
         phase = type(message).__name__.removesuffix("Message")
         if block := proposed_block(message):
             name = self._names.setdefault(block.id, f"B{len(self._names) + 1}")
@@ -125,7 +128,7 @@ class Telling:
         return f"{phase}{subject} in view {message.view}{height}"
 
     def _marks(self) -> list[tuple[int, int, str]]:
-        """Return round, validator and a few words for the faults that a run's picture lacks."""
+        """Return the round, validator and label of each fault that the diagram would not show."""
         return [
             (at, nodes[0], "its timer fires early" if kind == "early" else "turns Byzantine")
             for at, kind, nodes in self.story
@@ -133,13 +136,13 @@ class Telling:
         ]
 
     def standing(self) -> str:
-        """Return where those who are up stand in the end."""
+        """Describe the view in which each running validator is at the end."""
         down = [step.nodes[0] for step in self.story if step.kind == "down"]
         up = {me: node for me, node in self._nodes.items() if me not in down}
         return ", ".join(f"{me} is in view {node.core.view}" for me, node in up.items())
 
     def save(self, path: Path) -> None:
-        """Write the scenario that repeats the story, and keeps each of its messages."""
+        """Write a scenario that reproduces the counterexample and records all its messages."""
         scenario = self.network.monitored if self.breaches else self.network.scenario
         plain, time = seen_from(path.parent, scenario(self.story)), self.network.time
         del plain["name"]
@@ -147,7 +150,7 @@ class Telling:
             "window": {"from": "0 s", "to": time(self.last + 1), "detail": "messages"}
         }
         if self.broke in (CONFLICT, CONTRADICTION):
-            # In rounds to its end: other delays might not lead there.
+            # Stay in lockstep to the end, since other delays might not lead to the violation.
             rounds = max(self.last, plain["lockstep"]["rounds"])
             plain["lockstep"] |= {"rounds": rounds, "honest_from": self.network.heal_of(self.story)}
             plain |= {"duration": time(rounds + 1), "expect": plain["expect"][:1]}

@@ -1,7 +1,9 @@
-"""A small network in rounds, the faults that can strike it, and the scenario that repeats them.
+"""A small network that runs in rounds, its faults, and the scenarios that reproduce them.
 
-What is sent in one round arrives in the next, unless the cut of the moment loses it. Faults strike
-during the first views. Cuts and lies stay for a while after that, and then all is healed.
+A message sent in one round arrives in the next, unless the current partition drops it. Faults are
+injected during the first views. Partitions and Byzantine behaviour last for some more rounds, and
+then everything is healed. In the code, a fault schedule is a `Story`, a partition is a cut, and a
+Byzantine action is a lie.
 """
 
 from __future__ import annotations
@@ -23,24 +25,24 @@ from sim.world.chance import Chance
 
 TIMER_ROUNDS = 3
 HOLD_ROUNDS = 8
-"""Rounds for which cuts and lies outlast the last fault: a timeout, and a commit after it."""
+"""Partitions and Byzantine actions last this many more rounds: for a timeout and a commit."""
 STILL_ROUNDS = 150
-"""Rounds without a commit after which a healed network counts as standing still."""
+"""A healed network has stalled if it has not committed two blocks within this many rounds."""
 BREACH = "breach"
-"""What a story breaks if only a monitor of the engine sees it."""
+"""The kind of a violation that only the engine's monitors detect."""
 NO_GOAL = 1 << 30
-"""The length that the chain owes, before the heal."""
+"""Stands for the required length of the chain before the network heals, when there is none."""
 _BELOW_THE_TOP_LEVEL = {
     "byzantine": ["1 %", "100 %"],
     "timeouts_per_block": [Decimal("0.2"), 1000],
     "missed": ["10 %", "100 %"],
 }
-"""A quorum of 82 % needs all of four: one that is down would halt the chain in each search."""
+"""Thresholds that keep the quorum below 82 %, at which one crash among four halts the chain."""
 CUTS = ("unheard", "deaf", "apart", "alone_hears", "heal")
 
 
 class Step(NamedTuple):
-    """One fault. `nodes`: whom it strikes, or the liar and its victim."""
+    """One fault. `nodes` are the affected validators, or the attacker and its victim."""
 
     round: int
     kind: str
@@ -51,7 +53,7 @@ Story: TypeAlias = tuple[Step, ...]
 
 
 def cuts(size: int) -> list[tuple[str, tuple[int, ...]]]:
-    """Return all cuts: around one validator, and between any two sides. Each replaces the last."""
+    """Return all partitions, around one validator or between two sides. Each replaces the last."""
     sides = (side for k in range(2, size // 2 + 1) for side in combinations(range(size), k))
     halves = [("apart", side) for side in sides if 2 * len(side) < size or 0 in side]
     return [("heal", ()), *((kind, (i,)) for kind in CUTS[:-1] for i in range(size)), *halves]
@@ -59,7 +61,7 @@ def cuts(size: int) -> list[tuple[str, tuple[int, ...]]]:
 
 @cache
 def lost_links(kind: str, nodes: tuple[int, ...], size: int) -> frozenset[tuple[int, int]]:
-    """Return the (sender, receiver) of what a cut loses."""
+    """Return the (sender, receiver) pairs whose messages a partition drops."""
     return frozenset(link for ends in _ends(kind, nodes, size) for link in product(*ends))
 
 
@@ -71,21 +73,22 @@ def _ends(kind: str, nodes: Sequence[int], size: int) -> list[tuple[Sequence[int
 
 
 def longer(chain: Chain, other: Chain) -> Chain | None:
-    """Return the chain that holds both; None if they conflict."""
+    """Return the longer of two chains if it extends the other, and None if they conflict."""
     long, short = (chain, other) if len(chain) >= len(other) else (other, chain)
     return long if long[: len(short)] == short else None
 
 
 Witness: TypeAlias = Callable[[int, WatchedNode, list[Letter]], None]
-"""Is shown a round's number, a validator after it, and what that one has sent."""
+"""An observer. It gets a round, a validator after that round, and the messages that it sent."""
 
 
 class SmallNetwork:
-    """`size` validators of a protocol, given as YAML values. Raises ValueError if it can't be.
+    """A network of `size` validators of a protocol, which is given as YAML values.
 
-    `paced`: a leader waits for a timer before it proposes. `monitors`: the engine runs each story
-    again, in the main protocol with stakes and epochs to punish offenders in. `epoch_blocks`: of
-    the main protocol; by default no epoch ends while faults strike.
+    With `paced`, a leader waits for a timer before it proposes. With `monitors`, the engine runs
+    each schedule again, and the main protocol gets stakes and epochs so that offenders can be
+    punished. `epoch_blocks` is for the main protocol; by default, no epoch ends while faults are
+    injected. Raises ValueError if these settings do not give a valid scenario.
     """
 
     def __init__(
@@ -113,7 +116,8 @@ class SmallNetwork:
             late = min(3, epoch_blocks - 3)  # The default, or as many as fit.
             self._consensus |= {"epoch_blocks": epoch_blocks, "late_vote_leaders": late}
             self._sections["quorum"] = _BELOW_THE_TOP_LEVEL
-        # Rounds follow the protocol's own timers, and the time for faults its pace.
+        # The length of a round follows from the protocol's own timers, and the number of rounds
+        # with faults from its pace.
         self._resolve()
         first = self.nodes()[-1]
         first.act(1, [])
@@ -132,7 +136,7 @@ class SmallNetwork:
 
     @property
     def healed(self) -> int:
-        """The first round without cuts and lies."""
+        """The first round without partitions and Byzantine behaviour."""
         return self.last_fault + HOLD_ROUNDS + 1
 
     def _resolve(self) -> None:
@@ -144,7 +148,7 @@ class SmallNetwork:
         self._core = resolve(scenario, Chance(self.seed, 0)).core
 
     def _rounds_of(self, views: int) -> int:
-        """Return the rounds that so many views take without faults."""
+        """Return the number of rounds that `views` views take without faults."""
         begun: dict[int, int] = {}
 
         def see(number: int, node: WatchedNode, sent: list[Letter]) -> None:
@@ -159,7 +163,7 @@ class SmallNetwork:
         return [WatchedNode(self._core(i), self.size, self.round_ns) for i in range(self.size)]
 
     def play(self, story: Story, witness: Witness | None = None) -> tuple[str, int]:
-        """Play a story from the start; return what broke, or nothing, and the last round."""
+        """Run a schedule from the start. Return the violation, or "", and the last round."""
         return self.go_on(story, 1, dict(enumerate(self.nodes())), {}, (), witness)
 
     def go_on(
@@ -172,7 +176,7 @@ class SmallNetwork:
         witness: Witness | None = None,
         goal: int = NO_GOAL,
     ) -> tuple[str, int]:
-        """Play on from a round until something breaks, or the healed network has committed."""
+        """Continue from round `number` until a violation, or until the healed network commits."""
         healed, lost = self.heal_of(story), frozenset[tuple[int, int]]()
         first = number
         for number in range(first, healed + STILL_ROUNDS):
@@ -209,13 +213,13 @@ class SmallNetwork:
         return STANDSTILL, number
 
     def heal_of(self, story: Story) -> int:
-        """Return the round from which a story's network is whole, and nobody lies."""
+        """Return the round from which a schedule has no partition and no Byzantine behaviour."""
         last_cut = next((step.kind for step in reversed(story) if step.kind in CUTS), "heal")
         lasting = any(step.kind not in (*CUTS, "restart", "early") for step in story)
         return self.healed if lasting or last_cut != "heal" else self.last_fault + 1
 
     def is_excused(self, story: Story) -> bool:
-        """Return whether no commit is owed after a story."""
+        """Return True if the protocol need not commit after a schedule, as its clocks are off."""
         return self.needs_clocks and any(step.kind == "early" for step in story)
 
     # -- as a scenario --------------------------------------------------------------------------
@@ -224,7 +228,10 @@ class SmallNetwork:
         return DURATION.format(round(rounds * 20) * self.round_ns // 20)
 
     def scenario(self, story: Story, jitter: float = 0) -> dict[str, Any]:
-        """Return a story as YAML values. `jitter`: rounds that half of the later messages lose."""
+        """Return a schedule as a scenario in YAML values.
+
+        After the network heals, half of the messages are delayed by `jitter` rounds.
+        """
         time, healed = self.time, self.heal_of(story)
         rules = list(self._rules(story, healed))
         if jitter:
@@ -262,7 +269,7 @@ class SmallNetwork:
         }
 
     def monitored(self, story: Story) -> dict[str, Any]:
-        """Return a story for the engine's monitors; some stake is on its way out."""
+        """Return a schedule as a scenario for all monitors, with some stake being unbonded."""
         plain = self.scenario(story)
         if self.protocol["kind"] == "creto":
             unbond = {"kind": "unbond", "amount": 1_000, "at": self.time(0.5)}

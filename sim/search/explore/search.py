@@ -1,8 +1,9 @@
-"""Search all stories of a few faults, the fewest first; or random ones.
+"""Search all fault schedules of up to k faults, shortest first, or search random ones.
 
-The search goes round by round, and keeps each state of the network once, with its shortest story. A
-validator's round depends on nothing but its own state and its letters, so it is played once for all
-states that share them. A fault that changes nothing yet is left for the round in which it would.
+The search advances round by round, and keeps each state of the network once, with the shortest
+schedule that leads to it. A validator's round depends only on its own state and its incoming
+messages, so it is computed once for all states that share them. A fault that has no effect yet is
+postponed to the round in which it would have one.
 """
 
 from __future__ import annotations
@@ -40,25 +41,25 @@ from sim.search.fuzz.probe import probe
 from sim.world.chance import Chance
 
 JITTERS = (0, 0.05, 0.15, 0.3)
-"""A standstill counts if the engine shows it under each of these delays, in rounds."""
+"""A stall is reported only if the engine reproduces it under each of these delays, in rounds."""
 
 Post: TypeAlias = tuple[int, ...]
-"""For each validator at the other end, the number of a bundle of messages; 0: none."""
+"""For each peer, the number of the bundle of messages to or from it, or 0 if there are none."""
 Move: TypeAlias = tuple[str, tuple[int, ...]]
 
 
 @dataclass(slots=True)
 class Exploration:
-    """Where a search stands, and in the end what it has found."""
+    """The progress of a search, and finally its result."""
 
     complete: int = -1
-    """Nothing breaks with up to so many faults."""
+    """The largest number of faults with which all schedules were tried without a violation."""
     round: int = 0
     states: int = 0
     played: int = 0
-    """Rounds of single validators that were played for them."""
+    """The number of rounds of single validators that were computed."""
     healed: int = 0
-    """Stories that were played to their end."""
+    """The number of schedules that were run to their end."""
     to_heal: int = 0
     false_alarms: int = 0
     broke: str = ""
@@ -67,7 +68,7 @@ class Exploration:
 
 @dataclass(slots=True, eq=False)
 class _Local:
-    """A state of one validator: there is one object for each."""
+    """The state of one validator. Equal states share one object."""
 
     key: Hashable
     snapshot: Any
@@ -79,27 +80,28 @@ class _Local:
 
 _DOWN = _Local(None, None, lies=("down",))
 Links: TypeAlias = tuple[Post, ...]
-"""By sender and receiver: 1 if messages arrive, else 0."""
+"""For each sender and receiver, 1 if messages arrive and 0 if they are dropped."""
 _State: TypeAlias = tuple[tuple[_Local, ...], tuple[Post, ...], Links, Chain, int]
-"""Validators, their letters, the cut, what is final, and the length that it owes since the heal."""
+"""The validators, their inboxes, the links, the final chain, and the length that it must reach."""
 _Layer: TypeAlias = dict[_State, Story]
 
 
 class _Over(Exception):
-    """The search has found something, or was told to end."""
+    """The search has found a violation, or was asked to stop."""
 
 
 def moves(me: int, size: int) -> list[Move]:
-    """Return the faults of one validator."""
+    """Return the faults that can be injected into one validator."""
     against = [(lie, (me, to)) for lie in AGAINST_ONE for to in range(size) if to != me]
     return [*((kind, (me,)) for kind in ("down", "restart", "early", *AGAINST_ALL)), *against]
 
 
 class Explorer:
-    """Searches one network. `look` is called often, and ends the search by returning True.
+    """Searches one network. `look` is called often, and stops the search by returning True.
 
-    `postpone=False` also tries faults that change nothing yet, and `symmetry=False` tells all
-    quorums apart: to measure what each saves.
+    The other two options switch off a reduction, in order to measure what it saves:
+    `postpone=False` also tries faults that have no effect yet, and `symmetry=False` treats
+    different quorums as different states.
     """
 
     def __init__(
@@ -126,7 +128,7 @@ class Explorer:
         self._masked = cache(lambda sent, links: tuple(map(mul, sent, links)))
 
     def exhaust(self, faults: int) -> Exploration:
-        """Try all stories of up to so many faults."""
+        """Try all schedules of up to `faults` faults."""
         if not self._symmetry and core() != "interpreted":
             raise ValueError(f"the states of a compiled protocol cannot be copied: set {SWITCH}=0")
         with _no_collections(), suppress(_Over):
@@ -147,7 +149,8 @@ class Explorer:
             found.round += 1
             layer = self._next(layer, self._held)
             found.healed = found.to_heal - len(layer)
-        # From here on few states meet again: comparing costs more than playing each to its end.
+        # From here on few states coincide, so comparing them costs more than running each to its
+        # end.
         found.round += 1
         self._played.clear()
         self._locals.clear()
@@ -156,7 +159,7 @@ class Explorer:
             self._judge(story, self._end(state, story))
 
     def _next(self, layer: _Layer, step: Callable[..., Iterable[tuple[_State, Story]]]) -> _Layer:
-        """Return the states after one more round, each with its shortest story."""
+        """Return the states after one more round, each with its shortest schedule."""
         self._played.clear()
         self._masked.cache_clear()
         self._snapshots.forget()
@@ -175,7 +178,7 @@ class Explorer:
         return after
 
     def _end(self, state: _State, story: Story) -> str:
-        """Play on to the end; return what breaks."""
+        """Run from a state to the end of its schedule, and return the violation, if any."""
         locals_, letters, _, chain, goal = state
         copy = self._snapshots.copy
         nodes = {me: copy(each.snapshot) for me, each in enumerate(locals_) if each is not _DOWN}
@@ -189,7 +192,7 @@ class Explorer:
         return broke
 
     def _breaks(self, story: Story, broke: str) -> bool:
-        """Count a story that has ended, and return whether the search does."""
+        """Count a completed schedule, and return True if the search should stop."""
         self.found.healed += 1
         broke = broke or self._breach(story)
         if broke and self._is_real(story, broke):
@@ -199,7 +202,7 @@ class Explorer:
         return self._look(self.found)
 
     def _breach(self, story: Story) -> str:
-        """Return BREACH if monitors are asked and one objects; else nothing."""
+        """Return BREACH if the monitors are enabled and one of them fails, and otherwise ""."""
         if not self.network.monitors:
             return ""
         run = probe(self.network.monitored(story))
@@ -222,7 +225,7 @@ class Explorer:
     # -- one round ------------------------------------------------------------------------------
 
     def _struck(self, faults: int, state: _State, story: Story) -> Iterator[tuple[_State, Story]]:
-        """Yield each state that can follow in a story of so many faults at most."""
+        """Yield each successor of a state whose schedule has at most `faults` faults."""
         (nodes, post, links, chain, goal), left = state, faults - len(story)
         if not left:
             yield self._joined(map(self._play, nodes, post), links, chain, goal, story), story
@@ -247,7 +250,7 @@ class Explorer:
                     yield after, (*told, Step(self.found.round, *cut))
 
     def _held(self, state: _State, story: Story) -> list[tuple[_State, Story]]:
-        """Return what follows while cuts and lies stay; nothing if all that is owed is done."""
+        """Return a state's successor after the last fault, unless it has reached its goal."""
         (nodes, post, links, chain, goal), number = state, self.found.round
         if number == self.network.last_fault + 1 == self.network.heal_of(story):
             goal = len(chain) + 2
@@ -255,7 +258,7 @@ class Explorer:
         return [(after, story)] if len(after[3]) < goal else []
 
     def _joined(self, results: Any, links: Links, chain: Chain, goal: int, story: Story) -> _State:
-        """Return the state of validators that have each played a round, and judge it."""
+        """Combine the validators' results of one round into a state, and check that state."""
         nodes, sent = zip(*results, strict=True)
         for local in nodes:
             if local.broke or local.chain != chain[: len(local.chain)]:
@@ -275,7 +278,7 @@ class Explorer:
     def _options(
         self, nodes: tuple[_Local, ...], me: int, letters: Post
     ) -> Iterator[tuple[Any, Story]]:
-        """Yield what can become of one validator in this round, each with the fault it takes."""
+        """Yield each possible result of one validator's round, with the fault that causes it."""
         local, number = nodes[me], self.found.round
         plain = self._play(local, letters)
         yield plain, ()
@@ -326,7 +329,7 @@ class Explorer:
     # -- at random ------------------------------------------------------------------------------
 
     def wander(self, faults: int) -> Exploration:
-        """Try random stories of up to so many faults until `look` ends it; shorten what breaks."""
+        """Try random schedules of up to `faults` faults, and shorten the first counterexample."""
         network, found = self.network, self.found
         die = Die(Chance(network.seed, 0).stream("explore"))
         with rare_collections():
@@ -350,7 +353,7 @@ def _links(lost: frozenset[tuple[int, int]], size: int) -> Links:
 
 @contextmanager
 def _no_collections() -> Iterator[None]:
-    """Leave garbage to the search: Python's own collector would walk all states again and again."""
+    """Disable automatic garbage collection, which would traverse all states again and again."""
     gc.disable()
     try:
         yield
@@ -359,7 +362,7 @@ def _no_collections() -> Iterator[None]:
 
 
 def random_story(die: Die, network: SmallNetwork, faults: int) -> Story:
-    """Draw a story: in a round one cut at most, and one fault of each validator that is up."""
+    """Draw a schedule. A round has at most one partition, and one fault per running validator."""
     size, steps = network.size, dict[tuple[int, int], Step]()
     bad = die.some(range(size), network.tolerated, network.tolerated)
     for _ in range(faults):

@@ -1,8 +1,8 @@
-"""Copies and comparable states of any core, a user's own included, without its help.
+"""Copy and compare the states of any protocol core, including user-defined ones.
 
-A snapshot is the core pickled, with each value that never changes (a block, a word, a class, what
-validators share) replaced by its number. Equal snapshots are equal cores. A class that keeps a
-cache leaves it out by `__getstate__`, as for any pickle.
+A snapshot is the pickled core, in which each immutable value (a block, a `Word`, a class, or an
+object that validators share) is replaced by a number. Equal snapshots mean equal cores. A class
+that keeps a cache can leave it out with `__getstate__`, as for any pickle.
 """
 
 from __future__ import annotations
@@ -31,16 +31,16 @@ _OF_ONE_EVENT: dict[type, dict[str, Any]] = {
     Replica: {"_now_ns": 0, "_applied_ns": -1, "_passes": 0, "_sender": 0, "_out": None},
     Rules: {"now_ns": 0},
 }
-"""Attributes that no later event reads, or that are caches, and what stands for them."""
+"""The attributes that are caches or that no later event reads, with their values in a snapshot."""
 
 
 def _value(number: int) -> Any:
-    """Stand in a snapshot for the table of values."""
+    """Stand for the table of values in a snapshot. Unpickling replaces this function."""
     raise NotImplementedError
 
 
 class Snapshots:
-    """Takes snapshots, and makes cores of them. It holds each value that any of them has named."""
+    """Takes snapshots and restores cores from them. It keeps every value that they refer to."""
 
     def __init__(self) -> None:
         self.values: list[Any] = []
@@ -59,7 +59,7 @@ class Snapshots:
         self._writer, self._reader = Writer, Reader
 
     def number(self, value: Any) -> int:
-        """Return the number of a value: the same for equal ones."""
+        """Return the number of a value. Equal values have the same number."""
         if known := self._by_identity.get(id(value)):
             return int(known[1][0])
         number = len(self.values)
@@ -80,10 +80,10 @@ class Snapshots:
         return vars(copyreg)["__newobj__"], (type(value),), value.__getstate__() | blank
 
     def forget(self) -> None:
-        """Drop what only speeds up one round of the search."""
+        """Drop the caches that only help within one round of the search."""
 
     def take(self, node: Any) -> tuple[Hashable, Any]:
-        """Return a validator's comparable state, and its snapshot. It must not be used again."""
+        """Return a validator's comparable state and its snapshot. Do not use `node` afterwards."""
         file = io.BytesIO()
         self._writer(file, pickle.HIGHEST_PROTOCOL).dump(node)
         snapshot = file.getvalue()

@@ -1,7 +1,7 @@
-"""Copies and comparable states of a protocol of rules in which any quorum is as good as another.
+"""Copy and compare the states of a `Rules` protocol in which all quorums are equivalent.
 
-Two validators count as equal if they differ only in who signed their certificates, and in the order
-in which they heard things. That is right for rules that say so (`Rules.symmetric`).
+Two states count as equal if they differ only in who signed their certificates, and in the order in
+which messages arrived. This is valid for protocols that declare `Rules.symmetric`.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ _FIXED = _PLAIN | {Block, Certificate}
 
 
 class SymmetricSnapshots:
-    """A snapshot is the validator itself, never touched again; copies share what is unchanged."""
+    """Uses the validator itself as its snapshot. Copies share the parts that have not changed."""
 
     def __init__(self, sample: WatchedNode) -> None:
         self.values: list[Any] = []
@@ -72,7 +72,7 @@ class SymmetricSnapshots:
         return self._parts.setdefault(part, len(self._parts))
 
     def _tally(self, slot: Slot, tally: Tally, me: int) -> None:
-        """Number a tally: while peers may still ask for its words, and from then on."""
+        """Number a tally twice: for while peers may still request its messages, and for later."""
         values = tuple(tally.certificates)
         if values and issubclass(slot[0], Ballot):
             own = self.number(tally.by[me]) if me in tally.by else -1 - tally.closed
@@ -83,7 +83,7 @@ class SymmetricSnapshots:
         tally.shared = True
 
     def take(self, node: WatchedNode) -> tuple[Any, Any]:
-        """Return a validator's comparable state, and its snapshot. It must not be used again."""
+        """Return a validator's comparable state and its snapshot. Do not use `node` afterwards."""
         core: Replica = node.core
         heard, blocks = core.heard, core.blocks
         tallies = []
@@ -107,7 +107,7 @@ class SymmetricSnapshots:
             (node.lies, node.liar, node.chain, node.broke, node._said),
         ]
         numbers = tuple([self._part(part) for part in parts])
-        # Without circles of references, a snapshot is freed with the last state that holds it.
+        # Without reference cycles, a snapshot is freed with the last state that holds it.
         core.rules.__dict__, core._out = kept, []
         return (tuple(sorted(tallies)), tuple(sorted(mine)), numbers), node
 

@@ -1,4 +1,4 @@
-"""A validator in rounds that is held to its commits and its promises."""
+"""A validator that runs in rounds, and whose commits and signed messages are checked."""
 
 from __future__ import annotations
 
@@ -15,21 +15,21 @@ Chain: TypeAlias = tuple[BlockId, ...]
 
 
 class WatchedNode(RoundNode):
-    """A validator, with what it has committed and what it has promised."""
+    """A validator, with a record of what it has committed and signed."""
 
     chain: Chain = ()
     broke = ""
     liar = False
-    """Whether it has ever lied: nothing is asked of it then."""
+    """Whether it has ever been Byzantine, in which case it is no longer checked."""
     rivals: Chain = ()
     """Its final block, and a conflicting one that it had to commit."""
     _spent: tuple[int, ...] = (0, 0)
-    """Of the main protocol: epoch and view of its last vote or timeout."""
+    """In the main protocol, the epoch and view of its last vote or timeout."""
     _said: tuple[Word, ...] = ()
-    """Words that it may forget."""
+    """The messages that it has signed in phases that are not durable."""
 
     def act(self, number: int, letters: list[Letter], deeds: Any = ()) -> list[Letter]:
-        """Play a round; return the messages that leave, each with its receiver."""
+        """Run one round, and return the outgoing messages with their receivers."""
         me: int = self.core.me
         sent: list[Letter] = []
         effects = self.play(number, letters, deeds)
@@ -51,7 +51,7 @@ class WatchedNode(RoundNode):
         return sent
 
     def copy(self, core: Any) -> WatchedNode:
-        """Return a validator in the same state, around a copy of its core."""
+        """Return a validator in the same state as this one, with `core` as its core."""
         twin = WatchedNode(core, self.size, self.round_ns)
         twin.ahead_ns, twin.timers, twin.disk = self.ahead_ns, self.timers.copy(), self.disk
         twin.lies, twin.liar, twin.chain = self.lies, self.liar, self.chain
@@ -60,7 +60,7 @@ class WatchedNode(RoundNode):
         return twin
 
     def _promise(self, message: Any) -> None:
-        """Note what it signs, and whether that breaks an earlier promise."""
+        """Record a signed message, and check whether it contradicts an earlier one."""
         if self.liar:
             return
         if type(message) in (VoteMessage, TimeoutMessage):

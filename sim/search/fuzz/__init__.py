@@ -1,1 +1,1 @@
-"""Random whole scenarios, the search for one that breaks an invariant, and its smallest form."""
+"""The fuzzer: generate random scenarios, find those that break an invariant, and shrink them."""

@@ -1,7 +1,8 @@
-"""Random scenarios around given parts: any protocol, and a user's own attacks, faults and monitors.
+"""Generate random scenarios for any protocol, with user-defined attacks, faults and monitors.
 
-For protocols of rules the networks are small and the trouble dense: what breaks them is mostly who
-has heard what when a view ends. Leaders take turns, so that commits come within a bound.
+Protocols written with `Rules` get small networks with frequent faults, because most of their bugs
+depend on which validator has received which message when a view ends. Leaders take turns, so that
+the time until a commit is bounded.
 """
 
 from __future__ import annotations
@@ -13,7 +14,7 @@ from typing import Any
 from sim.scenario.model import Scenario, validate
 from sim.scenario.protocols import rules_of
 from sim.scenario.rules.protocol import ON_WORDS
-from sim.search.fuzz import generate as drawing
+from sim.search.fuzz import generate
 from sim.search.fuzz.generate import Die, Settings, time_text
 from sim.settings.reading import read_fields
 from sim.world.chance import Chance
@@ -23,21 +24,21 @@ _ATTEMPTS = 200
 
 
 def draw_around(parts: Mapping[str, Any] | None, seed: int, number: int) -> Settings:
-    """Return scenario `number` of `seed` with the `protocol` and the `monitors` of `parts`.
+    """Return scenario `number` of `seed`, with the `protocol` and the `monitors` of `parts`.
 
-    Their `adversaries` and `faults` take the place of drawn ones now and then. Raises ValueError if
+    The `adversaries` and `faults` of `parts` replace some of the random ones. Raises ValueError if
     no scenario is valid with them.
     """
     if parts is None:
-        return drawing.draw(seed, number)
+        return generate.draw(seed, number)
     protocol = read_fields(Scenario, parts)[0]["protocol"]
     for attempt in count():
         die = Die(Chance(seed, number).stream(f"fuzz/around/{attempt}"))
         if protocol.kind == "creto":
-            drawn = drawing.draw(seed, number)
+            drawn = generate.draw(seed, number)
         else:
             drawn = _drawn(
-                die, drawing.heading(die, seed, number), rules_of(protocol)[0].resilience
+                die, generate.heading(die, seed, number), rules_of(protocol)[0].resilience
             )
         if protocol.kind == "streamlet":
             drawn["consensus"] = {"timer_base": time_text(_TIMER_MS), "leader": "round_robin"}
@@ -58,16 +59,16 @@ def draw_around(parts: Mapping[str, Any] | None, seed: int, number: int) -> Sett
 def _drawn(die: Die, drawn: Settings, resilience: int) -> Settings:
     size = max(4, resilience + 1) + die.pick((0, 0, 0, 1, resilience))
     everyone, heal_ms = list(range(size)), die.time_ms(1_500, 6_000)
-    faults, rules, timers = list[Settings](), list[Settings](), drawing.TIMERS_MAX
+    faults, rules, timers = list[Settings](), list[Settings](), generate.TIMERS_MAX
     if die.chance(20):
-        faults.append(drawing.absence(die, everyone, heal_ms))
-        timers += drawing.ABSENT_TIMERS
+        faults.append(generate.absence(die, everyone, heal_ms))
+        timers += generate.ABSENT_TIMERS
     elif die.chance(60) and resilience > 2:
         bad = die.some(everyone, 1, (size - 1) // resilience)
         kinds = die.pick((ON_WORDS, ["any_message"], ["twins"]))
-        drawn["adversaries"] = drawing.attacks(die, bad, everyone, heal_ms, kinds)
+        drawn["adversaries"] = generate.attacks(die, bad, everyone, heal_ms, kinds)
     if die.chance(50):
-        faults += [f for f in drawing.faults(die, everyone, heal_ms) if "disk" not in f["kind"]]
+        faults += [f for f in generate.faults(die, everyone, heal_ms) if "disk" not in f["kind"]]
     elif die.chance(50):
         again = {"kind": "exponential", "mean": time_text(die.time_ms(200, 1_000))}
         short = {"kind": "exponential", "mean": "50 ms"}
@@ -75,11 +76,11 @@ def _drawn(die: Die, drawn: Settings, resilience: int) -> Settings:
         faults.append({"kind": "crash", "nodes": {"ids": everyone}, "strikes": "each", **window})
     network: Settings = {"bandwidth": "1 Gbit/s", "rules": rules}
     if die.chance(50):
-        # Messages take so long that cuts fall between the steps of one view.
+        # Messages are so slow that a partition can begin between the phases of one view.
         network["delays"] = {"kind": "normal", "mean": "30 ms", "deviation": "6 ms"}
-        rules += _squalls(die, everyone, heal_ms)
+        rules += _loss_bursts(die, everyone, heal_ms)
     elif die.chance(50):
-        rules += drawing.rules(die, everyone, heal_ms)
+        rules += generate.rules(die, everyone, heal_ms)
     else:
         share = f"{die.pick((10, 25, 40))} %"
         rules.append(
@@ -93,23 +94,23 @@ def _drawn(die: Die, drawn: Settings, resilience: int) -> Settings:
     if die.chance(20):
         drawn["clients"] = {"rate": "20 /s"}
     longest_ms = 4 * _TIMER_MS
-    within_ms = timers * longest_ms + drawing.MOVE_MS
+    within_ms = timers * longest_ms + generate.MOVE_MS
     live = {"commit_within": time_text(within_ms), "after": time_text(heal_ms)}
     pace = {"timer_base": time_text(_TIMER_MS), "min_block_interval": "100 ms"}
     return drawn | {
         "duration": time_text(heal_ms + within_ms + 100),
         "network": network,
-        "validators": {"count": size, "placement": list(drawing.REGIONS[: die.whole(1, 2)])},
+        "validators": {"count": size, "placement": list(generate.REGIONS[: die.whole(1, 2)])},
         "consensus": pace | {"leader": "round_robin"},
         "faults": faults,
         "expect": [{"safety": "held"}, {"liveness": live}],
     }
 
 
-def _squalls(die: Die, everyone: list[int], heal_ms: int) -> Iterator[Settings]:
-    """Draw short losses on all links, each followed by a time in which one is heard by nobody.
+def _loss_bursts(die: Die, everyone: list[int], heal_ms: int) -> Iterator[Settings]:
+    """Draw short bursts of loss, after each of which all messages from one validator are dropped.
 
-    The others then have to go on without what it alone has concluded.
+    The others then have to continue without the certificates that only this validator has formed.
     """
     start_ms = 0
     while (end_ms := start_ms + 5 * _TIMER_MS) <= heal_ms:

@@ -1,9 +1,8 @@
-"""A search: random scenarios on supervised workers, failures shrunk and saved.
+"""Run a fuzzing campaign: random scenarios on supervised workers, whose failures are shrunk.
 
-Owns which scenarios run where, when it is enough, and what is kept of a failure. Scenario k of a
-seed is the same whoever runs it, so which scenarios fail depends on nothing but the seed; a search
-by time finds the same, as far as it gets. Only which of several failures of one monitor is shrunk
-may depend on how many workers there are. Must not know terminals.
+Scenario k of a seed is the same on every worker, so the seed alone determines which scenarios fail.
+A campaign with a time limit finds the same failures, as far as it gets. The number of workers can
+only affect which of one monitor's failures is shrunk.
 """
 
 from __future__ import annotations
@@ -40,13 +39,13 @@ from sim.study.workers import (
 )
 
 BATCH = 10
-"""Scenarios that a worker gets at once: about a second of work."""
+"""The number of scenarios in a worker's task, which is about a second of work."""
 COME_ABOUT = ("accountability", "liveness")
-"""Monitors of what has to come about: only a network that heals owes it."""
+"""The monitors that require something to happen eventually, which needs a healed network."""
 BATCH_TIME_S = 600.0
-"""Wall-clock time after which a worker has hung: a thousand times what a batch takes."""
+"""The wall-clock time after which a worker counts as hung. It is far longer than a batch takes."""
 MOST_FAILURES = 5
-"""Different failures after which a search has enough: each costs a reduction."""
+"""A campaign stops once this many different monitors have failed, since shrinking is costly."""
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -61,9 +60,9 @@ class FuzzTask:
 
 @dataclass(frozen=True, slots=True)
 class Failure:
-    """A scenario that broke what it must not break, `monitor` first.
+    """A scenario that broke an invariant; `monitor` is the first monitor that failed.
 
-    It is a worker's task too: to shrink `plain`, which is done once `probes` is not 0.
+    A failure is also a worker's task, namely to shrink `plain`. After that, `probes` is not 0.
     """
 
     number: int
@@ -77,8 +76,11 @@ class Failure:
 
 @dataclass(slots=True)
 class FuzzCounts:
-    """Counts of runs: `over` is the part in which safety was not to be expected, `conflicts` the
-    part of that in which honest validators disagreed."""
+    """The counts of a campaign's runs.
+
+    `over` counts the runs above the protocol's limits, in which safety is not expected, and
+    `conflicts` the runs in which honest validators disagreed.
+    """
 
     runs: int = 0
     over: int = 0
@@ -88,7 +90,7 @@ class FuzzCounts:
     cpu_ns: int = 0
 
     def add(self, other: FuzzCounts) -> None:
-        """Add up."""
+        """Add the counts of `other` to these."""
         for name in self.__slots__:
             setattr(self, name, getattr(self, name) + getattr(other, name))
 
@@ -99,13 +101,13 @@ class FuzzCounts:
 
     @property
     def runs_per_cpu_minute(self) -> float:
-        """Scenarios that a minute of one core runs."""
+        """Scenarios per minute of CPU time."""
         return self.runs * 60e9 / self.cpu_ns if self.cpu_ns else 0.0
 
 
 @dataclass(frozen=True, slots=True)
 class FuzzProgress:
-    """Where a search stands. `runs`: as many as are wanted, None where time decides."""
+    """The progress of a campaign. `runs` is its budget, or None if only time limits it."""
 
     tally: FuzzCounts
     runs: int | None
@@ -116,7 +118,7 @@ class FuzzProgress:
 
 @dataclass(frozen=True, slots=True)
 class Search:
-    """The result of a search. `errors`: batches without a result, and why."""
+    """The result of a campaign. `errors` says which tasks gave no result, and why."""
 
     seed: int
     tally: FuzzCounts
@@ -127,20 +129,20 @@ class Search:
 
     @property
     def bound_ppm(self) -> int:
-        """The chance of a violation below the limits is at most this, at 95 % confidence."""
+        """The 95 % upper bound on the probability that a scenario below the limits fails."""
         tally = self.tally
         return upper_bound_ppm(tally.failed_below, tally.below) if tally.below else 1_000_000
 
     @property
     def interval_ppm(self) -> tuple[int, int]:
-        """The two-sided 95 % interval of that chance."""
+        """The two-sided 95 % interval of the probability that a scenario below the limits fails."""
         tally = self.tally
         return interval_ppm(tally.failed_below, tally.below) if tally.below else (0, 1_000_000)
 
 
 Task: TypeAlias = FuzzTask | Failure
 Result: TypeAlias = tuple[FuzzCounts, list[Failure]] | Failure
-"""Of a batch, or the failure shrunk."""
+"""The counts and failures of a batch, or a failure that has been shrunk."""
 
 
 @dataclass(slots=True)
@@ -195,16 +197,17 @@ class _Source:
 
 
 def get_ready() -> None:
-    """Run a scenario with agents, so that all imports are there, and set those aside for good.
+    """Warm up a worker: run a scenario with agents to import everything, then freeze the heap.
 
-    Each look for garbage would go through them again, which takes as long as a scenario.
+    Otherwise each garbage collection would traverse the imported modules again, which takes as long
+    as a scenario.
     """
     probe(next(each for each in map(draw, repeat(0), count()) if "agents" in each))
     warm_up()
 
 
 def work(task: Task) -> Result:
-    """Run a batch, or shrink a failure; what workers are given."""
+    """Carry out a worker's task: run a batch, or shrink a failure."""
     if isinstance(task, Failure):
         return reduced(task)
     began = cpu_time_ns()
@@ -240,7 +243,7 @@ def failure_of(scenario: Scenario, monitor: str | None = None) -> Failure:
 
 
 def reduced(failure: Failure, tried: Callable[[], object] = int) -> Failure:
-    """Shrink a scenario as long as its monitor breaks; call `tried` for each that is run."""
+    """Shrink a scenario while its monitor still fails. `tried` is called before each run."""
     start, monitor = dict(failure.plain), failure.monitor
     if monitor != "liveness" and len(start["expect"]) > 1:
         start["expect"] = [c for c in start["expect"] if "liveness" not in c] or start["expect"]
@@ -252,7 +255,7 @@ def reduced(failure: Failure, tried: Callable[[], object] = int) -> Failure:
         return monitor in probe(plain).monitors
 
     with rare_collections():
-        # First end it where it breaks: all further runs are that much shorter.
+        # First end the scenario just after the violation, which shortens all further runs.
         short = start | {"duration": f"{broke_ns // 10**9 + 1} s"}
         start = short if not healed and fails(short) else start
         shrunk = shrink(start, fails, healed=healed)
@@ -274,13 +277,17 @@ def search(
 ) -> Search:
     """Run scenarios `first`, `first` + 1, ... of `seed` until a budget is spent.
 
-    Budgets: `runs` scenarios, or `minutes` of wall clock; one of the two at least. Of scenarios
-    that break the same monitor first, the first to be seen is shrunk, and saved as a file below
-    `out` that `creto-sim run` alone reproduces; no new scenario is given out once `most_failures`
-    monitors have broken. `workers`: processes, None for as many as there are cores, 0 for this one.
-    `warm` is called in each worker before its first task. Ctrl-C ends the search where it stands.
-    `parts`: a protocol and other classes that all scenarios have (`draw_around`).
-    Raises ValueError without a budget, ExecutorLost where no worker lives, OSError for `out`.
+    The budget is `runs` scenarios, `minutes` of wall-clock time, or both. For each monitor, the
+    first failure that is seen is shrunk, and saved in `out` as a file that `creto-sim run`
+    reproduces. No new scenario starts once `most_failures` monitors have failed. Ctrl-C ends the
+    campaign and returns the results so far.
+
+    `workers` is the number of processes: None for one per core, or 0 to run in this process. Each
+    worker calls `warm` before its first task. `parts` gives the protocol and the user-defined
+    classes of all scenarios; see `draw_around`.
+
+    Raises ValueError without a budget, ExecutorLost if no worker is left, and OSError if `out`
+    cannot be written.
     """
     if runs is None and minutes is None:
         raise ValueError("a search needs a budget: runs or minutes")
@@ -323,7 +330,7 @@ def search(
 
 
 def save(failure: Failure, path: Path, seed: int | None = None) -> Path:
-    """Write a failure as a scenario file of its own; refuse to write what would not load."""
+    """Write a failure as a scenario file, and check that the file loads."""
     plain = seen_from(path.parent, failure.plain)
     plain.pop("name", None)
     origin = "" if seed is None else f", scenario {failure.number} of seed {seed}"

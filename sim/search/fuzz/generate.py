@@ -1,11 +1,12 @@
-"""Random scenarios: the k-th is a function of (seed, k).
+"""Generate random scenarios. Scenario k is a function of the seed and of k.
 
-Owns which features there are and how their settings are drawn; ranges that depend on nothing else
-are in `ranges.yaml`. Swarm testing:
-each scenario first switches a random subset of features on, then draws settings for those, because
-a feature that is always on hides what needs it off (Groce, Zhang, Eide, Chen, Regehr, "Swarm
-testing", ISSTA 2012). Every scenario has two phases: until it heals anything may go wrong, after
-that nothing does, and the chain has to move. Must not know how a scenario is run.
+This is swarm testing: each scenario first enables a random subset of the features and then draws
+their settings, because a feature that is always enabled hides the bugs that need it disabled
+(Groce, Zhang, Eide, Chen, Regehr, "Swarm testing", ISSTA 2012). Ranges that depend on no other
+setting are in `ranges.yaml`.
+
+Every scenario has two phases. Until it heals, any faults and attacks may occur. After that there
+are none, and the chain must commit.
 """
 
 from __future__ import annotations
@@ -44,7 +45,7 @@ FEATURES = (
     "weights",
 )
 RARE = {"absence": 15, "agents": 20, "amnesia": 20, "crypto": 20}
-"""Features that are on in so many of a hundred scenarios; the others in half of them."""
+"""The percentage of scenarios in which each of these features is enabled. For others it is 50."""
 ALL_NEEDED = (
     "adversaries",
     "amnesia",
@@ -55,24 +56,30 @@ ALL_NEEDED = (
     "stakes",
     "weights",
 )
-"""Features that are off where a validator stays down for good: they can take the vote of others,
-give it more than a third of the weight, or make it a relay."""
+"""The features that are disabled if a validator stays down for good.
+
+They could silence other validators, give the absent one more than a third of the weight, or make it
+a relay.
+"""
 OVER_BUDGET_PERCENT = 15
-"""Scenarios in which more weight may sign twice than two quorums have in common."""
+"""The share of scenarios in which more weight may equivocate than two quorums have in common."""
 PLANLESS_PERCENT = 15
-"""Scenarios with adversaries in which all of them send any message."""
+"""The share of the scenarios with adversaries in which all of them use `any_message`."""
 FLIGHT_PERCENT = 15
-"""Scenarios without other offenders in which one tries to save its stake."""
+"""The share of otherwise honest scenarios in which an offender tries to withdraw its stake."""
 REGIONS = ("aws:us-gov-west-1", "aws:us-gov-east-1", "aws:eu-central-1", "aws:ap-southeast-2")
 SIZES = (4, 4, 4, 5, 6, 7, 7, 7, 8, 10, 10, 13)
 STAKE = 1_000_000
 TIMERS_MAX = 4
-"""Longest view timers within which commits must come back after the healing: one that runs as the
-network heals, one to agree on a view, and two for leaders who have not caught up yet."""
+"""The number of maximal view timers within which commits must resume after the network heals.
+
+One timer is running when the network heals, one is needed to agree on a view, and two are for
+leaders that have not caught up yet.
+"""
 ABSENT_TIMERS = 6
-"""Further timers where a leader is down for good: its turn, and the one whose votes it collects."""
+"""Extra timers if a leader stays down: for its own view, and the view whose votes it collects."""
 MOVE_MS = 3_000
-"""Further time for the first commit after the healing: syncing, three views, slow regions."""
+"""Extra time for the first commit after healing, for block sync, three views and slow regions."""
 
 _FILE = Path(__file__).with_name("ranges.yaml")
 _ranges = read_document(_FILE.read_text(encoding="utf-8"), _FILE.name, [])
@@ -81,11 +88,11 @@ RANGES: Settings = _ranges.plain()
 
 
 def draw(seed: int, number: int) -> Settings:
-    """Return the scenario `number` of `seed` as plain YAML values, with what it expects.
+    """Return scenario `number` of `seed` as plain YAML values, with its expectations.
 
-    A scenario below the limits expects safety, and commits within a bound once it has healed; one
-    above them expects safety to be violated, which it may be or not: what it must never violate is
-    everything else.
+    A scenario below the protocol's limits expects safety, and a commit within a bound after it has
+    healed. One above the limits expects a safety violation, which may or may not occur; all other
+    invariants must still hold in it.
     """
     attempt = 0
     while True:
@@ -97,7 +104,7 @@ def draw(seed: int, number: int) -> Settings:
 
 
 def _drawn(die: Die, seed: int, number: int) -> Settings:
-    """Draw a scenario, which the rules may still refuse: two minds may meet in one validator."""
+    """Draw a scenario. It may be invalid, for example if two attacks conflict in one validator."""
     on = [name for name in FEATURES if die.chance(RARE.get(name, 50))]
     over = die.chance(OVER_BUDGET_PERCENT)
     count, heal_ms = die.pick(SIZES), die.time_ms(1_500, 6_000)
@@ -125,7 +132,7 @@ def _drawn(die: Die, seed: int, number: int) -> Settings:
             drawn |= die.fill(section)
     if "rules" in on:
         drawn["network"]["rules"] = rules(die, everyone, heal_ms)
-    _trouble(die, on, drawn, everyone, heal_ms, over=over)
+    _faults_and_attacks(die, on, drawn, everyone, heal_ms, over=over)
     if absent:
         drawn["quorum"] = {"liveness_guard": True}
         drawn["faults"] = absent + drawn.get("faults", [])
@@ -138,7 +145,7 @@ def _drawn(die: Die, seed: int, number: int) -> Settings:
     if "agents" in on or (over and consensus.get("on_safety_violation") and die.chance(70)):
         drawn["agents"] = _agents(die, drawn["validators"]["placement"])
     if not (over or absent or {"adversaries", "amnesia"} & set(on)) and die.chance(FLIGHT_PERCENT):
-        _flight(die, drawn, everyone, heal_ms)
+        _fleeing_offender(die, drawn, everyone, heal_ms)
     live = {"commit_within": time_text(within_ms), "after": time_text(heal_ms)}
     drawn["expect"] = [{"safety": "violated"}] if over else [{"safety": "held"}, {"liveness": live}]
     return drawn
@@ -156,11 +163,11 @@ def heading(die: Die, seed: int, number: int) -> Settings:
 
 
 def heals_in_time(plain: Mapping[str, Any]) -> bool:
-    """Return True if a scenario leaves the network enough time once all has healed.
+    """Return True if a scenario leaves the network enough time after everything has healed.
 
-    Whatever breaks ends, but for one validator that may stay down; from then on, and from when
-    commits are asked for, there is time for the timers and the syncing. Only then may commits, and
-    convictions, be asked for.
+    All faults and attacks must end, except that one validator may stay down. After that, and after
+    the start of the liveness expectation, there must be time for the view timers and for block
+    sync. Only then is it fair to require commits and convictions.
     """
     faults = plain.get("faults", ())
     absent = [fault for fault in faults if _is_absence(fault)] if _can_spare_one(plain) else []
@@ -183,7 +190,7 @@ def heals_in_time(plain: Mapping[str, Any]) -> bool:
 
 
 def _can_spare_one(plain: Mapping[str, Any]) -> bool:
-    """Return True if the others make a quorum whichever validator is down."""
+    """Return True if the remaining validators form a quorum whichever one is down."""
     consensus = plain["consensus"]
     guarded = plain.get("quorum") == {"liveness_guard": True} and "dissemination" not in consensus
     if plain.get("protocol", {}).get("kind", "creto") != "creto":
@@ -193,7 +200,7 @@ def _can_spare_one(plain: Mapping[str, Any]) -> bool:
 
 
 def _is_absence(fault: Mapping[str, Any]) -> bool:
-    """Return True for one validator that crashes and never comes back."""
+    """Return True if a fault crashes one validator and never restarts it."""
     for_good = fault["kind"] == "crash" and "until" not in fault
     return for_good and "at" in fault and len(fault["nodes"].get("ids", ())) == 1
 
@@ -203,11 +210,11 @@ def _milliseconds(text: str) -> int:
 
 
 def _long_enough(consensus: Settings, heal_ms: int) -> int:
-    """Return blocks an epoch of which a fork can close one before the healing, and no second.
+    """Return an epoch length with which a fork can complete at most one epoch before the healing.
 
-    Sides that part for longer show each other proofs of an epoch in which neither has offended;
-    the offence lies in one before, which nobody digs up. That is a limit of the protocol, known:
-    `tests/fuzz/known` holds it.
+    If the two sides are apart for longer, they exchange proofs of an epoch in which nobody has
+    equivocated. The offence lies in an earlier epoch, which no validator examines. This is a known
+    limit of the protocol, and `tests/fuzz/known` has an example.
     """
     return heal_ms * 2 // (3 * _milliseconds(consensus["min_block_interval"])) + 1
 
@@ -264,7 +271,7 @@ def _weights(die: Die) -> Settings:
     }
 
 
-def _trouble(
+def _faults_and_attacks(
     die: Die, on: list[str], drawn: Settings, everyone: list[int], heal_ms: int, *, over: bool
 ) -> None:
     """Draw faults and adversaries: at most a third of the validators, unless `over` the limits."""
@@ -272,7 +279,8 @@ def _trouble(
     broken = faults(die, everyone, heal_ms) if "faults" in on else []
     most = (count - 1) // 3
     if over:
-        # From 40 % on two sides of a cut can both decide at the lowest level (2q - 1 is 34 %).
+        # With 40 % or more, both sides of a partition can commit at the lowest quorum level, where
+        # 2q - 1 is 34 %.
         bad = die.some(everyone, -(-2 * count // 5), count - 2)
         if die.chance(75):
             drawn["adversaries"] = split(die, bad, everyone, heal_ms)
@@ -293,7 +301,7 @@ def _trouble(
 
 
 def _operations(die: Die, validators: Settings, end_ms: int) -> list[Settings]:
-    """Draw operations of up to four operators; some of them the ledger will refuse."""
+    """Draw up to four staking operations, some of which the ledger will refuse."""
     count, found = validators["count"], list[Settings]()
     later = sum(validators.get("candidates", {"placement": {}})["placement"].values())
     for _ in range(die.whole(1, 4)):
@@ -310,8 +318,8 @@ def _operations(die: Die, validators: Settings, end_ms: int) -> list[Settings]:
     return found
 
 
-def _flight(die: Die, drawn: Settings, everyone: list[int], heal_ms: int) -> None:
-    """Draw who votes twice and unbonds at once, in epochs so short that the proof may come late."""
+def _fleeing_offender(die: Die, drawn: Settings, everyone: list[int], heal_ms: int) -> None:
+    """Draw a validator that unbonds and votes twice, in epochs so short that evidence is late."""
     who, start_ms = die.pick(everyone), die.time_ms(200, heal_ms // 2)
     window = {"start": time_text(start_ms), "end": time_text(heal_ms)}
     drawn["consensus"] |= {"epoch_blocks": die.whole(3, 5), "late_vote_leaders": 0}
@@ -331,14 +339,14 @@ def _agents(die: Die, regions: list[str]) -> Settings:
     }
 
 
-# -- the die -----------------------------------------------------------------------------------
+# -- random draws ------------------------------------------------------------------------------
 
 STEP_MS = 50
-"""Drawn times are multiples of this."""
+"""All drawn times are multiples of this step."""
 
 
 class Die:
-    """One stream of draws. The order of calls is part of what a seed means."""
+    """A stream of random draws. Changing the order of calls changes the scenarios of a seed."""
 
     def __init__(self, stream: np.random.Generator) -> None:
         self._stream = stream
@@ -348,7 +356,7 @@ class Die:
         return int(self._stream.integers(low, high + 1))
 
     def chance(self, percent: int) -> bool:
-        """Return True in so many of a hundred cases."""
+        """Return True with a probability of `percent` %."""
         return self.whole(0, 99) < percent
 
     def pick(self, options: Sequence[T]) -> T:
@@ -356,7 +364,7 @@ class Die:
         return options[self.whole(0, len(options) - 1)]
 
     def some(self, options: Sequence[T], least: int, most: int) -> list[T]:
-        """Draw `least` to `most` different ones of `options`, in their order."""
+        """Draw between `least` and `most` distinct options, and keep their order."""
         count = min(len(options), self.whole(least, max(least, most)))
         left = list(range(len(options)))
         chosen = [left.pop(self.whole(0, len(left) - 1)) for _ in range(count)]
@@ -368,12 +376,15 @@ class Die:
         return STEP_MS * self.whole(low, max(low, high))
 
     def window_ms(self, end_ms: int) -> tuple[int, int]:
-        """Draw when something begins and ends: it lasts at least one step, to `end_ms` at most."""
+        """Draw the start and end of a window that lasts at least one step and ends by `end_ms`."""
         first = self.time_ms(0, end_ms - STEP_MS)
         return first, self.time_ms(first + STEP_MS, end_ms)
 
     def fill(self, ranges: Any, groups: Mapping[str, Sequence[int]] | None = None) -> Any:
-        """Draw settings from ranges as `ranges.yaml` writes them; `groups`: validators by name."""
+        """Draw settings from ranges in the notation of `ranges.yaml`.
+
+        `groups` gives the validators for which the words `members` and `others` stand.
+        """
         match ranges:
             case {"at_least": least, "of": options}:
                 return self.some(options, least, len(options))
@@ -394,7 +405,7 @@ class Die:
 
 
 def time_text(time_ms: int) -> str:
-    """Return a time as a scenario writes it: seconds where they are whole."""
+    """Format a time for a scenario file, in seconds if it is a whole number of them."""
     return f"{time_ms // 1000} s" if time_ms % 1000 == 0 else f"{time_ms} ms"
 
 
@@ -417,7 +428,7 @@ def _fault(die: Die, kind: str, who: Sequence[int], heal_ms: int) -> Settings:
 
 
 def _crash(die: Die, everyone: Sequence[int], heal_ms: int) -> Settings:
-    """Draw a crash of up to half of all, or a reboot of any number: what is on disk must do."""
+    """Draw a crash of up to half of the validators, or a quick restart of any number of them."""
     if die.chance(50):
         return _fault(die, "crash", everyone, heal_ms)
     at_ms = die.time_ms(0, heal_ms - STEP_MS)
@@ -427,14 +438,16 @@ def _crash(die: Die, everyone: Sequence[int], heal_ms: int) -> Settings:
 
 
 def absence(die: Die, everyone: list[int], heal_ms: int) -> Settings:
-    """Draw who goes down for good, and take it out of `everyone`."""
+    """Draw a validator that crashes for good, and remove it from `everyone`."""
     who = everyone.pop(die.whole(0, len(everyone) - 1))
     return {"kind": "crash", "nodes": {"ids": [who]}, "at": time_text(die.time_ms(0, heal_ms))}
 
 
 def _unheard(die: Die, everyone: Sequence[int], heal_ms: int) -> tuple[Settings, Settings]:
-    """Draw who hears the others unheard, and reboots before that ends: what it alone has concluded
-    is gone if it is not on its disk."""
+    """Draw a validator whose outgoing messages are lost, and which crashes during that time.
+
+    A certificate that only this validator has formed is then lost unless it was persisted.
+    """
     who = {"ids": [die.pick(everyone)]}
     start_ms, end_ms = die.window_ms(heal_ms)
     at_ms = die.time_ms(start_ms, end_ms - STEP_MS)
@@ -445,7 +458,7 @@ def _unheard(die: Die, everyone: Sequence[int], heal_ms: int) -> tuple[Settings,
 
 
 def _partition(die: Die, everyone: Sequence[int], heal_ms: int) -> Settings:
-    """Draw a partition: of one or two groups and the rest, one-way or flapping now and then."""
+    """Draw a partition into two or three groups, which is sometimes one-way or flapping."""
     window = _during(*die.window_ms(heal_ms))
     first = die.some(everyone, 1, len(everyone) - 1)
     groups = [{"ids": first}]
@@ -469,7 +482,7 @@ def _link_reordering(die: Die, everyone: Sequence[int], heal_ms: int) -> Setting
 
 
 def _slow_node(die: Die, everyone: Sequence[int], heal_ms: int) -> Settings:
-    """Draw slow computers: ten times at most, as queues would outlast the healing."""
+    """Draw slow validators. The factor is at most 10, or their queues would outlast the healing."""
     return _fault(die, "slow_node", everyone, heal_ms) | {"factor": die.pick((2, 5, 10))}
 
 
@@ -479,11 +492,14 @@ FAULTS: dict[str, Callable[[Die, Sequence[int], int], Settings]] = {
     "partition": _partition,
     "link_reordering": _link_reordering,
 }
-"""Those that ranges alone do not tell: how one is drawn of (die, validators, when it is over)."""
+"""The generators of faults that need more than ranges.
+
+Each takes the die, the validators, and the time of healing.
+"""
 
 
 def faults(die: Die, everyone: Sequence[int], heal_ms: int) -> list[Settings]:
-    """Draw which kinds of faults there are, and up to `MOST_FAULTS` of those."""
+    """Draw some kinds of faults, and then up to `MOST_FAULTS` faults of these kinds."""
     kinds = die.some(sorted({*FAULTS, *RANGES["faults"]}), 1, MOST_FAULTS)
     wanted = die.whole(1, MOST_FAULTS)
     found: list[Settings] = []
@@ -493,13 +509,13 @@ def faults(die: Die, everyone: Sequence[int], heal_ms: int) -> list[Settings]:
             fault = FAULTS[kind](die, everyone, heal_ms)
         else:
             fault = _fault(die, kind, everyone, heal_ms)
-        if not any(_twice(fault, other) for other in found):
+        if not any(_crashes_overlap(fault, other) for other in found):
             found.append(fault)
     return found
 
 
-def _twice(fault: Settings, other: Settings) -> bool:
-    """Return True if both crash one validator at one time, which no scenario may ask for."""
+def _crashes_overlap(fault: Settings, other: Settings) -> bool:
+    """Return True if two faults crash the same validator at the same time, which is invalid."""
     if fault["kind"] != "crash" or other["kind"] != "crash":
         return False
     (at, until), (other_at, other_until) = (
@@ -513,13 +529,13 @@ def _twice(fault: Settings, other: Settings) -> bool:
 
 
 def amnesia(die: Die, forgetful: Sequence[int], heal_ms: int) -> Settings:
-    """Draw a crash that loses what was persisted: who forgets may vote twice."""
+    """Draw a crash that loses the persisted state, after which a validator may vote twice."""
     window = _during(*die.window_ms(heal_ms))
     return {"kind": "amnesia_crash", "nodes": {"ids": list(forgetful)}, **window}
 
 
 def rules(die: Die, everyone: Sequence[int], heal_ms: int) -> list[Settings]:
-    """Draw link rules: who is delayed, dropped, doubled or garbled on the way to whom."""
+    """Draw link rules that delay, drop, duplicate or corrupt messages between some validators."""
     found = []
     for _ in range(die.whole(1, MOST_RULES)):
         kind = die.pick(("delay", "drop", "duplicate", "corrupt"))
@@ -539,7 +555,7 @@ def rules(die: Die, everyone: Sequence[int], heal_ms: int) -> list[Settings]:
     return found
 
 
-# -- adversaries, all of which have given up when a scenario heals ---------------------------------
+# -- adversaries, all of which have ended when a scenario heals ------------------------------------
 
 
 def _delay_proposals(die: Die, members: list[int], others: list[int]) -> Settings:
@@ -573,20 +589,23 @@ ATTACKS: dict[str, Callable[[Die, list[int], list[int]], Settings]] = {
     "censor": _censor,
     "adaptive_corruption": _corruption,
 }
-"""Those that ranges alone do not tell: how their own is drawn of (die, members, all others)."""
+"""The generators of attack settings that need more than ranges.
+
+Each takes the die, the attackers, and the other validators.
+"""
 
 SIGN_TWICE = ("twins", "double_vote", "equivocate")
-"""Kinds whose members sign conflicting statements: with enough weight they can break safety."""
+"""The attacks that sign conflicting messages. With enough weight, they can break safety."""
 
 
 LIKELY = ("hide_certificate", "double_vote", "invented_history")
-"""Kinds that are drawn twice as often: what they try rarely comes to pass."""
+"""The attacks that are drawn twice as often as the others, because they rarely succeed."""
 
 
 def attacks(
     die: Die, bad: Sequence[int], everyone: Sequence[int], heal_ms: int, kinds: Sequence[str]
 ) -> list[Settings]:
-    """Draw the adversaries that share out the validators `bad` among them, of some of `kinds`."""
+    """Divide the validators `bad` into coalitions, and draw an attack from `kinds` for each."""
     left, found = list(bad), list[Settings]()
     while left:
         members = left[: die.whole(1, len(left))]
@@ -609,7 +628,7 @@ def attacks(
 
 
 def split(die: Die, bad: Sequence[int], everyone: Sequence[int], heal_ms: int) -> list[Settings]:
-    """Draw the strategy that breaks safety if any does: twins of all who are bad, under a cut."""
+    """Draw the strongest attack on safety: Twins of all Byzantine validators, with a partition."""
     others = [i for i in everyone if i not in bad]
     middle = (len(others) + 1) // 2
     sides = [{"ids": others[:middle]}, {"ids": others[middle:]}]

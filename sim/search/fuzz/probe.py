@@ -1,9 +1,8 @@
-"""Run one scenario for its violations alone: no tables, no files.
+"""Run one scenario without tables or files, and decide whether it failed.
 
-Owns what counts as a failure of a random scenario. Below the limits any broken invariant does.
-Where more weight may sign twice than two quorums have in common, conflicting commits may happen,
-and whatever follows from them; all else must hold: enough of the guilty are convicted, nobody else.
-Must not know how scenarios are drawn.
+Below the protocol's limits, any broken invariant is a failure. If more weight may equivocate than
+two quorums have in common, conflicting commits and their consequences are excused. All other
+invariants must still hold: enough offenders are convicted, and no honest validator is.
 """
 
 from __future__ import annotations
@@ -24,13 +23,15 @@ from sim.scenario.checks import Safety
 from sim.scenario.model import Scenario, validate
 
 INTERNAL_ERROR = "internal_error"
-"""Stands for a monitor where the run ended in an exception: misbehaviour of others is data, so an
-exception is a bug."""
+"""Takes the place of a monitor's name if the run raised an exception.
+
+The protocol must handle any behaviour of its peers, so an exception is always a bug.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class BrokenInvariant:
-    """A broken invariant: the monitor, when (ns, simulated), and the proof as text."""
+    """A broken invariant: its monitor, the simulated time, and the proof as text."""
 
     monitor: str
     time_ns: int
@@ -41,15 +42,16 @@ class BrokenInvariant:
 class Found:
     """The result of one scenario.
 
-    `breaches`: those that should not be, earliest first. `over`: so much weight may have signed
-    twice that safety was not to be expected. `conflicts`: honest validators disagreed.
+    `breaches` are the violations that are not excused, earliest first. `over` says that so much
+    weight may have equivocated that safety was not expected. `conflicts` says that honest
+    validators disagreed.
     """
 
     breaches: tuple[BrokenInvariant, ...]
     over: bool
     conflicts: bool
     refused: str = ""
-    """Why it is no scenario at all; nothing ran."""
+    """Why the scenario is invalid, in which case nothing ran."""
 
     @property
     def monitors(self) -> tuple[str, ...]:
@@ -75,7 +77,7 @@ def probe(plain: Mapping[str, Any]) -> Found:
     conflicts = any(violation.monitor == "agreement" for violation in violations)
     excused = CONFLICT if over else frozenset[str]()
     if over and conflicts:
-        # Who has seen two conflicting commits halts, or is busy returning to one branch.
+        # A validator that has seen conflicting commits halts, or is busy reconciling them.
         excused |= {LivenessMonitor.name}
     breaches = [_breach(v) for v in violations if v.monitor not in excused]
     return Found(tuple(breaches), over=over, conflicts=conflicts)
@@ -90,10 +92,11 @@ def _asks_for_conflict(scenario: Scenario) -> bool:
 
 
 def may_disagree(world: Replicate) -> bool:
-    """Return True if, in some epoch, those who may sign twice weighed 2q - 1 or more.
+    """Return True if the validators that may equivocate weighed 2q - 1 or more in some epoch.
 
-    Who may: validators that an adversary owned, and those that lost their memory. Genesis weights
-    decide what a scenario may expect; reputation, uptime and slashing move them afterwards.
+    These are the Byzantine validators and those that lost their persisted state. A scenario's
+    expectations follow from the genesis weights, but reputation, uptime and slashing change the
+    weights later.
     """
     accountable = world.monitors.accountable
     for parameters in world.chain_rows.epochs():

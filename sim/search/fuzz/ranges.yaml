@@ -1,4 +1,4 @@
-# What random scenarios draw the settings of their features from, in this order.
+# The ranges from which random scenarios draw their settings, in this order.
 #   [a, b]                    one of these
 #   1 to 3, 50 ms to 1 s      a whole number or a time between them, both included
 #   maybe                     true or false
@@ -21,8 +21,8 @@ sections:  # by the feature that switches them on
     crypto: {costs: pycryptodome}
 
 faults:
-  # No less than 5 % of the bandwidth: queues would outlast the healing, because what waits keeps
-  # the pace at which it came.
+  # At least 5 % of the bandwidth remains. With less, queues would outlast the healing, because a
+  # queued message keeps the rate that applied when it arrived.
   throttle: {bandwidth_left: [5 %, 10 %, 50 %]}
   clock_skew: {rate: [0.5, 0.9, 1.1, 2]}
   slow_disk: {write: [5 ms, 20 ms, 50 ms]}

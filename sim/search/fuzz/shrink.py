@@ -1,10 +1,9 @@
-"""Make a failing scenario smaller as long as the same monitor breaks: delta debugging.
+"""Shrink a failing scenario by delta debugging, while the same monitor still fails.
 
-Owns the order in which parts are tried without, and what must stay so that the failure means the
-same. The unit of reduction is the mapping of plain YAML values, so whatever a scenario may say can
-go: sections, list items, keys, validators; then times and counts get rounder. Source: Zeller,
-Hildebrandt, "Simplifying and isolating failure-inducing input", IEEE TSE 28 (2002).
-Must not know how scenarios are run: it is given a test.
+The reduction works on plain YAML values, so it can remove anything that a scenario can state:
+sections, list items, keys and validators. It then rounds times and counts. The caller supplies the
+test that runs a scenario. Source: Zeller, Hildebrandt, "Simplifying and isolating failure-inducing
+input", IEEE TSE 28 (2002).
 """
 
 from __future__ import annotations
@@ -34,24 +33,27 @@ KEPT = (
     "kind",
     "schema",
 )
-"""Keys that are not dropped: without a pace a run is a hundred times as long, and longer timers
-would make commits late for no other reason."""
+"""The keys that are never removed.
+
+Without pacing, a run takes a hundred times as long, and the longer default timers would by
+themselves make commits late.
+"""
 TIMES = ("at", "until", "start", "end", "duration", "turn", "flap", "after")
 COUNTS = ("seed", "epoch_blocks", "late_vote_leaders", "until_height")
 MOST_PROBES = 600
-"""Runs that one reduction may take."""
+"""The largest number of runs for shrinking one scenario."""
 
 
 @dataclass(frozen=True, slots=True)
 class Shrunk:
-    """The smallest scenario found, and how many were run for it."""
+    """The smallest scenario that was found, and the number of runs that this took."""
 
     plain: Plain
     probes: int
 
     @property
     def lines(self) -> int:
-        """Lines of YAML, comments apart."""
+        """The number of lines of YAML, without comments."""
         return len(scenario_text(self.plain).splitlines())
 
 
@@ -62,11 +64,11 @@ def shrink(
     healed: bool = False,
     most: int = MOST_PROBES,
 ) -> Shrunk:
-    """Return a scenario that still `fails` and in which no single reduction does.
+    """Return a scenario that still `fails`, and that no single reduction leaves failing.
 
-    `healed`: the failure is that something does not come about, commits or convictions, so that
-    the network must have healed in time for it. `plain` itself is taken to fail. Deterministic;
-    stops after `most` runs.
+    Set `healed` if the failure is a missing commit or conviction: only scenarios that heal in time
+    for it are then tried. `plain` itself is assumed to fail. The search is deterministic, and stops
+    after `most` runs.
     """
     best = copy.deepcopy(dict(plain))
     probes, tried = 0, {scenario_text(best)}
@@ -90,7 +92,7 @@ def shrink(
 
 
 def _size(plain: Plain) -> tuple[int, int, int, int]:
-    """Rank scenarios: lines, then characters, then the sum of what is counted and timed."""
+    """Rank scenarios by lines, then characters, the sum of their numbers, and non-zero digits."""
     text = scenario_text(plain)
     return len(text.splitlines()), len(text), _numbers(plain), _digits(text)
 
@@ -107,7 +109,7 @@ def _digits(text: str) -> int:
 
 
 def candidates(plain: Plain) -> Iterator[Plain]:
-    """Yield smaller scenarios, the boldest reductions first."""
+    """Yield smaller scenarios, the largest reductions first."""
     for key in [key for key in plain if key not in (*NEEDED, "protocol")]:
         yield _without(plain, (key,))
     for place, items in _lists(plain):
@@ -123,7 +125,7 @@ def candidates(plain: Plain) -> Iterator[Plain]:
 
 
 def _shorter_lists(plain: Plain, place: Place, items: list[Any]) -> Iterator[Plain]:
-    """Yield without halves of a list, then without single items."""
+    """Yield the scenario without each half of a list, and then without each item."""
     if len(items) > 3:
         middle = len(items) // 2
         yield _with(plain, place, items[:middle])
@@ -134,7 +136,7 @@ def _shorter_lists(plain: Plain, place: Place, items: list[Any]) -> Iterator[Pla
 
 
 def _walk(value: Any, at: Place = ()) -> Iterator[tuple[Place, Any]]:
-    """Yield the place and the value of everything below `value`, whole maps and lists first."""
+    """Yield the path and value of everything inside `value`, containers before their items."""
     inner: Iterable[tuple[str | int, Any]] = ()
     if isinstance(value, Mapping):
         inner = value.items()
@@ -146,7 +148,7 @@ def _walk(value: Any, at: Place = ()) -> Iterator[tuple[Place, Any]]:
 
 
 def _keys(plain: Plain) -> list[Place]:
-    """Return the places of all keys below the sections that may be dropped."""
+    """Return the paths of all nested keys that may be removed."""
     places = (place for place, _ in _walk(plain) if "settings" not in place[:3])
     return [p for p in places if len(p) > 1 and isinstance(p[-1], str) and p[-1] not in KEPT]
 
@@ -171,20 +173,20 @@ def _with(plain: Plain, place: Place, value: Any) -> Plain:
 
 
 def _fewer_validators(plain: Plain) -> Iterator[Plain]:
-    """Yield with the least number of validators, then without each of them in turn."""
+    """Yield the scenario with only four validators, and then without each validator in turn."""
     count = plain["validators"]["count"]
     fewer = plain
     for _ in range(count - 4):
-        fewer = _dismissed(fewer, fewer["validators"]["count"] - 1)
+        fewer = _without_validator(fewer, fewer["validators"]["count"] - 1)
     if count > 5:
         yield fewer
     for who in reversed(range(count)):
         if count > 4:
-            yield _dismissed(plain, who)
+            yield _without_validator(plain, who)
 
 
-def _dismissed(plain: Plain, who: int) -> Plain:
-    """Take a validator away; those of higher identity move down."""
+def _without_validator(plain: Plain, who: int) -> Plain:
+    """Remove a validator, and renumber those that follow it."""
     changed = copy.deepcopy(plain)
     validators = changed["validators"]
     validators["count"] -= 1
@@ -213,7 +215,7 @@ def _milliseconds(text: str) -> int | None:
 
 
 def _rounder(plain: Plain) -> Iterator[Plain]:
-    """Yield with earlier and rounder times, and with smaller counts."""
+    """Yield the scenario with earlier and rounder times, and with smaller counts."""
     for place, value in _walk(plain):
         name = place[-1]
         if name in TIMES and isinstance(value, str):

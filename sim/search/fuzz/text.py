@@ -1,7 +1,4 @@
-"""A scenario as the shortest text that reads well: a line a section where it fits.
-
-Owns the layout. Must not know what a scenario means: it is given plain YAML values.
-"""
+"""Format plain YAML values as a compact scenario file, with one line per section if it fits."""
 
 from __future__ import annotations
 
@@ -13,10 +10,10 @@ WIDTH = 100
 
 
 def scenario_text(plain: Mapping[str, Any], comments: Sequence[str] = ()) -> str:
-    """Return YAML text that loads to `plain`; each comment is a line of its own before it.
+    """Return YAML text that loads as `plain`, preceded by one line for each comment.
 
-    A section stands in one line where that fits; else its keys share lines, and list items have
-    one each.
+    A section that does not fit on one line is wrapped if it is a map, and gets one line per item if
+    it is a list.
     """
     lines = [f"# {comment}" for comment in comments]
     for key, value in plain.items():
@@ -57,7 +54,7 @@ def flow(value: Any) -> str:
 
 
 def _quoted(text: str) -> str:
-    """Quote what would not be read as that text; a comma would end an item."""
+    """Quote a text if YAML would read it as something else, or if a comma would split it."""
     from sim.settings.document import reads_as_text
 
     plain = reads_as_text(text) and text[:1].isalnum() and not any(c in text for c in ",{}[]#")

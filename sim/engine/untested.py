@@ -29,14 +29,14 @@ _RUNS_FORESEEN = 32
 def absent(resolved: ResolvedScenario) -> dict[str, str]:
     """Return the faults and attacks that never occurred in a replicate, each with the reason."""
     scenario = resolved.scenario
-    found = dict.fromkeys(_idle_faults(scenario, resolved.census), "it never struck")
+    found = dict.fromkeys(_idle_faults(scenario, resolved.census), "it never occurred")
     owning = [timed for each in resolved.validator_attacks.values() for timed in each]
     begun: list[Any] = [*resolved.agent_attacks, *(t for t in owning if t.attack.has_struck)]
     triggers = {timed.place: timed.trigger for timed in begun}
     for place, attack in enumerate(scenario.adversaries):
         name = f"adversaries.{place} ({attack.kind})"
         if place not in triggers:
-            found[name] = "it never struck"
+            found[name] = "it never occurred"
         elif triggers[place] is not None and not triggers[place].has_held:
             found[name] = "it never met its trigger"
     late = (name for name in scenario.fallen_away() if not name.startswith(("expect", "record")))
@@ -65,7 +65,7 @@ def _foreseen(scenario: Scenario, replicate: int) -> Iterator[str]:
         dealt = stakes(scenario.validators, chance)
         weights = genesis_weights(scenario.validators, scenario.weights, dealt).weights
         idle = _idle_faults(scenario, Census(validator_regions(scenario), dealt, weights, chance))
-        yield from (f"{name} never strikes with this seed" for name in idle if name not in late)
+        yield from (f"{name} never occurs with this seed" for name in idle if name not in late)
     for place, attack in enumerate(scenario.adversaries):
         if _is_out_of_reach(attack.when, scenario):
             yield f"adversaries.{place} ({attack.kind}) cannot meet its trigger"

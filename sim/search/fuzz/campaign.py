@@ -218,7 +218,7 @@ def work(task: Task) -> Result:
             found = probe(plain)
             tally.runs += 1
             tally.over += found.over
-            tally.conflicts += found.conflicts
+            tally.conflicts += found.conflicts and found.over
             if found.breaches:
                 tally.failed += 1
                 tally.failed_below += not found.over

@@ -79,7 +79,7 @@ class FuzzCounts:
     """The counts of a campaign's runs.
 
     `over` counts the runs above the protocol's limits, in which safety is not expected, and
-    `conflicts` the runs in which honest validators disagreed.
+    `conflicts` those of them in which honest validators disagreed.
     """
 
     runs: int = 0

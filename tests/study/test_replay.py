@@ -130,7 +130,7 @@ def test_a_stretch_that_is_not_there_is_refused(busy: Ran) -> None:
     for stretch, words in (
         (Stretch(1, 0, 0, 1), "no point 1"),
         (Stretch(0, 7, 0, 1), "no replicate 7 of point 0; there are 0"),
-        (Stretch(0, 0, 5, 4), "ends after"),
+        (Stretch(0, 0, 5, 4), "end before it starts"),
         (Stretch(0, 0, 4 * SECOND, 5 * SECOND), "not before the end of the run, 4 s"),
     ):
         with pytest.raises(RunError, match=words):
@@ -253,7 +253,7 @@ def test_the_command_shows_and_compares(stall: tuple[Run, Scene]) -> None:
         (("--from", "1", "--to", "2 s"), "--from 1: "),
         (("--from", "1 s", "--to", "2 s", "--detail", "rounds"), "blocks or messages"),
         (("--from", "9 s", "--to", "10 s"), "not before the end of the run"),
-        ((), "no violation is recorded there"),
+        ((), "no violation is recorded"),
     ],
 )
 def test_what_cannot_be_replayed_is_told(busy: Ran, options: tuple[str, ...], words: str) -> None:
@@ -264,7 +264,7 @@ def test_what_cannot_be_replayed_is_told(busy: Ran, options: tuple[str, ...], wo
 
 def test_validators_that_are_not_there_are_told(stall: tuple[Run, Scene]) -> None:
     run, _ = stall
-    for names, words in (("9", "there are 0 to 6"), ("a", "identities and ranges")):
+    for names, words in (("9", "the validators are 0 to 6"), ("a", "numbers and ranges")):
         done = call("replay", run.path, "--from", "1 s", "--to", "1 s", "--validators", names)
         assert done.exit_code == 2
         assert words in done.output

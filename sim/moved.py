@@ -8,7 +8,7 @@ from importlib.machinery import ModuleSpec
 from types import ModuleType
 
 MOVED = {
-    "sim.study.agent_plane": "sim.engine.agents.standalone",
+    "sim.study.agent_plane": "sim.engine.agents.parameters",
     "sim.study.baselines": "sim.experiments.protocols",
     "sim.study.bench": "sim.experiments.bench",
     "sim.study.capacity": "sim.search.capacity.search sim.search.capacity.result "

@@ -46,34 +46,36 @@ EpochBlocks = Annotated[
     int | None,
     typer.Option(min=3, max=11, help="Blocks per epoch of core; must be less than --views."),
 ]
+ProtocolName = Annotated[
+    str, typer.Argument(help="Protocol: core, pbft, ..., FILE.py:Class, or a scenario file.")
+]
+Views = Annotated[
+    int,
+    typer.Option(
+        min=1, max=12, help="Inject faults for the time that this many fault-free views take."
+    ),
+]
+Minutes = Annotated[
+    float | None, typer.Option(min=0.01, help="Time limit. Default: none, or 1 with --random.")
+]
+Seed = Annotated[int, typer.Option(min=0, help="Seed for the order of leaders and for --random.")]
 
 
 @app.command(epilog="Example: creto-sim explore pbft --faults 1")
 @with_exit_code
 def explore(
-    protocol: Annotated[
-        str, typer.Argument(help="Protocol: core, pbft, ..., FILE.py:Class, or a scenario file.")
-    ] = "core",
+    protocol: ProtocolName = "core",
     nodes: Annotated[int, typer.Option(min=4, max=7, help="Number of validators.")] = 4,
     faults: Annotated[int, typer.Option(min=0, max=20, help="Most faults per schedule.")] = 2,
-    views: Annotated[
-        int,
-        typer.Option(
-            min=1, max=12, help="Inject faults for the time that this many fault-free views take."
-        ),
-    ] = 3,
+    views: Views = 3,
     random: Annotated[
         bool, typer.Option("--random", help="Try random schedules instead of all.")
     ] = False,
     paced: Paced = False,
     monitors: Monitored = False,
     epoch_blocks: EpochBlocks = None,
-    minutes: Annotated[
-        float | None, typer.Option(min=0.01, help="Time limit. Default: none, or 1 with --random.")
-    ] = None,
-    seed: Annotated[
-        int, typer.Option(min=0, help="Seed for the order of leaders and for --random.")
-    ] = 1,
+    minutes: Minutes = None,
+    seed: Seed = 1,
     out: Annotated[Path, typer.Option(metavar="DIR", help="Folder for a counterexample.")] = Path(
         "results/explore"
     ),

@@ -39,29 +39,33 @@ class LinkMode(StrEnum):
     REAL = "real"
 
 
+Links = Annotated[
+    LinkMode,
+    typer.Option(
+        metavar="HOW",
+        help="Where the scenario's link delays apply. emulated: in the processes and in the "
+        "simulation. none: in neither. real: only in the simulation, for machines whose own "
+        "links have these delays.",
+    ),
+]
+Hosts = Annotated[
+    Path | None,
+    typer.Option(
+        metavar="FILE",
+        help="File with one line per machine: its address, then the command that starts Python "
+        "there. Default: this machine, on loopback.",
+    ),
+]
+
+
 @app.command(epilog="Example: creto-sim live live --set protocol.kind=pbft")
 @with_exit_code
 def live(
     scenario: options.ScenarioFile,
     set_: options.Overrides = None,
     seed: options.Seed = None,
-    links: Annotated[
-        LinkMode,
-        typer.Option(
-            metavar="HOW",
-            help="Where the scenario's link delays apply. emulated: in the processes and in the "
-            "simulation. none: in neither. real: only in the simulation, for machines whose own "
-            "links have these delays.",
-        ),
-    ] = LinkMode.EMULATED,
-    hosts: Annotated[
-        Path | None,
-        typer.Option(
-            metavar="FILE",
-            help="File with one line per machine: its address, then the command that starts Python "
-            "there. Default: this machine, on loopback.",
-        ),
-    ] = None,
+    links: Links = LinkMode.EMULATED,
+    hosts: Hosts = None,
     save: Annotated[
         Path | None,
         typer.Option(metavar="FILE", help="Save the scenario with the measured process costs."),

@@ -14,7 +14,7 @@ from sim.record.compare import TableDifference, check_digests, compare_digests
 from sim.record.machine import changed_versions
 from sim.record.own_files import changes
 from sim.record.runs import Run, RunError, open_run
-from sim.record.stored_scenario import scenario_to_simulate
+from sim.record.stored_scenario import recorded_scenario, scenario_to_simulate
 
 HASH_SEED = "4211"
 """PYTHONHASHSEED of the second run. It differs from the usual values, which are random or zero."""
@@ -32,8 +32,8 @@ class RepeatFailed(RuntimeError):
 class Verification:
     """The result of `verify`. The run is reproduced if `damaged` and `different` are empty."""
 
-    damaged: tuple[TableDifference, ...] = ()
-    """Tables whose files do not match the manifest. If there are any, the run was not repeated."""
+    damaged: tuple[TableDifference | str, ...] = ()
+    """The tables, or the scenario, that differ from the manifest. The run was then not repeated."""
     different: tuple[TableDifference, ...] = ()
     """Tables that differ in the second run."""
     other_versions: Mapping[str, tuple[str, str]] = field(default_factory=dict)
@@ -57,10 +57,14 @@ def verify(run: Run, files_checked: Callable[[Verification], None] | None = None
         raise NotVerifiable("\n".join(edited))
     if damaged := check_digests(run):
         return Verification(damaged=tuple(damaged))
+    try:
+        recorded_scenario(run)
+    except RunError as error:
+        return Verification(damaged=(str(error),))
     found = Verification(other_versions=changed_versions(run.manifest["versions"]))
     if files_checked is not None:
         files_checked(found)
-    scenario_to_simulate(run)  # Raises an exact error if the stored scenario cannot run here.
+    scenario_to_simulate(run)  # Logs the code that is about to be executed.
     with tempfile.TemporaryDirectory(prefix="creto-sim-verify-") as folder:
         return replace(found, different=tuple(compare_digests(run, _repeat(run, Path(folder)))))
 

@@ -325,7 +325,7 @@ def test_verify_finds_what_was_changed(call: Callable[..., Result], here: Path) 
     scenario.write_text(before.replace("seed: 5", "seed: 6"))
     result = call("verify", path)
     assert result.exit_code == 1
-    assert "runs differ: point 0, replicate 0, table" in result.stdout
+    assert "scenario.yaml is not the scenario of the manifest" in result.stdout
     scenario.write_text(before)
     manifest = here / path / "manifest.json"
     text = manifest.read_text()

@@ -50,3 +50,13 @@ def test_the_command_escapes_the_manifest(manifest: Path, monkeypatch: pytest.Mo
     result = CliRunner().invoke(app, ["verify", str(manifest.parent)])
     assert (result.exit_code, "\x1b" in result.output) == (0, False)
     assert r"numpy \x1b[2J1.0" in result.output
+
+
+def test_a_second_run_that_differs_fails(manifest: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    folder = manifest.parents[2]
+    (folder / "four.yaml").write_text(SCENARIO + "seed: 99\n")
+    other = open_run(sim.run(folder / "four.yaml", folder).path)
+    monkeypatch.setattr("sim.study.verify._repeat", lambda run, folder: other)
+    result = CliRunner().invoke(app, ["verify", str(manifest.parent)])
+    assert result.exit_code == 1
+    assert "runs differ: point 0, replicate 0, table" in result.output

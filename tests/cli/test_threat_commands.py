@@ -71,7 +71,7 @@ def test_the_timeline_of_a_folder_runs_it_first(tmp_path: Path) -> None:
     written(folder, bad, "two")
     told = call("timeline", "--threats", folder, "--out", tmp_path / "results")
     assert told.exit_code == 1, told.output
-    assert "not as it expects: two" in told.stdout
+    assert "expectations not met: two" in told.stdout
     table = pl.read_parquet(tmp_path / "results" / "timeline.parquet")
     assert table["scenario"].to_list() == ["one", "two"]
     assert (tmp_path / "results" / "one").is_dir()
@@ -79,7 +79,7 @@ def test_the_timeline_of_a_folder_runs_it_first(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize(
     ("arguments", "words"),
-    [((), "name runs, or --threats"), (("--threats", "."), "no scenarios there")],
+    [((), "name either runs, or"), (("--threats", "."), "no scenarios there")],
 )
 def test_what_has_no_timeline_is_told(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, arguments: tuple[str, ...], words: str

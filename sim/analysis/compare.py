@@ -31,6 +31,7 @@ from sim.record.summary import METRICS, RunMetric
 from sim.scenario.sweep import value_text
 from sim.settings.fields import to_plain
 
+_HEADS = ("metric", "pairs", "A", "B", "B - A", "relative")
 _CARD_ROWS = 20
 _NAMED_CHANGES = 5
 _LONGEST_VALUE = 60
@@ -101,25 +102,33 @@ class Comparison(Displayed):
         rows = sorted([*self.differences, *self.unchanged], key=lambda row: row.point)
         return differences_frame(self.runs[1], rows)
 
-    def card(self, most: int = _CARD_ROWS) -> Card:
-        """Return the summary that is displayed, with at most `most` differences."""
-        heads = ["metric", "pairs", "A", "B", "B - A", "relative"]
-        rows = [_cells(row) for row in self.differences[:most]]
-        if is_swept := len(dict.fromkeys(row.settings for row in self.differences)) > 1:
+    def point_tables(self) -> dict[str, TextTable]:
+        """Return the differences as one table of text for each point, by its settings."""
+        rows: dict[str, list[list[str]]] = {}
+        for row in self.differences:
+            rows.setdefault(settings_text(row.settings), []).append(_cells(row))
+        return {settings: TextTable(_HEADS, cells) for settings, cells in rows.items()}
+
+    def card(self) -> Card:
+        """Return the summary that is displayed."""
+        heads = list(_HEADS)
+        rows = [_cells(row) for row in self.differences[:_CARD_ROWS]]
+        if is_swept := len(self.runs[1].settings) > 1:
             heads.insert(0, "settings")
             for cells, row in zip(rows, self.differences, strict=False):
                 cells.insert(0, settings_text(row.settings))
-        rest = len(self.differences) - most
+        rest = len(self.differences) - _CARD_ROWS
         more = [f"{plural(rest, 'more difference')} in frame()"] if rest > 0 else []
         names = (str(run.manifest["scenario"]["name"]) for run in self.runs)
         return Card(
             title="Comparison of {} (A) with {} (B)".format(*names),
             warnings=[("warning", caveat) for caveat in self.caveats],
             lines=[("changed", text) for text in filter(None, [_changes(*self.runs)])],
-            table=TextTable(heads, rows, 1 + is_swept, [*more, *self._notes()]),
+            table=TextTable(heads, rows, 1 + is_swept, [*more, *self.notes()]),
         )
 
-    def _notes(self) -> Iterator[str]:
+    def notes(self) -> Iterator[str]:
+        """Yield the sentences that explain the table, and what it leaves out."""
         rows = self.differences
         yield f"{plural(self.pairs, 'pair')} of replicates with the same random numbers"
         if intervals := sum(row.difference.n > 1 for row in rows):

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 
 from sim.analysis.card import Card, TextTable
@@ -61,19 +61,29 @@ def checkpoint_count(run: Run) -> int:
     return len(list(run.path.glob("checkpoints/*/world")))
 
 
-def default_metrics(run: Run) -> Sequence[str]:
-    """Return the metrics that a run's scenario names, followed by a few general ones."""
+def asked_metrics(run: Run) -> Sequence[str]:
+    """Return the first metrics that a run's scenario names, or else a few general ones."""
     scenario = readable_scenario(run)
-    asked = [] if scenario is None else metrics_asked(scenario)
-    return list(dict.fromkeys([*asked, *HEADLINES]))[:MOST_METRICS]
+    return HEADLINES if scenario is None else metrics_asked(scenario)[:MOST_METRICS]
 
 
-def point_table(run: Run, metrics: Sequence[str], confidence: float, most: int) -> TextTable:
+def default_metrics(run: Run) -> Sequence[str]:
+    """Return `asked_metrics`, followed by general ones if there is room."""
+    return list(dict.fromkeys([*asked_metrics(run), *HEADLINES]))[:MOST_METRICS]
+
+
+def point_table(
+    run: Run,
+    metrics: Sequence[str],
+    confidence: float,
+    most: int,
+    defaults: Callable[[Run], Sequence[str]] = asked_metrics,
+) -> TextTable:
     """Return a row for each of the first `most` points: settings, verdicts, runs and means.
 
-    Without `metrics` it has the default metrics of which any point has a value.
+    Without `metrics` it has those of `defaults(run)` of which any point has a value.
     """
-    names = [metric_of(name).name for name in metrics or default_metrics(run)]
+    names = [metric_of(name).name for name in metrics or defaults(run)]
     rows, results = overview(run, names, confidence), results_of(run)
     if not metrics:
         names = [name for name in names if any(row.means[name] is not None for row in rows)]
@@ -127,7 +137,7 @@ def sobol_table(run: Run, metrics: Sequence[str], confidence: float) -> TextTabl
     if scenario is None or not isinstance(scenario.sweep, Sobol):
         return None
     rows, notes = [], []
-    for name in (metric_of(each).name for each in metrics or default_metrics(run)):
+    for name in (metric_of(each).name for each in metrics or asked_metrics(run)):
         try:
             found = sobol_of(run, name, confidence)
         except RunError as error:
@@ -160,7 +170,9 @@ def result_card(run: Run, verdict: str) -> Card:
     else:
         with suppress(RunError):
             warnings += study_headlines(run, scenario) if scenario is not None else []
-        table = sobol_table(run, (), 0.95) or point_table(run, (), 0.95, _CARD_POINTS)
+        table = sobol_table(run, (), 0.95) or point_table(
+            run, (), 0.95, _CARD_POINTS, default_metrics
+        )
         size = [plural(len(run.settings), "point"), plural(len(results_of(run).by_place), "run")]
     digest = f"digest {run.digest[:8]}" if run.digest else ""
     return Card(

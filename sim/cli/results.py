@@ -217,7 +217,7 @@ def _print_table(screen: Console, text: TextTable, repeated: int) -> None:
     """
 
     def draw(chosen: Sequence[int]) -> Table:
-        places, widest = [*range(repeated), *chosen], screen.width // 3
+        places, widest = [*range(repeated), *chosen], screen.width * 2 // 5 if chosen else None
         labels = (Column(h, overflow="fold", max_width=widest) for h in text.heads[: text.labels])
         drawn = table(*labels, *figures(*(text.heads[place] for place in places[text.labels :])))
         for row in text.rows:
@@ -266,7 +266,7 @@ def compare(
 
     _check_format(csv, json)
     found = compare_runs(open_run(a), open_run(b), metric or (), confidence)
-    screen, card = console(), found.card(len(found.differences))
+    screen, card = console(), found.card()
     if csv or json:
         for caveat in found.caveats:
             print(f"warning: {caveat}", file=sys.stderr)
@@ -277,6 +277,10 @@ def compare(
         for lines, style in ((card.lines, None), (card.warnings, "yellow")):
             for label, text in lines:
                 print_hanging(screen, f"{label}: ", text, style)
-        assert card.table is not None
-        _print_table(screen, card.table, len(card.table.heads))
+        for settings, differences in found.point_tables().items():
+            if len(found.runs[1].settings) > 1:
+                screen.out(settings)
+            _print_table(screen, differences, len(differences.heads))
+        for note in found.notes():
+            print_hanging(screen, "", note, "dim")
     return MET if found.differences or found.equal else INCONCLUSIVE

@@ -22,6 +22,7 @@ from sim.analysis.overview import default_metrics
 from sim.analysis.replicate import RunData
 from sim.analysis.results import is_single, metric_of, plain_name, results_of
 from sim.analysis.sweep_axes import Study, is_sobol
+from sim.plots.attacks import _block_frame, block_tree
 from sim.plots.over_time import events
 from sim.plots.registry import registry
 from sim.plots.style import save_figure
@@ -43,7 +44,7 @@ class PlotKind(NamedTuple):
 
 
 _REGIONS = f"agents' messages in 2 to {of_run.MOST_REGIONS} regions"
-RUN_PLOTS = {
+REPORT_PLOTS = {
     "throughput": PlotKind(of_run.throughput, series.throughput, "agents or clients"),
     "consensus": PlotKind(of_run.consensus, series.block_latencies, "a committed block"),
     "events": PlotKind(events, event_spans, "a fault, an attack, a fork or an alert"),
@@ -59,7 +60,11 @@ RUN_PLOTS = {
     "traffic": PlotKind(of_run.traffic, series.bit_rates, "the table `traffic`"),
     "weights": PlotKind(of_run.weights, series.voting_weights, "the table `validators`"),
 }
-"""The plots of one replicate, in the order of a report. Their functions take a `RunData`."""
+"""The standard plots of one replicate, in the order of a report."""
+RUN_PLOTS = REPORT_PLOTS | {
+    "block_tree": PlotKind(block_tree, partial(_block_frame, most=400), "a block")
+}
+"""All plots of one replicate. Their functions take a `RunData`."""
 METRIC_PLOTS = {
     "curves": PlotKind(of_study.curves, study_frames.means, "a grid or a zip, and a value"),
     "heat_map": PlotKind(of_study.heat_map, study_frames.means, "a grid of two settings"),

@@ -147,7 +147,7 @@ def test_a_kind_of_request_has_one_colour_in_all_plots() -> None:
 @pytest.mark.slow
 def test_every_plot_is_saved_with_its_data(run: sim.Result, tmp_path: Path) -> None:
     files = run.save_plots(tmp_path / "figures")
-    names = ["consensus", "events", "latency", "stations", "traffic", "weights"]
+    names = ["consensus", "events", "latency", "stations", "traffic", "weights", "block_tree"]
     kinds = ("svg", "png", "pdf", "csv")
     assert [file.name for file in files] == [f"{name}.{kind}" for name in names for kind in kinds]
     assert files[2].read_bytes().startswith(b"%PDF")

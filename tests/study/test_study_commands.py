@@ -99,7 +99,7 @@ def test_compare_shows_paired_differences(call: Callable[..., Result], tmp_path:
     result = call("compare", left, right, "--metric", "blocks_committed", "--metric", "forks")
     assert result.exit_code == 0, result.output
     assert re.search(
-        r"(?s)count 7 +blocks_committed( \*)? +3 +\d+ +\d+ +-\d+ ± \S+ +-\d+", result.stdout
+        r"(?s)count 7\n.* blocks_committed( \*)? +3 +\d+ +\d+ +-\d+ ± \S+ +-\d+", result.stdout
     )
     assert "6 pairs of replicates with the same random numbers" in result.stdout
     assert "2 metrics are equal in every pair and not shown" in result.stdout

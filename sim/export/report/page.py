@@ -29,7 +29,7 @@ from sim.analysis.troubles import TROUBLES
 from sim.export.report.controls import compliance_section
 from sim.monitor.verdict import tally
 from sim.plots import study as study_figures
-from sim.plots.catalogue import RUN_PLOTS
+from sim.plots.catalogue import REPORT_PLOTS
 from sim.plots.style import svg
 from sim.record.histogram import AtLeast
 from sim.record.outcomes import GROUPS, OUTCOMES
@@ -62,7 +62,7 @@ HEADLINES = (
     "longest_commit_gap_ns",
     "level_max",
 )
-FIGURES = tuple(kind.draw for kind in RUN_PLOTS.values())
+FIGURES = tuple(kind.draw for kind in REPORT_PLOTS.values())
 """The figures of a report, in order."""
 _MEANINGS = {metric.name: metric.meaning for metric in METRICS}
 

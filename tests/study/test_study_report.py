@@ -162,7 +162,7 @@ def test_show_prints_the_indices(
     assert ended.value.code == 0
     said = capsys.readouterr().out
     assert re.search(r"blocks_committed +consensus\.min_block_interval +\d\.\d\d ± ", said)
-    assert "takes part in (Sobol)" in said
+    assert "takes part in (Sobol)" in " ".join(said.split())
 
 
 def test_a_single_run_has_no_section(tmp_path: Path) -> None:

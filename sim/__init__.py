@@ -25,6 +25,7 @@ if TYPE_CHECKING:
     from sim.analysis.compare import Comparison
     from sim.api import stats
     from sim.api.processes import Network
+    from sim.api.reports import report
     from sim.api.results import Result, compare, open_run, timeline
     from sim.api.running import Interrupted, resume_study, run, run_study, sweep
     from sim.api.scenarios import Scenario, load_scenario
@@ -51,6 +52,7 @@ __all__ = [
     "open_capacity",
     "open_run",
     "plots",
+    "report",
     "resume_study",
     "run",
     "run_study",
@@ -67,6 +69,7 @@ _MODULES = {"experiments": "sim.experiments", "plots": "sim.plots", "stats": "si
 _HOMES = {
     "sim.analysis.compare": ("Comparison",),
     "sim.api.processes": ("Network",),
+    "sim.api.reports": ("report",),
     "sim.api.results": ("Result", "compare", "open_run", "timeline"),
     "sim.api.running": ("Interrupted", "resume_study", "run", "run_study", "sweep"),
     "sim.api.scenarios": ("Scenario", "load_scenario"),

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from contextlib import suppress
 
-from sim.analysis.formatting import plural, rate_text, time_text
-from sim.analysis.results import readable_scenario, settings_text, stored_results
+from sim.analysis.formatting import in_words, plural, rate_text, time_text
+from sim.analysis.results import readable_scenario, settings_text, shown_replicate, stored_results
 from sim.analysis.troubles import outcomes_of, troubles
 from sim.analysis.utilisation import SATURATED_PPM, ClassLoad, busiest_resource
 from sim.monitor.verdict import OUTCOMES
@@ -20,21 +20,6 @@ _VERDICTS = {
     "not tested": "did not test all expectations",
     "inconclusive": "left an expectation undecided",
 }
-
-
-def shown_replicate(run: Run) -> StoredResult | None:
-    """Return the replicate that a report shows in detail: the first with the worst verdict.
-
-    Among those, one whose chain halted or stalled comes first. Returns None if none can be read.
-    """
-
-    def rank(stored: StoredResult) -> tuple[bool, int, bool]:
-        result = stored.result
-        stops = (result.metrics.get(f"{state}_since_ns") for state in ("halted", "stalled"))
-        has_stopped = any(since is not None for since in stops)
-        return result.state == "complete", OUTCOMES.index(result.verdict), has_stopped
-
-    return max(stored_results(run), key=rank, default=None)
 
 
 def answer(run: Run) -> list[str]:
@@ -93,20 +78,23 @@ def _why(stored: StoredResult, found: Mapping[str, str]) -> str:
     """Return why a replicate has its verdict."""
     verdict = stored.result.verdict
     lines = [(what, seen) for what, outcome, seen in stored.lines if outcome == verdict]
+    if verdict == "met" and found:
+        return "the scenario allows for this, and all its expectations were met"
     if verdict == "met" or not lines:
-        return f"the run {_VERDICTS[verdict]}" + " nevertheless" * bool(found and verdict == "met")
+        return f"the run {_VERDICTS[verdict]}"
+    what, seen = in_words(lines[0][0]), lines[0][1].partition(": ")[0]
     more = f", and {len(lines) - 1} more" if len(lines) > 1 else ""
-    return f"the run {_VERDICTS[verdict]}, “{lines[0][0]}” ({lines[0][1]}){more}"
+    return f"the run {_VERDICTS[verdict]}, “{what}” ({seen}){more}"
 
 
 def _limit(found: Mapping[str, str], busiest: ClassLoad | None) -> str:
     """Return what stopped the chain, or else which resource is nearest to its limit."""
+    if "forked" in found:
+        return ""
     for state in ("halted", "stalled"):
         # A stall whose text states no weights has no known cause.
         if "of the weight" in (cause := found.get(state, "").partition(": ")[2]):
             return cause
-    if "forked" in found or "halted" in found:
-        return ""
     if "overloaded" in found:
         return found["overloaded"].replace("\n", " ")
     if busiest is None:
@@ -134,5 +122,4 @@ def _place(run: Run, stored: StoredResult) -> str:
     result = stored.result
     if len(run.settings) == 1:
         return f"in replicate {result.replicate}"
-    which = "" if result.verdict == "met" else "the first of the worst points, "
-    return f"at {which}point {result.point} ({settings_text(run.settings[result.point])})"
+    return f"at point {result.point} ({settings_text(run.settings[result.point])})"

@@ -5,6 +5,7 @@ The command line imports this module when it starts, so it must not import NumPy
 
 from __future__ import annotations
 
+import re
 from math import floor, isnan, log10
 from typing import TYPE_CHECKING
 
@@ -130,3 +131,8 @@ def metric_label(name: str) -> str:
     if words[-1] in _STATISTICS:
         words.insert(0, _STATISTICS[words.pop()])
     return " ".join(words)
+
+
+def in_words(text: str) -> str:
+    """Return a text with each name of a metric or an invariant written as words."""
+    return re.sub(r"\b[a-z]+(?:_[a-z0-9]+)+\b", lambda name: metric_label(name[0]), text)

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from functools import cached_property
 
 from sim.analysis.stats.intervals import Interval, mean_interval, measured
+from sim.monitor.verdict import OUTCOMES
 from sim.record.histogram import AtLeast
 from sim.record.runs import ReplicateResult, Run, RunError, StoredResult, read_result
 from sim.record.summary import METRICS, RunMetric
@@ -190,3 +191,18 @@ def overview(
             PointRow(point, settings, len(whole), most - len(whole), verdicts, means, unmeasured)
         )
     return rows
+
+
+def shown_replicate(run: Run) -> StoredResult | None:
+    """Return the replicate that a report shows in detail: the first with the worst verdict.
+
+    Among those, one whose chain halted or stalled comes first. Returns None if none can be read.
+    """
+
+    def rank(stored: StoredResult) -> tuple[bool, int, bool]:
+        result = stored.result
+        stops = (result.metrics.get(f"{state}_since_ns") for state in ("halted", "stalled"))
+        has_stopped = any(since is not None for since in stops)
+        return result.state == "complete", OUTCOMES.index(result.verdict), has_stopped
+
+    return max(stored_results(run), key=rank, default=None)

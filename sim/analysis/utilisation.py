@@ -77,7 +77,7 @@ class ClassLoad:
     @property
     def resource(self) -> str:
         """The kind of resource in plain words: `uplink for transaction batches`."""
-        return _RESOURCES.get((self.station, self.lane), self.name)
+        return resource_name(self.station, self.lane)
 
     @property
     def where(self) -> str:
@@ -95,6 +95,11 @@ class ClassLoad:
         if self.node < 0:
             owner = "" if self.station == "block" else ", mean over the validators"
         return f"{self.resource}{owner}: {self.sustained_ppm / 1e4:.1f} % in use"
+
+
+def resource_name(station: str, lane: str) -> str:
+    """Return a class and a lane of the table `stations` in plain words."""
+    return _RESOURCES.get((station, lane), f"{station}, {lane}")
 
 
 def class_loads(

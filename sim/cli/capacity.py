@@ -145,6 +145,7 @@ def _search(scenario: str, of: Resource, search: Callable[..., Capacity]) -> int
 def show(screen: Console, found: Capacity) -> None:
     """Print the findings, the utilisation of each resource, and the extrapolation."""
     screen.print(Text(found.title, style="bold"))
+    screen.print(Text(" ".join(found.answer())))
     facts = Table.grid(padding=(0, 2))
     facts.add_column(no_wrap=True, style="dim")
     facts.add_column()

@@ -2,27 +2,42 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from pathlib import Path
+from typing import Annotated
 
 import typer
 
-from sim.cli.exit_codes import with_exit_code
-from sim.cli.options import ReportFile, RunFolder
-
-if TYPE_CHECKING:
-    pass
+from sim.analysis.formatting import plural
+from sim.cli.exit_codes import print_error, with_exit_code
+from sim.cli.options import ReportFile
 
 app = typer.Typer()
 
 
-@app.command(epilog="Example: creto-sim report results/smoke/latest")
+@app.command(epilog="Example: creto-sim report results/smoke/latest --figures figures")
 @with_exit_code
-def report(run: RunFolder, out: ReportFile = None) -> None:
-    """Write a run as one HTML page: verdict, figures, what is modelled, how to repeat it.
+def report(
+    run: Annotated[
+        Path, typer.Argument(metavar="RUN", help="The folder of a run, study or capacity search.")
+    ],
+    out: ReportFile = None,
+    figures: Annotated[
+        Path | None,
+        typer.Option(
+            metavar="DIR",
+            file_okay=False,
+            help="Also save each figure there as SVG, PNG and PDF, with its data as CSV.",
+        ),
+    ] = None,
+) -> None:
+    """Write the report of a run, a study or a capacity search as one HTML page.
 
-    The page needs no network and no scripts. Needs the extra `report`.
+    The page opens with the answer: what happened, why, and what limits the network. It needs no
+    network and no scripts. This command needs the extra `report`.
     """
-    from sim.export.report.page import write_report
-    from sim.record.runs import open_run
+    from sim.api import reports
 
-    print(write_report(open_run(run), out))
+    page = reports.report(run, out)
+    if figures is not None:
+        print_error(f"{plural(len(reports.save_figures(run, figures)), 'file')} in {figures}")
+    print(page)

@@ -110,9 +110,7 @@ def supervision_line(supervision: Mapping[str, int]) -> str:
 def show(
     scenario: Annotated[
         str,
-        typer.Argument(
-            metavar="SCENARIO|RUN", help="A scenario, or the directory of a run or study."
-        ),
+        typer.Argument(metavar="SCENARIO|RUN", help="A scenario, or the folder of a result."),
     ],
     set_: options.Overrides = None,
     seed: options.Seed = None,
@@ -130,7 +128,7 @@ def show(
         ),
     ] = None,
 ) -> None:
-    """Print the results of a run or a study, or a scenario with all its defaults.
+    """Print the results of a run, a study or a capacity search, or a scenario with its defaults.
 
     Results are means over the replicates of each point, with confidence intervals. --csv and --json
     print one row for each replicate instead, with its settings and metrics; times are in seconds
@@ -139,10 +137,13 @@ def show(
     _check_format(csv, json)
     if table_ is not None and not (csv or json):
         raise UsageError("--table needs --csv or --json")
-    if csv or json or Path(scenario).is_dir():
+    if csv or json or Path(scenario).is_dir() or Path(scenario).name == "latest":
         from sim.analysis.frames import frame_of
         from sim.record.runs import open_run
 
+        if (Path(scenario) / "plan.json").exists():
+            _show_capacity(Path(scenario), csv, json)
+            return
         run = open_run(scenario)
         if csv or json:
             _print_frame(frame_of(run, table_, metric or ()), csv)
@@ -160,6 +161,17 @@ def show(
         print_data(text)
 
 
+def _show_capacity(folder: Path, csv: bool, json: bool) -> None:
+    from sim.cli.capacity import show as print_capacity
+    from sim.search.capacity.store import open_capacity
+
+    found = open_capacity(folder)
+    if csv or json:
+        _print_frame(found.frame(), csv)
+    else:
+        print_capacity(console(), found)
+
+
 def _check_format(csv: bool, json: bool) -> None:
     if csv and json:
         raise UsageError("give either --csv or --json, not both")
@@ -172,6 +184,7 @@ def _print_frame(frame: pl.DataFrame, csv: bool) -> None:
 
 
 def _show_run(run: Run, metrics: Sequence[str], confidence: float) -> None:
+    from sim.analysis.answer import answer
     from sim.analysis.overview import (
         checkpoint_count,
         first_directory_lines,
@@ -182,6 +195,8 @@ def _show_run(run: Run, metrics: Sequence[str], confidence: float) -> None:
 
     screen = console()
     screen.out(f"{run.path}: {run.state}, {run.verdict}")
+    if sentences := answer(run):
+        print_hanging(screen, "", " ".join(sentences), "bold")
     if "error" in run.manifest:
         screen.out(run.manifest["error"])
     if saved := checkpoint_count(run):

@@ -322,6 +322,8 @@ def _bounds(check: MetricCheck, metrics: Mapping[str, int | None], complete: boo
     stopped = bool(halt) or metrics.get("stalled_since_ns") is not None
     goes_on = name.startswith("block_latency") and not stopped
     is_open = isinstance(value, AtLeast) and not goes_on
+    # The last gap of a stalled chain is still growing, and may yet exceed any upper bound.
+    is_open |= stopped and name == "longest_commit_gap_ns"
     if complete and is_open and not high and (low or at_most is not None):
         return VerdictLine(words, NOT_TESTED, f"{found} when the run ended")
     if complete:

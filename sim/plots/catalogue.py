@@ -20,7 +20,7 @@ from sim.analysis.events import event_spans
 from sim.analysis.frames import csv_text
 from sim.analysis.overview import default_metrics
 from sim.analysis.replicate import RunData
-from sim.analysis.results import is_single, metric_of, plain_name, results_of
+from sim.analysis.results import is_single, metric_of, plain_name, shown_replicate
 from sim.analysis.sweep_axes import Study, is_sobol
 from sim.plots.attacks import _block_frame, block_tree
 from sim.plots.over_time import events
@@ -135,7 +135,7 @@ def _suitable(study: Study) -> tuple[str, ...]:
 
 
 def _candidates(run: Run) -> Iterator[Plot]:
-    """Yield the plots of a study, then those of its first replicate."""
+    """Yield the plots of a study, then those of the replicate that its report shows."""
     if not is_single(run):
         study = Study(run, default_metrics(run))
         for metric in study.metrics:
@@ -144,7 +144,8 @@ def _candidates(run: Run) -> Iterator[Plot]:
                 yield Plot(name, METRIC_PLOTS[kind], (study, metric))
         if not is_sobol(study):
             yield Plot("verdicts", VERDICTS, (study,))
-    for place in [*results_of(run).by_place, *run.replicates()][:1]:
+    shown = shown_replicate(run)
+    for place in [(shown.result.point, shown.result.replicate)] if shown else run.replicates()[:1]:
         data = RunData.of(run, *place)
         yield from (Plot(name, kind, (data,)) for name, kind in RUN_PLOTS.items())
 

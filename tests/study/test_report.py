@@ -112,9 +112,9 @@ def test_the_page_says_what_the_run_says(finished: Run, page: str) -> None:
         finished.digest,
         "2 of 2",
         "crash (fault 0)",
-        "double_vote (adversary 0)",
+        "double vote (adversary 0)",
         "safety held",
-        "government regions",
+        "Government regions",
         "aws:us-gov-west-1",
         "mean of 2 replicates",
     ):

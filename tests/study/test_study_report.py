@@ -15,7 +15,8 @@ from sim import open_run, run_study
 from sim.analysis.stats.intervals import paired_interval
 from sim.analysis.sweep_axes import Study, against_first, axis, brief, path_name
 from sim.cli.main import main
-from sim.export.report.page import render, study_section
+from sim.export.report.page import render
+from sim.export.report.study import study_section
 from sim.plots.study import curves, differences, heat_map, met, sensitivity
 from sim.plots.style import svg
 from sim.record.runs import Run
@@ -138,12 +139,12 @@ def test_the_page_tells_points_pairs_and_failures(grid: Run, tmp_path: Path) -> 
     page = render(Run(copy, grid.manifest))
     text = html.unescape(re.sub(r"<[^>]*>", " ", re.sub(r"<svg.*?</svg>", "", page, flags=re.S)))
     for said in (
-        "consensus.min_block_interval = 60 ms, validators.count = 7",
+        "min_block_interval 60 ms, count 7",
         "3 met",
         "2 (-1)",
         "point 3, replicate 1",
         "schema None",
-        "Paired differences to consensus.min_block_interval = 20 ms, validators.count = 4",
+        "Paired differences to min_block_interval 20 ms, count 4",
     ):
         assert said in text, said
     assert "<script" not in page

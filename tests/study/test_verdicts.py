@@ -12,7 +12,8 @@ import pytest
 from sim import load_scenario, open_run, run
 from sim.engine.untested import foreseen
 from sim.experiments.recovery import recoveries, rpo_ns
-from sim.export.report.page import render, study_section
+from sim.export.report.page import render
+from sim.export.report.study import study_section
 from sim.settings.errors import ScenarioErrors
 from tests.engine.worlds import (
     EAST,

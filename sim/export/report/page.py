@@ -1,34 +1,36 @@
-"""One HTML file that tells a run: verdict first, figures, what is modelled, how to repeat it.
+"""The HTML report of a run or a study: the answer, the verdict, figures, and how to repeat it.
 
-Owns what stands in a report and in which order; the page is `report.html.j2`. The file is whole in
-itself: no scripts, no network, figures as SVG that take the page's colours, light and dark.
+The templates beside this module lay the page out. It is one file that needs no scripts and no
+network, and its SVG figures take the page's colours in light and in dark mode.
 """
 
 from __future__ import annotations
 
 import csv
 import shlex
-from collections.abc import Callable, Sequence
-from math import isfinite, isnan
+from collections.abc import Callable, Mapping, Sequence
+from math import isfinite
 from pathlib import Path
 from statistics import fmean
 from typing import TYPE_CHECKING, Any, TypeVar
 
 import polars as pl
+from jinja2 import Environment, PackageLoader, StrictUndefined
 
+from sim.analysis.answer import answer
 from sim.analysis.events import forks
-from sim.analysis.formatting import metric_label, quantity, time_text
+from sim.analysis.formatting import in_words, metric_label, quantity, time_text
 from sim.analysis.headlines import OUTCOME_WORDS, counted, headlines, study_headlines
 from sim.analysis.replicate import RunData
-from sim.analysis.results import PointRow
+from sim.analysis.results import settings_text, shown_replicate
 from sim.analysis.series import utilisation
 from sim.analysis.stats.censored import survival_of, transaction_times
-from sim.analysis.stats.intervals import Interval, mean_interval
-from sim.analysis.sweep_axes import Study, against_first, is_sobol
+from sim.analysis.stats.intervals import mean_interval
 from sim.analysis.troubles import TROUBLES
+from sim.analysis.utilisation import resource_name
 from sim.export.report.controls import compliance_section
+from sim.export.report.study import study_section
 from sim.monitor.verdict import tally
-from sim.plots import study as study_figures
 from sim.plots.catalogue import REPORT_PLOTS
 from sim.plots.style import svg
 from sim.record.histogram import AtLeast
@@ -41,7 +43,7 @@ from sim.scenario.model import Scenario
 from sim.settings.quantities import SHARE
 
 if TYPE_CHECKING:
-    from matplotlib.figure import Figure
+    pass
 
 
 T = TypeVar("T")
@@ -68,10 +70,9 @@ _MEANINGS = {metric.name: metric.meaning for metric in METRICS}
 
 
 def write_report(run: Run, out: Path | None = None) -> Path:
-    """Write the report of a run that has ended and return its path; into the run unless `out`.
+    """Write the report of a run that has ended to `out`, or else into the run; return its path.
 
-    RunError: it has no summary yet. ModuleNotFoundError: matplotlib or Jinja is missing, with what
-    to install.
+    Raises RunError if the run has no summary yet, and ModuleNotFoundError without matplotlib.
     """
     page = render(run)
     path = run.path / NAME if out is None else out
@@ -81,10 +82,11 @@ def write_report(run: Run, out: Path | None = None) -> Path:
 
 def render(run: Run) -> str:
     """Return the report as one HTML page."""
-    try:
-        from jinja2 import Environment, PackageLoader, StrictUndefined
-    except ModuleNotFoundError as error:
-        raise ModuleNotFoundError("reports need Jinja: pip install 'creto-sim[report]'") from error
+    return filled("report.html.j2", content(run))
+
+
+def filled(template: str, values: Mapping[str, Any]) -> str:
+    """Return one of the report templates, filled with values whose text is escaped."""
     environment = Environment(
         loader=PackageLoader("sim.export.report", "."),
         autoescape=True,
@@ -92,23 +94,29 @@ def render(run: Run) -> str:
         trim_blocks=True,
         lstrip_blocks=True,
     )
-    return environment.get_template("report.html.j2").render(content(run))
+    environment.filters |= {"words": lambda name: name.replace("_", " "), "label": metric_label}
+    return environment.get_template(template).render(values, biases=biases())
 
 
 def content(run: Run) -> dict[str, Any]:
-    """Return what the page shows, by the names that its template uses."""
+    """Return the content of the page, by the names that its template uses."""
     summary = run.summary
     run = Run(run.path.resolve(), run.manifest)
     scenario = load_scenario(run.path / "scenario.yaml")
     places = [(entry["point"], entry["replicate"]) for entry in summary["replicates"]]
     if not places:
         raise RunError(f"{run.path.name}: no replicate has ended, the run {run.standing}")
+    shown = shown_replicate(run)
     point, replicate = places[0]
+    if shown is not None and (shown.result.point, shown.result.replicate) in places:
+        point, replicate = shown.result.point, shown.result.replicate
+    entry = summary["replicates"][places.index((point, replicate))]
+    of_point = f" of point {point} ({settings_text(run.settings[point])})" * (len(run.settings) > 1)
     data = RunData(run, scenario.points()[point].scenario, point, replicate)
     damaged: dict[str, None] = {}
 
     def whole(make: Callable[[RunData], T], table: str | None = None) -> T | None:
-        """Return what is made of a table; None where it has no rows, or its file is damaged."""
+        """Return a section or a figure; None if its table is empty or damaged."""
         try:
             return make(data) if table is None or data.has(table) else None
         except RunError as error:
@@ -118,7 +126,7 @@ def content(run: Run) -> dict[str, Any]:
     drawn = [figure for draw in FIGURES if (figure := whole(draw)) is not None]
     manifest = run.manifest
     sections = {name: whole(make, table) for name, (table, make) in SECTIONS.items()}
-    lines, metrics = whole(_headlines) or [], restored_metrics(summary["replicates"][0])
+    lines, metrics = whole(_headlines) or [], restored_metrics(entry)
     troubles = [line for line in lines if line[0] in TROUBLES]
     return {
         **sections,
@@ -128,20 +136,21 @@ def content(run: Run) -> dict[str, Any]:
         "outcomes": _outcomes(metrics),
         "damaged": list(damaged),
         "title": scenario.title,
+        "heading": f"{run.verdict}: {scenario.title}",
+        "answer": answer(run),
         "question": scenario.question,
         "state": run.state,
         "verdict": run.verdict,
         "evidence": [_line(text) for text in summary["evidence"]],
         "by_point": tally(summary.get("point_verdicts", ())) if len(run.settings) > 1 else "",
-        "tiles_of": f" of point {point}" if len(run.settings) > 1 else "",
-        "first_evidence": [_line(text) for text in summary["replicates"][0]["evidence"]],
+        "tiles_of": of_point,
+        "first_evidence": [_line(text) for text in entry["evidence"]],
         "tiles": _tiles(run, summary["replicates"], point),
-        "of": f"replicate {replicate}" + (f" of point {point}" if len(run.settings) > 1 else ""),
+        "of": f"replicate {replicate}{of_point}",
         "replicates": len(places),
         "figures": [svg(figure) for figure in drawn],
         "study": study_section(run),
         "metrics": _metrics(metrics),
-        "biases": biases(),
         "facts": _facts(scenario, run),
         "command": shlex.join(without_time_limit(manifest["command"])),
         "verify": shlex.join(["creto-sim", "verify", str(run.path)]),
@@ -153,7 +162,7 @@ def content(run: Run) -> dict[str, Any]:
 
 
 def without_time_limit(command: Sequence[str]) -> list[str]:
-    """Return a command that runs to its end: the run may have got there by `resume`."""
+    """Return a command without `--time-limit`, so that it repeats the whole run."""
     pairs = zip(["", *command], command, strict=False)
     return [
         word for before, word in pairs if "--time-limit" not in (before, word.partition("=")[0])
@@ -161,7 +170,7 @@ def without_time_limit(command: Sequence[str]) -> list[str]:
 
 
 def fork_rows(data: RunData) -> list[dict[str, Any]]:
-    """Return one row a kind of fork, and one for reconciliations."""
+    """Return one row for each kind of fork, and one for reconciliations."""
     rows = (
         forks(data)
         .group_by("kind")
@@ -191,7 +200,7 @@ def fork_rows(data: RunData) -> list[dict[str, Any]]:
 
 
 def alert_rows(data: RunData) -> list[dict[str, Any]]:
-    """Return one row a rule that fired: how often, since when, how long in all."""
+    """Return one row for each alert rule that fired: how often, when first, and for how long."""
     end = data.scenario.duration_ns
     over = pl.when(pl.col("resolved_ns") < 0).then(end).otherwise(pl.col("resolved_ns"))
     rows = (
@@ -214,11 +223,11 @@ def _line(text: str) -> tuple[str, str, str]:
     """Split a line of evidence into outcome, expectation and what was found."""
     outcome, _, rest = text.partition(": ")
     expectation, _, found = rest.partition(": ")
-    return outcome, expectation, found
+    return outcome, in_words(expectation), in_words(found)
 
 
 def _headlines(data: RunData) -> list[tuple[str, str]]:
-    """Return what `creto-sim run` prints before the verdict, of the replicate that is drawn."""
+    """Return the lines that `creto-sim run` prints before the verdict, for the shown replicate."""
     stored = read_result(data.run.folder(data.point, data.replicate))
     return [] if stored is None else headlines(data.run, data.scenario, stored.result)
 
@@ -235,8 +244,9 @@ def _outcomes(metrics: dict[str, int | None]) -> list[tuple[str, list[str]]]:
 
 
 def _tiles(run: Run, entries: Sequence[dict[str, Any]], point: int) -> list[dict[str, str]]:
-    """Return name, value, meaning and spread over replicates of the headline figures, as text."""
-    chosen = [restored_metrics(entry) for entry in entries if entry["point"] == point]
+    """Return the name, value, meaning and uncertainty of each headline metric of a point."""
+    of_point = [entry for entry in entries if entry["point"] == point]
+    chosen = [restored_metrics(entry) for entry in of_point]
     tiles = []
     for name in HEADLINES:
         values = [value for m in chosen if (value := m.get(name)) is not None]
@@ -247,7 +257,7 @@ def _tiles(run: Run, entries: Sequence[dict[str, Any]], point: int) -> list[dict
             half = mean_interval(values).half_width
             spread = f"mean of {len(values)} replicates, ± {quantity(name, half)} (95 %)"
         elif name == "commit_latency_p99_ns" and not isinstance(values[0], AtLeast):
-            spread = _commit_spread(run, entries[0]["point"], entries[0]["replicate"])
+            spread = _commit_spread(run, point, of_point[0]["replicate"])
         more = "> " if any(isinstance(value, AtLeast) for value in values) else ""
         tile = {"name": metric_label(name), "value": more + quantity(name, fmean(values))}
         tiles.append({**tile, "meaning": _MEANINGS[name], "spread": spread})
@@ -255,7 +265,7 @@ def _tiles(run: Run, entries: Sequence[dict[str, Any]], point: int) -> list[dict
 
 
 def _commit_spread(run: Run, point: int, replicate: int) -> str:
-    """Return between which times the 99th percentile of commit latency lies, if that is known."""
+    """Return the confidence interval of the 99th percentile of commit latency, if it has one."""
     found = survival_of(transaction_times(run, point, replicate)).quantile(0.99)
     if not isfinite(found.upper):
         return ""
@@ -264,7 +274,7 @@ def _commit_spread(run: Run, point: int, replicate: int) -> str:
 
 
 def _faults(data: RunData) -> list[dict[str, Any]]:
-    """Return one row a fault or attack: from when to when, how often, on how many validators."""
+    """Return one row for each fault or attack: when, how often, and on how many validators."""
     begun, ended = (pl.col("time_ns").filter(pl.col("event") == word) for word in ("begin", "end"))
     rows = (
         data.table("faults")
@@ -282,7 +292,7 @@ def _faults(data: RunData) -> list[dict[str, Any]]:
 
 
 def _rollouts(data: RunData) -> list[tuple[str, str, str, str, str]]:
-    """Return (which, outcome, whom it reached, called off for, time to abort) by rollout."""
+    """Return the name, outcome, reach, cause of the abort and time to abort of each rollout."""
     found = []
     for row in data.table("rollouts").sort("index").collect().iter_rows(named=True):
         which = f"{row['name'] or row['index']} ({row['strategy'].replace('_', '-')})"
@@ -325,9 +335,11 @@ def _facts(scenario: Scenario, run: Run) -> list[tuple[str, str]]:
 
 
 def _busiest(data: RunData) -> list[dict[str, Any]]:
-    """Return the use of each class of stations; services that begin late end in the next second."""
+    """Return the utilisation of each kind of resource."""
+    # Work that begins late in one second ends in the next, so a second can exceed 100 %.
     shares = pl.col("mean", "p99", "largest").clip(upper_bound=100.0)
-    return utilisation(data).with_columns(shares, step=pl.lit(data.step_name)).to_dicts()
+    rows = utilisation(data).with_columns(shares, step=pl.lit(data.step_name)).to_dicts()
+    return [row | {"resource": resource_name(row["class"], row["lane"])} for row in rows]
 
 
 SECTIONS: dict[str, tuple[str, Callable[[RunData], Any]]] = {
@@ -339,97 +351,4 @@ SECTIONS: dict[str, tuple[str, Callable[[RunData], Any]]] = {
     "rollouts": ("rollouts", _rollouts),
     "violations": ("violations", lambda data: data.table("violations").collect().to_dicts()),
 }
-"""Sections of the page: the table that each is about, and what is made of it."""
-
-
-# -- a study ---------------------------------------------------------------------------------------
-
-
-POINTS = 40
-"""Points that the page lists; `runs.parquet` has all."""
-
-
-def study_section(run: Run) -> dict[str, Any] | None:
-    """Return what the template shows of a study; None for one run of one point."""
-    study = Study(run)
-    if len(study.rows) < 2 and study.rows[0].replicates + study.rows[0].missing < 2:
-        return None
-    failures = [
-        (f"point {point}, replicate {number}", why)
-        for (point, number), why in sorted(study.results.damaged.items())
-    ]
-    if "error" in run.manifest:
-        failures.append(("the study", str(run.manifest["error"])))
-    drawn, silent = _indices(study) if is_sobol(study) else (_figures(study), "")
-    return {
-        "caption": study.caption,
-        "metrics": [metric_label(metric.name) for metric in study.metrics],
-        "points": [_point(study, row) for row in study.rows[:POINTS]],
-        "more": max(0, len(study.rows) - POINTS),
-        "pairs": [] if is_sobol(study) else _pairs(study),
-        "first": _settings(study.rows[0]),
-        "figures": [svg(figure) for figure in drawn],
-        "failures": failures,
-        "silent": silent,
-    }
-
-
-def _figures(study: Study) -> list[Figure]:
-    ways = (study_figures.curves, study_figures.heat_map, study_figures.differences)
-    drawn = [draw(study, metric) for metric in study.metrics for draw in ways]
-    return [figure for figure in (*drawn, study_figures.met(study)) if figure is not None]
-
-
-def _indices(study: Study) -> tuple[list[Figure], str]:
-    """Return the figures of a Sobol sweep, and which metrics have no indices, and why."""
-    drawn, silent = [], []
-    for metric in study.metrics:
-        try:
-            drawn.append(study_figures.sensitivity(study, metric))
-        except RunError as error:
-            silent.append(f"{metric_label(metric.name)}: {error}")
-    return drawn, "; ".join(silent)
-
-
-def _point(study: Study, row: PointRow) -> dict[str, Any]:
-    verdicts = ", ".join(f"{count} {word}" for word, count in sorted(row.verdicts.items()))
-    return {
-        "number": row.point,
-        "point": _settings(row),
-        "verdicts": verdicts or "none whole",
-        "bad": any(word in row.verdicts for word in ("violated", "missed")),
-        "runs": f"{row.replicates}" + (f" (-{row.missing})" if row.missing else ""),
-        "values": [_mean(study, row, metric.name) for metric in study.metrics],
-    }
-
-
-def _mean(study: Study, row: PointRow, name: str) -> str:
-    mark, mean = study.results.mark(row.point, name), row.means[name]
-    return (mark or "-") if mean is None else mark + _interval(name, mean)
-
-
-def _pairs(study: Study) -> list[dict[str, Any]]:
-    """Return a row a point with its paired differences to the first one."""
-    rows: dict[int, dict[str, Any]] = {}
-    for place, metric in enumerate(study.metrics):
-        for found in against_first(study, metric):
-            empty = {
-                "point": _settings(study.rows[found.point]),
-                "values": [("-", False)] * len(study.metrics),
-            }
-            row = rows.setdefault(found.point, empty)
-            row["values"][place] = (_interval(metric.name, found.difference, "+"), found.clear)
-    return [rows[point] for point in sorted(rows)][: POINTS - 1]
-
-
-def _interval(name: str, value: Interval | None, sign: str = "") -> str:
-    if value is None:
-        return "-"
-    estimate = quantity(name, abs(value.estimate))
-    sign = "-" if value.estimate < 0 else sign if value.estimate > 0 else ""
-    half = "" if isnan(value.half_width) else f" ± {quantity(name, value.half_width)}"
-    return f"{sign}{estimate}{half}"
-
-
-def _settings(row: PointRow) -> str:
-    return ", ".join(f"{k} = {v}" for k, v in row.settings) or "all"
+"""The sections of the page: the table that each needs, and the function that makes its rows."""

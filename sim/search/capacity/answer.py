@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 import polars as pl
 
 from sim.analysis.card import Card, Displayed
-from sim.analysis.formatting import amount, plural, time_text
+from sim.analysis.formatting import amount, in_words, plural, time_text
 from sim.search.capacity.plot import draw
 from sim.search.capacity.resources import WHOLE, amount_text, grows
 from sim.search.capacity.result import Relieved, SearchResult
@@ -33,6 +33,31 @@ class Capacity(Displayed, SearchResult):
         plan = self.plan
         runs = f"{plural(plan.replicates, 'run')} of {time_text(plan.duration_ns)} per trial"
         return f"{self.scenario.title}: {plan.of}, {runs}"
+
+    def answer(self) -> list[str]:
+        """Return up to three sentences: the limit, how the scenario fails there, and the cause."""
+        of, edge = self.plan.of, self.bracket
+        own = amount_text(of, self.own)
+        if edge.held is None:
+            limit = f"No trial met the scenario's expectations: {edge.why}"
+        else:
+            bound = ("up to", "down to") if edge.failed is not None else ("at least to",) * 2
+            limit = f"The network holds {bound[not grows(of)]} {amount_text(of, edge.held)}"
+            limit += {"load": " the load", "bandwidth": " of bandwidth"}.get(of, "")
+            if (headroom := self.headroom or 0) >= 0:
+                limit += f", a headroom of {headroom * 100:.0f} % over the scenario's {own}"
+            else:
+                limit += f", so it does not hold at the scenario's {own}"
+        failure = cause = ""
+        if (failed := self.trial(edge.failed)) is not None and failed.missed:
+            failure = f"At {amount_text(of, failed.amount)} it fails: {in_words(failed.missed[0])}"
+        if self.bottleneck is not None and self.confirmed:
+            relief = self._relief(self.reliefs[-1])
+            cause = f"The bottleneck is the {self.bottleneck.description}, and {relief}"
+        elif self.bottleneck is not None:
+            busiest = self.bottleneck.description
+            cause = f"No bottleneck was confirmed; the busiest resource is the {busiest}"
+        return [f"{text}." for text in (limit, failure, cause) if text]
 
     def facts(self) -> list[tuple[str, str]]:
         """Return the findings as (label, text): the knee, the headroom, the bottleneck and more."""

@@ -1,0 +1,101 @@
+"""The section of a report that compares the points of a study."""
+
+from __future__ import annotations
+
+from math import isnan
+from typing import TYPE_CHECKING, Any
+
+from sim.analysis.formatting import metric_label, quantity
+from sim.analysis.results import PointRow, settings_text
+from sim.analysis.stats.intervals import Interval
+from sim.analysis.sweep_axes import Study, against_first, is_sobol
+from sim.plots import study as study_figures
+from sim.plots.style import svg
+from sim.record.runs import Run, RunError
+
+if TYPE_CHECKING:
+    from matplotlib.figure import Figure
+
+POINTS = 40
+"""The most points that the page lists."""
+
+
+def study_section(run: Run) -> dict[str, Any] | None:
+    """Return the values of the study section; None for a single replicate of one point."""
+    study = Study(run)
+    if len(study.rows) < 2 and study.rows[0].replicates + study.rows[0].missing < 2:
+        return None
+    failures = [
+        (f"point {point}, replicate {number}", why)
+        for (point, number), why in sorted(study.results.damaged.items())
+    ]
+    if "error" in run.manifest:
+        failures.append(("the study", str(run.manifest["error"])))
+    drawn, silent = _indices(study) if is_sobol(study) else (_figures(study), "")
+    return {
+        "metrics": [metric_label(metric.name) for metric in study.metrics],
+        "points": [_point(study, row) for row in study.rows[:POINTS]],
+        "more": max(0, len(study.rows) - POINTS),
+        "pairs": [] if is_sobol(study) else _pairs(study),
+        "first": settings_text(study.rows[0].settings),
+        "figures": [svg(figure) for figure in drawn],
+        "failures": failures,
+        "silent": silent,
+    }
+
+
+def _figures(study: Study) -> list[Figure]:
+    ways = (study_figures.curves, study_figures.heat_map, study_figures.differences)
+    drawn = [draw(study, metric) for metric in study.metrics for draw in ways]
+    return [figure for figure in (*drawn, study_figures.met(study)) if figure is not None]
+
+
+def _indices(study: Study) -> tuple[list[Figure], str]:
+    """Return the figures of a Sobol sweep, and which metrics have no indices, and why."""
+    drawn, silent = [], []
+    for metric in study.metrics:
+        try:
+            drawn.append(study_figures.sensitivity(study, metric))
+        except RunError as error:
+            silent.append(f"{metric_label(metric.name)}: {error}")
+    return drawn, "; ".join(silent)
+
+
+def _point(study: Study, row: PointRow) -> dict[str, Any]:
+    verdicts = ", ".join(f"{count} {word}" for word, count in sorted(row.verdicts.items()))
+    return {
+        "number": row.point,
+        "point": settings_text(row.settings),
+        "verdicts": verdicts or "none complete",
+        "bad": any(word in row.verdicts for word in ("violated", "missed")),
+        "runs": f"{row.replicates}" + (f" (-{row.missing})" if row.missing else ""),
+        "values": [_mean(study, row, metric.name) for metric in study.metrics],
+    }
+
+
+def _mean(study: Study, row: PointRow, name: str) -> str:
+    mark, mean = study.results.mark(row.point, name), row.means[name]
+    return (mark or "-") if mean is None else mark + _interval(name, mean)
+
+
+def _pairs(study: Study) -> list[dict[str, Any]]:
+    """Return a row for each point, with its paired differences from the first point."""
+    rows: dict[int, dict[str, Any]] = {}
+    for place, metric in enumerate(study.metrics):
+        for found in against_first(study, metric):
+            empty = {
+                "point": settings_text(study.rows[found.point].settings),
+                "values": [("-", False)] * len(study.metrics),
+            }
+            row = rows.setdefault(found.point, empty)
+            row["values"][place] = (_interval(metric.name, found.difference, "+"), found.clear)
+    return [rows[point] for point in sorted(rows)][: POINTS - 1]
+
+
+def _interval(name: str, value: Interval | None, sign: str = "") -> str:
+    if value is None:
+        return "-"
+    estimate = quantity(name, abs(value.estimate))
+    sign = "-" if value.estimate < 0 else sign if value.estimate > 0 else ""
+    half = "" if isnan(value.half_width) else f" ± {quantity(name, value.half_width)}"
+    return f"{sign}{estimate}{half}"

@@ -105,8 +105,6 @@ def metrics(
     The dashboards and rules that `export` writes can read this file. Runs do not store these
     values, so the replicate is simulated again, and its tables are compared with those of the run.
     """
-    from datetime import UTC, datetime
-
     from sim.export import openmetrics
     from sim.record.runs import open_run
 
@@ -118,10 +116,7 @@ def metrics(
             opened, point=point, number=replicate, progress=status, phase=status.phase
         )
     stamp = str(opened.manifest["started_utc"])
-    started = datetime.strptime(stamp, "%Y-%m-%dT%H:%M:%SZ").replace(tzinfo=UTC)
-    file = to or opened.path / "metrics.txt"
-    file.parent.mkdir(parents=True, exist_ok=True)
-    file.write_text(openmetrics.exposition(found, started), encoding="utf-8")
+    file = openmetrics.write_exposition(opened, found, to)
     names = dict.fromkeys(series.metric.name for series in found.series)
     screen.out(
         f"{plural(len(names), 'metric')}, {len(found.series)} series, "

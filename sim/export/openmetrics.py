@@ -10,7 +10,7 @@ from __future__ import annotations
 import tempfile
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import UTC, datetime
 from pathlib import Path
 
 from sim.engine.build import Replicate
@@ -168,6 +168,15 @@ def exposition(found: Figures, started: datetime) -> str:
     for metric in found.silent:
         lines += _head(metric, " (no samples in this run)")
     return "\n".join([*lines, "# EOF", ""])
+
+
+def write_exposition(run: Run, found: Figures, file: Path | None = None) -> Path:
+    """Write a run's metrics, dated from its start, to `file` or into the run; return the path."""
+    started = datetime.strptime(run.manifest["started_utc"], "%Y-%m-%dT%H:%M:%SZ")
+    file = file or run.path / "metrics.txt"
+    file.parent.mkdir(parents=True, exist_ok=True)
+    file.write_text(exposition(found, started.replace(tzinfo=UTC)), encoding="utf-8")
+    return file
 
 
 def _head(metric: Metric, note: str) -> list[str]:

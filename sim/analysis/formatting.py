@@ -10,8 +10,7 @@ from math import floor, isnan, log10
 from typing import TYPE_CHECKING
 
 from sim.protocol.units import SECOND_NS
-from sim.record.histogram import AtLeast
-from sim.settings.quantities import DURATION, SHARE, SIZE
+from sim.settings.quantities import DURATION, SHARE, SIZE, AtLeast
 
 if TYPE_CHECKING:
     from sim.analysis.stats.intervals import Interval

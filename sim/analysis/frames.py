@@ -14,12 +14,12 @@ from math import isnan
 import polars as pl
 
 from sim.analysis.results import SHOWN_UNITS, metric_of, overview, results_of, shown_name
-from sim.record.histogram import AtLeast, bucket_edges
+from sim.record.histogram import bucket_edges
 from sim.record.runs import Run, RunError
 from sim.record.summary import METRICS
 from sim.record.tables import NO_ID, TABLES
 from sim.scenario.rules.rulebook import hint
-from sim.settings.quantities import BANDWIDTH, DURATION, FINE_SHARE, RATE, SHARE, SIZE
+from sim.settings.quantities import BANDWIDTH, DURATION, FINE_SHARE, RATE, SHARE, SIZE, AtLeast
 
 _SETTING_UNITS = (
     (DURATION, "s", "1 s"),

@@ -10,7 +10,6 @@ from functools import cached_property
 
 from sim.analysis.stats.intervals import Interval, mean_interval, measured
 from sim.monitor.verdict import OUTCOMES
-from sim.record.histogram import AtLeast
 from sim.record.runs import ReplicateResult, Run, RunError, StoredResult, read_result
 from sim.record.summary import METRICS, RunMetric
 from sim.scenario.checks import MetricCheck, summary_name
@@ -18,6 +17,7 @@ from sim.scenario.load import load_scenario
 from sim.scenario.model import Scenario
 from sim.scenario.rules.rulebook import hint
 from sim.settings.errors import ScenarioErrors
+from sim.settings.quantities import AtLeast
 
 Settings = tuple[tuple[str, str], ...]
 

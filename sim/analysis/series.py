@@ -19,9 +19,9 @@ from sim.analysis.stats.intervals import F64
 from sim.analysis.utilisation import station_loads
 from sim.engine.validators.stations import servers_of
 from sim.protocol.units import SECOND_NS
-from sim.record.histogram import AtLeast
 from sim.record.runs import RunError, read_result
 from sim.record.unfinished import flows
+from sim.settings.quantities import AtLeast
 
 _LANE_NAMES = {"batches": "transaction batches", "gateways": "messages, directory"}
 REGISTRY_EVENTS = {

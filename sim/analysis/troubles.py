@@ -16,11 +16,10 @@ from sim.analysis.results import results_of
 from sim.analysis.utilisation import ClassLoad
 from sim.protocol.adaptive_quorum import LEVELS
 from sim.protocol.units import PPM
-from sim.record.histogram import AtLeast
 from sim.record.outcomes import GROUPS, Outcomes, RequestCounts
 from sim.record.runs import ReplicateResult, Run, RunError
 from sim.scenario.model import Scenario
-from sim.settings.quantities import SHARE
+from sim.settings.quantities import SHARE, AtLeast
 
 TROUBLES = ("forked", "halted", "stalled", "overloaded")
 """The labels of the lines, most serious first."""

@@ -34,9 +34,9 @@ from sim.cli.options import (
     duration_ns,
     workers_of,
 )
-from sim.cli.progress import StudyStatus, study_progress
 from sim.cli.scenarios import find, label, load, print_found
 from sim.cli.terminal import console, figures, interval, percent, print_hanging, table
+from sim.study.progress import StudyStatus, study_progress
 
 if TYPE_CHECKING:
     from sim.search.capacity.answer import Capacity

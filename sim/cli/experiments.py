@@ -16,9 +16,9 @@ from sim.analysis.formatting import time_text
 from sim.cli.data_files import write_data
 from sim.cli.exit_codes import FAILED, MET, UsageError, with_exit_code
 from sim.cli.options import Out
-from sim.cli.progress import run_progress
 from sim.cli.scenarios import load, print_found
 from sim.cli.terminal import COLOURS, WIDE, amount, console, figures, table
+from sim.study.progress import run_progress
 
 if TYPE_CHECKING:
     import polars as pl

@@ -24,10 +24,10 @@ from sim.cli.exit_codes import (
     invocation,
     with_exit_code,
 )
-from sim.cli.progress import live_line
 from sim.cli.scenarios import parts_of
 from sim.cli.terminal import console, join, plural
 from sim.compiled.cache import SWITCH
+from sim.study.progress import live_line
 
 if TYPE_CHECKING:
     from sim.search.explore.network import SmallNetwork

@@ -12,9 +12,9 @@ from rich.text import Text
 from sim.cli.consent import NoCode, ask_for_consent
 from sim.cli.exit_codes import FAILED, MET, UsageError, print_error, with_exit_code
 from sim.cli.options import Overrides, ReportFile, RunFolder, ScenarioFile
-from sim.cli.progress import run_progress
 from sim.cli.scenarios import load, print_found
 from sim.cli.terminal import console, figures, plural, table
+from sim.study.progress import run_progress
 
 if TYPE_CHECKING:
     from sim.export.report.controls import ControlEvidence

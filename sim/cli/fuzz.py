@@ -21,9 +21,9 @@ from sim.cli.exit_codes import (
     with_exit_code,
 )
 from sim.cli.options import ScenarioFile
-from sim.cli.progress import Pace, live_line, time_left, with_elapsed
 from sim.cli.scenarios import find, label, parts_of, ships
 from sim.cli.terminal import console, join, plural, print_data
+from sim.study.progress import Pace, live_line, time_left, with_elapsed
 
 if TYPE_CHECKING:
     from sim.search.fuzz.campaign import Failure, FuzzProgress, Search

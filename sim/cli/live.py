@@ -22,9 +22,9 @@ from sim.cli.exit_codes import (
     print_error,
     with_exit_code,
 )
-from sim.cli.progress import live_line
 from sim.cli.scenarios import load
 from sim.cli.terminal import amount, console, figures, plural, table
+from sim.study.progress import live_line
 
 if TYPE_CHECKING:
     from sim.live.comparison import SideBySide
@@ -135,7 +135,7 @@ def _warnings(both: SideBySide) -> Iterator[str]:
 
 
 def _cell(value: float | None, unit: str) -> str:
-    from sim.record.histogram import AtLeast
+    from sim.settings.quantities import AtLeast
 
     return "none" if value is None else "> " * isinstance(value, AtLeast) + amount(value, unit, 3)
 

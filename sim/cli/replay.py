@@ -15,8 +15,8 @@ from sim.analysis.formatting import amount
 from sim.cli.consent import NoCode, ask_for_consent
 from sim.cli.exit_codes import FAILED, MET, UsageError, invocation, with_exit_code
 from sim.cli.options import RunFolder, duration_ns
-from sim.cli.progress import run_progress
 from sim.cli.terminal import console, figures, plural, table
+from sim.study.progress import run_progress
 
 if TYPE_CHECKING:
     from sim.analysis.message_trace import Scene, Stretch

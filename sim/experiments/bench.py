@@ -22,7 +22,7 @@ from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar
 
 from sim.attacks.leading import DelayProposals
-from sim.engine.agents.standalone import plane_of
+from sim.engine.agents.parameters import plane_of
 from sim.engine.probe import Probe
 from sim.engine.reference.plane import Reference
 from sim.engine.run import Progress, rare_collections, run

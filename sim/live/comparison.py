@@ -26,13 +26,13 @@ from sim.live.plan import LiveError, LivePlan, obstacles
 from sim.live.process import PACE_NS, ProcessReport
 from sim.protocol.types import QC, Block, BlockId
 from sim.protocol.units import SECOND_NS
-from sim.record.histogram import AtLeast
 from sim.record.recorder import NullRecorder
 from sim.record.summary import METRICS
 from sim.record.tables import table_of
 from sim.scenario.model import Scenario
 from sim.scenario.protocols import Constant
 from sim.scenario.sections import Process
+from sim.settings.quantities import AtLeast
 
 LOOPBACK_NS = 50_000
 """The assumed time from a write to a loopback socket until an idle core runs the reader."""

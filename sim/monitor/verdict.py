@@ -20,7 +20,6 @@ from typing import Any, NamedTuple
 from sim.monitor.base import Violation
 from sim.monitor.binomial import upper_bound_ppm
 from sim.monitor.progress import Liveness as LivenessMonitor
-from sim.record.histogram import AtLeast
 from sim.scenario.checks import (
     CountCheck,
     DurationCheck,
@@ -33,7 +32,7 @@ from sim.scenario.checks import (
     bounds,
     summary_name,
 )
-from sim.settings.quantities import DURATION, SHARE, SIZE
+from sim.settings.quantities import DURATION, SHARE, SIZE, AtLeast
 
 NOT_TESTED = "not tested"
 OUTCOMES = ("met", NOT_TESTED, "inconclusive", "missed", "violated")

@@ -70,7 +70,7 @@ def block_tree(
     data = _replicate(data, point, replicate)
     if not data.has("blocks"):
         return None
-    rows = _block_frame(data, most)
+    rows = block_frame(data, most)
     places = {block: (at, height) for block, at, height in rows["block", "time_s", "height"].rows()}
     figure, (axis,) = new_figure(data.caption, size=(8.0, 3.6), ax=ax)
     for block, parent in rows.select("block", "parent").iter_rows():
@@ -94,7 +94,7 @@ def block_tree(
     return figure
 
 
-def _block_frame(data: RunData, most: int) -> pl.DataFrame:
+def block_frame(data: RunData, most: int) -> pl.DataFrame:
     """Return the data of `block_tree`: each block with its parent, time, height and fate."""
     rows = data.table("blocks").sort("proposed_ns", "block").head(most).collect()
     fates = _fates(rows)

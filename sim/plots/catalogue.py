@@ -22,7 +22,7 @@ from sim.analysis.overview import default_metrics
 from sim.analysis.replicate import RunData
 from sim.analysis.results import is_single, metric_of, plain_name, shown_replicate
 from sim.analysis.sweep_axes import Study, is_sobol
-from sim.plots.attacks import _block_frame, block_tree
+from sim.plots.attacks import block_frame, block_tree
 from sim.plots.over_time import events
 from sim.plots.registry import registry
 from sim.plots.style import save_figure
@@ -62,7 +62,7 @@ REPORT_PLOTS = {
 }
 """The standard plots of one replicate, in the order of a report."""
 RUN_PLOTS = REPORT_PLOTS | {
-    "block_tree": PlotKind(block_tree, partial(_block_frame, most=400), "a block")
+    "block_tree": PlotKind(block_tree, partial(block_frame, most=400), "a block")
 }
 """All plots of one replicate. Their functions take a `RunData`."""
 METRIC_PLOTS = {

@@ -12,18 +12,13 @@ from collections.abc import Mapping
 from fractions import Fraction
 from itertools import accumulate
 
+from sim.settings.quantities import AtLeast
 from sim.world import latency_buckets
 from sim.world.latency_buckets import SUB_BITS
 
 SUB_BUCKETS = 1 << SUB_BITS
 BUCKETS = (63 - SUB_BITS + 1) * SUB_BUCKETS
 """The number of buckets that cover all values from 0 to 2**63 - 1."""
-
-
-class AtLeast(int):
-    """A lower bound: the thing that it measures had not finished when the run ended."""
-
-    __slots__ = ()
 
 
 def bucket_of(value_ns: int) -> int:

@@ -19,8 +19,9 @@ import numpy as np
 import polars as pl
 
 from sim.protocol.units import SECOND_NS
-from sim.record.histogram import AtLeast, bucket_edges, open_quantile_ns
+from sim.record.histogram import bucket_edges, open_quantile_ns
 from sim.record.runs import NotRecorded
+from sim.settings.quantities import AtLeast
 from sim.world.chance import I64
 
 Tables: TypeAlias = Callable[[str], pl.LazyFrame]

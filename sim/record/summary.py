@@ -18,8 +18,9 @@ import polars as pl
 
 from sim.record import unfinished
 from sim.record.closed import ClosedTables
-from sim.record.histogram import AtLeast, open_quantile_ns, quantile_ns
+from sim.record.histogram import open_quantile_ns, quantile_ns
 from sim.record.outcomes import GROUPS, Outcomes, RequestCounts, Tables, few
+from sim.settings.quantities import AtLeast
 
 T = TypeVar("T")
 Metrics: TypeAlias = dict[str, int | None]

@@ -248,3 +248,9 @@ def format_decimal(value: int, scale: int) -> str:
     """Return the exact decimal text of `value` / `scale`, `scale` a power of ten."""
     text = _decimal(Fraction(abs(value), scale))
     return f"-{text}" if value < 0 else f"{text}"
+
+
+class AtLeast(int):
+    """A lower bound: the thing that it measures had not finished when the run ended."""
+
+    __slots__ = ()

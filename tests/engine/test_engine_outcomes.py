@@ -13,10 +13,10 @@ from sim.analysis.headlines import headlines
 from sim.engine.build import Replicate
 from sim.engine.run import ReplicateIndex, StopRequest, replicate
 from sim.export.report.page import render
-from sim.record.histogram import AtLeast
 from sim.record.outcomes import GROUPS, OUTCOMES, Outcomes, outcome_of
 from sim.record.tables import table_of
 from sim.record.unfinished import backlog
+from sim.settings.quantities import AtLeast
 from sim.world.agents.kinds import KINDS, REASONS
 from tests.engine.worlds import EAST, SECOND, WEST, Ran, crash, on_disk, scenario
 

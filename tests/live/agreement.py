@@ -11,7 +11,7 @@ from statistics import median
 from sim import load_scenario
 from sim.live.comparison import compare, without_links
 from sim.live.plan import LivePlan
-from sim.record.histogram import AtLeast
+from sim.settings.quantities import AtLeast
 
 FILE = Path(__file__).parents[2] / "scenarios/live.yaml"
 REGIONS = "aws:us-east-1, aws:eu-north-1, aws:ap-southeast-2, aws:us-west-1"

@@ -16,9 +16,9 @@ from sim.analysis.headlines import headlines
 from sim.analysis.results import results_of
 from sim.cli.main import app
 from sim.record.compare import damaged_tables
-from sim.record.histogram import AtLeast
 from sim.record.runs import ReplicateResult, RunError
 from sim.record.unfinished import ended_ns
+from sim.settings.quantities import AtLeast
 from tests.engine.worlds import AGENTS, SECOND, WEST, Ran, on_disk, scenario
 from tests.record.test_summary import small_run
 

@@ -361,6 +361,3 @@ class ComplianceRuntime(CompliancePart):
                 self._recorder.append_row(
                     "privileges", principal=principal, role=role, action=action
                 )
-
-
-open_compliance = ComplianceRuntime

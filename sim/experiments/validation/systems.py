@@ -20,7 +20,7 @@ import polars as pl
 from sim.analysis.stats import theory
 from sim.attacks.leading import Forking
 from sim.attacks.silence import Silent
-from sim.engine.agents.standalone import plane_of
+from sim.engine.agents.parameters import plane_of
 from sim.engine.probe import Probe
 from sim.engine.reference.plane import Reference
 from sim.experiments.protocols import (

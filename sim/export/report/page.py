@@ -33,14 +33,13 @@ from sim.export.report.study import study_section
 from sim.monitor.verdict import tally
 from sim.plots.catalogue import REPORT_PLOTS
 from sim.plots.style import svg
-from sim.record.histogram import AtLeast
 from sim.record.outcomes import GROUPS, OUTCOMES
 from sim.record.runs import Run, RunError, read_result, restored_metrics
 from sim.record.store import write_text
 from sim.record.summary import METRICS
 from sim.scenario.load import load_scenario
 from sim.scenario.model import Scenario
-from sim.settings.quantities import SHARE
+from sim.settings.quantities import SHARE, AtLeast
 
 if TYPE_CHECKING:
     pass

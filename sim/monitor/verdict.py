@@ -234,8 +234,11 @@ def _safety(check: Safety, violations: Sequence[Violation], complete: bool) -> V
     if held:
         if broken:
             return VerdictLine(words, "violated", found)
-        outcome = "met" if complete else "inconclusive"
-        return VerdictLine(words, outcome, "no invariant broke" + ("" if complete else " so far"))
+        # Violations of other invariants have their own lines, which this one must not contradict.
+        found = "no consensus safety invariant broke" if violations else "no invariant broke"
+        if complete:
+            return VerdictLine(words, "met", found)
+        return VerdictLine(words, "inconclusive", f"{found} so far")
     if any(violation.monitor == "agreement" for violation in broken):
         return VerdictLine(words, "met", found)
     if broken:

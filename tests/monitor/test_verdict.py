@@ -53,6 +53,29 @@ def outcome(
 
 
 @pytest.mark.parametrize(
+    ("monitors", "complete", "expected"),
+    [
+        ([], True, "met: safety held: no invariant broke"),
+        ([], False, "inconclusive: safety held: no invariant broke so far"),
+        (["no_lost_registration"], True, "met: safety held: no consensus safety invariant broke"),
+        (
+            ["liveness"],
+            False,
+            "inconclusive: safety held: no consensus safety invariant broke so far",
+        ),
+    ],
+)
+def test_the_safety_line_does_not_deny_other_violations(
+    monitors: list[str], complete: bool, expected: str
+) -> None:
+    violations = [broken(monitor) for monitor in monitors]
+    verdict = judge([HELD], violations=violations, metrics={}, levels=(), complete=complete)
+    safety, *others = verdict.lines
+    assert str(safety) == expected
+    assert [line.outcome for line in others] == ["violated"] * len(monitors)
+
+
+@pytest.mark.parametrize(
     ("check", "monitors", "whole", "interrupted"),
     [
         (HELD, [], "met", "inconclusive"),

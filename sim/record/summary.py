@@ -1,8 +1,8 @@
 """The metrics of a replicate: name, unit, meaning, and how each is measured from the tables.
 
 `expect:` and reports use these names. Values are integers; None means that there was nothing to
-measure: without a submitted transaction there is no commit latency. An `AtLeast` may be larger:
-what it measures had not ended when the run did.
+measure: without a submitted transaction there is no commit latency. An `AtLeast` is a lower bound,
+because what it measures was still in progress when the run ended.
 """
 
 from __future__ import annotations
@@ -35,12 +35,12 @@ class RunMetric:
     meaning: str
     measure: Measure | None
     needs: str = ""
-    """A table that has rows if the run had the part of a scenario that the metric is about."""
+    """The metric is measured only if this table has rows, which shows that its feature was used."""
 
 
 @dataclass(frozen=True, slots=True)
 class TableFigure:
-    """One figure over all rows of one table. `metrics_of` reads a table once for all its figures.
+    """An aggregate over one table. `metrics_of` computes all aggregates of a table in one query.
 
     `expression` gives one integer, or null where there is nothing to measure.
     """
@@ -57,14 +57,14 @@ class Standing(NamedTuple):
     """Whether a chain can still commit when its run ends; `sim.engine.halts` finds out."""
 
     signing_ppm: int
-    """At most this share of the voting weight can still sign together."""
+    """The largest share of the voting weight that can still sign together."""
     quorum_ppm: int
     halted_since_ns: int | None
-    """The last commit of a chain that can never commit again; None for any other."""
+    """The time of the last commit if the chain can never commit again, and otherwise None."""
 
 
 class Shared:
-    """What many metrics of one replicate are derived from, each part read once."""
+    """The data from which many metrics of a replicate are derived, so that it is read only once."""
 
     def __init__(self, tables: Tables, halted_since_ns: int | None = None) -> None:
         self.tables = tables
@@ -98,14 +98,14 @@ class SharedFigure:
 Measure: TypeAlias = Callable[[Tables], int | None]
 """A `TableFigure`, a `SharedFigure`, or a function of several tables."""
 Stated: TypeAlias = tuple[str, Measure | None]
-"""Meaning and figure of a metric. None: the engine passes the value."""
+"""The meaning and measure of a metric. The measure is None if the engine supplies the value."""
 _TAIL_PPM = 990_000
 Words: TypeAlias = str | list[str]
-"""What a column has to be: one word, or any of a list."""
+"""The value that a column must have, or a list of the allowed values."""
 
 
 def _where(conditions: tuple[pl.Expr, ...], words: dict[str, Words]) -> list[pl.Expr]:
-    """Return the conditions of a figure, those given as `column="word"` included."""
+    """Return `conditions`, followed by one condition for each `column=value` in `words`."""
     named = (
         pl.col(name).is_in(word) if isinstance(word, list) else pl.col(name) == word
         for name, word in words.items()
@@ -124,7 +124,7 @@ def _rows(table: str, *conditions: pl.Expr, **words: Words) -> TableFigure:
 
 
 def _distinct(table: str, columns: list[str], **words: Words) -> TableFigure:
-    """Return the number of different values of some columns."""
+    """Return the number of distinct values of some columns."""
     return TableFigure(table, _of(pl.struct(columns), _where((), words)).n_unique())
 
 
@@ -139,13 +139,13 @@ def _most(table: str, values: pl.Expr, *conditions: pl.Expr, **words: Words) -> 
 
 
 def _share(table: str, column: str, part: pl.Expr, whole: pl.Expr) -> TableFigure:
-    """Return the share of `part` in `whole`, in millionths; nothing where `whole` is 0."""
+    """Return the share of `part` in `whole`, in parts per million, or null if `whole` is 0."""
     amount = pl.col(column).cast(pl.Int64)
     return TableFigure(table, amount.filter(part).sum() * 1_000_000 // amount.filter(whole).sum())
 
 
 def _quantile(ppm: int, table: str, *conditions: pl.Expr, **words: Words) -> Measure:
-    """Return a quantile of the latencies in a table of buckets."""
+    """Return a quantile of the latencies in a histogram table."""
 
     return lambda tables: quantile_ns(_buckets(tables, table, *conditions, **words), ppm)
 
@@ -195,8 +195,9 @@ def _request_latency(kinds: tuple[str, ...], ppm: int, shared: Shared) -> int | 
 def _block_latency(ppm: int, shared: Shared) -> int | None:
     """Return a quantile of the latencies of all proposed blocks; None before the first commit.
 
-    A chain that has stalled or halted owes a block. Where its waits take a larger share of the run
-    than may take longer than the quantile, that counts, however many blocks came before.
+    A stalled or halted chain is still waiting for a block. If its waits cover a larger share of the
+    run than the quantile's tail (1 % for p99), the result is a lower bound that includes the wait,
+    however many blocks were committed before.
     """
     ended, waiting = shared.blocks
     if not ended:
@@ -212,7 +213,7 @@ def _direct(outcome: str) -> TableFigure:
 
 
 def _part(part: Measure, whole: Measure) -> Measure:
-    """Return the share of one figure in another, in millionths; nothing where that is 0."""
+    """Return a measure of `part` / `whole` in parts per million, which is None if `whole` is 0."""
 
     def measure(tables: Tables) -> int | None:
         total = whole(tables)
@@ -222,18 +223,18 @@ def _part(part: Measure, whole: Measure) -> Measure:
 
 
 def _lookup_success(tables: Tables) -> int | None:
-    """Return the share of the questions to the directory that found their host, in millionths.
+    """Return the share of the directory queries that found their host, in parts per million.
 
-    Without a DHT each goes straight to a host, so it is the share that was answered. Those under
-    way when the run ended do not count then: of the unanswered as many have failed as messages were
-    told so.
+    Without a DHT, each query goes straight to its host, so this is the share that was answered.
+    Queries still in flight at the end are then left out: unanswered queries count as failed only
+    up to the number of messages that were retried or dropped because of a failed lookup.
     """
     sums = pl.col("lookups", "messages", "rounds").sum()
     asked, sent, rounds = tables("lookups").select(sums).collect().row(0)
     if not asked:
         return None
     found = _total("lookups", "lookups", outcome="found")(tables) or 0
-    if sent != rounds:  # by more than one hop, or with answers: a DHT
+    if sent != rounds:  # Without a DHT, each round is exactly one message.
         return int(found * 1_000_000 // asked)
     answered = _total("lookup_latency", "count")(tables) or 0
     told = _total(
@@ -244,7 +245,7 @@ def _lookup_success(tables: Tables) -> int | None:
 
 
 def _recovery_time(tables: Tables) -> int | None:
-    """Return how long the chain was gone after the loss of a region, at worst."""
+    """Return the longest time that the chain took to recover from the loss of a region."""
     steps = tables("recovery").filter(pl.col("step").is_in(["back", "not_back"]))
     longest, gone = (
         steps.select(pl.col("value_ns").max(), (pl.col("step") == "not_back").any())
@@ -255,14 +256,14 @@ def _recovery_time(tables: Tables) -> int | None:
 
 
 def _slashed(tables: Tables) -> int | None:
-    """Return the stake that the blocks which lasted burned."""
+    """Return the stake that was burned by blocks that remained committed."""
     lasted = tables("blocks").filter(status="committed").select("block")
     burned = tables("slashes").join(lasted, on="block", how="semi").select(pl.col("burned").sum())
     return int(few(burned).item())
 
 
 def _unrecorded(tables: Tables) -> int:
-    """Return the acts that were refused, or went on, while the log could not be written."""
+    """Count the actions that were refused or went unrecorded while the audit log was unwritable."""
     refused = _total("access", "acts", decision="refused")(tables)
     went_on = _total("audit", "acts", action="gap")(tables)
     return (refused or 0) + (went_on or 0)
@@ -280,7 +281,7 @@ def _containment(tables: Tables) -> int | None:
 def _over_all(
     name: str, meaning: str, measure: Callable[[int, Shared], int | None]
 ) -> dict[str, Stated]:
-    """Return median and 99 % of latencies that cover what had not ended."""
+    """Return the p50 and p99 metrics of a latency that also counts unfinished work."""
     return {
         f"{name}_p50_ns": (f"median of the {meaning}", SharedFigure(partial(measure, 500_000))),
         f"{name}_p99_ns": (
@@ -291,7 +292,7 @@ def _over_all(
 
 
 def _latencies(name: str, meaning: str, table: str, **words: Words) -> dict[str, Stated]:
-    """Return median and 99 % of the latencies in a table of buckets."""
+    """Return the p50 and p99 metrics of the latencies in a histogram table."""
     return {
         f"{name}_p50_ns": (f"median of the {meaning}", _quantile(500_000, table, **words)),
         f"{name}_p99_ns": (
@@ -302,9 +303,10 @@ def _latencies(name: str, meaning: str, table: str, **words: Words) -> dict[str,
 
 
 def _metrics(needs: str, **stated: Stated) -> Iterator[RunMetric]:
-    """Yield metrics from their meanings and figures.
+    """Yield metrics from their meanings and measures.
 
-    A unit is the end of the name (`_ns`, `_ppm`, `_bytes`), else a count.
+    The suffix of a name (`_ns`, `_ppm`, `_bytes`) gives the unit. Other metrics are counts, unless
+    `_UNITS` lists them.
     """
     for name, (meaning, measure) in stated.items():
         last = name.rpartition("_")[2]
@@ -761,9 +763,10 @@ def metrics_of(
 ) -> Metrics:
     """Return every metric of one replicate.
 
-    The keyword arguments are what only the engine knows. `lost_messages` and `messages_expiring`
-    are None without agents. `routing_ppm`: shares of short buckets and of stale contacts; None
-    where nothing was routed. Without `standing` a chain has at most stalled.
+    The keyword arguments are values that only the engine knows. `lost_messages` and
+    `messages_expiring` are None without agents. `routing_ppm` holds the shares of underfilled DHT
+    buckets and of stale contacts, or is None if nothing was routed. Without `standing`, a chain can
+    be reported as stalled but never as halted.
     """
     found: Metrics = dict.fromkeys(metric.name for metric in METRICS)
     found["lost_messages"], found["messages_expiring"] = lost_messages, messages_expiring
@@ -794,7 +797,8 @@ def metrics_of(
     def of_measure(name: str) -> int | None:
         return _measured(tables, name, others[name])
 
-    # Most queries are too small for Polars to share them out. Those in memory need no thread.
+    # Most queries are too small for Polars to parallelise, so two run at a time. Threads do not
+    # help if all tables are in memory.
     with ThreadPoolExecutor(2, "metrics") as threads:
         each = map if closed and not closed.files else threads.map
         begun = each(partial(Shared, tables), [found["halted_since_ns"]])
@@ -809,20 +813,21 @@ def metrics_of(
 def _table_figures(
     table: str, expressions: dict[str, pl.Expr], is_small: bool, tables: Tables
 ) -> Metrics:
-    """Return some figures of one table, from one query."""
+    """Return several aggregates of one table, computed in one query."""
     query = tables(table).select(**expressions)
     row = (few(query) if is_small else query.collect()).row(0, named=True)
     return {name: None if value is None else int(value) for name, value in row.items()}
 
 
 _WITHOUT_ROWS: dict[Hashable, tuple[set[str], Any]] = {}
-"""By measure: the tables that it reads if all of them are empty, and its value then."""
+"""A cache of the tables that each measure reads, and its value, when all of them are empty."""
 
 
 def _measured(tables: Tables, key: Hashable, measure: Callable[[Tables], T]) -> T:
     """Return `measure(tables)`. A process evaluates a measure of empty tables only once.
 
-    Most tables of most runs are empty. `key` names the measure, which depends on nothing else.
+    Most tables of most runs are empty. `key` identifies the measure, whose value must depend only
+    on the tables.
     """
     if not isinstance(tables, ClosedTables):
         return measure(tables)

@@ -134,7 +134,7 @@ def test_a_damaged_table_is_named_and_the_rest_is_shown(
         file.write_bytes(file.read_bytes()[:200])
     found = content(open_run(copy))
     assert len(found["damaged"]) == 2
-    assert all("no whole Parquet file" in why for why in found["damaged"])
+    assert all("not a complete Parquet file" in why for why in found["damaged"])
     # The time axis has alerts in it, the figure of stations is of their table.
     assert len(found["figures"]) == len(FIGURES) - 2
     assert (found["busiest"], found["alerts"]) == (None, None)

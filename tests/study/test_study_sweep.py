@@ -208,7 +208,9 @@ def test_what_a_damaged_study_still_tells(tmp_path: Path) -> None:
     (path / "point=000" / "replicate=000" / "result.json").write_text("{")
     opened = open_run(path)
     assert opened.state == "died"
-    with pytest.raises(RunError, match=r"replicate=001/blocks.parquet: no whole Parquet file"):
+    with pytest.raises(
+        RunError, match=r"replicate=001/blocks.parquet: not a complete Parquet file"
+    ):
         opened.table("blocks").collect()
     assert opened.table("blocks", point=1, replicate=0).collect().height > 0
     results = results_of(opened)

@@ -31,7 +31,7 @@ def ledger_parameters(scenario: Scenario) -> LedgerParameters:
 
 
 def consensus_parameters(scenario: Scenario) -> ConsensusParameters:
-    """Return the settings of every validator's core."""
+    """Return the consensus parameters, which are the same for all validators."""
     consensus = scenario.consensus
     return _filled(ConsensusParameters, consensus, timer_max_ns=consensus.longest_timer_ns)
 

@@ -1,11 +1,15 @@
-"""Evidence: control by control, which mechanism of a run speaks for it, and with which rows.
+"""Compliance evidence: the rows of a run's tables that support or contradict each control.
 
-Owns: what counts as a proof of each mechanism (`evidence.csv`: rows of the run's tables), and what
-a simulation cannot show. Controls, levels and mechanisms are in `sim/world/compliance/controls`.
-Must not know: terminals, HTML. It certifies nothing: no level says more than what was simulated.
+The files in `sim/world/compliance/controls` give each control a mechanism, a level, a limit and a
+probe. `evidence.csv` defines the probes, which are queries on a run's tables. The result describes
+only what was simulated, and certifies nothing.
 
-Levels: `logic`, the mechanism itself ran; `partial`, a part of it did; `plan`, it is in the
-exported deployment only; `no`, a simulation cannot show it.
+The level says how much of a control a simulation can show:
+
+- `logic`: the mechanism itself runs in the simulation.
+- `partial`: a part of the mechanism runs.
+- `plan`: the mechanism exists only in the exported deployment plans.
+- `no`: a simulation cannot show the control.
 """
 
 from __future__ import annotations
@@ -24,22 +28,26 @@ from sim.record.runs import Run, RunError
 NAME = "evidence.parquet"
 FRAMEWORKS: Mapping[str, str] = {
     "cmmc_l2": "CMMC 2.0 level 2: AC, AU, SC, IR",
-    "fedramp_moderate": "FedRAMP Moderate: the controls that were mapped",
+    "fedramp_moderate": "FedRAMP Moderate: selected controls",
     "gdpr": "GDPR: articles 7, 12, 17, 20, 33, 34",
     "ncsc": "NCSC: cloud security principles and CAF",
 }
-"""By data file: what it maps."""
+"""The title of each framework, by the name of its data file."""
 LEVELS = ("logic", "partial", "plan", "no")
 DISCLAIMER = (
-    "Evidence from a simulation: it shows how mechanisms behave under the faults and attacks of "
-    "this run. It is no assessment, certifies nothing, and says nothing about people, sites, "
-    "validated modules or configurations of a real system."
+    "This is evidence from a simulation. It shows how the modelled mechanisms behave under the "
+    "faults and attacks of this run. It is not an assessment, it certifies nothing, and it says "
+    "nothing about the people, sites, cryptographic modules or configuration of a real system."
 )
 
 
 @dataclass(frozen=True, slots=True)
 class ControlEvidence:
-    """One control. `proof`: where in this run; `rows`, `contrary`: how many for and against it."""
+    """The evidence for one control.
+
+    `proof` describes the rows of the run that support the control, and `rows` counts them.
+    `contrary` counts the rows that contradict it. `limit` says what the simulation leaves out.
+    """
 
     framework: str
     control: str
@@ -52,7 +60,7 @@ class ControlEvidence:
 
     @property
     def shown(self) -> str:
-        """Return the state: shown, contradicted, not in this run, plan only, cannot be shown."""
+        """The result: shown, contradicted, not in this run, plan only, or cannot be shown."""
         if self.level in ("plan", "no"):
             return {"plan": "plan only", "no": "cannot be shown"}[self.level]
         if self.contrary:
@@ -66,12 +74,12 @@ def _read(folder: str, file: str) -> list[dict[str, str]]:
 
 
 PROBES = {row.pop("probe"): row for row in _read("sim.export.report", "evidence.csv")}
-"""Rows that speak for a mechanism, and rows against it, as SQL conditions on tables of the run; by
-the name that the controls use."""
+"""The probes by name. Each has an SQL condition for the rows that support a control, and may have
+another for the rows that contradict it."""
 
 
 def controls() -> list[dict[str, Any]]:
-    """Read the data files: framework, control, level, mechanism, probe, limit."""
+    """Return every control with its framework, level, mechanism, probe and limit."""
     return [
         {"framework": framework, **row}
         for framework in FRAMEWORKS
@@ -80,20 +88,20 @@ def controls() -> list[dict[str, Any]]:
 
 
 def collect(run: Run) -> list[ControlEvidence]:
-    """Hold a finished run against every control, over all its points and replicates.
+    """Return the evidence for every control, over all points and replicates of a finished run.
 
-    RunError: it has no `compliance` section, so there is nothing to hold against.
+    Raises RunError if the run's scenario has no `compliance` section.
     """
     if not _count(run, "audit", "true"):
         raise RunError(
-            f"{run.path.name}: its scenario has no `compliance` section; creto-sim list compliance "
-            "shows some that have"
+            f"{run.path.name}: its scenario has no `compliance` section; "
+            "`creto-sim list compliance` shows scenarios that have one"
         )
     proofs: dict[str, dict[str, Any]] = {"": {"proof": "", "rows": 0, "contrary": 0}}
     for name, probe in PROBES.items():
         against = probe["against_table"]
         proofs[name] = {
-            "proof": f"{probe['table']}: {probe['words']}",
+            "proof": f"{probe['words']} (table {probe['table']})",
             "rows": _count(run, probe["table"], probe["rows"]),
             "contrary": _count(run, against, probe["against"]) if against else 0,
         }
@@ -105,7 +113,7 @@ def _count(run: Run, table: str, condition: str) -> int:
 
 
 def frame(lines: list[ControlEvidence]) -> pl.DataFrame:
-    """Return the lines as a table: control -> mechanism -> proof -> level."""
+    """Return the evidence as a table with one row per control."""
     names = ("framework", "control", "mechanism", "proof", "rows", "contrary", "level", "shown")
     columns: dict[str, list[Any]] = {
         name: [getattr(line, name) for line in lines] for name in (*names, "limit")
@@ -114,7 +122,7 @@ def frame(lines: list[ControlEvidence]) -> pl.DataFrame:
 
 
 def summary(lines: list[ControlEvidence]) -> list[dict[str, Any]]:
-    """Count the controls of each framework by level, and how many of them this run shows."""
+    """Count the controls of each framework, by level and by their result in this run."""
     found = []
     for framework, title in FRAMEWORKS.items():
         own = [line for line in lines if line.framework == framework]
@@ -128,7 +136,7 @@ def summary(lines: list[ControlEvidence]) -> list[dict[str, Any]]:
 
 
 def compliance_section(run: Run) -> dict[str, Any]:
-    """Return what the compliance dashboard of a report shows."""
+    """Return the data for the compliance section of a run's HTML report."""
     lines = collect(run)
     return {
         "summary": summary(lines),
@@ -143,7 +151,10 @@ def compliance_section(run: Run) -> dict[str, Any]:
 
 
 def write_evidence(run: Run, out: Path | None = None) -> tuple[Path, list[ControlEvidence]]:
-    """Write the evidence of a run as Parquet, into the run unless `out`; return path and lines."""
+    """Write a run's evidence as Parquet, and return the file's path and the evidence.
+
+    The file goes to `out`, or by default into the run's directory.
+    """
     lines = collect(run)
     path = run.path / NAME if out is None else out
     frame(lines).write_parquet(path)

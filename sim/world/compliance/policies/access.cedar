@@ -1,5 +1,6 @@
-// Everything that no policy permits is denied. `@id` goes into the audit record of each decision,
-// `@control` names the practice (CMMC 2.0 level 2, by NIST SP 800-171 number) that it serves.
+// The built-in access policies. Everything that no policy permits is denied.
+// The audit record of each decision names the `@id` of the policies that made it. `@control` names
+// the practice that a policy implements (CMMC 2.0 level 2, numbered as in NIST SP 800-171).
 
 @id("agents-use-gateways") @control("AC.L2-3.1.2")
 permit (

@@ -73,12 +73,12 @@ def _controls(lines: list[ControlEvidence]) -> Table:
         Column("level", no_wrap=True),
         Column("in this run", min_width=12),
         Column("rows", justify="right", no_wrap=True),
-        Column("mechanism; proof; limit", ratio=1),
+        Column("mechanism, proof and limit", ratio=1),
     )
     for line in lines:
-        parts = (line.mechanism, line.proof, f"not shown: {line.limit}" if line.limit else "")
+        proof, limit = line.proof and f"Proof: {line.proof}.", line.limit and f"Limit: {line.limit}"
         shown = Text(line.shown, style=colours.get(line.shown, "dim"))
-        text = "; ".join(filter(None, parts))
+        text = "\n".join(filter(None, (line.mechanism, proof, limit)))
         controls.add_row(line.control, line.level, shown, f"{line.rows:,}", text)
     return controls
 

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from itertools import pairwise
 
+import polars as pl
 import pytest
 
-from sim.export.report.controls import collect
+from sim.export.report.controls import PROBES, collect
 from tests.engine.worlds import MS, SECOND, Ran
 
 
@@ -73,6 +74,22 @@ def test_cp_10_the_network_recovers_from_a_lost_region(life: Ran) -> None:
     assert life.commits_between(4 * SECOND, 5 * SECOND) > 0
     assert life.commits_between(5 * SECOND + 300 * MS, 6 * SECOND) == 0
     assert life.commits_between(7 * SECOND, 8 * SECOND) > 0
+
+
+@pytest.mark.parametrize(
+    ("kind", "event", "probes"),
+    [
+        ("region_outage", "begin", ["outages"]),
+        ("crash", "end", ["restarts"]),
+        ("slow_node", "end", []),
+        ("double_vote", "begin", []),
+    ],
+)
+def test_only_outages_and_restarts_count_as_contingency(kind, event, probes) -> None:
+    """cp-4, cp-10: another fault or an attack is no evidence of either."""
+    row = pl.DataFrame({"kind": [kind], "event": [event]})
+    conditions = {name: pl.sql_expr(PROBES[name]["rows"]) for name in ("outages", "restarts")}
+    assert [name for name in conditions if row.filter(conditions[name]).height] == probes
 
 
 def test_ir_5_every_control_of_the_map_has_a_line(life: Ran) -> None:

@@ -114,13 +114,13 @@ def test_a_notebook_holds_what_it_claims(
 OWN = """\
 title: My own network
 duration: 3 s
-validators: {count: 5, placement: [aws:us-gov-west-1, aws:us-gov-east-1]}
+validators: {count: 4, placement: [aws:us-gov-west-1, aws:us-gov-east-1]}
 consensus: {timer_base: 300 ms, min_block_interval: 100 ms}
 agents:
   count: 40
   workload: {messages: {arrivals: {kind: poisson, rate: 2 /s}}}
   ingress: {servers: 1, service: 20 ms}
-adversaries: [{kind: double_vote, nodes: {ids: [4]}, start: 1 s}]
+adversaries: [{kind: double_vote, nodes: {ids: [3]}, start: 1 s}]
 expect: [{metric: delivery_latency_p99, at_most: 300 ms}]
 """
 SOBOL = (

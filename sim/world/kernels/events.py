@@ -1,10 +1,10 @@
 """Lists of pending events, and the sorting of due events into service order.
 
-Each stage of a model has one unordered list. An event names a time, a station (a queue with
-servers) and a slot (a row of some table). When an interval (t0, t1] is simulated, its events are
-packed into 64-bit keys and sorted per station. Events are sorted when they are due, not bucketed
-when they are created, because a fifth of them outlive their interval and any one station may
-receive them all.
+A stage is one kind of event, such as the arrival at a downlink. Each stage of a model has one
+unordered list of pending events. An event names a time, a station (a queue with servers) and a slot
+(a row of some table). When an interval (t0, t1] is simulated, its events are packed into 64-bit
+keys and sorted per station. Events are sorted when they are due, not bucketed when they are
+created, because a fifth of them outlive their interval and any one station may receive them all.
 """
 
 from __future__ import annotations
@@ -41,12 +41,14 @@ DUE = np.dtype(
         "itemsize": 16,
     }
 )
-"""One pending event. `note` is a small value from 0 to `NOTES` that the stage interprets. `what`
-overlays `slot`, `note` and `station` as one word, whose low 36 bits equal those of the key."""
+"""The record type of one pending event. `note` is a small value from 0 to `NOTES` that the stage
+interprets. `what` overlays `slot`, `note` and `station` as one 64-bit integer, whose low 36 bits
+equal those of the key."""
 KEY_END = (1 << 36) - 1
 
 _TURNS = 4
-"""Rounds of odd-even exchange. They sort as many neighbours, and few sort buckets hold more."""
+"""The number of rounds of odd-even exchange sort. Four rounds sort four adjacent keys, and few
+buckets of the preceding counting sort hold more than that."""
 _AT_ONCE = 4
 """The number of events whose buckets are read before any is counted, which is 10 % faster than one
 at a time. The padding of the last group is placed behind all keys."""
@@ -94,7 +96,8 @@ def widened(pending: Pending, capacity: int) -> Pending:
 
 
 def orders(stations: int, capacity: int, count: int) -> list[Order]:
-    """Allocate `count` orders that share scratch space, each for `capacity` events."""
+    """Allocate `count` instances of `Order` for `capacity` events each; they share scratch
+    space."""
     places = sparse_zeros(capacity + stations + 2, np.int32)
     cells, loose = (sparse_zeros(capacity + _AT_ONCE, kind) for kind in (np.int32, np.int64))
     firsts = np.zeros((count, stations + 1), dtype=np.int64)
@@ -140,7 +143,10 @@ def copy_due(order: Any, station: int, keys: Any) -> int:
 
 @inlined
 def write_event(event: Any, time_ns: Any, slot: Any, station: Any, note: Any) -> None:
-    """Fill in a `DUE` row. The caller updates the size of the stage's list."""
+    """Write the fields of a pending event into the record `event`, whose type is `DUE`.
+
+    Unlike `schedule`, this does not increase the length of the list that holds the record.
+    """
     event.time_ns = time_ns
     event.what = np.int64(station) << 48 | np.int64(note) << 32 | np.int64(slot)
 

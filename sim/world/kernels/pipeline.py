@@ -1,6 +1,7 @@
 """The tuned Numba pipeline, which compiles the kernels in less time and to faster code.
 
-It differs from plain `njit` in three ways:
+A kernel is a Python function that Numba compiles. This pipeline differs from plain `njit` in three
+ways:
 
 - A function that only kernels call gets no machine code of its own (`Part`).
 - Array indices are unsigned, so no access checks for a negative index (`UnsignedIndices`).
@@ -53,10 +54,10 @@ _ALLOCATIONS = 200_000
 
 
 class Kernel(registry.CPUDispatcher):  # type: ignore[misc]
-    """A function that Numba compiles for each signature; `py_func` is its source."""
+    """A function that Numba compiles for each signature; `py_func` is the uncompiled function."""
 
     def __call__(self, *arguments: Any) -> Any:
-        """Call the machine code, or the source inside `interpreted`."""
+        """Call the compiled function, or the plain Python function within `with interpreted()`."""
         if is_interpreted():
             return self.py_func(*arguments)
         return super().__call__(*kernel_arguments(arguments))
@@ -70,8 +71,11 @@ class Kernel(registry.CPUDispatcher):  # type: ignore[misc]
             self._cache.prepare(tuple(map(self.typeof_pyval, arguments)), self.targetctx)
 
     def compile(self, arguments: Any) -> Any:
-        """Compile one signature with few garbage collections, which would take a tenth of the time:
-        Numba creates millions of objects that live until it has finished."""
+        """Compile one signature, with the garbage collector set to run rarely.
+
+        Numba creates millions of objects that live until it has finished, so collections at the
+        usual rate would take a tenth of the time.
+        """
         before = gc.get_threshold()
         gc.set_threshold(_ALLOCATIONS, *before[1:])
         try:
@@ -83,7 +87,7 @@ class Kernel(registry.CPUDispatcher):  # type: ignore[misc]
         """Return the compiled version for a call from another kernel.
 
         Numba compiles a function anew for every constant that it is called with, and for every
-        width of an integer. Unsigned words keep their type, because hashes overflow.
+        width of an integer. Unsigned integers keep their type, because hashes overflow.
         """
         return super().get_call_template(tuple(map(_widened, arguments)), keywords)
 
@@ -92,7 +96,10 @@ class InnerKernel(Kernel):
     """A function that becomes part of the kernels that call it."""
 
     def __call__(self, *arguments: Any) -> Any:
-        """Call the source: there is no machine code that Python could call."""
+        """Run the function as plain Python.
+
+        It is compiled only as part of other kernels, so it has no compiled entry point of its own.
+        """
         return self.py_func(*arguments)
 
 
@@ -105,7 +112,7 @@ def _widened(kind: Any) -> Any:
 
 @machinery.register_pass(mutates_CFG=False, analysis_only=False)
 class UnsignedIndices(machinery.FunctionPass):  # type: ignore[misc]
-    """Types the reading and writing of arrays with unsigned indices.
+    """A compiler pass that treats the indices of all array reads and writes as unsigned.
 
     The pass changes the signatures of item accesses, and Numba casts the indices to match. Checking
     for negative indices takes an eighth of the agent model's time. With NUMBA_BOUNDSCHECK=1, a
@@ -207,7 +214,7 @@ class LowerPart(LowerWhole):
     library = Part
 
     def run_pass(self, state: Any) -> bool:
-        """Lower one function and tell the callers where it is."""
+        """Lower one function to LLVM IR, and register it so that its callers can link to it."""
         state.flags.no_compile = True
         super().run_pass(state)
         lowered, library = state["cr"], state.library
@@ -226,10 +233,10 @@ class LowerPart(LowerWhole):
 
 
 class KernelFlags(compiler.Flags):  # type: ignore[misc]
-    """Options of one compilation, quick to compare.
+    """The options of one compilation, with a fast hash and comparison.
 
-    Numba looks its functions up by them, 60,000 times for the agent model, and would list all
-    options each time.
+    Numba uses the options as a dictionary key, 60,000 times for the agent model. Its own class
+    builds a list of all options for each lookup.
     """
 
     __slots__ = ()

@@ -1,5 +1,9 @@
 """Move the copies of transaction batches to every validator.
 
+A copy is one batch on its way to one validator. A validator that lacks a batch can pull it, that
+is, request a copy from a validator that holds it. An interval is the span of simulated time that
+one call of `solve` covers.
+
 A copy passes three single-server FIFO queues: its sender's uplink, its receiver's downlink and its
 receiver's signature check. Only arrivals are events. The copies ahead in a queue determine when a
 new one finishes, so it is completed immediately if that time is within the interval.
@@ -70,8 +74,9 @@ COPY_ROW = line_dtype(
 """One batch in transit to one validator.
 
 - `time_ns`, `stage`: its next event, or its arrival at the queue that it is in.
-- `ident` (the batch's) and `attempt` key its draws and order simultaneous arrivals. `attempt` is
-  the receiver or, for a pulled copy, the result of `pull_attempt`.
+- `ident` (the batch's) and `attempt` determine its random loss and delay, and the order of
+  simultaneous arrivals. `attempt` is the receiver or, for a pulled copy, the result of
+  `pull_attempt`.
 - `place`: the batch's row of `CopyQueues.batches`.
 - `following`: the next copy in its queue or list.
 - `child`: the first of the copies that its receiver must forward.
@@ -87,8 +92,8 @@ BATCH_ROW = np.dtype(
         ("work_ns", np.int64, (QUEUES,)),
     ]
 )
-"""What the copies of a batch share: how many are in transit, which one is the gateway's `own`, and
-their service time at each queue."""
+"""The data that all copies of a batch share: how many are in transit, which one stays at the
+gateway (`own`), and their service time at each queue."""
 
 QUEUE_ROW = line_dtype(
     *((name, np.int64) for name in ("served", "busy_ns", "waited_ns", "dropped")),
@@ -99,7 +104,7 @@ QUEUE_ROW = line_dtype(
 """One queue. The copy at its `head` is in service until `free_ns`, which is later than the time
 simulated so far. `sent_bytes` is the total that an uplink has sent since the start."""
 QUEUE_SUMS = range(4)
-"""The words of `QUEUE_ROW` that hold the sums of the current second."""
+"""The indices of the 64-bit fields of `QUEUE_ROW` that hold the sums of the current second."""
 
 CURSOR_ROW = np.dtype([(name, np.int64) for name in ("free", "wanted", "t1", "heaped", "heap_ns")])
 """`free` is the number of unused copy rows. `wanted` heads the list of copies to request at the
@@ -107,11 +112,16 @@ next step boundary. `t1` is the end of the interval. Events up to `heap_ns` go t
 holds `heaped` of them."""
 
 _PULL_CELLS = 1 << 14
-"""The number of time steps after which a pull's draws repeat, so that `attempt` fits 32 bits."""
+"""The number of time steps after which the random numbers of a pull repeat, so that `attempt` fits
+32 bits."""
 
 
 def pull_attempt(validator: int, validators: int, now_ns: int) -> int:
-    """Return the `attempt` of a pull requested now. A repeated pull gets new random draws."""
+    """Return the number that selects the random draws for a validator's pull of a missing batch.
+
+    It is stored as the copy's `attempt`. It depends on the time step, so a pull that is repeated in
+    a later step draws its holder, delay and loss anew.
+    """
     return (1 + now_ns // GRID_NS % _PULL_CELLS) * validators + validator
 
 
@@ -198,7 +208,7 @@ def finish(net: Any, copy: int, held_ns: int) -> None:
 
 @cold
 def lose(net: Any, copy: int) -> None:
-    """Lose a copy, and all the copies that would have been relayed from it."""
+    """Mark a copy as lost, and also all the copies that would have been relayed from it."""
     net.copies[copy].following = NONE
     while copy != NONE:
         left, child = net.copies[copy].following, net.copies[copy].child
@@ -222,7 +232,7 @@ def count(plane: Any, net: Any, copy: int, column: int) -> None:
 
 @cold
 def drop(plane: Any, net: Any, copy: int, reason: int) -> None:
-    """Count and lose a copy that was sent but has not passed its receiver's downlink."""
+    """Count a sent copy as dropped before it passed its receiver's downlink, and mark it lost."""
     count(plane, net, copy, state.DROPPED_COLUMN + reason)
     lose(net, copy)
 
@@ -282,7 +292,7 @@ def send(plane: Any, net: Any, node: int, copy: int, now_ns: int) -> None:
 
 @noinline
 def put_on_wire(plane: Any, net: Any, node: int, sent: int) -> None:
-    """Draw loss and delay for the chunk's first `sent` copies, which have left a node's uplink."""
+    """Draw loss and delay for the first `sent` copies in `net.block`, as they leave an uplink."""
     block, draws = net.block, plane.draw[0]
     for j in range(sent):
         copy = block.slot[j]
@@ -499,7 +509,11 @@ def request_wanted(plane: Any, net: Any, now_ns: int) -> None:
 
 @compiled
 def solve(plane: Any, net: Any, closed: Any, places: Any, t0: int, t1: int) -> None:
-    """Advance all copies through (t0, t1], in which the new batches `closed` take `places`."""
+    """Simulate all copies during the interval (t0, t1].
+
+    `closed` lists the batches that gateways close in the interval, and `places` gives the row of
+    `net.batches` that each of them gets.
+    """
     net.cursor[0].t1 = t1
     if t0 % GRID_NS == 0:
         request_wanted(plane, net, t0)

@@ -88,7 +88,7 @@ def _why(stored: StoredResult, found: Mapping[str, str]) -> str:
 
 
 def _limit(found: Mapping[str, str], busiest: ClassLoad | None) -> str:
-    """Return what stopped the chain, or else which resource is nearest to its limit."""
+    """Describe why the chain stopped, or else which resource is nearest to its limit."""
     if "forked" in found:
         return ""
     for state in ("halted", "stalled"):

@@ -41,7 +41,7 @@ class Interrupted(KeyboardInterrupt):
         self.result = result
 
     def _render_traceback_(self) -> list[str]:
-        """Return what IPython shows instead of a traceback."""
+        """Return the lines that IPython shows instead of a traceback."""
         return [f"Interrupted: {self}"]
 
 

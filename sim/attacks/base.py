@@ -181,7 +181,7 @@ class ValidatorAttack:
         return False
 
     def withholds_for_good(self, me: int) -> Withheld:
-        """Return what a member withholds from all others from now until the attack ends.
+        """Return the messages that attacker `me` withholds from everyone until the attack ends.
 
         Only weight that is declared here can make a chain count as halted rather than stalled.
         """

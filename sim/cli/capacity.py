@@ -1,4 +1,4 @@
-"""The `capacity` command, which finds how much a scenario carries and prints it on one page."""
+"""The `capacity` command, which searches for a scenario's capacity and prints a summary."""
 
 from __future__ import annotations
 
@@ -60,8 +60,8 @@ def capacity(
         str,
         typer.Option(
             metavar="RESOURCE",
-            help="What to vary: load or agents (finds the most that holds), validators or "
-            "bandwidth (finds the least).",
+            help="What to vary. For load or agents, find the largest amount that the network "
+            "sustains. For validators or bandwidth, find the smallest that suffices.",
         ),
     ] = "load",
     set_: Overrides = None,
@@ -69,13 +69,14 @@ def capacity(
         str | None,
         typer.Option(
             metavar="TIME",
-            help="Simulated time of a trial, at most the scenario's: '20 s'. Expected counts "
-            "shrink with it, and later events are set aside.",
+            help="Simulated time of each trial, such as '20 s'; at most the scenario's duration. "
+            "Counts under `expect` are scaled down in proportion, and faults, attacks and "
+            "operations that would come too late are left out.",
         ),
     ] = None,
     replicates: Annotated[int, typer.Option(min=1, help="Number of runs in each trial.")] = 1,
     precision: Annotated[
-        float, typer.Option(min=0.1, max=100.0, help="Find the knee to within this many per cent.")
+        float, typer.Option(min=0.1, max=100.0, help="Precision of the capacity, in per cent.")
     ] = 10.0,
     out: Out = Path("results"),
     workers: WorkerCount = None,
@@ -83,17 +84,17 @@ def capacity(
     time_limit: TimeLimit = None,
     attempts: Attempts = 3,
 ) -> int:
-    """Find how much a scenario carries, and the resource that limits it.
+    """Find the highest load that a scenario sustains, and the resource that limits it.
 
     The search tries larger and smaller amounts until it has found the knee: the point at which the
-    scenario stops meeting its expectations or a backlog starts to grow. At k times the load, k
-    times as much traffic has to get through.
+    scenario stops meeting its expectations or a backlog starts to grow. At k times the load, the
+    expected counts of traffic are also multiplied by k.
 
-    A bottleneck is confirmed only if doubling it moves the knee. Up to three resources are tried,
-    the busiest first.
+    A bottleneck is confirmed only if doubling that resource moves the knee. Up to three resources
+    are tried, the busiest first.
 
-    Repeat the command to continue an interrupted search. It exits with 0 if the scenario holds as
-    it stands.
+    Repeat the command to continue an interrupted search. It exits with 0 if the unchanged scenario
+    is within its capacity.
     """
     from sim.search.capacity import search
 

@@ -81,8 +81,8 @@ def dht(
     nodes: Annotated[
         int | None, typer.Option(min=1000, help="Number of nodes, or the largest number.")
     ] = None,
-    lookups: Annotated[int | None, typer.Option(min=100, help="Lookups for each point.")] = None,
-    replicates: Annotated[int | None, typer.Option(min=1, help="Networks for each point.")] = None,
+    lookups: Annotated[int | None, typer.Option(min=100, help="Lookups per data point.")] = None,
+    replicates: Annotated[int | None, typer.Option(min=1, help="Networks per data point.")] = None,
     seed: Annotated[int, typer.Option(min=0, help="Seed of ids, sources, keys and delays.")] = 1,
 ) -> None:
     """Measure lookups in a distributed hash table, without the rest of the network.
@@ -149,7 +149,7 @@ def targets(
         typer.Option(metavar="RUN", help="Use this stored run instead of --scenario."),
     ] = None,
     skip_agents: Annotated[
-        bool, typer.Option("--skip-agents", help="Do not simulate agents; their rows stay open.")
+        bool, typer.Option("--skip-agents", help="Do not simulate agents; leave their targets open.")
     ] = False,
     out: Out = Path("results"),
     dht_scenario: DhtScenario = None,
@@ -160,9 +160,10 @@ def targets(
 ) -> int:
     """Check the performance targets of the Phase 7 design, row by row.
 
-    Each row says whether it was measured on this machine or simulated, and what share of the
-    lookups, signatures or records it covers. The command exits with 1 if a row is missed, and with
-    3 if one is left open.
+    Each row says whether its value was measured on this machine or simulated. It also gives the
+    share of all lookups, signatures or records that the value describes, such as only the lookups
+    within one region. The command exits with 1 if a target is missed, and otherwise with 3 if one
+    could not be checked, which is shown as "open".
     """
     from sim.experiments.targets import exit_code, target_rows, write
     from sim.record.runs import open_run
@@ -288,7 +289,7 @@ def phase(
 
 
 def _first_share(part: dict[str, list[int]], column: str) -> str:
-    """Return the least Byzantine count from which on the outcome is certain, with its share."""
+    """Return how many Byzantine validators make the outcome certain, and their share."""
     runs = part["runs"] if column == "hits" else [1] * len(part["runs"])
     for place, count in enumerate(part["byzantine"]):
         if part[column][place:] == runs[place:]:
@@ -302,10 +303,10 @@ def recovery(
     scenarios: Annotated[
         list[str], typer.Argument(metavar="SCENARIO...", help="Topologies to compare.")
     ],
-    draws: Annotated[int, typer.Option(min=1, help="Losses drawn for each kind of place.")] = 2_000,
+    draws: Annotated[int, typer.Option(min=1, help="Losses to draw per failure scope.")] = 2_000,
     runs: Annotated[
         int,
-        typer.Option(min=0, help="Also lose a region in this many full runs, to compare."),
+        typer.Option(min=0, help="Check the estimate against this many simulated region losses."),
     ] = 0,
     out: Out = Path("results/recovery"),
 ) -> None:
@@ -344,7 +345,7 @@ def recovery(
 
 
 def _recovery_table(data: pl.DataFrame) -> Table:
-    """Return the table of RTO and RPO for each kind of place."""
+    """Return the table of RTO and RPO for the loss of a zone, a region and a provider."""
     from sim.experiments.recovery import summary
 
     printed = table(
@@ -410,7 +411,7 @@ def _choice(ranked: Sequence[Ranking]) -> str:
 
 
 def _minutes(time_ns: int) -> str:
-    """Format a time, from two minutes on in minutes like the targets that it is compared with."""
+    """Format a duration. Two minutes or more are given in minutes, like the recovery targets."""
     if time_ns >= 2 * _MINUTE_NS:
         return f"{time_ns / _MINUTE_NS:,.0f} min"
     return time_text(time_ns) if time_ns else "0 s"
@@ -421,7 +422,7 @@ def _share(interval: Interval) -> str:
 
 
 def _compare_with_runs(screen: Console, scenario: Scenario, runs: int, data: pl.DataFrame) -> None:
-    """Lose regions in full runs, and print each recovery time beside the predicted range."""
+    """Simulate losses of a region, and print each recovery time beside the predicted range."""
     from sim.experiments.recovery import confirm, quantile, standing
     from sim.world.cloud.recovery import BY_ITSELF, BY_STANDBY
 

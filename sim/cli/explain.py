@@ -24,8 +24,8 @@ def explain(
         str,
         typer.Argument(
             metavar="NAME",
-            help="A path such as consensus.timer_base, or its end. Default: list the top-level "
-            "keys.",
+            help="A key such as consensus.timer_base, or only its last part. Default: list the "
+            "top-level keys.",
             show_default=False,
         ),
     ] = "",
@@ -39,8 +39,8 @@ def explain(
 ) -> None:
     """Describe a scenario key, a kind of fault or attack, a table, a metric or an alert.
 
-    A key is shown with its unit, its default and an example. The names tables, metrics and alerts
-    list all of their kind.
+    A key is shown with its unit, its default and an example. For a list of all tables, metrics or
+    alerts, give "tables", "metrics" or "alerts" as the name.
     """
     from sim.docs.lookup import UnknownName, look_up
 

@@ -60,7 +60,7 @@ Attempts = Annotated[
     int,
     typer.Option(
         min=1,
-        help="How many workers may die on a replicate, between two checkpoints, until it fails.",
+        help="Give up on a replicate after its worker has died this often with no new checkpoint.",
     ),
 ]
 Confidence = Annotated[

@@ -27,7 +27,7 @@ def base() -> dict[str, Any]:
 
 
 def _look_up(table: str, key: Key, shortest: int = 1) -> Any:
-    """Return what a table states for the longest end of a key's path, or None."""
+    """Return a table's entry for the longest suffix of a key's path, or None if it has none."""
     steps = ["", *key.path.split(".")]
     ends = (".".join(steps[first:]) for first in range(len(steps) - shortest + 1))
     return next((_stated()[table][end] for end in ends if end in _stated()[table]), None)

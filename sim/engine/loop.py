@@ -103,7 +103,7 @@ class Loop(simpy.Environment):
             self._process(self._queue.pop()[-1])
 
     def _process(self, event: Event | None) -> None:
-        """Let SimPy process one of its events; None stands for the next one of `_between`."""
+        """Process one SimPy event. If it is None, process the next one in `_between`."""
         if event is None:
             self._fraction, _, _, event = heappop(self._between)
         self._queue.append((self.now, NORMAL, 0, event))

@@ -77,7 +77,7 @@ class ResolvedScenario:
 
 
 def resolve(scenario: Scenario, chance: Chance) -> ResolvedScenario:
-    """Return what one replicate of a scenario consists of, before its parts are connected."""
+    """Return the components of one replicate of a scenario, before they are connected."""
     forget_used_files()
     regions = validator_regions(scenario)
     tables = network_tables(scenario)

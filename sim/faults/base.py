@@ -37,7 +37,10 @@ class System(Protocol):
     """
 
     def crash(self, node: int, *, on: bool, amnesia: bool = False) -> None:
-        """Stop a validator, or restart it. With `amnesia` it restarts without its saved state."""
+        """Crash a validator if `on` is True, or else restart it.
+
+        With `amnesia`, it restarts without its saved state.
+        """
 
     def slow(self, node: int, factor_ppm: int, *, on: bool) -> None:
         """Multiply the service times of a validator's CPU workers, for jobs that start from now."""
@@ -46,14 +49,16 @@ class System(Protocol):
         """Reduce a validator's bandwidth to the share `left_ppm`, for transfers that start now."""
 
     def skew(self, node: int, step_ns: int, rate_ppm: int, *, on: bool) -> None:
-        """Advance a validator's clock by `step_ns` and make it drift by `rate_ppm`, or undo
-        that."""
+        """Advance a validator's clock by `step_ns` and make it drift by `rate_ppm`.
+
+        If `on` is False, undo both.
+        """
 
     def disk(self, node: int) -> Disk:
         """Return a validator's disk."""
 
     def stop_signing(self, node: int, *, on: bool) -> None:
-        """Make a validator's key service unavailable, or available again."""
+        """Make a validator's key service unavailable if `on` is True, or else available again."""
 
     def limit_signing(
         self, nodes: tuple[int, ...], rate_nhz: int, burst: int, delay_ns: int, *, on: bool
@@ -73,7 +78,7 @@ class Span(NamedTuple):
 
 
 class AgentTargets(NamedTuple):
-    """The facts about a simulation that faults on agents and their directory need."""
+    """The data that a fault needs to find its targets among the agents and in their directory."""
 
     regions: tuple[str, ...]
     """Names of all regions, in the order of the network's tables."""
@@ -127,7 +132,7 @@ class Fault:
         yield from ()
 
     def link_rules(self, injection: Injection) -> tuple[LinkRule, ...]:
-        """Return the fault's effect on messages, as link rules that carry their own times."""
+        """Return the fault's effect on messages, as link rules with a start and an end time."""
         return ()
 
     def agent_change(

@@ -1,9 +1,12 @@
 """The replicated state machine: state(block) = apply(state(parent), block), cached by block id.
 
-The state holds stake, reputation, uptime, each gateway's transaction sequence and each epoch's
-parameters. `apply` uses only what a block's id covers, which is the key of evidence and votes
-without their signatures, so two copies of a block cannot give different states. `check_content`
-validates the evidence itself before a validator votes.
+The state holds stake, reputation, uptime, the number of each gateway's next transaction, and each
+epoch's parameters. A block's id covers the keys that identify its evidence and late votes, but not
+their signatures. `apply` uses only the covered fields, so two copies of a block cannot give
+different states. `check_content` validates the evidence itself before a validator votes.
+
+The last block of an epoch is the root of the next. Tail blocks are the empty blocks that follow it
+in the old epoch, only to commit it. Attendance is the record of who voted for a block.
 """
 
 from __future__ import annotations
@@ -65,7 +68,8 @@ class Ledger:
     KeyError if the block, or its parent, is unknown or forgotten; check with `knows` first.
 
     The id of the genesis block seeds the first epoch's leaders. It depends on `seed` alone, so runs
-    that differ only in their accounts remain paired. Without a seed it depends on the accounts.
+    that differ only in their accounts draw their leaders with the same random numbers. Without a
+    seed it depends on the accounts.
     """
 
     def __init__(
@@ -110,7 +114,10 @@ class Ledger:
         return state
 
     def check_payload(self, parent_id: BlockId, refs: Sequence[PayloadRef]) -> str | None:
-        """Return unknown_gateway, empty_range or gap, or None if all of `refs` would commit."""
+        """Return None if all of `refs` would commit in a child of `parent_id`, or else the reason.
+
+        The reason is unknown_gateway, empty_range or gap.
+        """
         return _run_payload(self._states[parent_id].next_tx, refs)[2]
 
     def check_content(self, block: Block) -> str | None:
@@ -165,7 +172,7 @@ class Ledger:
         return self._states[block_id].root == block_id
 
     def committed(self, block: Block) -> Committed:
-        """Return the observation of committing `block`. All validators share one object."""
+        """Return the `Committed` event that reports `block`. All validators share one object."""
         found = self._committed.get(block.id)
         if found is None:
             if len(self._committed) >= _COMMITS_KEPT:
@@ -274,7 +281,10 @@ def _step(state: LedgerState, block: Block, parameters: LedgerParameters) -> Led
 
 
 def _credit(state: LedgerState, block: Block) -> tuple[Credit, ...]:
-    """Credit the signers of the block's QC and its late votes, and open its own attendance."""
+    """Record the votes in a block's QC and its late votes as attendance at earlier blocks.
+
+    Also add an empty attendance record for the block itself.
+    """
     recent = list(state.tally.recent)
     weights = state.weights.weights
     everyone = (1 << len(weights)) - 1 - sum([1 << i for i, w in enumerate(weights) if not w])
@@ -354,7 +364,12 @@ def _check_operation(
 def _run_payload(
     next_tx: tuple[int, ...], refs: Sequence[PayloadRef]
 ) -> tuple[tuple[int, ...], int, str | None]:
-    """Return the next transaction numbers, the count committed, and the first reason to skip."""
+    """Apply a block's references to transaction batches, skipping the invalid ones.
+
+    `next_tx` holds the number of each gateway's next transaction, at which its next batch must
+    begin. Return the updated numbers, the number of transactions committed, and the reason why the
+    first invalid reference was skipped, or None if all were valid.
+    """
     after, count, reason = list(next_tx), 0, None
     for ref in refs:
         if not 0 <= ref.gateway < len(after):

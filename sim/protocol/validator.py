@@ -646,7 +646,7 @@ class Validator:
             out.append(RequestPayload((), self._await(None, out)))
 
     def _proposal_justification(self) -> TC | bool | None:
-        """Return what justifies a proposal in this view besides the highest QC.
+        """Return the justification that a proposal in this view needs besides the highest QC.
 
         That is None if the QC is of the previous view and suffices, the previous view's TC if the
         QC is at least as high as any in it, and False if no proposal can be justified yet.

@@ -30,7 +30,11 @@ def _lead(table: Table) -> Column:
 
 
 class TablePart(NamedTuple):
-    """Rows in a file or in memory, with the range of their first column (0 to 0 if it is text)."""
+    """A batch of unsorted rows, in a file or in memory.
+
+    `low` and `high` are the extremes of the first column, or both 0 if it is text. `height` is the
+    number of rows.
+    """
 
     low: int
     high: int
@@ -82,7 +86,7 @@ def _ranges(parts: Sequence[TablePart], begin: int, most: int) -> Iterator[SortR
 def canonical_pieces(
     table: Table, rows: pl.LazyFrame, piece_rows: int = PIECE_ROWS
 ) -> Iterator[pl.DataFrame]:
-    """Yield the canonical table in order, at most about `piece_rows` source rows at once.
+    """Yield the sorted table in pieces, each made from at most about `piece_rows` input rows.
 
     The range of the first column is halved until a piece fits; rows that share its value stay
     together, however many they are.
@@ -109,7 +113,10 @@ def canonical_pieces(
 
 
 class TableWriter:
-    """Sorts the parts of one table into pieces, which wait in `staging` until `finish`."""
+    """Sorts batches of rows (parts) into consecutive Parquet files (pieces) of one table.
+
+    The files stay in the folder `staging` until `finish` is called.
+    """
 
     def __init__(self, table: Table, staging: Path, piece_rows: int = PIECE_ROWS) -> None:
         self._table, self._staging, self._piece_rows = table, staging, piece_rows
@@ -121,10 +128,14 @@ class TableWriter:
     def _start_over(self) -> None:
         self._hash, self._pieces = TableHash(self._table), 0
         self._written = _BELOW_ALL
-        """The pieces have all rows whose first column is below this."""
+        """All rows whose first column is below this value have been written."""
 
     def add(self, part: TablePart) -> None:
-        """Add a part. If its rows belong into pieces that are already written, start over."""
+        """Add a batch of unsorted rows to the table.
+
+        If some of them sort before the end of the output that is already written, delete that
+        output. `finish` then sorts and writes the whole table.
+        """
         self.parts.append(part)
         if part.low < self._written:
             self._in_order = False
@@ -132,7 +143,10 @@ class TableWriter:
             self._start_over()
 
     def write_ahead(self) -> None:
-        """Write the next range, if it is full and the two newest parts begin after it."""
+        """Write the next range of sorted rows during the run, if no more rows are expected in it.
+
+        That is assumed once the range is full and the two newest parts begin after it.
+        """
         if self._in_order:
             due = next(_ranges(self.parts, self._written, self._piece_rows))
             if all(due.end <= part.low for part in self.parts[-2:]):

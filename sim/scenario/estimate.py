@@ -141,7 +141,7 @@ def view_s(scenario: Scenario) -> float:
 
 
 def estimate(scenario: Scenario) -> Estimate:
-    """Return what one replicate of a scenario without a sweep is likely to need."""
+    """Estimate the resources that one replicate of a scenario without a sweep needs."""
     n, consensus, seconds = (
         scenario.validators.count,
         scenario.consensus,

@@ -130,7 +130,8 @@ class ListedStake:
 
 Stakes: TypeAlias = Annotated[EqualStake | ZipfStake | LognormalStake | ListedStake, ByKind()]
 DEALT_STAKES = (ZipfStake, LognormalStake)
-"""Stakes that a keyed permutation assigns: in order, the first region would get all large ones."""
+"""The distributions whose stakes are shuffled among the validators. Otherwise the first region
+would get all the large stakes."""
 
 
 @settings
@@ -178,8 +179,8 @@ class Candidates:
     """Validators without stake at genesis that may register later."""
 
     placement: Annotated[Placement, Placed(Count(1, MAX_VALIDATORS), even=False)]
-    """Number of candidates in each region. Their identities follow those of the genesis validators,
-    in this order."""
+    """Number of candidates in each region. They are numbered after the genesis validators, in this
+    order."""
 
 
 @settings
@@ -241,8 +242,8 @@ class Mesh:
     fanout: Annotated[int, Count(2, 1_000)]
     """Number of peers to which each validator connects. About as many others connect to it."""
     poll_ns: Annotated[int, duration("0 s", "1 min")] = 0
-    """How often a validator looks for what a peer lacks (CometBFT's `peer_gossip_sleep_duration`).
-    At each hop a message waits for a random part of it."""
+    """How often a validator checks which messages a peer lacks (CometBFT's
+    `peer_gossip_sleep_duration`). At each hop a message waits for a random part of it."""
     flush_ns: Annotated[int, duration("0 s", "1 min")] = 0
     """How often a busy connection is flushed (CometBFT's `flush_throttle_timeout`). At each hop a
     message waits for a random part of it."""
@@ -335,8 +336,9 @@ Pair: TypeAlias = tuple[Annotated[int, share()], Annotated[int, share()]]
 
 @settings
 class Quorum:
-    """Adaptive quorum: 67 % at level 0, 75 % at level 1, 82 % at level 2. Pairs are the thresholds
-    of level 1 and of level 2."""
+    """The adaptive quorum, which is 67 % of the weight at level 0, 75 % at level 1 and 82 % at
+    level 2. Each threshold is a list of two values: the first raises the quorum to level 1, and the
+    second to level 2."""
 
     initial_level: Annotated[int, Count(0, 2)] = 0
     """Quorum level in the first epoch: 0 (67 %), 1 (75 %) or 2 (82 %)."""
@@ -418,8 +420,9 @@ class Ledger:
     slash: Slash = Slash()
     """Share of the stake that is burned, for each offence."""
     correlation_multiplier: Annotated[int, Count(0, 100)] = 3
-    """Makes correlated offences cost more. It multiplies the share of all stake that is slashed
-    within `correlation_epochs`. The default is that of Ethereum."""
+    """Makes correlated offences cost more. The additional penalty grows with this factor times the
+    share of all stake that is slashed within `correlation_epochs`. The default is that of
+    Ethereum."""
     correlation_epochs: Epochs = 4
     """Number of epochs within which offences count as simultaneous."""
     min_signed_ppm: Annotated[int, share()] = 0
@@ -441,7 +444,8 @@ class Operation:
     """`register` makes a candidate a member, `top_up` adds stake, `unbond` withdraws stake, and
     `unjail` asks to return from jail."""
     validator: ValidatorIndex
-    """Identity of the validator. Candidates follow the genesis validators."""
+    """Number of the validator. Those under `validators.candidates`, which may join later, are
+    numbered after the genesis validators."""
     amount: Annotated[int, Count(0, 10**15)] = 0
     """Amount of stake, in stake units. It is required for every operation except `unjail`."""
     at_ns: Instant

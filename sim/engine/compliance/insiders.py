@@ -209,7 +209,7 @@ class Insiders(CompliancePart):
                 self._manager.stolen[subject.token] = subject.key
 
     def evasion(self, replica: str, token: str) -> str:
-        """Return what the keeper of a replica does instead of deleting: "", kept or hidden."""
+        """Return how a replica's keeper evades an erasure: "kept", "hidden", or "" if it obeys."""
         if replica not in self._evaders:
             return ""
         index, insider = self._evaders[replica]

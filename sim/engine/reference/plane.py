@@ -150,7 +150,7 @@ class Reference:
             case Attack(place, on):
                 self.workload.attack(place, on)
                 self.registry.attack(place, on)
-        # Let the processes that lost something notice it.
+        # Resume the processes that lost something, so that they notice the loss.
         self._run_to(self.env.now)
 
     def new_refs(self, validator: int, now_ns: int) -> tuple[PayloadRef, ...]:

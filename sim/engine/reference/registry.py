@@ -1,7 +1,8 @@
 """The reference model's registry: shard hosts, record versions, queries, and losses in crashes.
 
-Each query is one SimPy process. The "desk" is the stage after ingress at which gateways limit
-registrations and move agents to a new home.
+Each query is one SimPy process. Its coordinator is the shard host that serves it and waits for a
+quorum of the other replicas. An agent's home is the gateway that its record names. The "desk" is
+the stage after ingress at which gateways limit registrations and move agents to a new home.
 """
 
 from __future__ import annotations
@@ -38,15 +39,16 @@ class RecordVersions:
     """The newest version of an agent's record, and the one before it."""
 
     coordinator: int = EVERYONE
-    """The node that wrote it, or EVERYONE if all replicas have it."""
+    """The node that wrote the newest version, or EVERYONE if all replicas have it."""
     written_ns: int = 0
     version: int = 0
     missed: int = 0
-    """A bitmap of the shard's hosts, by position, whose copy a blocked link held back."""
+    """The hosts that lack this version because a link was blocked. Bit i stands for the shard's
+    host number i."""
     confirmed: tuple[int, ...] = ()
-    """Nodes that had it when it was acknowledged."""
+    """The nodes that had this version when the write was acknowledged."""
     before: tuple[int, int, int] = (0, 0, 0)
-    """Lease, home and secondary of the version before."""
+    """The lease, home gateway and secondary gateway in the previous version."""
 
 
 @dataclass(eq=False, slots=True)
@@ -113,7 +115,7 @@ class RegistryReference:
             event.succeed()
 
     def _consider_move(self, m: Message, gateway: int) -> None:
-        """Move a sender whose home is known to be down to the gateway that it has reached."""
+        """If the sender's home gateway is known to be down, make `gateway` its new home."""
         people, agent = self.plane.people, m.source
         if not self.d.re_home or agent in self.moving:
             return
@@ -183,7 +185,7 @@ class RegistryReference:
         return coordinator(row, away, [self.known_down[host] for host in row], attempt)
 
     def _act(self, query: Query, host: int) -> Steps:
-        """Read or write at the coordinator, whose service ends now, and wait for its quorum."""
+        """Perform a query's read or write at its coordinator, and wait for a quorum of replicas."""
         ledgers, writes = self.plane.ledgers, query.kind in WRITING
         ledgers.registry(self.env.now, host, tables.WRITE if writes else tables.READ)
         others = self._others(query.key, host)
@@ -244,7 +246,7 @@ class RegistryReference:
         return event
 
     def _read(self, query: Query, host: int, witnesses: list[int]) -> None:
-        """Answer with the newest version that one of the replicas `witnesses` has."""
+        """Answer with the newest version held by any of the replicas listed in `witnesses`."""
         people, agent = self.plane.people, query.key
         lease, home, second = (
             int(column[agent]) for column in (people.lease_until_ns, people.home, people.secondary)
@@ -364,7 +366,11 @@ class RegistryReference:
                 self._roll_back(agent)
 
     def _alone(self, written: Write | RecordVersions, agent: int) -> bool:
-        """Return whether a write has no copy yet, due to replication lag or blocked links."""
+        """Return whether a write to an agent's record exists only at the node that accepted it.
+
+        That is so if the record has other replicas, but the replication lag has not yet passed or
+        blocked links have kept the write from all of them.
+        """
         if isinstance(written, Write):
             node, time_ns = written.node, written.time_ns
         else:
@@ -374,7 +380,7 @@ class RegistryReference:
         return bool(others) and (waits or all(written.missed >> rank & 1 for rank in others))
 
     def attack(self, place: int, on: bool) -> None:
-        """Begin or end the attack with the index `place`."""
+        """Begin the attack with the index `place` if `on` is True, or else end it."""
         self.attacks.pop(place, None)
         if on:
             self.attacks[place] = None
@@ -446,7 +452,7 @@ class RegistryReference:
         people.home[agent], people.secondary[agent] = home, second
 
     def links_changed(self, change: LinkChange) -> None:
-        """Send the copies that a blocked link held back, if it is open now."""
+        """Replicate the writes that a blocked link has delayed, if that link is open again."""
         if self.dht is not None:
             self.dht.nodes.cut(change)
         links = self.plane.links

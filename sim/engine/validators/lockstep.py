@@ -121,7 +121,7 @@ class RoundNode:
                     out.append(effect)
 
     def _told(self, effect: Send | Broadcast) -> list[Send]:
-        """Return what each receiver gets in place of a message, after the Byzantine actions."""
+        """Apply the Byzantine actions to a message, and return the resulting sends."""
         found = []
         for to in [effect.to] if isinstance(effect, Send) else range(self.size):
             messages = [effect.message] * (to != self.core.me)

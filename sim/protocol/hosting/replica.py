@@ -58,9 +58,9 @@ _MAX_PASSES: Final = 100_000
 """Number of passes over the rules at one instant after which they count as an endless loop."""
 _CONTENTS_KEPT: Final = 512
 _ROOM: Final = 16
-"""Minimum number of new slots between two prunings of old state."""
+"""Minimum number of new slots (phase, view and height) between two prunings of old state."""
 _WORDS: Final = 2_048
-"""Approximate number of words received between two prunings."""
+"""Approximate number of signed messages received between two prunings."""
 
 
 class Replica:
@@ -92,7 +92,7 @@ class Replica:
         )
         self.mine: dict[Slot, Word] = {}
         self.timers: dict[str, Any] = {}
-        """For each timer's name, what it is `about` and when it expires."""
+        """For each timer's name, the `about` value with which it was started, and its expiry."""
         self._private: dict[Slot, ValidatorId] = {}
         self._mempool = Mempool(refs=parameters.mempool_refs, operations=0)
         self._drawn_ns = -1
@@ -209,10 +209,10 @@ class Replica:
         proof: Sequence[Any] = (),
         to: ValidatorId | None = None,
     ) -> bool:
-        """Sign a word and send it to all validators including this one, or only `to` one.
+        """Sign a message and send it to all validators including this one, or only `to` one.
 
-        If a word of this phase, view and height was already sent, do nothing and return False.
-        `proof` holds certificates and other validators' words to attach.
+        If a message of this phase, view and height was already sent, do nothing and return False.
+        `proof` holds certificates and other validators' signed messages to attach.
         """
         slot: Slot = (phase, view, height)
         if slot in self.mine or self.heard.age(view, height) > KEPT_BEHIND:
@@ -236,11 +236,15 @@ class Replica:
         return True
 
     def spoke(self, phase: Phase, view: int, height: int = 0) -> bool:
-        """Return whether this validator has signed a word of this phase, view and height."""
+        """Return whether this validator has already signed a message for this phase, view and
+        height.
+
+        The result is also True for views so old that their record has been pruned.
+        """
         return (phase, view, height) in self.mine or self.heard.age(view, height) > KEPT_BEHIND
 
     def repeat(self, phase: Phase, view: int, height: int = 0) -> None:
-        """Broadcast a word that was sent `to` a single validator. Later calls do nothing."""
+        """Broadcast a message that was sent to a single validator. Later calls do nothing."""
         if self._private.pop((phase, view, height), None) is not None:
             word = self.mine[phase, view, height].signed(b"")
             self._out += (Send(self.me, word), Broadcast(word))
@@ -286,7 +290,7 @@ class Replica:
         return self.say(phase, view, block, height, proof=proof)
 
     def _draw(self, next_tx: tuple[int, ...]) -> tuple[PayloadRef, ...] | None:
-        """Return the payload of a new block, or None while the driver is asked for the latest."""
+        """Return the payload of a new block, or None while waiting for pending transactions."""
         if self._drawn_ns != self._now_ns:
             self._out.append(RequestPayload((), 0))
             return None
@@ -484,7 +488,8 @@ class Replica:
         self._repair()
 
     def _repair(self) -> None:
-        """If stalled, ask all peers for their own words and two peers for all that they hold."""
+        """If stalled, ask each peer for the messages that it signed, and two peers for all that
+        they have received."""
         self._arm(REPAIR, None, self.patience(self._stalls - 1))
         self._asked.clear()
         self._awaited.clear()
@@ -496,7 +501,7 @@ class Replica:
             tally = self.heard.said(slot[0], slot[1], slot[2])
             unheard = self.me not in tally.by and tally.certificate is None
             if unheard and self.heard.age(word.view, word.height) <= 0:
-                # The word went to a single peer, or a crash lost it before it was signed.
+                # The message went to a single peer, or a crash lost it before it was signed.
                 self._out.append(Send(self._private.get(slot, self.me), word.signed(b"")))
         request, relays = self.heard.missing(), self._relays()
         for peer in range(self.electorate.size):
@@ -515,7 +520,7 @@ class Replica:
             self._out.append(Send(self._sender, Again(tuple(lacking))))
 
     def _forget(self) -> None:
-        """Prune old words and blocks, and set the number of slots at which to prune again."""
+        """Prune old messages and blocks, and set the number of slots at which to prune again."""
         heard = self.heard
         heard.forget()
         self.blocks.forget(heard.block_ids())

@@ -31,7 +31,7 @@ class TreeHead(NamedTuple):
     root: bytes
 
     def signed_bytes(self) -> bytes:
-        """Return what the keeper and its witnesses sign."""
+        """Return the bytes of this tree head that the log's keeper and its witnesses sign."""
         numbers = b"".join(n.to_bytes(8, "big") for n in self[:4])
         return b"creto-sim/audit-tree-head/1" + numbers + self.root
 

@@ -60,7 +60,8 @@ def signing_attempts(bits: int) -> int:
 
 @dataclass(frozen=True, slots=True)
 class CostModel:
-    """The CPU times of one suite on one core. `source` says where the values come from."""
+    """The CPU times of one suite (a signature library) on one core. `source` says where the values
+    come from."""
 
     suite: str
     keygen_ns: int
@@ -188,11 +189,12 @@ def costs_text(models: Mapping[str, CostModel]) -> str:
 def calibrate(
     suites: Iterable[SignatureSuite] | None = None, *, samples: int = 200
 ) -> dict[str, CostModel]:
-    """Measure each suite (by default, all installed ones) in CPU time of this process.
+    """Measure the CPU costs of each signature library in `suites` (default: all installed ones).
 
-    The p10 and p90 of `samples` signing times correspond to 1 and 8 attempts, which gives the fixed
-    cost and the cost per attempt without being affected by outliers on a busy machine. The other
-    costs are medians. With both suites and 200 samples this takes about 6 s.
+    ML-DSA signs by rejection sampling, so a signature takes a random number of attempts. Of
+    `samples` signing times, the 10th percentile corresponds to 1 attempt and the 90th to 8. These
+    two give the fixed cost and the cost per attempt, unaffected by outliers on a busy machine. The
+    other costs are medians. Two libraries with 200 samples each take about 6 s.
     """
     if samples < 20:
         raise ValueError(f"samples: {samples}; need at least 20 for a p10 and a p90")

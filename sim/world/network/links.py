@@ -203,7 +203,7 @@ def added_ns(verdict: Delivery | None) -> int:
 
 
 def _effect(verdict: str, delay_ns: int) -> Delivery:
-    """Return what one rule alone does to a message that it concerns."""
+    """Return the effect of a single link rule on a message that matches it."""
     if verdict == DUPLICATE:
         return Delivery(False, False, 0, (delay_ns,))
     return DROPPED if verdict == DROP else Delivery(False, verdict == CORRUPT, delay_ns, ())

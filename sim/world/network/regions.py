@@ -118,7 +118,7 @@ def known_regions() -> Mapping[str, Region]:
 
 @cache
 def sources() -> Mapping[str, str]:
-    """Return what each source key of the tables stands for."""
+    """Return the description of each data source, by the key with which the tables cite it."""
     return {row["key"]: row["text"] for row in _rows("sources.csv")}
 
 

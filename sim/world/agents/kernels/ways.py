@@ -39,7 +39,10 @@ def lost_on_link(links: Any, source: int, target: int, key: Any, ident: int, att
 
 @inlined
 def verdict(links: Any, source: int, target: int, bits: Any) -> int:
-    """Return what a link does to a transmission with these bits: 0 passed, 1 lost, 2 blocked."""
+    """Return 0 if a transmission passes a link, 1 if it is lost, and 2 if the link is blocked.
+
+    `bits` are the 64 random bits that decide the loss.
+    """
     if links.altered[source] and links.special[source, target]:
         loss = links.loss_ppb[source, target]
     else:

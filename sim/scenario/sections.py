@@ -420,9 +420,9 @@ class Ledger:
     slash: Slash = Slash()
     """Share of the stake that is burned, for each offence."""
     correlation_multiplier: Annotated[int, Count(0, 100)] = 3
-    """Makes correlated offences cost more. The additional penalty grows with this factor times the
-    share of all stake that is slashed within `correlation_epochs`. The default is that of
-    Ethereum."""
+    """Makes correlated offences cost more. Each offender also loses a share of its stake that is
+    this factor times the share of all stake convicted within `correlation_epochs`. The default is
+    that of Ethereum."""
     correlation_epochs: Epochs = 4
     """Number of epochs within which offences count as simultaneous."""
     min_signed_ppm: Annotated[int, share()] = 0

@@ -3,6 +3,9 @@
 It writes out every bucket of a node, sorts contacts by distance over the whole table, and finds the
 closest node by scanning all of them. For the same bundle it gives the same result as `kernels`, to
 the nanosecond. The reference agent model and the tests use it.
+
+A bundle holds the arrays that describe a DHT's nodes. A ring is a set of nodes that route among
+themselves, and its kind is zone, region or world. A lookup follows one or more disjoint paths.
 """
 
 from __future__ import annotations
@@ -90,7 +93,8 @@ class Paths:
         self.ids = [int(ident) for ident in bundle.node["ident"]]
         self.region = [int(region) for region in bundle.node["region"]]
         self.planted = [int(place) for place in bundle.planted if place < len(self.ids)]
-        """The planted nodes, as positions in the world ring."""
+        """The nodes that an attacker has planted in routing tables, as positions in the world
+        ring."""
         self.aimed = False
         """Whether attackers target the key of the current lookup."""
         self.shape = bundle.shape.tolist()
@@ -153,7 +157,7 @@ class Paths:
     # -- nodes and their states --------------------------------------------------------------------
 
     def ring_of(self, node: int, kind: int) -> int:
-        """Return the ring of a kind to which a node belongs."""
+        """Return the node's ring of the given kind: its zone, its region or the world."""
         zone = 1 + int(self.c.regions) + int(self.bundle.node["zone"][node])
         return (0, 1 + self.region[node], zone)[kind]
 
@@ -183,8 +187,10 @@ class Paths:
         return self.up(node) and self.malice(node) != DROP and self.reaches(asker, node)
 
     def was_up(self, node: int, t_ns: int) -> bool:
-        """Return whether a node was alive at `t_ns`. Before its last two states it counts as
-        absent."""
+        """Return whether a node was alive at `t_ns`.
+
+        Only its current and previous states are stored, so it counts as absent at any earlier time.
+        """
         row = self.bundle.node[node]
         if t_ns >= row["since_ns"]:
             return bool(row["up"])
@@ -243,7 +249,11 @@ class Paths:
         period: int,
         filled_ns: int,
     ) -> list[int]:
-        """Choose a bucket's contacts among the nodes in its range; planted ones replace some."""
+        """Choose the contacts of one bucket of node x from `here`, the nodes in its id range.
+
+        If an attacker has planted nodes in that range, they replace each contact with the
+        probability `planted_ppm`.
+        """
         code = period << 18 | bucket[0] << 10 | kind << 8 | bucket[1]
         chosen = self._honest(x, kind, here, code, filled_ns)
         planted = [node for node in here if node in self.planted]
@@ -339,7 +349,8 @@ class _Run:
     # -- recursive ------------------------------------------------------------------------------
 
     def recursive(self) -> Lookup:
-        """Forward from node to node, ring after ring."""
+        """Run one recursive path, forwarding from node to node, from the innermost ring
+        outwards."""
         p, out = self.p, self.out
         out.ring = int(p.c.inner)
         self.first = -1
@@ -356,8 +367,10 @@ class _Run:
         return out
 
     def descend(self) -> bool:
-        """Forward until no contact in the last ring is closer; return whether a poisoner was
-        met."""
+        """Forward the query until no contact in the last ring is closer to the key.
+
+        Return whether it reached a malicious node that poisons lookups.
+        """
         p, out = self.p, self.out
         while True:
             node = self.next_hop()
@@ -415,7 +428,7 @@ class _Run:
     # -- iterative ------------------------------------------------------------------------------
 
     def iterative(self) -> Lookup:
-        """Run one iterative path, ring after ring."""
+        """Run one iterative path, from the innermost ring outwards."""
         p, out = self.p, self.out
         out.ring = int(p.c.inner)
         while True:

@@ -1,4 +1,8 @@
-"""Draw the loss and delay of link traversals, between nodes and on agents' access links."""
+"""Draw the loss and delay of link traversals, between nodes and on agents' access links.
+
+A job is one message in transit. Jobs are processed in chunks: the argument `block` has one array (a
+column) for each of their fields, and its first `count` entries are in use.
+"""
 
 from __future__ import annotations
 
@@ -65,13 +69,16 @@ def link_delay(links: Any, source: int, target: int, bits: Any) -> int:
 
 @inlined
 def enter(block: Any, j: int, job: Any) -> None:
-    """Make a job entry `j` of the chunk. Its id and attempt key its random draws."""
+    """Store a message as entry `j` of `block`. Its id and attempt determine its random draws."""
     block.ident[j], block.attempt[j] = job.ident, job.attempt
 
 
 @noinline
 def draw(block: Any, count: int, loss: Any, delay: Any) -> int:
-    """Draw for loss and delay of the chunk's first `count` jobs; return the smallest loss draw."""
+    """Draw random bits for the loss and the delay of the first `count` messages in `block`.
+
+    Return the smallest of the values drawn for loss.
+    """
     least = PPB
     for j in range(padded(count)):
         ident, attempt = spread64(block.ident[j]), spread64(block.attempt[j])
@@ -83,7 +90,8 @@ def draw(block: Any, count: int, loss: Any, delay: Any) -> int:
 
 @noinline
 def delay_all(block: Any, count: int, timing: Any, first: int, ways: Any) -> None:
-    """Turn the chunk's draws into delays. Job j uses link `first + ways[j]` of `timing`."""
+    """Convert the random bits in `block` to delays. Message j uses link `first + ways[j]` of
+    `timing`."""
     if len(timing.steps) == 0:
         for j in range(count):
             cell, way = block.cell[j], first + ways[j]
@@ -149,9 +157,10 @@ def over_last_miles(plane: Any, count: int, loss: Any, delay: Any) -> int:
 
 @cold
 def put_lost_last(block: Any, count: int) -> int:
-    """Move the lost jobs to the end of the chunk, and return how many jobs arrive.
+    """Reorder the first `count` messages in `block` so that the lost ones come last.
 
-    Only the columns that are read after a link traversal are moved.
+    Return the number of messages that were not lost. `block` has one array per field, and only the
+    arrays that later steps read are reordered.
     """
     read = (
         block.key, block.time_ns, block.slot, block.to, block.delay, block.marks, block.kind,
@@ -167,7 +176,7 @@ def put_lost_last(block: Any, count: int) -> int:
 
 @noinline
 def schedule_all(pending: Any, stage: int, block: Any, count: int, note: int) -> None:
-    """Schedule the chunk's jobs to arrive at their nodes after their delays."""
+    """Schedule the messages in `block` to arrive at their nodes after their delays."""
     events = pending.due[stage][pending.size[stage] :]
     for j in range(padded(count)):
         write_event(events[j], block.time_ns[j] + block.delay[j], block.slot[j], block.to[j], note)

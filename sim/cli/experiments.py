@@ -149,7 +149,8 @@ def targets(
         typer.Option(metavar="RUN", help="Use this stored run instead of --scenario."),
     ] = None,
     skip_agents: Annotated[
-        bool, typer.Option("--skip-agents", help="Do not simulate agents; leave their targets open.")
+        bool,
+        typer.Option("--skip-agents", help="Do not simulate agents or check their targets."),
     ] = False,
     out: Out = Path("results"),
     dht_scenario: DhtScenario = None,

@@ -110,7 +110,10 @@ def leader(parameters: EpochParameters, view: int, kind: str) -> ValidatorId:
 
 
 def _order(parameters: EpochParameters, number: int) -> tuple[ValidatorId, ...]:
-    """Return an epoch's `number`-th leader order. Order 0 is by id, and the others are random."""
+    """Return an epoch's `number`-th order of leaders.
+
+    Order 0 goes round the members by id from a random start. The others are random permutations.
+    """
     orders: dict[int, tuple[ValidatorId, ...]] = parameters.memo.setdefault("orders", {})
     if number in orders:
         return orders[number]

@@ -43,7 +43,8 @@ from sim.world.network.stations import Cpu
 CONSENTS_BYTES = 1_024
 """The size of a message that updates a replica's consents (assumption)."""
 REFRESHES = 4
-"""Refreshes within the bound on staleness: three may be lost in a row (assumption)."""
+"""How often consents are sent to each replica within the propagation bound. Three updates in a row
+may thus be lost (assumption)."""
 REQUESTS = ("access", "export", "erasure", "withdrawal")
 REQUEST_BYTES = 512
 """The size of a request to delete, or of its confirmation, without the signature."""
@@ -59,7 +60,7 @@ class Request:
     """One row of the table `requests`. A time is -1 until its step has happened."""
 
     request: int
-    """Its number."""
+    """The number of the request."""
     kind: str
     subject: str
     """Token of the subject; empty if it is unknown."""
@@ -79,7 +80,7 @@ class Request:
 class Subjects(CompliancePart):
     """The data subjects of a run, with their rows and requests.
 
-    `evasion(replica, token)` returns what a replica's keeper does instead of deleting.
+    `evasion(replica, token)` returns how a replica's keeper evades an erasure, or "" if it obeys.
     `push(heard)` sends the current consents to all replicas, and calls `heard` once all have them.
     """
 
@@ -135,7 +136,11 @@ class Subjects(CompliancePart):
         return rows
 
     def row_of(self, subject: int, purpose: str, which: int) -> int:
-        """Return the number of a subject's `which`-th row of a purpose; -1 without consent."""
+        """Return the index of one row of personal data among all rows of a data subject.
+
+        A subject has the same number of rows for each processing purpose to which they consented,
+        and `which` selects among those of `purpose`. Return -1 if they did not consent to it.
+        """
         number = 0
         for place, name in enumerate(self._data.purposes):
             consents = self._consents(subject, place)
@@ -147,7 +152,7 @@ class Subjects(CompliancePart):
     # Requests
 
     def _draw(self, kind: str, stream: np.random.Generator) -> None:
-        """Start a request of a random subject about a random purpose."""
+        """Start a request by a random data subject, about a random processing purpose."""
         subject = int(stream.integers(self._data.subjects))
         purpose = self._data.purposes[int(stream.integers(len(self._data.purposes)))]
         self.ask(kind, subject, purpose)
@@ -396,7 +401,11 @@ class Processing(CompliancePart):
         )
 
     def _read(self, service: Service, name: str, number: int) -> tuple[str, int]:
-        """Read one row of a subject if permitted; return the outcome and how late it was."""
+        """Read one row of a subject if permitted; return the outcome and a lag.
+
+        The lag is the time since the subject withdrew consent if the read happened after that, or
+        else -1.
+        """
         now, replica = self._env.now, service.region
         if self._network.host(replica) is None:
             return "stale", -1

@@ -1,6 +1,8 @@
 """The reference model's transaction batches: collected, disseminated, pulled and committed.
 
-Each batch is one object, and each copy of it is one SimPy process.
+A gateway collects transactions in an open batch until that closes. A validator's rank is its
+position in the batch's relay tree, in which the gateway has rank 0. Each batch is one object, and
+each copy of it is one SimPy process.
 """
 
 from __future__ import annotations
@@ -28,7 +30,7 @@ Steps = Generator[simpy.Event, Any, None]
 
 @dataclass(eq=False, slots=True)
 class TransactionBatch:
-    """A range of one gateway's transactions, and since when each validator holds it."""
+    """A range of one gateway's transactions, and the time from which each validator holds it."""
 
     gateway: int
     size_bytes: int
@@ -69,7 +71,8 @@ class PayloadReference:
     # -- collecting ---------------------------------------------------------------------------
 
     def join(self, gateway: int, m: Message) -> simpy.Event:
-        """Return an event that succeeds when the batch closes, or fails at a crash before."""
+        """Return an event that succeeds when the batch closes, or fails if the gateway crashes
+        first."""
         event = self.env.event()
         if not self.joining:
             at_priority(self.env, self.adding).callbacks.append(lambda _: self._instant())
@@ -131,7 +134,11 @@ class PayloadReference:
         return range(rank * fanout + 1, min((rank + 1) * fanout + 1, self.nodes))
 
     def _publish(self, batch: TransactionBatch) -> Steps:
-        """Send out a closed batch. Its gateway checks it once the last copy has left."""
+        """Disseminate a closed batch of transactions to the validators.
+
+        The batch's own gateway verifies its signatures only after the last copy has left its
+        uplink.
+        """
         try:
             if left := self._pass_on(batch, 0):
                 yield left[-1]
@@ -161,14 +168,15 @@ class PayloadReference:
             yield from self._keep(batch, receiver)
 
     def _lose(self, batch: TransactionBatch, rank: int) -> None:
-        """Lose the copy for a rank, and all that would have been relayed from it."""
+        """Mark the copy for a rank as lost, and all copies that would have been relayed from it."""
         batch.held_ns[batch.order[rank]] = NEVER
         for child in self._children(rank):
             self.plane.ledgers.note("relay_lost")
             self._lose(batch, child)
 
     def _send(self, batch: TransactionBatch, sender: int, rank: int) -> simpy.Event:
-        """Hand a copy to an uplink; `rank` orders those of a batch that reach it together."""
+        """Queue a copy on an uplink. Copies of a batch that are queued together go in `rank`
+        order."""
         up_ns = -(-batch.size_bytes * 8 * 10**9 // self.p.uplink_bps)
         return self.plane.stations.copy_uplink[sender].serve(Job(batch.uid, rank, up_ns, batch))
 
@@ -202,7 +210,7 @@ class PayloadReference:
         return self.plane.stations.copy_cpu[node].serve(Job(batch.uid, 0, work_ns, batch))
 
     def _keep(self, batch: TransactionBatch, node: int) -> Steps:
-        """Check a batch that a validator has received; it holds the batch from then on."""
+        """Verify the signatures of a received batch, after which the validator holds it."""
         try:
             yield self._check(batch, node)
         except Lost:

@@ -1,8 +1,9 @@
 """Run a core on a machine whose clock, disk and keys faults can impair.
 
-The machine sits between a core and its caller, which is the driver or an attack. It determines the
-time that the core sees, and whether and when the core's signed messages leave. Messages that an
-adversary creates itself do not pass through it, because the adversary holds the keys.
+A core is a validator's protocol state machine. The machine sits between a core and its caller,
+which is the driver or an attack. It determines the time that the core sees, and whether and when
+the core's signed messages leave. Messages that an adversary creates itself do not pass through it,
+because the adversary holds the keys.
 """
 
 from __future__ import annotations
@@ -48,7 +49,7 @@ class Machine:
         """Number of signatures that services granted, and their total time."""
         self._unwritten: Persist | None = None
         self._last_ns = 0
-        """When its last signed message leaves. Later ones never overtake it."""
+        """The time at which the last signed message leaves. Later ones never overtake it."""
 
     @property
     def chain(self) -> Chain:
@@ -64,7 +65,7 @@ class Machine:
         self._core = core
 
     def handle(self, event: Event, now_ns: int) -> list[Any]:
-        """Pass `event` to the core with the time of its own clock; return what leaves, and when."""
+        """Pass `event` to the core at the machine's local time, and return the delayed effects."""
         if isinstance(event, Restarted):
             # State that was not written to disk is lost in the crash.
             self._unwritten = None
@@ -119,7 +120,10 @@ class Machine:
         return out
 
     def _leaves_ns(self, now_ns: int) -> int:
-        """Return when a statement made now is durable and signed; both are requested at once."""
+        """Return the time at which a message that is created now can be sent.
+
+        It waits for the disk and for its signature, which proceed in parallel.
+        """
         granted = [service.sign(now_ns) for service in self.services]
         if granted:
             took_ns = max(granted) - now_ns
@@ -142,7 +146,10 @@ def _later(effect: Any, delay_ns: int) -> Any:
 
 
 def _blocks_in(event: Event) -> Rejected | None:
-    """Return the refusal of the blocks that an event brings; None if it brings none."""
+    """Return the `Rejected` record with which a validator whose disk is full refuses an event.
+
+    Return None if the event carries no blocks, and so needs no disk space.
+    """
     if isinstance(event, BlocksReceived):
         return Rejected(event.sender, "blocks", "disk_full")
     if isinstance(event, MessageReceived) and type(event.message) is Proposal:
@@ -153,7 +160,7 @@ def _blocks_in(event: Event) -> Rejected | None:
 
 
 def _refused(message: Message, reason: str) -> Any:
-    """Return the observation that a validator could not make a statement."""
+    """Return the observation that a validator could not send a signed message."""
     if type(message) is VoteMessage:
         vote = message.vote
         return NoVote(vote.epoch, vote.view, vote.block, reason)

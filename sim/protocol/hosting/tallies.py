@@ -1,6 +1,7 @@
 """The signed messages (words) that one validator has received, counted by phase, view and height.
 
-This module forms certificates, bounds what is kept, and works out what a peer is missing.
+A `Word` is one signed message, and a slot is its (phase, view, height). This module forms
+certificates, bounds what is kept, and works out what a peer is missing.
 """
 
 from __future__ import annotations
@@ -13,34 +14,35 @@ from sim.protocol.types import Block, ValidatorId
 from sim.protocol.words import FARTHEST, Ballot, Certificate, Missing, Phase, Word
 
 Slot: TypeAlias = tuple[Any, ...]
-"""A (phase, view, height). Each validator signs at most one word per slot."""
+"""A (phase, view, height). Each validator signs at most one message per slot."""
 
 KEPT_BEHIND: Final = 16
-"""Number of views, or heights, below the final block for which words are kept."""
+"""Number of views, or heights, below the final block for which messages are kept."""
 KEPT_OF_EACH: Final = 64
-"""Number of uncertified words kept per validator and phase. The highest ones are kept."""
+"""Number of uncertified messages kept per validator and phase. The highest ones are kept."""
 KEPT_CERTIFICATES: Final = 1024
 """Number of additional certificates kept per phase while no block becomes final."""
 
 
 class Tally:
-    """The words received in one slot."""
+    """The signed messages received for one phase, view and height."""
 
     def __init__(self, shared: bool = False) -> None:
         self.shared = shared
         """Whether other validators hold this object too, so that it is copied before a change."""
         self.closed = False
-        """Whether further words are ignored, because they are ballots and a quorum has agreed."""
+        """Whether further messages are ignored, because they are ballots and a quorum has
+        agreed."""
         self.eager = False
         self.quorum = 0
-        """The quorum weight. It and `eager` (every word triggers the rules) are set on first
-        use."""
+        """The quorum weight. It is set on first use, as is `eager`, which says whether the rules
+        are applied after every message."""
         self.by: dict[ValidatorId, Word] = {}
-        """The first word of each validator."""
+        """The first signed message of each validator."""
         self.counted = 0
-        """The total weight of the words in `by`."""
+        """The total weight of the messages in `by`."""
         self.weight = 0
-        """The weight known to have signed in this slot, from words or from a certificate."""
+        """The weight known to have signed in this slot, from messages or a certificate."""
         self.weights: dict[bytes, int] = {}
         """The weight known to have signed each value, for values that are bytes."""
         self.value: bytes | None = None
@@ -70,7 +72,8 @@ _NOTHING: Final = Tally()
 
 
 class Tallies:
-    """All words and certificates that a validator has received. The caller validates them."""
+    """All signed messages and certificates that a validator has received. The caller validates
+    them."""
 
     def __init__(self, electorate: Electorate, *, chained: bool) -> None:
         self.slots: dict[Slot, Tally] = {}
@@ -99,7 +102,10 @@ class Tallies:
     # Queries by rules
 
     def said(self, phase: Phase, view: int, height: int = 0) -> Tally:
-        """Return the tally of a slot: its words (`by`), their `weight`, a quorum's `value`."""
+        """Return the tally of one phase, view and height.
+
+        It has the signed messages (`by`), their `weight`, and the `value` that a quorum signed.
+        """
         return self.slots.get((phase, view, height), _NOTHING)
 
     def high(self, phase: Phase) -> Certificate:
@@ -127,7 +133,11 @@ class Tallies:
         return self.slots.get((phase, block.view, block.epoch), _NOTHING).certificates.get(block.id)
 
     def ahead(self, phase: Phase, above: int, height: int = 0) -> int:
-        """Return the highest view after `above` that over f have reached in a phase, or 0."""
+        """Return the highest view after `above` that more than f of the weight has reached, or 0.
+
+        A validator has reached a view if it signed a message of `phase` in that view or a later
+        one.
+        """
         top = self._top.get(phase)
         if top is None:
             spoken = [(slot[2], slot[1]) for slot in self.slots if slot[0] is phase]
@@ -147,7 +157,12 @@ class Tallies:
     # Counting
 
     def age(self, view: int, height: int) -> int:
-        """Return how far a word lies below the final block, in heights if set or else in views."""
+        """Return by how much a signed message of this view and height precedes the last final
+        block.
+
+        The distance is in heights if the message has a height and the blocks form a chain, and
+        otherwise in views.
+        """
         return self.final.height - height if height and self.chained else self.final.view - view
 
     def settle(self, final: Block) -> None:
@@ -174,7 +189,10 @@ class Tallies:
         return True
 
     def add(self, word: Word, formed: list[Any]) -> bool:
-        """Count a word and return whether rules must run. A new certificate goes into `formed`."""
+        """Count a signed message, and return whether the protocol's rules must be applied.
+
+        If the message completes a certificate, that is appended to `formed`.
+        """
         phase, by, value = type(word), word.by, word.value
         slot: Slot = (phase, word.view, word.height)
         tally = self.slots.get(slot)
@@ -184,7 +202,7 @@ class Tallies:
                 return False
             self.share(slot, tally := Tally())
         elif tally.closed or by in tally.by:
-            # Only a validator's first word counts, so no validator adds its weight twice.
+            # Only a validator's first message counts, so no validator adds its weight twice.
             return False
         elif tally.shared:
             tally = self.slots[slot] = tally.copy()
@@ -235,7 +253,10 @@ class Tallies:
             self._high[phase] = new
 
     def forget(self) -> None:
-        """Prune old slots. The rest is bounded per signer, so a flood displaces no other's word."""
+        """Prune old slots, and limit the others per signer.
+
+        A validator that floods its peers therefore cannot displace the messages of another.
+        """
         self.slots = {slot: self.slots[slot] for slot in self.young(self.slots)}
         if len(self.slots) > 2 * KEPT_OF_EACH:
             for slot in self._surplus(list(self.slots)):
@@ -250,7 +271,7 @@ class Tallies:
 
     def _surplus(self, slots: list[Slot]) -> dict[Slot, None]:
         """Return the slots that are not among the highest of any validator that signed in them."""
-        # If blocks form a DAG, a validator may sign one word for each block of a view.
+        # If blocks form a DAG, a validator may sign one message for each block of a view.
         each = KEPT_OF_EACH * (1 if self.chained else self.electorate.size)
         counts: dict[Slot, int] = {}
         found: dict[Slot, None] = {}
@@ -274,7 +295,7 @@ class Tallies:
     # Retransmission
 
     def missing(self) -> Missing:
-        """Return a request that lists the words received from the final block on."""
+        """Return a request that lists the messages received from the final block on."""
         heard = {(c.phase, c.view, c.height): (0, 1) for c in self._high.values()}
         for slot, tally in self.slots.items():
             if self.age(slot[1], slot[2]) <= 0:
@@ -284,7 +305,7 @@ class Tallies:
         return Missing(self.final.view, self.final.height, listed, False)
 
     def lacking(self, request: Missing, me: ValidatorId) -> list[Any]:
-        """Return the certificates and words that the sender of `request` is missing."""
+        """Return the certificates and signed messages that the sender of `request` is missing."""
         theirs = {entry[:3]: entry[3:] for entry in request.heard}
         found: list[Any] = []
         for high in self._high.values():
@@ -307,7 +328,7 @@ class Tallies:
 
 
 def _assembled(last: Word, tally: Tally) -> Certificate:
-    """Build the certificate from all words that have the same value as `last`."""
+    """Build the certificate from all signed messages that have the same value as `last`."""
     signers, signatures, value = 0, [], last.value
     for who in sorted(tally.by):
         word = tally.by[who]

@@ -1,4 +1,7 @@
-"""Serve queries at the registry's hosts, send the answers, and wake the waiting messages."""
+"""Serve queries at the registry's hosts, send the answers, and wake the waiting messages.
+
+The chunk is the group of up to `BLOCK` messages or queries that are being processed together.
+"""
 
 from __future__ import annotations
 
@@ -139,7 +142,10 @@ def act(plane: Any, query: int, t: int) -> bool:
 
 @inlined
 def enter_answer(block: Any, j: int, question: Any, query: int, t: int) -> None:
-    """Make a query whose answer leaves at `t` entry `j` of the chunk, with its slot as `key`."""
+    """Store a query's answer, which leaves at `t`, as entry `j` of `block`.
+
+    The entry's `key` is the query's row.
+    """
     enter(block, j, question)
     block.key[j], block.time_ns[j], block.since_ns[j] = query, t, question.asked_ns
     block.to[j], block.slot[j], block.kind[j] = question.gateway, question.waiters, question.kind
@@ -147,7 +153,11 @@ def enter_answer(block: Any, j: int, question: Any, query: int, t: int) -> None:
 
 @noinline
 def send_answers(plane: Any, host: int, count: int) -> int:
-    """Send the chunk's answers. Keep those that arrive, with arrival times; return their number."""
+    """Send `count` answers from a registry host back to the gateways that asked.
+
+    The answers are in `plane.block`. Those that are not lost stay at its front, with their arrival
+    times. Return their number.
+    """
     block, draws, region = plane.block, plane.draw[0], plane.links.region
     sent = over_links(plane.links, block, host, count, draws.answer_loss, draws.answer_delay)
     for j in range(sent, count):
@@ -213,7 +223,8 @@ def acknowledge(plane: Any, query: int, t: int) -> None:
 
 @inlined
 def wake(plane: Any, query: int, t: int) -> None:
-    """Complete a query. Each waiter resumes at `t`, or when it started to wait if that is later."""
+    """Complete a query. Each message that waits for it resumes at `t`, or when it started to wait
+    if that is later."""
     question = plane.queries.row[query]
     slot = question.waiters
     for left in range(question.waiting, 0, -1):

@@ -1,4 +1,7 @@
-"""The stages from the last gateway to the receiver: unpacking, egress, and delivery or storage."""
+"""The stages from the last gateway to the receiver: unpacking, egress, and delivery or storage.
+
+The chunk is the group of up to `BLOCK` messages or queries that are being processed together.
+"""
 
 from __future__ import annotations
 

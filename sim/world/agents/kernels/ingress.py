@@ -1,4 +1,7 @@
-"""The stages from an agent through its gateway: sending, admission, ingress and routing."""
+"""The stages from an agent through its gateway: sending, admission, ingress and routing.
+
+The chunk is the group of up to `BLOCK` messages or queries that are being processed together.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Complete messages as delivered or dropped, and record their counts, latencies and samples."""
+"""Complete messages as delivered or dropped, and record their counts, latencies and samples.
+
+The chunk is the group of up to `BLOCK` messages or queries that are being processed together.
+"""
 
 from __future__ import annotations
 

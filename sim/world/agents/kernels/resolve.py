@@ -6,6 +6,8 @@ Messages enter through `ask_all`, in time order at each gateway but not across g
 through the stage `RESOLVED` when the answer is known, with `note` 1 for found and 0 for not found,
 or through `LOST`. Queries pass the stages `ASKING` (in transit to a host) and `SHARDED` (in service
 beyond the interval). A DHT replaces the part between `ask_all` and `answers.shard_pass`.
+
+The chunk is the group of up to `BLOCK` messages or queries that are being processed together.
 """
 
 from __future__ import annotations
@@ -49,7 +51,7 @@ from sim.world.registry.kernels.reads import admit_registration
 
 @inlined
 def enter_asker(plane: Any, j: int, key: int) -> None:
-    """Make the message of event `key` entry `j` of the chunk for `ask_all`."""
+    """Store the message of event `key` as entry `j` of the chunk, for `ask_all`."""
     block, message = plane.block, plane.messages.row[key & SLOT]
     asks = np.int64(message.target)
     if message.kind > kinds.LOOKUP_ID:

@@ -3,6 +3,8 @@
 With entry gateways, a message for another region first goes to one gateway of that region (leg 0).
 That gateway's workers unpack it and forward it in a new batch (leg 1). Leg 1 has its own bandwidth
 and stages, so that no stage feeds an earlier one.
+
+The chunk is the group of up to `BLOCK` messages or queries that are being processed together.
 """
 
 from __future__ import annotations

@@ -261,6 +261,5 @@ class Pacemaker:
         return 0 if collector is None else collector.weight
 
     def joins(self, view: int) -> bool:
-        """Return whether so much weight timed out in `view` that no quorum is possible without
-        it."""
+        """Return whether so much weight has timed out in `view` that the rest is not a quorum."""
         return self.weight(view) > self._epoch.join

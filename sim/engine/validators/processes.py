@@ -54,7 +54,7 @@ class _Thread:
         self.inbox: deque[QueuedCopy] = deque()
         self.asleep = True
         self.stored_ns = 0
-        """When all that it has written is on disk."""
+        """The time at which all of the process's writes have reached the disk."""
         self.verified: dict[Any, None] = {}
 
 
@@ -71,7 +71,8 @@ class ProcessTransport(Transport):
         ]
 
     def _work(self, node: Node, work_ns: int) -> int:
-        """Charge a validator and its core; return when the work is done."""
+        """Queue `work_ns` of work on a validator's CPU core, and return the time at which it
+        ends."""
         core = self._threads[node.id].core
         core.free_ns = node.cpu.serve(max(self.queue.now_ns, core.free_ns), work_ns)
         return core.free_ns
@@ -134,7 +135,7 @@ class ProcessTransport(Transport):
             self.queue.at(self.queue.now_ns, self._run, thread.core)
 
     def _run(self, core: _SharedCore) -> None:
-        """Start on the next message on a CPU core, once that core is free."""
+        """Process the next waiting message on a CPU core, once that core is free."""
         now_ns = self.queue.now_ns
         if core.free_ns > now_ns:
             self.queue.at(core.free_ns, self._run, core)

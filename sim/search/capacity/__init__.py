@@ -1,1 +1,1 @@
-"""Find the most that a scenario carries, and the resource that limits it."""
+"""Find the highest load that a scenario sustains, and the resource that limits it."""

@@ -1,5 +1,7 @@
-"""What a capacity search was asked, and the limit, bottleneck and forecasts that its trials
-give."""
+"""The request of a capacity search, and the limit, bottleneck and forecasts that it found.
+
+A trial holds if it meets the scenario's expectations and no backlog grows.
+"""
 
 from __future__ import annotations
 
@@ -79,7 +81,8 @@ class SearchResult:
     bracket: Bracket
     trials: tuple[Trial, ...]
     reliefs: tuple[Relieved, ...] = ()
-    """The resources that were relieved, the busiest first, up to the first that moved the limit."""
+    """One test for each resource that was doubled, the busiest first. The list ends with the first
+    doubling that moved the limit."""
 
     @property
     def own(self) -> int:
@@ -96,17 +99,20 @@ class SearchResult:
 
     @property
     def at_limit(self) -> Trial | None:
-        """The hardest trial that held, or the easiest one if none held."""
+        """The most demanding trial that passed, or the least demanding one if none passed."""
         return self.trial(self.bracket.held) or self.trial(self.bracket.failed)
 
     @property
     def relieved(self) -> Relieved | None:
-        """The relief that moved the limit, or that of the busiest resource if none did."""
+        """The test that confirmed the bottleneck: the search repeated with that resource doubled.
+
+        If no doubling moved the limit, this is the test of the busiest resource.
+        """
         return next((each for each in self.reliefs if each.moved), next(iter(self.reliefs), None))
 
     @property
     def confirmed(self) -> bool:
-        """Whether relieving the `bottleneck` moved the limit."""
+        """Whether doubling the `bottleneck` moved the limit."""
         return any(each.moved for each in self.reliefs)
 
     @property
@@ -139,7 +145,7 @@ class SearchResult:
 
     @property
     def unsaturated(self) -> list[Trial]:
-        """The trials up to the limit that held with no resource saturated."""
+        """The trials up to the capacity limit that passed with no resource saturated."""
         return [
             trial
             for trial in self.trials

@@ -86,7 +86,7 @@ def capacity(
     workers: int | WorkerPool | None = None,
     progress: bool | SearchCallbacks = True,
 ) -> Capacity:
-    """Find how much a scenario carries, and the resource that limits it.
+    """Find the highest load that a scenario sustains, and the resource that limits it.
 
     The same call continues a search that was stopped, and returns a finished one at once.
 

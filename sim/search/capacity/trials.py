@@ -51,7 +51,9 @@ class TrialRun:
 
 @dataclass(frozen=True, slots=True)
 class Trial:
-    """One amount that was tried. `setting` names what was doubled for it, or is empty.
+    """The result of running the scenario with one amount of the resource that the search varies.
+
+    `setting` names the setting that was doubled to test a suspected bottleneck, or is empty.
 
     `missed` lists the expectations that some replicate did not meet, with the values found. `loads`
     has the mean utilisation of each kind of resource over the replicates, the busiest first.
@@ -133,7 +135,11 @@ def _latency(run: Run, replicate: int) -> tuple[int | None, int | None]:
 
 
 def _loads(run: Run, asked: Scenario, results: Results) -> tuple[ClassLoad, ...]:
-    """Combine the replicates' loads: mean utilisations, the highest peak, the worst station."""
+    """Return the utilisation of each kind of resource over all replicates, the busiest first.
+
+    The mean and sustained utilisations are averaged, and the peak is the highest of any replicate.
+    The other fields come from the replicate with the highest sustained utilisation.
+    """
     by_class: dict[tuple[str, str], list[ClassLoad]] = {}
     for point, number in sorted(results.by_place):
         for load in class_loads(run, asked, point, number):
@@ -153,21 +159,21 @@ def _loads(run: Run, asked: Scenario, results: Results) -> tuple[ClassLoad, ...]
 
 
 def backlog_growths(run: Run, *, calm: bool) -> Iterator[tuple[str, float | None]]:
-    """Yield the `growth` of each kind of the agents' traffic, replicate after replicate."""
+    """Yield each kind of agent request with the `growth` of its backlog, for every replicate."""
     for point, number in run.replicates():
         tables = partial(run.table, point=point, replicate=number)
         outcomes = Outcomes(tables)
         kinds = tables("traffic").filter(lane="agents", outcome="offered").select("kind").unique()
         for kind in sorted(kinds.collect()["kind"]):
             requests = outcomes.of(kind)
-            # Latencies leave out what limits refuse, so here it stays behind like a backlog.
+            # Latencies exclude requests that a limit refused, so count those as backlog here.
             refused = requests.over_a_limit.cumsum().tolist()
             behind = [a + b for a, b in zip(requests.backlog, refused, strict=False)]
             yield kind, growth(requests.count("offered"), behind, calm=calm)
 
 
 def growing_queue(run: Run, scenario: Scenario) -> str:
-    """Describe a station whose queue grows, or return an empty string if there is none.
+    """Describe a resource whose queue grows, or return an empty string if there is none.
 
     One overloaded gateway among many holds back too little traffic for `backlog_growths` to see.
     """

@@ -22,7 +22,11 @@ _FIXED = _PLAIN | {Block, Certificate}
 
 
 class SymmetricSnapshots:
-    """Uses the validator itself as its snapshot. Copies share the parts that have not changed."""
+    """Saves and compares validators' states during exploration, treating all quorums as equal.
+
+    Unlike `Snapshots`, it does not pickle a validator. The validator object itself is kept as the
+    saved state, and copies made from it share the parts that they have not changed.
+    """
 
     def __init__(self, sample: WatchedNode) -> None:
         self.values: list[Any] = []
@@ -72,7 +76,10 @@ class SymmetricSnapshots:
         return self._parts.setdefault(part, len(self._parts))
 
     def _tally(self, slot: Slot, tally: Tally, me: int) -> None:
-        """Number a tally twice: for while peers may still request its messages, and for later."""
+        """Give a tally two numbers by which states are compared.
+
+        The first applies while peers may still request its messages, and the second afterwards.
+        """
         values = tuple(tally.certificates)
         if values and issubclass(slot[0], Ballot):
             own = self.number(tally.by[me]) if me in tally.by else -1 - tally.closed

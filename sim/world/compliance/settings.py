@@ -34,7 +34,7 @@ class Audit:
     """The audit log: who signs it, who checks it, and what happens when it cannot be written."""
 
     keeper: ValidatorIndex = 0
-    """The validator that signs the log's head at each epoch."""
+    """The validator that keeps the log, and signs the head of its Merkle tree at each epoch."""
     witnesses: Selection = THREE
     """The validators that co-sign each tree head if it extends the log that they know. The keeper
     is never a witness."""
@@ -237,7 +237,7 @@ class Withdrawal:
 
 @settings
 class Hold:
-    """A legal case forbids the erasure of a subject's data (article 17(3)(e))."""
+    """A legal case forbids the erasure of a subject's data (GDPR article 17(3)(e))."""
 
     kind: Literal["hold"]
     subject: SubjectIndex
@@ -277,7 +277,9 @@ class Deployment:
 
 @settings
 class Breach:
-    """Personal data is leaked. The deadlines of articles 33 and 34 run from awareness."""
+    """Personal data is leaked. The GDPR's deadlines for notifying the authority and the data
+    subjects (articles 33 and 34) run from the time at which the data controller learns of the
+    breach."""
 
     kind: Literal["breach"]
     at_ns: Instant
@@ -287,14 +289,16 @@ class Breach:
     high_risk: Annotated[bool, Flag()] = False
     """Whether the breach is high-risk, so that the subjects must be notified (GDPR article 34)."""
     processor_after_ns: Span = 0
-    """Time from the breach until the processor is aware of it."""
+    """Time from the breach until the data processor learns of it."""
     controller_after_ns: Span = 0
     """Time from the processor's awareness until it notifies the controller, who is then aware (GDPR
     article 33(2))."""
     authority_after_ns: Span | None = None
-    """Time from the controller's awareness until the authority is notified; never if omitted."""
+    """Time from when the data controller learns of the breach until it notifies the supervisory
+    authority; never if omitted."""
     subjects_after_ns: Span | None = None
-    """Time from the controller's awareness until the subjects are notified; never if omitted."""
+    """Time from when the data controller learns of the breach until it notifies the data subjects;
+    never if omitted."""
 
 
 @settings
@@ -346,7 +350,8 @@ class SplitView:
 
 @settings
 class PrivilegeEscalation:
-    """A person repeatedly attempts an action that their roles do not permit, until contained."""
+    """A person repeatedly attempts an action that their roles do not permit, until the incident
+    response stops them."""
 
     kind: Literal["privilege_escalation"]
     person: Name = "operator"

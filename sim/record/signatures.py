@@ -1,8 +1,8 @@
-"""Sign the code in a run with a secret of this user, to tell own runs from received ones.
+"""Sign the code in a run with this user's secret key, to tell their runs from other people's.
 
 A digest in the manifest cannot do that, because whoever changes a file can change its digest too.
-The secret is 32 random bytes in the user's configuration folder. It is made when the first run
-with own code or a checkpoint needs it; where it cannot be made, runs stay unsigned.
+The secret is 32 random bytes in the user's configuration folder. It is created for the first run
+that has user-defined code or a checkpoint. If it cannot be created, runs stay unsigned.
 """
 
 from __future__ import annotations
@@ -32,14 +32,17 @@ def _secret() -> bytes | None:
 
 
 def signature(message: bytes) -> str:
-    """Return this user's signature of a message; an empty text if the user can have no secret."""
+    """Return the HMAC of a message under this user's secret key, creating the key if needed.
+
+    Return an empty string if the key file can be neither read nor created.
+    """
     if _secret() is None and (file := _secret_file()).is_absolute():
         with suppress(OSError):
             file.parent.mkdir(parents=True, exist_ok=True)
             with tempfile.NamedTemporaryFile(dir=file.parent) as new:  # Only its owner can read it.
                 new.write(secrets.token_bytes(_SECRET_BYTES))
                 new.flush()
-                os.link(new.name, file)  # Fails if another process was first.
+                os.link(new.name, file)  # Fails if another process has created the key.
     secret = _secret()
     return "" if secret is None else hmac.new(secret, message, "sha256").hexdigest()
 

@@ -50,7 +50,7 @@
   window: 5 s
   threshold: 20 %
   reason: the default threshold for quorum level 1 (quorum.timeouts_per_block)
-  runbook: expect the level to rise; find the leaders that fail
+  runbook: expect the quorum to rise, and find the leaders whose views time out
 
 - name: timeouts_per_block_high
   severity: critical
@@ -60,7 +60,7 @@
   window: 5 s
   threshold: 50 %
   reason: the default threshold for quorum level 2 (quorum.timeouts_per_block)
-  runbook: weigh the attack against the liveness that level 2 costs
+  runbook: find out whether the timeouts are an attack, because the 82 % quorum of level 2 tolerates fewer failed validators
 
 - name: block_latency_high
   metric: block_latency_p99
@@ -74,7 +74,7 @@
   threshold: 1 s
   for: 2 s
   reason: twice the certificate latency of 150 validators on two continents
-  runbook: look for slow voters and a busy collector
+  runbook: look for slow voters, and check the CPU load of the validator that collects the votes
 
 - name: quorum_raised
   metric: quorum_rise
@@ -142,7 +142,7 @@
   over: increase
   window: 5 s
   threshold: 0
-  reason: a punishment is final
+  reason: a punishment cannot be undone
   runbook: tell the operator; plan the validator's replacement
 
 - name: stake_slashed
@@ -178,7 +178,7 @@
   metric: missed_weight
   threshold: 20 %
   reason: the default threshold for quorum level 2 (quorum.missed)
-  runbook: bring validators back before the level rises
+  runbook: restore the missing validators before the quorum rises
 
 - name: halted_by_one
   severity: critical
@@ -186,7 +186,7 @@
   when: below
   threshold: 2
   reason: no single validator should be able to halt the chain
-  runbook: spread stake; lower the cap on weight
+  runbook: distribute stake more evenly, or lower the cap on a validator's weight
 
 - name: members_lost
   metric: members_lost
@@ -294,15 +294,15 @@
   metric: uplink_utilisation
   threshold: 80 %
   for: 1 s
-  reason: a leader's certificate has to leave before its timer ends
-  runbook: use a tree or gossip; raise the bandwidth
+  reason: a leader must send its certificate to all validators before their view timers expire
+  runbook: broadcast by tree or gossip (consensus.dissemination), or raise the bandwidth
 
 - name: downlink_saturated
   metric: downlink_utilisation
   threshold: 80 %
   for: 1 s
   reason: the votes of all validators arrive at once
-  runbook: raise the bandwidth or the share of consensus
+  runbook: raise the bandwidth, or the share of it that is reserved for consensus
 
 - name: batches_saturated
   metric: batch_utilisation
@@ -405,7 +405,7 @@
   window: 5 s
   threshold: 10 %
   reason: each retry adds load, and 10 % of retries can start a retry storm
-  runbook: look at gateways that are down, and at links
+  runbook: look for gateways that are down, and for lossy or blocked links
 
 - name: queues_full
   metric: agent_tries_lost
@@ -421,7 +421,7 @@
   threshold: 90 %
   for: 1 s
   reason: waiting times grow without bound as the load nears 100 % (M/M/c queue)
-  runbook: creto-sim capacity names the station that needs relief
+  runbook: run creto-sim capacity to find the resource that needs more capacity
 
 - name: station_queue_long
   metric: station_queue
@@ -528,7 +528,7 @@
   window: 5 s
   threshold: 1 %
   reason: agents move when their gateway is gone
-  runbook: see gateways_down
+  runbook: follow the advice for the alert gateways_down
 
 - name: messages_unaccounted
   severity: critical

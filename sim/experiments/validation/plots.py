@@ -27,7 +27,7 @@ _REACH = 1.96
 """The half-length of an error bar in standard errors: the normal 97.5 % quantile."""
 _WIDE, _WIDEST = (7.4, 3.0), (9.5, 3.0)
 _STEPS = 60
-"""The number of points on the curve of a closed form."""
+"""The number of points at which a theoretical curve is evaluated."""
 Law: TypeAlias = Callable[[float], float]
 
 
@@ -42,7 +42,10 @@ def _found(axes: Axes, rows: pl.DataFrame, colour: str, label: str | None = None
 
 
 def _case(axes: Axes, rows: pl.DataFrame, colour: str, label: str, law: Law | None = None) -> None:
-    """Draw the values found for one case, with `law` or a line through the expected values."""
+    """Draw one series of simulated values as points, and the theory's prediction as a line.
+
+    The line is the function `law` if given, and otherwise joins the rows' `expected` values.
+    """
     ordered = rows.sort("x")
     x, y = ordered["x"].to_numpy(), ordered["expected"].to_numpy()
     if law is not None:
@@ -214,7 +217,10 @@ def draw_registry(data: pl.DataFrame) -> Figure:
 
 @style()
 def draw_all(*frames: pl.DataFrame, ax: Axes | None = None) -> Figure:
-    """Draw how many standard errors each random value is off. Arrows mark those off the scale."""
+    """Draw each simulated value's distance from theory, in standard errors.
+
+    Arrows mark the values that lie beyond the axis.
+    """
     known = judged(pl.concat(frames)).filter(pl.col("error") > 0)
     parts = known["part"].unique(maintain_order=True).to_list()
     caption = _caption(f"n = {known.height} values; shaded: within {SIGMAS} standard errors")

@@ -74,7 +74,7 @@ def template(deployment: CloudDeployment, site: Site) -> Template:
 
 
 def fill(name: str, deployment: CloudDeployment, site: Site, **more: str) -> Template:
-    """Fill in one of the templates, such as `kubernetes` or `helm`, and read it."""
+    """Render a template, such as `kubernetes` or `helm`, and return the parsed YAML."""
     text = TEMPLATES.get_template(f"{name}.yaml.j2").render(
         deployment=deployment, site=site, **FIGURES, **more
     )
@@ -96,7 +96,7 @@ TEMPLATES.filters["logical"] = lambda name: name.replace(":", "-").title().repla
 
 
 class Intrinsics(SafeConstructor):
-    """Reads the short forms of CloudFormation's functions: `!Ref Vpc` is `{"Ref": "Vpc"}`."""
+    """Parses the short forms of CloudFormation's functions: `!Ref Vpc` is `{"Ref": "Vpc"}`."""
 
     def read(self, name: str, node: Node) -> dict[str, Any]:
         """Return the long form of a function."""

@@ -94,7 +94,10 @@ def found_before(folder: Path, asked: Scenario) -> Run | None:
 
 
 def trial_of(run: Run, asked: Scenario, amount: int, setting: str, root: Path) -> Trial:
-    """Return the trial that a study of `asked` represents. Its `folder` is relative to `root`."""
+    """Summarise `run`, a stored study of the scenario `asked`, as one trial of the search.
+
+    The trial's `folder` is the study's path relative to `root`.
+    """
     results = results_of(run)
     stored = [results.by_place[place] for place in sorted(results.by_place)]
     missed = [

@@ -20,8 +20,9 @@ Cost: TypeAlias = Annotated[int, duration("0 s", "10 s")]
 
 @settings
 class NamedScheme:
-    """A built-in scheme. ML-DSA-87 takes its costs from `crypto.costs`; `bls` aggregates
-    signatures."""
+    """One of three built-in signature schemes. `ml-dsa-87` takes its CPU costs from `crypto.costs`,
+    while `ed25519` and `bls` have fixed sizes and costs. Only `bls` aggregates the signatures of a
+    certificate into one."""
 
     kind: Literal["ml-dsa-87", "ed25519", "bls"]
 

@@ -1,6 +1,7 @@
 """Describe what went wrong in a run. These lines come first in all summaries.
 
-A fork, a halt, a stall at the end and an overload are reported whatever the scenario expects.
+A trouble is a fork, a halt, a stall at the end of the run, or an overload. These are reported
+whatever the scenario expects.
 """
 
 from __future__ import annotations
@@ -24,9 +25,9 @@ from sim.settings.quantities import SHARE, AtLeast
 TROUBLES = ("forked", "halted", "stalled", "overloaded")
 """The labels of the lines, most serious first."""
 _REFUSED_PPM = 10_000
-"""Limits that refuse this share of the requests of a group, or more, are an overload."""
+"""A run is overloaded if limits refuse at least this share of one group of requests."""
 _SATURATED_PPM = 900_000
-"""A station this busy can be the cause of a stall, and not only its victim."""
+"""From this utilisation on, a resource's load may have caused a stall rather than followed it."""
 _OTHER_LATENCIES = ("delivery", "lookup", "registration")
 
 Metrics = Mapping[str, int | None]
@@ -84,7 +85,11 @@ def study_troubles(
 
 
 def _where(run: Run, places: list[tuple[int, int]]) -> str:
-    """Name the first of some replicates, and at how many points of a sweep they lie."""
+    """Return a phrase that says where in a study a problem occurred.
+
+    `places` lists the affected (point, replicate) pairs. For a sweep, the phrase gives the number
+    of affected points and the first of them. Otherwise it gives the first affected replicate.
+    """
     point, replicate = places[0]
     if len(run.settings) == 1:
         return f", first in replicate {replicate}"
@@ -144,7 +149,7 @@ def _remedy(scenario: Scenario, signing_ppm: int) -> str:
 
 
 def _may_be_overloaded(metrics: Metrics) -> bool:
-    """Return True if the metrics allow for an overload. Only then are the tables read."""
+    """Return False if the metrics rule out an overload, so that the tables need not be read."""
     refused = max(metrics.get(f"{group}_refused_share_ppm") or 0 for group in GROUPS)
     latencies = (metrics.get(f"{name}_latency_p99_ns") for name in _OTHER_LATENCIES)
     grows = metrics.get("overloaded_since_ns") is not None

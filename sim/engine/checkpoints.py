@@ -80,7 +80,10 @@ def obstacle(scenario: Scenario) -> str | None:
 
 
 class CheckpointKeeper:
-    """Saves and restores one replicate, named by `identity`. Without a folder it does neither."""
+    """Saves and restores the checkpoint of one replicate. It does nothing if it has no folder.
+
+    `identity` names the replicate.
+    """
 
     def __init__(self, folder: Path | None, identity: str, recorder: Recorder) -> None:
         self._folder, self._recorder = folder, recorder
@@ -129,7 +132,9 @@ class CheckpointKeeper:
         sign_checkpoint(folder / "world")
 
     def restore(self, scenario: Scenario) -> Replicate | None:
-        """Return the saved world and give the recorder its rows; None if nothing was saved.
+        """Load the simulation from its checkpoint, or return None if there is no checkpoint.
+
+        The table rows that were recorded before the checkpoint are handed back to the recorder.
 
         Raises RunError for a checkpoint that cannot be used. Deleting it is left to the user.
         """

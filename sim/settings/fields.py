@@ -107,7 +107,11 @@ def _bounded(marker: Quantity | Count | FixedPoint, number: int, written: object
 
 @dataclass(frozen=True, slots=True)
 class Quantity(Marker):
-    """A quantity string of one dimension between two bounds, in base units."""
+    """Marks a field that is written with a unit, such as "500 ms", and stored as an integer.
+
+    `dimension` says what it measures, such as a duration. The stored value, `minimum` and `maximum`
+    are in that dimension's base unit, such as nanoseconds.
+    """
 
     dimension: Dimension
     minimum: int
@@ -174,7 +178,7 @@ def probability(low: str = "0 %", high: str = "100 %") -> Quantity:
 
 @dataclass(frozen=True, slots=True)
 class Count(Marker):
-    """A bare integer between two bounds."""
+    """Marks a field that is an integer without a unit, between two bounds."""
 
     minimum: int
     maximum: int
@@ -184,7 +188,7 @@ class Count(Marker):
         if not isinstance(number, Decimal):
             return value
         if isinstance(value, Decimal) and number.as_tuple().exponent == -3:
-            # Some write 1000 as 1.000.
+            # In some locales, 1000 is written as 1.000.
             raise spellings.unclear(value, f"{number.normalize():f}", f"{int(number * 1000)}")
         return int(number) if number == number.to_integral_value() else value
 
@@ -259,7 +263,7 @@ class Text(Marker):
     pattern: str = ""
     what: str = "text"
     place: bool = False
-    """Whether it names a region, a zone or a provider."""
+    """Whether the text names a region, a zone or a provider."""
 
     def spelled(self, value: Scalar) -> Scalar:
         if isinstance(value, Unsettled):

@@ -19,9 +19,9 @@ def verify(run: options.RunFolder, no_code: NoCode = False) -> int:
 
     The files are first checked against the manifest. The scenario then runs again with a different
     PYTHONHASHSEED. The exit code is 0 if all tables are equal, and 1 if they are not, in which case
-    the first row that differs is printed. It is 3 if a code or data file that the scenario names
-    has changed since the run, or if the tables differ and the run was made with other versions of
-    creto-sim, Python or a library.
+    the first row that differs is printed. It is 3 if a Python file that the scenario names, or the
+    run's copy of an input file, has changed since the run. It is also 3 if the tables differ and
+    the run was made with other versions of creto-sim, Python or a library.
     """
     from sim.record.runs import open_run
     from sim.study import verify as study

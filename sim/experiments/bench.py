@@ -143,10 +143,10 @@ def _plane_figures(plane: PlaneSpeed, reference: PlaneSpeed) -> Iterator[BenchFi
 
 def _bare_figures(plane: Speed, bare: Speed) -> Iterator[BenchFigure]:
     name = f"a message, {MAIN_AGENTS:,} agents"
-    yield BenchFigure(f"{name}: on the plane", plane.message_ns, "CPU-ns")
+    yield BenchFigure(f"{name}: in the agent model", plane.message_ns, "CPU-ns")
     yield BenchFigure(f"{name}: in the bare loop", bare.message_ns, "CPU-ns")
     share = 100 * bare.messages_per_cpu_s // max(1, plane.messages_per_cpu_s)
-    yield BenchFigure(f"{name}: the plane costs", share, "% of the loop")
+    yield BenchFigure(f"{name}: the agent model costs", share, "% of the loop")
 
 
 def isolated(measure: Callable[P, R], *args: P.args, **kwargs: P.kwargs) -> R:

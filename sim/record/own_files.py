@@ -1,4 +1,4 @@
-"""The copies that a run keeps of its inputs: their digests, their signature, and what changed."""
+"""Copy a scenario's input files into its run, sign them, and detect later changes to them."""
 
 from __future__ import annotations
 
@@ -15,7 +15,10 @@ from sim.settings.own import COPIES
 
 
 def keep(folder: Path, files: Mapping[str, tuple[Path, bytes]]) -> dict[str, dict[str, str]]:
-    """Copy files into a run; return the manifest's entry: digests, and paths from the run."""
+    """Copy files into a run's folder, and return their entry for the manifest.
+
+    The entry gives each file's digest, and the path of its original relative to the run's folder.
+    """
     entry = {}
     for name, (origin, content) in files.items():
         copy = folder / COPIES / name
@@ -33,7 +36,11 @@ def seal(folder: Path, manifest: Mapping[str, Any]) -> dict[str, str]:
 
 
 def is_made_here(manifest: Mapping[str, Any]) -> bool:
-    """Return whether this user made a run with the scenario and the copies that it lists."""
+    """Return whether a run's manifest carries this user's signature.
+
+    The signature covers the manifest's entries for the scenario and for the input files that were
+    copied into the run, so it no longer matches if somebody has changed those entries.
+    """
     return is_signed(_signed(manifest), manifest.get("own_signature"))
 
 

@@ -169,7 +169,7 @@ REGIONAL = Regional()
 
 @settings
 class Constant:
-    """The same delay for every message, whatever the regions."""
+    """Every message has the same delay, whatever the regions."""
 
     kind: Literal["constant"]
     delay_ns: Annotated[int, duration("1 us", "1 h")]

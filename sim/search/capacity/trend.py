@@ -15,8 +15,9 @@ from sim.analysis.utilisation import (
 GROWTH = 0.01
 """The share of the submitted traffic that must stay behind for a backlog to count as growing."""
 QUEUE_GROWTH = 0.03
-"""The same threshold as `GROWTH` for a single station. It is larger because the queue of a
-station just below saturation wanders, and the worst of many stations is judged."""
+"""The share of its work that a single station must leave undone for its queue to count as growing.
+It is larger than `GROWTH` because the queue of a station just below saturation wanders, and the
+worst of many stations is judged."""
 _FEW = 10
 """A backlog may grow by this many messages in a whole trial: with little traffic that is noise."""
 _LEAST_SECONDS = 6

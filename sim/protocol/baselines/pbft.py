@@ -33,7 +33,8 @@ class ViewChange(Word):
 
 
 class NewView(Word):
-    """The certificate to prepare again, and a quorum of view changes that name no higher one."""
+    """The certificate whose block the new view prepares again, and a quorum of view-change
+    messages, none of which reports a higher certificate."""
 
     holds = tuple[Certificate, tuple[ViewChange, ...]]
 
@@ -92,7 +93,8 @@ class Pbft(Rules):
             self.say(Commit, view, block.id, block.height)
 
     def below_high_water_mark(self, height: int) -> bool:
-        """Section 4.3: a checkpoint interval may start only once the last but one is stable."""
+        """Section 4.3: a checkpoint interval may start only once the checkpoint before the previous
+        one is stable."""
         interval, stable = self.checkpoint_interval, self.high(Checkpoint).height
         return (height - 1) % interval != 0 or height <= stable + 2 * interval
 
@@ -120,7 +122,12 @@ class Pbft(Rules):
         return changes.weight >= self.quorum
 
     def quorum_below(self, first: Certificate, changes: tuple[Word, ...]) -> tuple[Word, ...]:
-        """Return this view's changes that name nothing above `first`, if they form a quorum."""
+        """Return the view-change messages that justify starting this view from `first`.
+
+        These are the messages for this view whose last prepared block ranks no higher than the
+        certificate `first`. The result is empty unless they form a quorum and `first` is a prepare
+        or commit certificate of an earlier view.
+        """
         sound = tuple(c for c in changes if c.view == self.view and c.value <= rank(first))
         prepared = first.phase in (Prepare, Commit) and first.view < self.view
         return sound if prepared and self.weight(c.by for c in sound) >= self.quorum else ()

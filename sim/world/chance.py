@@ -155,12 +155,6 @@ def proceed_array(begun: U64, b: int) -> U64:
     return _scrambled(begun + np.uint64((b + 1) * _GOLDEN & MASK))
 
 
-def proceed_from(begun: int, first: int, count: int) -> U64:
-    """Return `proceed(begun, b)` for `count` consecutive values of `b`, starting at `first`."""
-    numbers: U64 = np.arange(first + 1, first + 1 + count, dtype=np.uint64)
-    return _scrambled(numbers * _STEP + np.uint64(begun))
-
-
 def mix_array(key: int, a: NDArray[Any], b: NDArray[Any] | int = 0) -> U64:
     """Apply `mix` to each element of the broadcastable integer arrays `a` and `b`."""
     with np.errstate(over="ignore"):

@@ -124,7 +124,10 @@ class Affine(NamedTuple):
 
 
 def affine(key: int, purpose: int, modulus: int) -> Affine:
-    """Draw a permutation. Its factor is the first coprime of `modulus` from a random start."""
+    """Return a random permutation of the form x -> (factor * x + offset) mod `modulus`.
+
+    The factor starts at a random value and is increased until it is coprime to `modulus`.
+    """
     factor = 1 + mix(key, purpose, 0) % modulus
     while math.gcd(factor, modulus) != 1:
         factor += 1

@@ -286,9 +286,12 @@ def depart_all(plane: Any, leg: int, node: int, keys: Any, t0: int) -> None:
 
 @noinline
 def over_downlink(plane: Any, leg: int, node: int, t0: int, t1: int) -> int:
-    """Take a leg's batches, listed in `plane.order`, over the downlink of `node`.
+    """Pass the batches of messages that `plane.order` lists through the downlink of `node`.
 
-    The keys of those that finish are written to `opened` in time order. Returns their number.
+    `leg` is 0 for a batch's first hop between gateways, and 1 if an entry gateway forwarded it.
+
+    The event keys of the batches that finish by `t1` are written to `plane.opened` in time order.
+    Return their number.
     """
     row, down = plane.batches.row, plane.down[node]
     downlink = plane.relay_downlink if leg else plane.downlink

@@ -32,6 +32,9 @@ def answer(run: Run) -> list[str]:
     busiest = busiest_resource(run, scenario, result)
     found = dict(troubles(run, scenario, result, outcomes_of(run, result), busiest))
     happened = _happened(stored, found) + _events(run, stored)
+    if punished := result.metrics.get("offenders_punished"):
+        happened += f", and {plural(punished, 'validator')} {'were' if punished > 1 else 'was'}"
+        happened += " punished"
     why, limit = _why(stored, found), _limit(found, busiest)
     if len(run.settings) == 1 and run.manifest["replicates"] == 1:
         sentences = [happened, why, limit]
@@ -47,7 +50,8 @@ def _happened(stored: StoredResult, found: Mapping[str, str]) -> str:
         return f"honest validators committed conflicting blocks {when['forked']}"
     for state in ("halted", "stalled"):
         if state in found:
-            return f"the chain {state} {when[state].replace('since', 'at')}"
+            # The time is that of the last commit, which may precede the cause.
+            return f"the chain {state} {when[state].replace('since', 'after its last commit at')}"
     lasted_ns = result.simulated_ns
     text = f"the chain committed {plural(result.metrics.get('blocks_committed') or 0, 'block')}"
     if transactions := result.metrics.get("transactions_committed"):
@@ -83,6 +87,9 @@ def _why(stored: StoredResult, found: Mapping[str, str]) -> str:
     if verdict == "met" or not lines:
         return f"the run {_VERDICTS[verdict]}"
     what, seen = in_words(lines[0][0]), lines[0][1].partition(": ")[0]
+    if "halted" in found and seen.startswith(">"):
+        # The wait so far may still be within the bound, which would read like a contradiction.
+        seen = "the wait can never end"
     more = f", and {len(lines) - 1} more" if len(lines) > 1 else ""
     return f"the run {_VERDICTS[verdict]}, “{what}” ({seen}){more}"
 
@@ -122,4 +129,7 @@ def _place(run: Run, stored: StoredResult) -> str:
     result = stored.result
     if len(run.settings) == 1:
         return f"in replicate {result.replicate}"
-    return f"at point {result.point} ({settings_text(run.settings[result.point])})"
+    point = f"point {result.point} ({settings_text(run.settings[result.point])})"
+    if run.manifest["replicates"] == 1:
+        return f"at {point}"
+    return f"in replicate {result.replicate} of {point}"

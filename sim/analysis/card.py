@@ -6,6 +6,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from html import escape
 
+from sim.scenario.model import Scenario
+
 _BADGES = {"met": "#00795a", "missed": "#9a6700", "violated": "#c0392b"}
 _WARNING = "#d55e00"
 _CELL = "padding:2px 14px 2px 0;vertical-align:top;border:0;white-space:pre-line"
@@ -125,3 +127,9 @@ def _table(rows: Sequence[str]) -> str:
 
 def _note(text: str) -> str:
     return f'<div style="opacity:.7;font-size:85%">{escape(text)}</div>' if text else ""
+
+
+def title_of(scenario: Scenario) -> str:
+    """Return a scenario's title, or its name if it has been given a name but no title."""
+    is_untitled = scenario.title == Scenario.__dataclass_fields__["title"].default
+    return scenario.name if is_untitled and scenario.name != "scenario" else scenario.title

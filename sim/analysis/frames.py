@@ -13,7 +13,14 @@ from math import isnan
 
 import polars as pl
 
-from sim.analysis.results import SHOWN_UNITS, metric_of, overview, results_of, shown_name
+from sim.analysis.results import (
+    SHOWN_UNITS,
+    metric_of,
+    overview,
+    plain_name,
+    results_of,
+    shown_name,
+)
 from sim.record.histogram import bucket_edges
 from sim.record.runs import Run, RunError
 from sim.record.summary import METRICS
@@ -76,6 +83,8 @@ def table_frame(
 ) -> pl.DataFrame:
     """Return a stored table with nulls and real units. Raises RunError if the run lacks it."""
     if name not in TABLES:
+        if any(name in (each.name, plain_name(each), shown_name(each.name)) for each in METRICS):
+            raise RunError(f"{name!r} is a metric, not a table: use `metrics=` or `--metric`")
         known = f"this run has {', '.join(run.tables())}"
         raise RunError(f"there is no table {name!r}; {hint(name, TABLES, known)}")
     columns = TABLES[name].columns

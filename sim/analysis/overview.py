@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 
-from sim.analysis.card import Card, TextTable
+from sim.analysis.card import Card, TextTable, title_of
 from sim.analysis.directory import directory_lines
 from sim.analysis.formatting import join, percent, plural, quantity, time_text
 from sim.analysis.headlines import headlines, study_headlines
@@ -176,7 +176,7 @@ def result_card(run: Run, verdict: str) -> Card:
         size = [plural(len(run.settings), "point"), plural(len(results_of(run).by_place), "run")]
     digest = f"digest {run.digest[:8]}" if run.digest else ""
     return Card(
-        title=str(run.manifest["scenario"]["name"]) if scenario is None else scenario.title,
+        title=str(run.manifest["scenario"]["name"]) if scenario is None else title_of(scenario),
         verdict=verdict,
         warnings=warnings,
         lines=lines,

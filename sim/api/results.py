@@ -251,6 +251,8 @@ def open_run(path: str | os.PathLike[str] | Run) -> Result:
     Raises:
         RunError: If the folder holds no run.
     """
+    if isinstance(path, Scenario):
+        raise TypeError("expected a result, not a scenario: `sim.run(scenario)` returns its result")
     stored = path if isinstance(path, Run) else runs.open_run(Path(path))
     return stored if isinstance(stored, Result) else Result(stored.path, stored.manifest)
 

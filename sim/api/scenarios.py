@@ -8,7 +8,7 @@ from dataclasses import fields
 from pathlib import Path
 from typing import Any, Literal
 
-from sim.analysis.card import Card, Displayed
+from sim.analysis.card import Card, Displayed, title_of
 from sim.scenario import load, model, removal
 from sim.scenario.inputs import input_values
 from sim.scenario.outline import outline, size_of
@@ -126,7 +126,7 @@ class Scenario(model.Scenario, Displayed):
         """Return the summary card that a notebook displays."""
         lines = {"question": [self.question], **outline(self)}
         return Card(
-            title=self.title,
+            title=title_of(self),
             warnings=[("warning", warning) for warning in warnings_of(self)],
             lines=[(label, "\n".join(texts)) for label, texts in lines.items() if texts],
             footer=f"name: {self.name}, digest: {self.digest[:8]}",

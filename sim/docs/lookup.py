@@ -93,7 +93,7 @@ def _listing(name: str, text: str, entries: list[Entry]) -> Entry:
 
 
 def _suggestion(wanted: str, candidates: list[_Candidate]) -> str:
-    """Suggest the names that are spelled like `wanted`, or else those that contain it."""
+    """Suggest the names that are spelled like `wanted`, contain it, or are described with it."""
     length = wanted.count(".") + 1
     by_end: dict[str, str] = {}
     for each in sorted(candidates, key=lambda each: each.names[0].count(".")):
@@ -104,4 +104,10 @@ def _suggestion(wanted: str, candidates: list[_Candidate]) -> str:
     names = list(dict.fromkeys(by_end[end] for end in close))[:5]
     if names:
         return f"did you mean {' or '.join(map(code, names))}?"
+    if len(wanted) > 2:
+        word = re.compile(rf"\b{re.escape(wanted.replace('_', ' '))}", re.IGNORECASE)
+        found = (each for each in candidates if not each.is_repeat)
+        names = [each.names[0] for each in found if word.search(each.entry().text)]
+        if names:
+            return f"it occurs in the description of {', '.join(map(code, names[:8]))}"
     return "`creto-sim explain` lists the top-level keys"

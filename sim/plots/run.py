@@ -93,7 +93,8 @@ def consensus(data: RunData, ax: Axes | None = None) -> Figure | None:
         latencies.set_title("Block latency and quorum")
         latencies.set_ylim(0, latencies.get_ylim()[1] * 1.5)
     latencies.set_ylabel("latency (ms)")
-    latencies.legend(loc="upper right", ncols=2, handletextpad=0.1, columnspacing=0.8)
+    # Without a frame, the legend's dots look like two more blocks.
+    latencies.legend(loc="upper right", ncols=2, handletextpad=0.1, columnspacing=0.8, frameon=True)
     starts, quorum = series.quorums(data).select("started_s", "quorum_percent").to_numpy().T
     quorums.step([*starts, data.edges[-1]], [*quorum, quorum[-1]], where="post", color=INK, lw=1)
     if few := len(starts) <= 100:
@@ -142,7 +143,11 @@ def latency(data: RunData, ax: Axes | None = None) -> Figure | None:
     axis.set_xscale("log" if high >= 10 * low else "linear")
     axis.set(xlim=(low / 1.2, high * 1.2), ylim=(0, 100.5), title="Latency")
     axis.set(xlabel="latency (ms)", ylabel="share completed within it (%)")
+    if axis.get_xscale() == "log" and high < 100 * low:
+        ticks = [step * 10.0**power for power in range(-6, 10) for step in (1, 2, 5)]
+        axis.set_xticks([tick for tick in ticks if low / 1.2 <= tick <= high * 1.2])
     axis.xaxis.set_major_formatter(thousands)
+    axis.tick_params(axis="x", which="minor", labelbottom=False)
     if series.has_open_waits(data):
         axis.set_title("Latency of what was completed\n(longer waits had not ended with the run)")
     legend_beside(axis)

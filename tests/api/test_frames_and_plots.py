@@ -196,3 +196,22 @@ def test_labels_are_words_and_settings_are_told_apart() -> None:
     assert (rate_text(19, 2 * 10**9), compact(12_345)) == ("9.5/s", "12.3k")
     settings = (("agents.count", "9"), ("validators.count", "4"), ("faults.0.regions", "[az:a]"))
     assert settings_text(settings) == "agents.count 9, validators.count 4, regions [az:a]"
+
+
+def test_a_metric_for_a_table_and_a_scenario_for_a_result_are_named_as_such(
+    run: sim.Result,
+) -> None:
+    with pytest.raises(sim.RunError, match="'blocks_committed' is a metric, not a table"):
+        run.frame("blocks_committed")
+    with pytest.raises(TypeError, match="not a scenario"):
+        sim.compare(run, run.scenario)
+
+
+def test_latencies_that_span_one_decade_have_plain_numbers_on_their_axis(tmp_path: Path) -> None:
+    net = sim.load_scenario(NET).set({"duration": "6 s", "consensus.timer_base": "500 ms"})
+    cut = net.with_fault("partition", groups=[{"ids": [0, 1]}], at="1 s", until="4 s")
+    (axis,) = sim.run(cut, tmp_path).plot("latency").axes
+    assert axis.get_xscale() == "log"
+    labels = [label.get_text() for label in axis.get_xticklabels(which="both")]
+    assert {"500", "1,000", "2,000"} <= set(labels)
+    assert not any("10^" in label for label in labels)

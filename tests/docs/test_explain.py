@@ -63,10 +63,11 @@ def test_an_entry_is_printed(name: str, parts: list[str]) -> None:
         ("faults.crsh", "did you mean `faults.crash`"),
         ("timer_bsae", "did you mean `consensus.timer_base`"),
         ("saturat", "_saturated`"),
+        ("sybil", "occurs in the description of `adversaries."),
         ("[bold]" + "z" * 5000, "lists the top-level keys"),
         ("7", "lists the top-level keys"),
     ],
-    ids=["kind", "key", "part", "long", "number"],
+    ids=["kind", "key", "part", "word", "long", "number"],
 )
 def test_an_unknown_name_gets_suggestions(name: str, remedy: str) -> None:
     code, text = explain(name)

@@ -48,7 +48,8 @@ def test_a_study_answers_with_the_point_that_failed_and_shows_it(study, tmp_path
     tally, failed, cause = answer(study)
     assert tally.startswith("Of 2 runs at 2 points, 1 ")
     assert tally.endswith("and 1 missed an expectation.")
-    assert failed.startswith("At point 1 (start 1 s, count 2), the chain halted at")
+    assert failed.startswith("At point 1 (start 1 s, count 2), the chain halted after its last")
+    assert failed.endswith("“longest commit gap at most 6 s” (the wait can never end).")
     assert "the attack “silent”" in failed
     assert cause.startswith("Only 50 % of the weight can still sign together, and the quorum is 67")
     cli("report", study.path, "--figures", tmp_path)
@@ -59,6 +60,17 @@ def test_a_study_answers_with_the_point_that_failed_and_shows_it(study, tmp_path
     assert "<b>validators" not in text
     assert "longest_commit_gap at most" not in text.partition("How to repeat it")[0]
     assert {file.suffix for file in tmp_path.glob("latency.*")} == {".svg", ".png", ".pdf", ".csv"}
+
+
+def test_a_replicate_is_named_with_its_punishments_and_an_untitled_study_by_its_name(tmp_path):
+    net = sim.load_scenario({"name": "cheat", "duration": "2 s", "validators": {"count": 4}})
+    cheat = net.with_attack("double_vote", nodes={"ids": [3]})
+    axes = {"consensus.min_block_interval": ["50 ms", "60 ms"]}
+    study = sim.sweep(cheat, axes, replicates=2, workers=0, out=tmp_path)
+    shown = answer(study)[1]
+    assert shown.startswith("In replicate 0 of point 0 (")
+    assert "“double vote”, and 1 validator was punished; " in shown
+    assert study.card().title == net.card().title == "cheat"
 
 
 def test_a_gap_that_is_still_open_at_the_end_does_not_meet_its_bound(tmp_path):

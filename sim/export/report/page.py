@@ -18,6 +18,7 @@ import polars as pl
 from jinja2 import Environment, PackageLoader, StrictUndefined
 
 from sim.analysis.answer import answer
+from sim.analysis.card import title_of
 from sim.analysis.events import forks
 from sim.analysis.formatting import in_words, metric_label, quantity, time_text
 from sim.analysis.headlines import OUTCOME_WORDS, counted, headlines, study_headlines
@@ -134,8 +135,8 @@ def content(run: Run) -> dict[str, Any]:
         "outcome_names": OUTCOME_WORDS.values(),
         "outcomes": _outcomes(metrics),
         "damaged": list(damaged),
-        "title": scenario.title,
-        "heading": f"{run.verdict}: {scenario.title}",
+        "title": title_of(scenario),
+        "heading": f"{run.verdict}: {title_of(scenario)}",
         "answer": answer(run),
         "question": scenario.question,
         "state": run.state,

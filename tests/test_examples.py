@@ -104,7 +104,7 @@ LONG_WORK: dict[str, tuple[str, object]] = {
     "recovery": ("sim.experiments.recovery.recoveries", begin),
     "published": ("sim.experiments.published.compare", begin),
     "fuzz": ("sim.search.fuzz.campaign.search", begin),
-    "shrink": ("sim.search.fuzz.probe.probe", begin),
+    "shrink": ("sim.search.fuzz.campaign.probe", begin),
     "explore": ("sim.search.explore.search.Explorer.exhaust", begin),
     "live": ("sim.live.comparison.compare", begin),
     "bench": ("sim.experiments.bench.bench", begin),

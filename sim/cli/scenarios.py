@@ -249,7 +249,7 @@ def _subject(folder: Path) -> str:
     return re.split(r"[.;:?](?:\s|$)|, and ", first)[0]
 
 
-@app.command(epilog="Examples: creto-sim new mine.yaml; creto-sim new attacks --notebook")
+@app.command(epilog="Example: creto-sim new mine.yaml")
 @with_exit_code
 def new(
     file: Annotated[

@@ -110,5 +110,5 @@ def test_the_report_has_a_dashboard(life: Ran) -> None:
     assert DISCLAIMER in page
     for row in summary(collect(life.run)):
         assert row["title"] in page
-    for word in ("privilege_escalation", "AC.L2-3.1.7", "in_time"):
+    for word in (">privilege escalation<", "AC.L2-3.1.7", ">in time<"):
         assert word in page

@@ -173,6 +173,10 @@ def everywhere() -> list[dict[str, Any]]:
         {"kind": "throttle", "nodes": {"by_weight": 1}, "at": "1 s", "bandwidth_left": "50 %"},
         {"kind": "slow_node", "nodes": {"region": EAST}, "at": "1 s", "factor": 2},
         {"kind": "amnesia_crash", "nodes": {"ids": [3]}, "at": "1 s", "until": "2 s"},
+        *(
+            {"kind": "slow_node", "nodes": nodes, "at": "3 s", "factor": 2}
+            for nodes in ({"count": 1}, {"share": "25 %"}, {"stake": "25 %"}, {"weight": "25 %"})
+        ),
     ]
     own = {"placement": {"lab": 4, WEST: 3}, "count": 7}
     return [

@@ -32,19 +32,19 @@ def figures(*arguments, **costs):
     [("receive", 8), ("send", 6), ("block", 4), ("propose", 1), ("sign", 5), ("verify", 15)],
 )
 def test_a_block_costs_each_step_as_often_as_it_takes_it(cost, times):
-    assert figures(**{cost: "1 ms"})["CPU time a block"] == pytest.approx(times * 1e6, rel=0.1)
+    assert figures(**{cost: "1 ms"})["CPU time per block"] == pytest.approx(times * 1e6, rel=0.1)
 
 
 def test_storage_delays_proposal_and_vote_but_takes_no_core():
     found = figures(storage="5 ms", cores=1)
-    assert found["blocks a second"] == pytest.approx(1 / 0.030, rel=0.07)
-    assert found["CPU time a block"] < 50_000
+    assert found["blocks per second"] == pytest.approx(1 / 0.030, rel=0.07)
+    assert found["CPU time per block"] < 50_000
 
 
 def test_one_core_for_all_is_full_and_no_more():
     shared, own = figures("1 us", receive="2 ms", cores=1), figures("1 us", receive="2 ms")
-    assert shared["blocks a second"] * shared["CPU time a block"] == pytest.approx(1e9, rel=0.01)
-    assert own["blocks a second"] > 1.4 * shared["blocks a second"]
+    assert shared["blocks per second"] * shared["CPU time per block"] == pytest.approx(1e9, rel=0.01)
+    assert own["blocks per second"] > 1.4 * shared["blocks per second"]
 
 
 def test_live_shows_the_figures_of_a_run(tmp_path):
@@ -52,7 +52,7 @@ def test_live_shows_the_figures_of_a_run(tmp_path):
     stated = ("10 ms", crash, "clients={rate: 500 /s}")
     metrics = sim.run(scenario(*stated, receive="3 ms"), tmp_path).results[0].metrics
     found = figures(*stated, receive="3 ms")
-    assert found["blocks a second"] * 2 == metrics["blocks_committed"] > 20
+    assert found["blocks per second"] * 2 == metrics["blocks_committed"] > 20
     assert found["block latency, p99"] == metrics["block_latency_p99_ns"]
     assert found["commit latency, p50"] == metrics["commit_latency_p50_ns"]
 
@@ -63,7 +63,7 @@ def test_a_core_that_verified_half_as_fast_is_simulated_so():
         ProcessReport(i, pace_ns=Counter({0: 2 * 10**6}), verified=Counter({0: 1}))
         for i in range(4)
     ]
-    steady, paced = (simulated(stated, each)["blocks a second", ""] for each in ((), slow))
+    steady, paced = (simulated(stated, each)["blocks per second", ""] for each in ((), slow))
     assert paced == pytest.approx(steady / 2, rel=0.05)
 
 

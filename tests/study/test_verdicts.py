@@ -65,7 +65,7 @@ def test_check_verdict_and_report_say_what_never_happens(tmp_path: Path) -> None
     for name in ("faults.0 (crash)", "adversaries.0 (double_vote)"):
         assert f"not tested: {name}" in checked.stdout
         assert f"not tested: {name}" in done.stdout
-        assert f"not tested</td><td>{name}" in page
+        assert f"not tested</td><td>{name}".replace("_", " ") in page
     assert 'class="met"' not in page
     assert stored.table("runs").collect()["verdict"].to_list() == ["not_tested"]
 
@@ -239,7 +239,7 @@ def test_the_report_of_an_ever_worse_network_draws_what_had_not_ended(tmp_path: 
     done = run(load_scenario(SCENARIOS / "faults" / "ever_more_down.yaml", fewer), tmp_path)
     section = study_section(open_run(done.path))
     assert section is not None
-    assert "at least: still waiting when the run ended" in section["figures"][0]
+    assert "lower bound" in section["figures"][0]
     assert [point["values"][0].startswith("> ") for point in section["points"]] == [False, True]
 
 

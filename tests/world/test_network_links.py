@@ -204,7 +204,7 @@ def test_duplicates_say_how_much_later_the_copy_comes() -> None:
         ({"verdict": DELAY}, "delay"),
         ({"verdict": DELAY, "delay_ns": -1}, "< 0"),
         ({"verdict": DROP, "period_ns": 5}, "active"),
-        ({"verdict": DROP, "active_ns": 5}, "no period"),
+        ({"verdict": DROP, "active_ns": 5}, "needs a period"),
     ],
 )
 def test_impossible_rules_are_refused(fields: dict[str, object], words: str) -> None:

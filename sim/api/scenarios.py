@@ -9,13 +9,16 @@ from pathlib import Path
 from typing import Any, Literal
 
 from sim.analysis.card import Card, Displayed, title_of
+from sim.attacks.kinds import Attack
+from sim.faults.kinds import AnyFault
 from sim.scenario import load, model, removal
 from sim.scenario.inputs import input_values
 from sim.scenario.outline import outline, size_of
 from sim.scenario.own import seen_from
 from sim.scenario.warnings import warnings_of
 from sim.settings.document import written
-from sim.settings.fields import to_plain
+from sim.settings.errors import ScenarioErrors
+from sim.settings.fields import kinds_of, to_plain
 from sim.settings.input_files import as_input
 
 __all__ = ["Scenario", "load_scenario"]
@@ -104,7 +107,14 @@ class Scenario(model.Scenario, Displayed):
 
     def _with_item(self, section: str, kind: str, settings: Mapping[str, Any]) -> Scenario:
         item = {"kind": kind, **{key.removesuffix("_"): value for key, value in settings.items()}}
-        return self.set({section: [*to_plain(self)[section], item]})
+        try:
+            return self.set({section: [*to_plain(self)[section], item]})
+        except ScenarioErrors as errors:
+            if section == "adversaries" and kind in kinds_of(AnyFault):
+                errors.add_note(f"`{kind}` is a fault: use with_fault")
+            elif section == "faults" and kind in kinds_of(Attack):
+                errors.add_note(f"`{kind}` is an attack: use with_attack")
+            raise
 
     def __eq__(self, other: object) -> bool:
         if not isinstance(other, model.Scenario):

@@ -417,6 +417,8 @@ def bound_line(verdicts: Sequence[Verdict]) -> str:
     failures = sum(verdict.outcome != "met" for verdict in conclusive)
     rest = f"; {tally(left)}" if left else ""
     counts = f"{len(conclusive) - failures} of {len(conclusive)} runs met it"
+    if failures == len(conclusive):  # The bound would be 100 %, which says nothing.
+        return counts + rest
     bound = upper_bound_ppm(failures, len(conclusive))
     return (
         f"{counts}: a run fails with a chance of at most "

@@ -188,7 +188,7 @@ class Validators:
     """Validators at genesis. Identities are numbered region by region, in the order written."""
 
     count: Annotated[int, Count(1, MAX_VALIDATORS)]
-    """Number of validators, at least 4."""
+    """Number of validators. A scenario in which fewer than 4 hold the minimum stake is refused."""
     placement: Annotated[Placement, Placed(Count(0, MAX_VALIDATORS))] = GOVERNMENT_REGIONS
     """Number of validators in each region, or a list of regions to spread them over evenly. The
     default is the five US government regions of AWS and Azure."""

@@ -50,6 +50,9 @@ class Dimension:
             raise QuantityError(f"expected {self.phrase}, such as `{self.example}`")
         if not isinstance(text, str) or _BARE.fullmatch(text):
             suggestion = f"{text} {self.example.split(' ', 1)[1]}"
+            if "%" in self.units and 0 < (fraction := Decimal(text)) < 1:
+                # Somebody who writes 0.3 for a share most likely means a fraction of the whole.
+                suggestion = f"{(fraction * 100).normalize():f} %` or `{text} %"
             raise QuantityError(
                 f"{text} is a bare number; {self.phrase} needs a unit, such as `{suggestion}`"
             )

@@ -43,7 +43,9 @@ def test_storage_delays_proposal_and_vote_but_takes_no_core():
 
 def test_one_core_for_all_is_full_and_no_more():
     shared, own = figures("1 us", receive="2 ms", cores=1), figures("1 us", receive="2 ms")
-    assert shared["blocks per second"] * shared["CPU time per block"] == pytest.approx(1e9, rel=0.01)
+    assert shared["blocks per second"] * shared["CPU time per block"] == pytest.approx(
+        1e9, rel=0.01
+    )
     assert own["blocks per second"] > 1.4 * shared["blocks per second"]
 
 

@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 from sim.monitor.base import MonitorContext, Violation
 from sim.monitor.binomial import interval_ppm, upper_bound_ppm
 from sim.monitor.monitors import Monitors
-from sim.monitor.verdict import CONFLICT, Verdict, VerdictLine, by_point, combine, judge
+from sim.monitor.verdict import CONFLICT, Verdict, VerdictLine, bound_line, by_point, combine, judge
 from sim.scenario.checks import (
     CountCheck,
     DurationCheck,
@@ -285,3 +285,7 @@ def test_impossible_counts(failures: int, runs: int) -> None:
 def test_impossible_confidence() -> None:
     with pytest.raises(ValueError, match="between 0 and"):
         upper_bound_ppm(0, 3, 10**6)
+
+
+def test_no_bound_is_stated_if_every_run_failed() -> None:
+    assert bound_line([Verdict("missed", ())] * 2) == "0 of 2 runs met it"

@@ -181,3 +181,11 @@ def test_shares_are_filled_but_never_exceeded(seed: int) -> None:
 def test_a_share_that_chooses_nobody_is_refused(net: Scenario, key: str) -> None:
     with pytest.raises(ScenarioErrors, match=f"nodes.{key}: chooses nobody"):
         net.with_attack("silent", nodes={key: "4 %"})
+
+
+def test_a_fault_and_an_attack_are_told_apart():
+    network = load_scenario({"validators": {"count": 4}})
+    with pytest.raises(ScenarioErrors, match="`crash` is a fault: use with_fault"):
+        network.with_attack("crash", nodes={"count": 1}, at="1 s")
+    with pytest.raises(ScenarioErrors, match="`silent` is an attack: use with_attack"):
+        network.with_fault("silent", nodes={"count": 1})

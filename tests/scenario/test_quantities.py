@@ -55,7 +55,7 @@ def test_quantities_are_exact(dimension: Dimension, text: str, value: int) -> No
     [
         (DURATION, 5, "5 is a bare number; a duration needs a unit, such as `5 ms`"),
         (DURATION, "5", "5 is a bare number"),
-        (SHARE, Decimal("0.15"), "0.15 is a bare number; a share needs a unit, such as `0.15 %`"),
+        (SHARE, Decimal("0.15"), "0.15 is a bare number; a share needs a unit, such as `15 %` or"),
         (DURATION, "5 MS", "did you mean `ms`?"),
         (DURATION, "5 sec", "units: d, h, min, s, ms, us, ns"),
         (SIZE, "5 Gbit/s", "`Gbit/s` is not a unit of a size"),

@@ -29,7 +29,8 @@ def twin_of(block: Block, salt: int = 1) -> Block:
 class WordForger:
     """Builds the messages of one attacker.
 
-    `below(n)` draws a random integer below n. `sign(who, word)` signs for one of the `members`.
+    `below(n)` draws a random integer below n. `sign(who, message)` signs a message with the key
+    of `who`, one of the colluding validators in `members`.
     """
 
     def __init__(
@@ -46,7 +47,7 @@ class WordForger:
         return options[self.below(len(options))]
 
     def message(self) -> Any:
-        """Return a random message: an own or replayed word, a certificate, a request or blocks."""
+        """Return at random a new or replayed signed message, a certificate, a request or blocks."""
         core = self._core
         match self.below(12):
             case 0:

@@ -16,7 +16,7 @@ from sim.settings.selection import End
 
 
 def _subject(message: Message | None) -> str:
-    """Classify a message for `withhold`. A word that names no block counts as a timeout."""
+    """Classify a message for `withhold`. A `Rules` message that names no block is a timeout."""
     if proposed_block(message) is not None:
         return "proposals"
     if isinstance(message, Word):

@@ -187,7 +187,7 @@ class AlertFeed:
     def _latency(self, metric: str, took_ns: list[int], now_ns: int) -> None:
         """Set the p99 latency of the last second's blocks, and hold it for two block intervals.
 
-        A slowly paced chain has seconds without a block. Each of them would otherwise restart a
+        With a long block interval, some seconds have no block. Each would otherwise restart a
         rule's waiting period, so that the rule could never fire.
         """
         if took_ns:

@@ -2,8 +2,8 @@
 
 A short pilot run with another seed measures the CPU time of single steps on these machines. The
 simulation takes only these times from real processes, and the run with which it is compared comes
-later. Since shared machines vary in speed, a second, paced simulation is also given the speed of
-the cores during that run.
+later. Since shared machines vary in speed, a second simulation (called "paced") is also given the
+speed of the cores during that run.
 """
 
 from __future__ import annotations

@@ -49,7 +49,7 @@ class Word(_WordFields):
         return _statement(self.counts_as or type(self), self.view, self.height, said)
 
     def signed(self, signature: bytes) -> Word:
-        """Return a copy of the word with the given signature."""
+        """Return a copy of this message with the given signature."""
         return tuple.__new__(type(self), (*self[:5], signature))
 
 
@@ -61,7 +61,7 @@ class Ballot(Word):
 
 
 class BlockWord(Word):
-    """A word that carries a block. `Rules.propose` sends it, and `Rules.proposal` reads it."""
+    """A signed message with a block. `Rules.propose` sends it, and `Rules.proposal` reads it."""
 
     holds = Block
     fresh: ClassVar[bool] = True
@@ -88,7 +88,7 @@ class Certificate(NamedTuple):
 
 
 class Missing(NamedTuple):
-    """A stalled validator's request for the words that it has not received."""
+    """A stalled validator's request for the signed messages that it has not received."""
 
     view: int
     height: int
@@ -100,7 +100,7 @@ class Missing(NamedTuple):
 
 
 class Again(NamedTuple):
-    """The answer to `Missing`: words, with certificates in place of the ballots that they cover."""
+    """The reply to `Missing`: signed messages, with certificates replacing the votes they cover."""
 
     proof: tuple[Any, ...]
 
@@ -121,7 +121,7 @@ def _content(value: Any) -> Any:
 
 
 def parts(message: Any) -> list[Any]:
-    """Return a message followed by all its nested words, certificates, blocks and plain values."""
+    """Return a message, then the signed messages, certificates, blocks and values inside it."""
     found = [message]
     for part in found:
         if isinstance(part, Word):
@@ -146,7 +146,7 @@ def fits(value: Any, holds: Any) -> bool:
 
 
 def without_proofs(value: Any) -> Any:
-    """Return a value with the attached proofs removed from the words in it."""
+    """Return a value with the attached proofs removed from the signed messages in it."""
     if isinstance(value, Word):
         return value._replace(proof=())
     return tuple(map(without_proofs, value)) if type(value) is tuple else value

@@ -1,8 +1,8 @@
 """Replicate the records of regions to their standby sites.
 
 This module decides when records are written and who sends them, carries them over the sender's
-consensus lane, the network and the site's downlink, and records the replication lag. `standby.py`
-handles the loss and recovery of regions.
+share of the uplink for consensus, the network and the site's downlink, and records the replication
+lag. `standby.py` handles the loss and recovery of regions.
 
 A block becomes a record in every region when it is first committed anywhere, and the record holds
 the sender's state of the chain at that time. Records are sent one piece at a time, each of at most
@@ -203,7 +203,7 @@ class Replication:
         return next((node for node in members if node.up), None)
 
     def _pump(self, pair: Pair) -> None:
-        """Send the next piece, unless one is being sent."""
+        """Send the next part of a record to the standby site, unless one is being sent."""
         sender, size = self._sender(pair), pair.stream.take()
         if pair.busy or pair.away or not size or sender is None:
             return
@@ -226,7 +226,7 @@ class Replication:
         self._pump(pair)
 
     def _left(self, due: tuple[Pair, Node, int, int, int, int]) -> None:
-        """Put a piece on the wire. If its sender has crashed, another one sends it again."""
+        """Put part of a record on the wire. If its sender crashed, another validator resends it."""
         pair, sender, life, size, bits, extra_ns = due
         pair.busy = False
         if sender.life == life and not pair.away:
@@ -250,7 +250,7 @@ class Replication:
 
 
 def piece_bytes(stream_bits_per_s: int) -> int:
-    """Return the size of a piece, which a stream transfers in a tenth of a second."""
+    """Return how many bytes of a record are sent at once: 100 ms of data at the stream's rate."""
     return max(1, stream_bits_per_s // 8 // _PIECES_PER_S)
 
 

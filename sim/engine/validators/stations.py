@@ -1,4 +1,8 @@
-"""The rows of the table `stations` for validators' links and CPUs, and the servers per station."""
+"""Record the load on validators' links and CPUs in the table `stations`.
+
+A station is a queue with its servers, such as a CPU with its workers. A lane is the share of a
+station that is reserved for one class of traffic: consensus, agents or clients' batches.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +16,7 @@ from sim.world.network.stations import Cpu, Lane
 
 
 class StationSums:
-    """A validator's station, and the part of its running totals that has been written."""
+    """A validator's link or CPU, and the part of its load counters that is already recorded."""
 
     __slots__ = ("busy_ns", "lane", "name", "node", "served", "servers", "station", "wait_ns")
 
@@ -23,7 +27,7 @@ class StationSums:
 
 
 class StationRows:
-    """Writes the change of each station's running totals in every second.
+    """Records the jobs served, busy time and waiting time of each link and CPU, per second.
 
     Work counts in the second in which it is done, so queued work belongs to later seconds.
     """
@@ -44,7 +48,7 @@ class StationRows:
         self._closed_ns = 0
 
     def close_second(self, now_ns: int) -> None:
-        """Write the second that ends with `now_ns`; idle stations have no row."""
+        """Write the second that ends with `now_ns`; idle links and CPUs have no row."""
         second, span_ns = (now_ns - 1) // SECOND_NS, now_ns - self._closed_ns
         self._closed_ns = now_ns
         rows: list[tuple[object, ...]] = []
@@ -61,7 +65,7 @@ class StationRows:
 
 
 def servers_of(scenario: Scenario) -> dict[tuple[str, str], int]:
-    """Return how many servers a station of a (class, lane) has."""
+    """Return the number of parallel servers of each queue, by (kind of queue, traffic class)."""
     found = {("cpu", "consensus"): scenario.validators.workers.consensus}
     for lane in ("consensus", "agents", "batches"):
         found["uplink", lane] = found["downlink", lane] = 1

@@ -1,7 +1,7 @@
 """Drive single components of the simulator, and compare them with closed forms.
 
-The components are stations, the block tree, the estimators of rare events, link delays and the
-registry. Each function takes seconds, is deterministic, and returns the frame of `rows`.
+The components are queues (stations), the block tree, the estimators of rare events, link delays and
+the registry. Each function takes seconds, is deterministic, and returns the frame of `rows`.
 """
 
 from __future__ import annotations

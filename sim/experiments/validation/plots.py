@@ -63,7 +63,7 @@ def _cases(axes: Axes, data: pl.DataFrame, laws: Mapping[str, Law] | None = None
 
 @style()
 def draw_waits(stations: pl.DataFrame, gateways: pl.DataFrame) -> Figure:
-    """Draw mean waits against utilisation, at single stations and at a network's gateways."""
+    """Draw mean waits against utilisation, at single queues and at a network's gateways."""
     jobs = (int(stations["n"].to_numpy().min()), int(gateways["n"].to_numpy().min()))
     said = f"n = {jobs[0]:,} jobs per point, {jobs[1]:,} or more at gateways"
     caption = _caption(f"lines: theory; points: measured, 95 % intervals; {said}")

@@ -301,7 +301,7 @@ WAIT_SECONDS, SETTLED_SECONDS, BATCH_SECONDS = 77, 5, 12
 
 
 class _Stations(NullRecorder):
-    """Keep the columns of the agents' stations."""
+    """A recorder that keeps only the table `stations`, the load and waiting time of each queue."""
 
     def __init__(self) -> None:
         self.frames: list[pl.DataFrame] = []

@@ -1,4 +1,7 @@
-"""The resources that a capacity search varies, and the setting that relieves each station.
+"""The resources that a capacity search varies, and the settings that remove each bottleneck.
+
+A station is a queue with its servers, such as a CPU or a link. A lane is the share of a link that
+is reserved for one class of traffic. A relief is a change that gives a station more capacity.
 
 This module scales one resource of a scenario and adjusts its expectations to match. At k times the
 load, `messages_delivered` at least 10,000 asks for k times as many messages. Otherwise more load
@@ -239,9 +242,9 @@ def relief(scenario: Scenario, station: str, lane: str) -> Relief | None:
 
 
 def _wider_lane(scenario: Scenario, lane: str) -> Relief:
-    """Widen the links by one lane's bandwidth, and set the shares so that this lane gets it all.
+    """Double the bandwidth of one traffic class (lane), and keep that of the other classes.
 
-    Doubling the whole link would relieve three lanes at once and confirm none of them.
+    Doubling the whole link would help all three classes, and not show which is the bottleneck.
     """
     network = scenario.network
     consensus = network.bandwidth_bits_per_s * network.consensus_share_ppm // PPM

@@ -103,7 +103,7 @@ class WordForger:
         return phase(view, height, value, by, proof)
 
     def _words(self, slot: tuple[Phase, int, int]) -> list[Word]:
-        """Return the words received from others in a slot, and a new word by each attacker."""
+        """Return others' messages for a (phase, view, height), and a new one per attacker."""
         heard = [w for w in self._core.heard.said(*slot).by.values() if w.by not in self._members]
         return heard + [self._sign(who, self._word(slot, who)) for who in self._members]
 

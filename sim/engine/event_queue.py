@@ -180,7 +180,10 @@ class EventQueue:
             self._heap.push(event)
 
     def _put_off(self, event: QueuedEvent) -> bool:
-        """Add an event to its page, if the page exists or the heap is full; return True if so."""
+        """Keep a later event out of the heap, in the unsorted list (page) for its time range.
+
+        Return True if this was done, which requires that the page exists or the heap is full.
+        """
         number = event.rank >> _PAGE_BITS
         if number <= self._opened:
             return False
@@ -216,7 +219,7 @@ class EventQueue:
         return event
 
     def _open_page(self) -> None:
-        """Move the events of the earliest page into the heap."""
+        """Move the deferred events of the earliest time range (page) into the heap."""
         self._opened = heappop(self._numbers)
         for event in self._pages.pop(self._opened):
             self._heap.push(event)

@@ -68,7 +68,7 @@ class Census:
         self._chance = chance
 
     def key(self, purpose: str) -> int:
-        """Return the key of a draw."""
+        """Return the key that seeds the random draw named by `purpose`."""
         return self._chance.key(purpose)
 
     def select(self, selection: Selection, purpose: str) -> tuple[int, ...]:

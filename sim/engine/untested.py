@@ -1,6 +1,6 @@
 """Find the faults and attacks that a scenario states but that never occur in its run.
 
-This module words the warnings, before a run and after it. The verdict decides what they mean for an
+This module writes the warnings, before and after a run. The verdict decides what they mean for an
 expectation.
 """
 

@@ -39,11 +39,11 @@ class TimedAttack:
 
     @property
     def starts_honest(self) -> bool:
-        """Whether its validators stay honest until they are corrupted or upgraded."""
+        """Whether the attack's validators stay honest until they are corrupted or upgraded."""
         return self.attack.corrupts or self.version is not None
 
     def is_on(self, me: int, now_ns: int) -> bool:
-        """Return whether it is active in validator `me`, regardless of its trigger."""
+        """Return whether the attack is active in validator `me`, regardless of its trigger."""
         if not self.start_ns <= now_ns < self.end_ns:
             return False
         return self.version is None or me in self.version.running

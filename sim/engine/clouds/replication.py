@@ -56,7 +56,7 @@ Copy: TypeAlias = ReplicatedRecord[Marks]
 
 @dataclass(slots=True)
 class Pair:
-    """A region with its validators, its site and the stream between them."""
+    """A region with its validators, its standby site and the replication stream between them."""
 
     region: str
     site: str
@@ -119,7 +119,7 @@ class Replication:
             self._write(pair, size, now_ns)
 
     def marks(self, pair: Pair) -> Marks:
-        """Return the marks of a copy that is made now."""
+        """Return the region's current chain height and its validators' persisted signing state."""
         members = [self._nodes[node] for node in pair.members]
         heights = [chain_of(node).tree.final.height for node in members if node.up]
         return Marks(max(heights, default=0), tuple(node.persisted for node in members))

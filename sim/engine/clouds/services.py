@@ -36,7 +36,7 @@ class _Record(NamedTuple):
 
 
 class _Loss(NamedTuple):
-    """The state of a region's trail when the region was lost."""
+    """The state of a region's audit trail when the region was lost."""
 
     time_ns: int
     newest_ns: int
@@ -77,7 +77,7 @@ class RegionTrail:
             self._write(record, record.due_ns)
 
     def lost(self, now_ns: int) -> None:
-        """Stop the delivery of the region's records."""
+        """Stop the delivery of the region's audit records."""
         self._outages += 1
         if self._outages > 1:
             return
@@ -214,7 +214,7 @@ class CloudServices:
             self._trails[region].note(time_ns, source, action, acts)
 
     def turn(self, place: str, now_ns: int, *, lost: bool) -> None:
-        """Stop or resume the delivery from a region, or from all regions of a provider."""
+        """Stop or resume the delivery of audit records from a region or a whole provider."""
         for region, trail in self._trails.items():
             if place in (region, provider_of(region)):
                 (trail.lost if lost else trail.back)(now_ns)

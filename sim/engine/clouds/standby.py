@@ -175,7 +175,7 @@ class Standby:
     # -- checks and the decision --------------------------------------------------------------
 
     def _check(self, now_ns: int) -> None:
-        """Check every region; start the decision to fail over if the rest is no quorum."""
+        """Health-check all regions; begin deciding on failover if the survivors lack a quorum."""
         for state in self._regions:
             if state.promoted:
                 continue

@@ -30,7 +30,7 @@ FIRST_PAUSE_NS = 500_000_000
 
 @dataclass(slots=True)
 class WitnessRound:
-    """The head of one epoch, and what its witnesses answered."""
+    """The audit log's Merkle tree head for one epoch, and the witnesses' answers to it."""
 
     head: TreeHead
     witnesses: int
@@ -80,13 +80,13 @@ class TreeHeads(CompliancePart):
 
     @property
     def covered(self) -> int:
-        """The number of records that a co-signed head covers."""
+        """The number of audit records covered by a tree head that witnesses have co-signed."""
         return max((signed.head.size for signed in self.kept), default=0)
 
     # Signing a head
 
     def epoch(self, epoch: int) -> None:
-        """Sign the head of an epoch that begins now."""
+        """Sign the audit log's Merkle tree head for the epoch that begins now."""
         keeper = self._network.nodes[self.keeper]
         if not keeper.up:
             head = TreeHead(self.keeper, epoch, self._env.now, -1, bytes(HASH_BYTES))
@@ -218,7 +218,7 @@ class TreeHeads(CompliancePart):
     # Tables
 
     def write(self) -> None:
-        """Write the table of heads."""
+        """Write the table `heads`, with one row per Merkle tree head of the audit log."""
         for made in self.rounds:
             head = made.head
             self._recorder.append_row(

@@ -76,7 +76,7 @@ class Message:
 
 @dataclass(eq=False, slots=True)
 class Job:
-    """A unit of work for a station. `owner` is a message, a query or a batch."""
+    """A unit of work for a queue with servers. `owner` is a message, a query or a batch."""
 
     ident: int
     attempt: int

@@ -70,7 +70,7 @@ Steps = Generator[simpy.Event, Any, None]
 
 
 def job(m: Message, station: Workers) -> Job:
-    """Return a message as work for a station."""
+    """Return a message as a unit of work for a queue with servers."""
     return Job(m.ident, m.attempt, work_ns(station, m.size), m)
 
 

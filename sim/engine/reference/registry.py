@@ -93,7 +93,7 @@ class RegistryReference:
         return self.d.re_home or self.d.registration_limits is not None
 
     def pass_desk(self, m: Message, gateway: int) -> simpy.Event:
-        """Return an event that succeeds if a message may continue after ingress."""
+        """Return an event that succeeds if a message passes the registration limits."""
         event = self.env.event()
         if not self.arriving:
             at_priority(self.env, self.priority).callbacks.append(lambda _: self._desk_instant())

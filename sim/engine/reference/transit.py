@@ -19,7 +19,7 @@ Steps = Generator[simpy.Event, Any, None]
 
 
 class TransitReference:
-    """The batches in transit between gateways, on the first leg or on the relayed second."""
+    """The message batches between gateways, on their first hop or on the relayed second one."""
 
     def __init__(self, plane: Reference, priorities: tuple[int, int], *, second: bool) -> None:
         self.plane, self.p, self.env = plane, plane.p, plane.env
@@ -83,7 +83,7 @@ class TransitReference:
                 event.succeed()
 
     def next_hop(self, gateway: int, host: int, attempt: int) -> int:
-        """Return the end of a message's first leg: `host`, or an entry gateway of its region."""
+        """Return the end of a message's first hop: `host`, or an entry gateway of its region."""
         region = self.p.node_region
         if self.p.relay is None or region[gateway] == region[host]:
             return host

@@ -2,6 +2,9 @@
 
 The thread and its caller wait for each other several times per simulated second. Instead of idling,
 the one that waits draws the arrivals of later time steps, which depend on neither.
+
+The first half of a time step covers the stages up to the closing of transaction batches, which is
+all that the validators wait for.
 """
 
 from __future__ import annotations

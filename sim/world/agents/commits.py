@@ -34,7 +34,7 @@ from sim.world.kernels.events import Pending
 
 @by_address
 class CommitState(NamedTuple):
-    """The parts of `PlaneState` needed to complete a message, with its own counts and chunk."""
+    """The parts of `PlaneState` needed to complete a message, with its own sums and scratch."""
 
     counts: TrafficCounts
     block: JobBlock

@@ -95,7 +95,7 @@ class BatchNetwork:
         return self._net.held
 
     def is_settled(self, places: I32) -> NDArray[np.bool_]:
-        """Return for each place whether no copy of its batch is in transit."""
+        """Return for each batch's row (place) whether no copy of that batch is in transit."""
         return np.asarray(self._net.batches["under_way"][places] == 0)
 
     def add_places(self, count: int) -> None:
@@ -128,7 +128,7 @@ class BatchNetwork:
         )
 
     def solve(self, plane: PlaneState, closed: I64, places: I32, t0: int, t1: int) -> None:
-        """Simulate the interval (t0, t1], in which the new batches `closed` take `places`."""
+        """Simulate (t0, t1], in which the new batches `closed` get the table rows `places`."""
         self._make_room(len(closed) * len(self._net.order))
         if len(closed) or self._net.cursor["free"][0] < len(self._net.copies):
             copies.solve(plane, self._net, closed, places, t0, t1)

@@ -184,7 +184,7 @@ class Assaults:
         return moved
 
     def applied(self, bundle: Bundle, on: Collection[int]) -> Bundle:
-        """Return the bundle with the attacks in `on` active; untargeted ones take precedence."""
+        """Return the DHT's arrays with the attacks in `on` active; untargeted ones prevail."""
         malice = np.zeros(len(bundle.node), dtype=np.uint8)
         planted = np.zeros(len(bundle.node), dtype=np.bool_)
         aims, planted_ppm = [np.zeros(0, dtype=np.uint64)], 0

@@ -1,4 +1,7 @@
-"""Track closed transaction batches: who holds each, who was given it, and when it was committed."""
+"""Track closed transaction batches: who holds each, who was given it, and when it was committed.
+
+A place is a row of the dissemination tables, which a batch occupies while a validator lacks it.
+"""
 
 from __future__ import annotations
 
@@ -155,7 +158,7 @@ class PayloadBook:
             self._book = self._book._replace(**{name: fresh})
 
     def _release(self, before_ns: int) -> None:
-        """Free the places of batches that every validator has held since `before_ns`.
+        """Free the dissemination rows of batches held by every validator since `before_ns`.
 
         No later call asks about an earlier time, so the exact times are no longer needed.
         """

@@ -187,7 +187,7 @@ class WorkloadDraws:
         return columns if size == room else part(columns, 0, size)
 
     def _count(self, first: int) -> I64:
-        """Draw the number of candidates, at each draft's peak rate, for a group of time steps."""
+        """Draw the number of candidates, at each stream's peak rate, for a group of time steps."""
         cells = range(first, first + _CELLS_AT_A_TIME)
         names, means = [], []
         for traffic, name, factor_ppm, _ in self._drafts:
@@ -231,7 +231,7 @@ class WorkloadDraws:
         size_bytes[:], kind[:] = flood.size_bytes, flood.kind
 
     def _arrays_for(self, drafts: list[Draft]) -> Drafts:
-        """Return the properties of the drafts that are the same in every time step."""
+        """Return the properties of the arrival streams that are the same in every time step."""
         regions = range(len(self._parameters.placement))
         sending = [[not d.regions or region in d.regions for region in regions] for d in drafts]
         return Drafts(

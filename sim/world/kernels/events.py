@@ -128,7 +128,7 @@ def ask_far(row: Any, order: Any, place: int) -> None:
 
 @inlined
 def due_at(order: Any, station: int) -> Any:
-    """Return the slice of `order.keys` that belongs to a station."""
+    """Return the slice of `order.keys` with the events that are due at one queue (station)."""
     return slice(order.first[station], order.first[station + 1])
 
 

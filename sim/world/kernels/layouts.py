@@ -42,7 +42,7 @@ class LaidOut:
 
 
 def _words(part: Any) -> tuple[int, ...]:
-    """Return a part of a tuple in the layout of Numba's data model."""
+    """Return a part of a tuple as the machine words in which Numba stores it."""
     if isinstance(part, np.ndarray):
         return 0, 0, part.size, part.itemsize, part.ctypes.data, *part.shape, *part.strides
     if hasattr(part, "laid_out"):

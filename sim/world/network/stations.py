@@ -161,7 +161,7 @@ class Lane:
 
 
 class SharedLane(Lane):
-    """A lane that borrows the bandwidth that its sibling left unused in the previous time step.
+    """A traffic class's share of a link, which borrows what the other class (sibling) left idle.
 
     In step c, the lane's rate is its own reserved rate plus what the sibling did not use in step c
     - 1. A transmission's rate is fixed when it is queued.

@@ -4,6 +4,8 @@ Only writes that some live host still lacks are kept, in one chain per record wi
 Each write remembers what it replaced, so a chain determines what every host would answer. A host
 that missed a write while it was down serves that shard again only after it has been brought up to
 date, by a live host or by other hosts that were down with it.
+
+A row is the index of a record in the record store.
 """
 
 from __future__ import annotations

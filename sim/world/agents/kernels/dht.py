@@ -60,7 +60,7 @@ def prefetch_for_requests(plane: Any, bundle: Any, due: Any, i: int, end: int) -
 
 @compiled
 def send_questions(plane: Any, bundle: Any, results: Any) -> None:
-    """Count this interval's lookups and send their queries on, in the order they were made."""
+    """Count this interval's DHT lookups and send their queries to the hosts found, in order."""
     due = plane.pending.due[state.ROUTING]
     for i in range(len(results)):
         if i + _AHEAD < len(results):

@@ -1,6 +1,9 @@
 """The stages from the last gateway to the receiver: unpacking, egress, and delivery or storage.
 
 The chunk is the group of up to `BLOCK` messages or queries that are being processed together.
+
+An agent's contact row caches its gateways and whether it is online. `ask_far` prefetches the rows
+of events that are served later.
 """
 
 from __future__ import annotations

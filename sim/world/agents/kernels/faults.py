@@ -83,7 +83,7 @@ def take_located(pending: Any, stage: int, node: int, now_ns: int, gone: int) ->
 
 @inner
 def crash_batches(plane: Any, leg: int, node: int, now_ns: int) -> None:
-    """Lose a leg's batches that are open at a node, or queued or in service on its links."""
+    """Lose one hop's (`leg`) message batches that are open at a node or on its links."""
     pending, rows = plane.pending, plane.batches.row
     take_located(pending, state.OPEN + leg * state.LEG, node, now_ns, state.UNLINKED)
     uplink = plane.relay_uplink if leg else plane.uplink

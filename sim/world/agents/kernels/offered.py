@@ -1,6 +1,9 @@
 """Draw the time, sender, size and destination of each arrival in a time step.
 
 Every value is a keyed hash of the step (`cell`) and of the arrival's index in it.
+
+A draft is a stream of candidate arrivals of one kind. Thinning discards some candidates at random,
+to get a rate that varies by time or region.
 """
 
 from __future__ import annotations
@@ -96,7 +99,7 @@ def draw_uniform(key: Any, cell: int, purpose: int, first: int, width: int, out:
 
 @compiled
 def draw_cell(crowd: Any, drafts: Any, most: Any, staying: Any, cell: int, columns: Any) -> int:
-    """Draw all drafts of a time step into `columns`, and return the number of arrivals kept.
+    """Draw a time step's arrivals of all streams (drafts) into `columns`; return how many.
 
     `most` is the number of candidates per draft. For drafts thinned BY_TIME, `staying` says which
     candidates are kept. All drafts are drawn in one call, because a thread must wait for the GIL

@@ -1,6 +1,9 @@
 """Complete messages as delivered or dropped, and record their counts, latencies and samples.
 
 The chunk is the group of up to `BLOCK` messages or queries that are being processed together.
+
+An octave is the group of latency buckets for one power of two. A slot is a row of a table, and an
+event key packs a time and a slot into one integer.
 """
 
 from __future__ import annotations
@@ -69,7 +72,7 @@ def count_flows(counts: Any, column: int, block: Any, count: int) -> None:
 
 @noinline
 def count_latencies(histogram: Any, block: Any, count: int) -> None:
-    """Buffer the latencies of the chunk's first `count` jobs, for `count_waiting` to count."""
+    """Buffer the latencies of the first `count` messages in `block` for the histogram."""
     if histogram.waiting[0] + count + AHEAD > len(histogram.places):
         count_waiting(histogram)
     flows, places = len(histogram.met) // OCTAVES, histogram.places[histogram.waiting[0] :]

@@ -1,6 +1,9 @@
 """Collect transactions into batches, give batches to validators, and count their commits.
 
 `copies.py` models how the batches travel between validators.
+
+The book is the table of closed batches. A place is a row of the dissemination tables, which a batch
+occupies while a validator lacks it.
 """
 
 from __future__ import annotations
@@ -127,7 +130,7 @@ def settled(book: Any, row: int, validator: int) -> bool:
 
 @holds_gil
 def release_places(book: Any, held: Any, rows: int, before_ns: int, freed: Any) -> int:
-    """Free the places of batches that all validators have held since `before_ns`.
+    """Free the dissemination rows (places) of batches held by all validators since `before_ns`.
 
     The places are written to `freed`, and their number is returned. `freed` has one entry per
     occupied place. The search runs backwards, because mostly the newest batches occupy places.

@@ -1,4 +1,8 @@
-"""Operations that all stages share: creating and losing messages, and reading agents' state."""
+"""Operations that all stages share: creating and losing messages, and reading agents' state.
+
+An agent's marks are flags in its contact row that cache its session, lease and record state. A
+station is a FIFO queue with servers.
+"""
 
 from __future__ import annotations
 
@@ -33,7 +37,7 @@ def leased_at(plane: Any, agent: int, t: int) -> bool:
 
 @inlined
 def doubt_lease(contact: Any) -> None:
-    """Clear the marks about an agent's lease and record, because a fault has changed them."""
+    """Clear the cached flags about an agent's lease and record, because a fault changed them."""
     contact.marks &= ONLINE | UNSURE
     contact.known = UNKNOWN
 
@@ -59,13 +63,13 @@ def lose(plane: Any, slot: int, t: int, reason: int) -> None:
 
 @inlined
 def completions(plane: Any, keys: Any, stage: int, node: int, t0: int, t1: int) -> Completions:
-    """Return where a station reports completions: in `keys` up to `t1`, and at `stage` after it."""
+    """Return where a queue reports finished jobs: in `keys` up to `t1`, at `stage` after it."""
     return Completions(keys, plane.block.slot, plane.pending, stage, state.REFUSED, node, t0, t1)
 
 
 @noinline
 def lose_refused(plane: Any, reason: int) -> None:
-    """Lose the messages that a station has refused."""
+    """Fail the current attempt of each message that a queue has refused."""
     pending = plane.pending
     for i in range(pending.size[state.REFUSED]):
         event = pending.due[state.REFUSED, i]
@@ -112,7 +116,7 @@ def write_ends(message: Any, sender: Any, other: Any, known: int) -> None:
 
 @compiled
 def mark(people: Any, contacts: Any, records: Any, copied_ns: int, end_ns: int) -> int:
-    """Set every agent's marks to hold until `end_ns`, and return how many are marked UNSURE.
+    """Cache each agent's state as flags valid until `end_ns`; count sessions changing by then.
 
     Writes made before `copied_ns` have reached all replicas, unless a link was blocked.
     """
@@ -137,7 +141,7 @@ def mark(people: Any, contacts: Any, records: Any, copied_ns: int, end_ns: int) 
 
 @compiled
 def list_unsure(contacts: Any, agents: Any) -> None:
-    """Write the agents that are marked UNSURE to `agents`, which has exactly that many entries."""
+    """List the agents whose session changes soon (UNSURE) in `agents`, sized to fit exactly."""
     count = 0
     for agent in range(len(contacts)):
         if contacts[agent].marks & UNSURE:

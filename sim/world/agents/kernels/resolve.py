@@ -137,7 +137,7 @@ def joins(plane: Any, slot: int, gateway: int, t: int, entry: int) -> bool:
 
 @inlined
 def tell(message: Any, answer: Any) -> None:
-    """Address a message to the gateways that an answer names, which may be outdated."""
+    """Address a message to the gateways that a directory answer names, which may be outdated."""
     if message.home != answer.home or message.secondary != answer.secondary:
         message.home, message.secondary = answer.home, answer.secondary
         message.receiver = UNKNOWN
@@ -180,7 +180,7 @@ def count_questions(plane: Any, gateway: int, count: int) -> None:
 
 @noinline
 def move_senders(plane: Any, gateway: int, keys: Any, t0: int) -> None:
-    """Raise a `re_home` query for each sender that uses `gateway` because its home is down."""
+    """Create a write that makes `gateway` the home of each sender whose own gateway is down."""
     for key in keys:
         prefetch(plane.contacts, plane.messages.row[key & SLOT].source)
         prefetch(plane.contacts, max(plane.messages.row[key & SLOT].target, 0))

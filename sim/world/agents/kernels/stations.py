@@ -3,6 +3,8 @@
 A job is a table row with the fields `work_ns`, `arrival_ns` and `following`. Jobs that finish
 within the interval are returned to the caller immediately, so that their next stage finds their
 rows in the CPU cache.
+
+A key packs the time of an event and the row of its job into one integer.
 """
 
 from __future__ import annotations

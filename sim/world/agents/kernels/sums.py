@@ -2,6 +2,9 @@
 
 These are kernels rather than NumPy calls, because a thread must wait for the GIL after each of the
 many calls that NumPy would need.
+
+A flow is a (kind of traffic, source region, target region). An octave is the group of a flow's
+latency buckets for one power of two.
 """
 
 from __future__ import annotations
@@ -45,7 +48,7 @@ def take_entries(words: Any, first: int, places: Any, second: int, shape: Any, r
 
 @compiled
 def list_octaves(histogram: Any, places: Any) -> int:
-    """List the indices that are set in `histogram.met`, flow by flow, and return their number."""
+    """List the histogram's used octaves (power-of-two latency ranges); return their number."""
     count_waiting(histogram)
     n, flows, first, end = 0, len(histogram.met) // OCTAVES, len(histogram.met), 0
     for place in range(len(histogram.met)):

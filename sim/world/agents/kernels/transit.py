@@ -179,7 +179,7 @@ def put_in_batches(plane: Any, count: int, t0: int, n: int) -> int:
 
 @noinline
 def resume(plane: Any, leg: int, t0: int, t1: int) -> int:
-    """Send the batches of a leg that were on an uplink when the interval began.
+    """Send the message batches of one hop (`leg`) that were on an uplink as the interval began.
 
     The batches that are still open are moved to `order.places`, and their number is returned. They
     are ordered by gateway and then by age, as `send_off` left them.
@@ -325,7 +325,7 @@ def unpack_carried_over(plane: Any, leg: int, t0: int, t1: int) -> None:
 
 @noinline
 def entry_pass(plane: Any, t0: int, t1: int) -> None:
-    """Take the batches of leg 0 over the downlinks of the entry gateways, and unpack them."""
+    """Take message batches over the entry gateways' downlinks (the first hop), and unpack them."""
     nodes = len(plane.down)
     take_by_station(plane.pending, state.WIRE, plane.batches.row, t0, t1, nodes, plane.order)
     unpack_carried_over(plane, 0, t0, t1)
@@ -397,7 +397,7 @@ def unpack(plane: Any, batch: int, t: int) -> None:
 
 @noinline
 def relay_pass(plane: Any, t0: int, t1: int) -> None:
-    """Serve messages at the entry gateways' workers, and forward them in batches of leg 1."""
+    """Serve messages at the entry gateways' workers, and batch them for the second hop."""
     constants, pending, row = plane.constants[0], plane.pending, plane.messages.row
     nodes, block, keys, first = len(plane.down), plane.block, plane.keys, 0
     take_by_station(pending, state.RELAYING, row, t0, t1, nodes, plane.order)

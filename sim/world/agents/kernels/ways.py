@@ -119,7 +119,7 @@ def most_of(values: Any) -> int:
 
 @noinline
 def over_links(links: Any, block: Any, source: int, count: int, loss: Any, delay: Any) -> int:
-    """Draw loss and delay from `source` to each job's node, like `verdict` and `link_delay`.
+    """Draw loss and delay for each message in `block`, from `source` to the message's node.
 
     `loss` and `delay` are the keys of the draws. A job that stays at its node has no delay. Returns
     how many jobs arrive, and moves the lost ones behind them.
@@ -144,7 +144,7 @@ def over_links(links: Any, block: Any, source: int, count: int, loss: Any, delay
 
 @noinline
 def over_last_miles(plane: Any, count: int, loss: Any, delay: Any) -> int:
-    """Draw loss and delay on the access links. Return how many jobs arrive; lost ones go last."""
+    """Draw loss and delay on access links. Return how many messages arrive; lost ones go last."""
     block, access = plane.block, plane.access
     least, lost = draw(block, count, loss, delay), False
     delay_all(block, count, access.timing, 0, block.access)

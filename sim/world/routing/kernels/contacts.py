@@ -1,4 +1,9 @@
-"""Draw a bucket's contacts: distinct keyed positions in its range, whose nodes were alive."""
+"""Draw a bucket's contacts: distinct keyed positions in its range, whose nodes were alive.
+
+A ring is the set of DHT nodes of one zone, one region or the world (its kind). A position is an
+index into the ids of all rings. Planted nodes are those that an attacker inserts into routing
+tables.
+"""
 
 from __future__ import annotations
 

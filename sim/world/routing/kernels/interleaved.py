@@ -4,6 +4,9 @@ In a DHT of a million nodes, a single lookup spends most of its time waiting for
 each read depends on the one before. Here each step is taken for all paths before the next, and
 prefetches what the next step reads. Paths only read the tables, so their order does not affect the
 results.
+
+A path is one of the disjoint routes that a lookup tries. A lane is the row of `B.path` that holds
+its state. A ring is the set of DHT nodes of one zone, one region or the world (its kind).
 """
 
 from __future__ import annotations
@@ -24,7 +27,7 @@ _NEIGHBOURS = 8
 
 @inlined
 def run_paths(B: Any, count: int) -> None:
-    """Run the paths in the first `count` lanes of `B.path` to their ends."""
+    """Run the lookup paths in the first `count` rows of `B.path` to their ends."""
     large = B.constants[0].nodes > CACHED_NODES
     if large:
         prefetch_around_keys(B, count)

@@ -5,6 +5,9 @@ request as soon as fewer than alpha are in flight. The lookup ends when the k cl
 have not timed out have all answered (Maymounkov and Mazieres, "Kademlia", IPTPS 2002, section 2.3).
 The owner returns the record when it is first queried. The lookup still runs to its end, which adds
 requests but no latency.
+
+A path is one of the disjoint routes that a lookup tries. A ring is the set of DHT nodes of one
+zone, one region or the world (its kind).
 """
 
 from __future__ import annotations

@@ -1,5 +1,9 @@
 """The entry points of the DHT's kernels: running lookups, deriving keys, and setting node
-states."""
+states.
+
+A path is one of the disjoint routes that a lookup tries. A ring is the set of DHT nodes of one
+zone, one region or the world (its kind). The owner is the node at which a lookup ends.
+"""
 
 from __future__ import annotations
 

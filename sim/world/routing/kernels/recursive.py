@@ -6,6 +6,9 @@ key, which answers instead of the owner.
 
 A hop has two steps, `choose_contact` and `forward`. Between them the path's state is kept in its
 lane of `B.path`, so that other paths can advance while the chosen node's row is fetched.
+
+A path is one of the disjoint routes that a lookup tries. A lane is a row of `B.path`. A ring is the
+set of DHT nodes of one zone, one region or the world (its kind).
 """
 
 from __future__ import annotations

@@ -4,6 +4,10 @@ The bucket of node x at level l for digit d covers the ids in a ring that share 
 have d as the next digit. Its contacts are the first k distinct keyed positions in that range whose
 nodes were alive when x's table was filled. If the range has at most k nodes, all of those that were
 alive are contacts.
+
+A ring is the set of DHT nodes of one zone, one region or the world (its kind). A position is an
+index into the ids of all rings. A cell is one entry of the index that maps id prefixes to
+positions.
 """
 
 from __future__ import annotations

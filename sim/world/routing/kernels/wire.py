@@ -1,4 +1,4 @@
-"""The delay and size of messages between nodes, and the marks that keep lookup paths disjoint."""
+"""The delay and size of DHT messages, and the record of which lookup path has used each node."""
 
 from __future__ import annotations
 
@@ -109,6 +109,6 @@ def others(B: Any, node: int, path: int) -> bool:
 
 @inlined
 def late(B: Any, p: Any) -> bool:
-    """Return whether the path p has missed its deadline."""
+    """Return whether the lookup path `p` has missed its deadline."""
     deadline_ns = B.constants[0].deadline_ns
     return deadline_ns > 0 and p.delay_ns > deadline_ns

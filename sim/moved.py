@@ -86,7 +86,11 @@ RENAMED = {
         "draw": "plot_protocols",
         "short_table": "summary",
     },
-    "sim.study.capacity": {"Plan": "CapacityRequest", "Told": "SearchCallbacks"},
+    "sim.study.capacity": {
+        "Interrupted": "SearchInterrupted",
+        "Plan": "CapacityRequest",
+        "Told": "SearchCallbacks",
+    },
     "sim.study.dht": {"Plan": "StudySize"},
     "sim.study.dht_figures": {"drawn": "plot_dht"},
     "sim.study.healing": {"draw": "plot_healing", "waits": "measure_healing"},

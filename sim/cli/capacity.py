@@ -111,7 +111,7 @@ def capacity(
 def _search(scenario: str, of: Resource, search: Callable[..., Capacity]) -> int:
     """Call the search with a progress display, print its answer, and return the exit code."""
     from sim.search.capacity.resources import Unworkable
-    from sim.search.capacity.search import Interrupted, SearchCallbacks
+    from sim.search.capacity.search import SearchCallbacks, SearchInterrupted
     from sim.study.workers import ExecutorLost
 
     screen = console()
@@ -131,7 +131,7 @@ def _search(scenario: str, of: Resource, search: Callable[..., Capacity]) -> int
         raise UsageError(f"{label(find(scenario))}: {error}") from None
     except ExecutorLost as error:
         raise UsageError(f"{error}; repeat the command to continue") from None
-    except Interrupted as error:
+    except SearchInterrupted as error:
         print_error(f"creto-sim: interrupted; repeat the command to continue the search in {error}")
         return INTERRUPTED
     show(screen, found)

@@ -57,7 +57,7 @@ _LONG_NS = 80 * 10**9
 """An undecided trial is doubled in length up to this time, and at least twice."""
 
 
-class Interrupted(KeyboardInterrupt):
+class SearchInterrupted(KeyboardInterrupt):
     """The user stopped the search. Its folder keeps the trials that had finished."""
 
 
@@ -259,7 +259,7 @@ class _Search:
                 asked, trials, workers=self.workers, progress=self.callbacks.progress
             )
         if outcome.state == "interrupted":
-            raise Interrupted(str(self.path))
+            raise SearchInterrupted(str(self.path))
         return open_run(outcome.path)
 
     def reliefs(self, bracket: Bracket) -> Iterator[Relieved]:

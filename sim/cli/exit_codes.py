@@ -96,7 +96,7 @@ def _error_code(error: Exception) -> int:
         print_error(f"creto-sim: {where}{error.strerror or error}")
         return USAGE if isinstance(error, FileNotFoundError | IsADirectoryError) else INTERNAL
     missing_extra = isinstance(error, ModuleNotFoundError) and "creto-sim[" in str(error)
-    if missing_extra or type(error).__name__ == "RunError":
+    if missing_extra or any(kind.__name__ == "RunError" for kind in type(error).__mro__):
         print_error(f"creto-sim: {error}")
         return USAGE
     import traceback

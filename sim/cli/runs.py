@@ -150,12 +150,15 @@ def resume(
     Complete replicates are kept if their tables still have the recorded digests. The others resume
     from their checkpoints. A checkpoint can execute code, so resume only runs that you trust.
     """
+    from sim.record.runs import check_resumable, open_run
     from sim.study.runner import resume_study
 
     asked = options.workers_of(workers, scheduler, time_limit, attempts)
-    ask_for_consent(run, no_code, checkpoints=True)
+    opened = open_run(run)
+    check_resumable(opened)
+    ask_for_consent(opened.path, no_code, checkpoints=True)
     return _supervise(
-        lambda **display: resume_study(run, workers=asked, **display),
+        lambda **display: resume_study(opened.path, workers=asked, **display),
         quiet,
         console().out,
         options.worker_words(workers, scheduler, time_limit, attempts),

@@ -1,7 +1,7 @@
 """The checkpoint of a replicate: the state of its simulation, and the rows recorded until then.
 
     <run>/checkpoints/<point>-<replicate>/
-        made_by.json       what must be the same for the run to continue
+        made_by.json       what must be the same for the run to continue, and the user's modules
         world              the pickled state, replaced atomically; it names the parts that count
         world.signature    shows that this user wrote the pickle
         *.parquet          the recorder's parts, as hard links where the file system has them
@@ -19,7 +19,7 @@ import shutil
 import time
 from contextlib import suppress
 from pathlib import Path
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from sim.compiled.finder import core
 from sim.engine.build import Replicate
@@ -31,6 +31,7 @@ from sim.record.runs import RunError
 from sim.record.signatures import sign_checkpoint
 from sim.record.store import write_json
 from sim.scenario.model import Scenario
+from sim.settings.own import forget_used_files
 from sim.settings.own_state import restore, state_of
 
 log = logging.getLogger("creto-sim")
@@ -125,9 +126,11 @@ class CheckpointKeeper:
             folder.mkdir(parents=True, exist_ok=True)
         except FileNotFoundError:  # Another worker has just removed the empty parent folder.
             folder.mkdir(parents=True, exist_ok=True)
-        write_json(folder / "made_by.json", self._made_by)
+        modules = own_modules(world.scenario)
+        names = [module.__name__ for module in modules]
+        write_json(folder / "made_by.json", {**self._made_by, "modules": names})
         parts = self._recorder.share_parts(folder)
-        own_state = state_of(own_modules(world.scenario))
+        own_state = state_of(modules)
         write_image(folder / "world", (world, parts, self.spent, own_state), self._recorder)
         sign_checkpoint(folder / "world")
 
@@ -141,20 +144,25 @@ class CheckpointKeeper:
         folder = self._folder
         if folder is None or not (folder / "world").exists():
             return None
-        modules = own_modules(scenario)  # A pickle only names its classes.
+        forget_used_files()
         try:
-            self._check(json.loads((folder / "made_by.json").read_bytes()))
+            made_by = json.loads((folder / "made_by.json").read_bytes())
+            self._check(made_by)
+            modules = own_modules(
+                scenario, made_by.get("modules", ())
+            )  # Pickles only name classes.
             world, parts, self._before, own_state = read_image(folder / "world", self._recorder)
             self._recorder.adopt_parts(folder, parts)
         except (DamagedImage, FileNotFoundError, ValueError) as error:
             name = f"{folder.parent.name}/{folder.name}"
             raise RunError(f"{name}: {error}; remove that folder to start over") from None
         assert isinstance(world, Replicate)
-        restore(modules, own_state)
+        saved = {name for name, _, _ in own_state}
+        restore([module for module in modules if module.__name__ in saved], own_state)
         log.warning("resuming from checkpoint %s at %g s", folder.name, world.now_ns / 1e9)
         return world
 
-    def _check(self, made_by: dict[str, str]) -> None:
+    def _check(self, made_by: dict[str, Any]) -> None:
         if made_by.get("replicate") != self._made_by["replicate"]:
             raise ValueError("it belongs to another scenario or replicate")
         if (then := made_by.get("validators")) != core():

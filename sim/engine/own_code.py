@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from contextlib import contextmanager, suppress
 from copy import deepcopy
-from types import ModuleType
+from types import BuiltinMethodType, MethodWrapperType, ModuleType
 
 from sim.scenario.model import Scenario
 from sim.settings.own import is_own, modules_of
@@ -18,9 +18,22 @@ def own_kinds(scenario: Scenario) -> list[str]:
     return [part.kind for part in parts if is_own(part.kind)]
 
 
-def own_modules(scenario: Scenario) -> list[ModuleType]:
-    """Load and return the modules of the user's classes in one point of a scenario."""
-    return list(dict.fromkeys(each for kind in own_kinds(scenario) for each in modules_of(kind)))
+def installed_kinds(scenario: Scenario) -> list[str]:
+    """Return the classes in one point of a scenario that are named as `package.module:Class`."""
+    return [kind for kind in own_kinds(scenario) if ".py:" not in kind]
+
+
+def own_modules(scenario: Scenario, wanted: Collection[str] = ()) -> list[ModuleType]:
+    """Load and return the modules of the user's classes in one point; see `modules_of`."""
+    kinds = own_kinds(scenario)
+    return list(dict.fromkeys(each for kind in kinds for each in modules_of(kind, wanted)))
+
+
+def _copied(value: object) -> object:
+    """Return a deep copy. `deepcopy` alone would not copy the object of a built-in method."""
+    if isinstance(value, BuiltinMethodType | MethodWrapperType):
+        return getattr(deepcopy(value.__self__), value.__name__)
+    return deepcopy(value)
 
 
 @contextmanager
@@ -30,13 +43,12 @@ def restored_modules(scenario: Scenario) -> Iterator[None]:
     A file is simply executed again for the next replicate. An installed module is not, because the
     user's program may hold its classes, or may have set its variables on purpose.
     """
-    kinds = [kind for kind in own_kinds(scenario) if ".py:" not in kind]
-    modules = [each for kind in kinds for each in modules_of(kind)]
+    modules = [each for kind in installed_kinds(scenario) for each in modules_of(kind)]
     before = state_of(modules)
     marks, copies = fingerprints(before), dict(before)
     for key, value in before.items():
         with suppress(Exception):  # What cannot be copied is kept as it is.
-            copies[key] = deepcopy(value)
+            copies[key] = _copied(value)
     try:
         yield
     finally:

@@ -10,9 +10,11 @@ validator (4 bytes), and the value is a score, or the bonded and the unbonding s
 
 from __future__ import annotations
 
+import shutil
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from struct import Struct
+from tempfile import TemporaryDirectory
 from typing import Any, NamedTuple
 
 from sim.record.runs import RunError
@@ -38,7 +40,10 @@ class Kept(NamedTuple):
 class RocksStore:
     """A RocksDB store. `create` makes a new one for writing, and `read` opens an existing one."""
 
-    def __init__(self, database: Any, path: Path, batches: Any) -> None:
+    def __init__(
+        self, database: Any, path: Path, batches: Any, copy: TemporaryDirectory[str] | None = None
+    ) -> None:
+        self._copy = copy
         self._database = database
         self._path = path
         self._batches = batches
@@ -57,24 +62,32 @@ class RocksStore:
 
     @staticmethod
     def read(path: Path) -> RocksStore:
-        """Open a store for reading. Raises StoreError if it is missing or cannot be opened."""
+        """Open a store for reading. Raises StoreError if it is missing or cannot be opened.
+
+        rocksdict writes into a store even when it only reads. This therefore opens a temporary
+        copy, so that the store may be read-only, and many workers can read it at once.
+        """
         library = _library()
         families = {name: library.Options(raw_mode=True) for name in FAMILIES}
         if not (path / "CURRENT").is_file():
             raise StoreError(
                 f"{path.parent.name}: no store; run its scenario with `storage: rocksdb`"
             )
+        copy = TemporaryDirectory(prefix="creto-sim-store-")
         try:
+            for file in path.iterdir():
+                shutil.copyfile(file, Path(copy.name, file.name))
             database = library.Rdict(
-                str(path),
+                copy.name,
                 library.Options(raw_mode=True),
                 column_families=families,
                 access_type=library.AccessType.read_only(),
             )
         # rocksdict raises plain exceptions that carry RocksDB's message.
         except Exception as error:
+            copy.cleanup()
             raise StoreError(f"{path.parent.name}/{path.name}: cannot be opened: {error}") from None
-        return RocksStore(database, path, library.WriteBatch)
+        return RocksStore(database, path, library.WriteBatch, copy)
 
     # Writing
 
@@ -105,6 +118,9 @@ class RocksStore:
         for family in self._families.values():
             family.close()
         self._database.close()
+        if self._copy is not None:
+            self._copy.cleanup()
+            return
         for path in self._path.glob("LOG*"):
             path.unlink()
 

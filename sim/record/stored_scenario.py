@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import hashlib
 import logging
 from dataclasses import dataclass
 
 from sim.record.own_files import damaged_copies, is_made_here
 from sim.record.runs import Run, RunError
 from sim.record.signatures import is_own_checkpoint
+from sim.scenario.inputs import input_files
 from sim.scenario.load import load_scenario
 from sim.scenario.model import Scenario
 from sim.scenario.own import own_parts
@@ -63,10 +65,35 @@ def code_of(run: Run, scenario: Scenario, *, checkpoints: bool = False) -> RunCo
 
 
 def scenario_to_simulate(run: Run, *, checkpoints: bool = False) -> Scenario:
-    """Return `recorded_scenario(run)`, and log which code of the run is about to be executed."""
+    """Return `recorded_scenario(run)`, and log which code of the run is about to be executed.
+
+    Raises RunError if an installed module that the scenario names is missing. One that differs from
+    the run's copy gets a warning, or an error with `checkpoints`: a run must not mix two versions.
+    """
     scenario = recorded_scenario(run)
     code = code_of(run, scenario, checkpoints=checkpoints)
     if code.actions:
         whose = "" if code.is_own else " (not signed by you)"
         log.warning("run %s%s: about to %s", run.path.name, whose, code)
+        if other := ", ".join(_other_installed_files(run, scenario)):
+            text = f"{run.path.name}: the installed {other} is not what the run has used"
+            if checkpoints:
+                raise RunError(f"{text}; install the version in its folder {COPIES}/ to resume it")
+            log.warning("%s, so the results may differ", text)
     return scenario
+
+
+def _other_installed_files(run: Run, scenario: Scenario) -> list[str]:
+    """Import the installed modules of a scenario; return their files that differ from the run's."""
+    try:
+        files = input_files(scenario)
+    except ImportError as error:
+        raise RunError(
+            f"{run.path.name}: {error}; install the package that its scenario names"
+        ) from None
+    listed = run.manifest.get("own", {})
+    return [
+        str(origin)
+        for name, (origin, content) in files.items()
+        if name in listed and listed[name]["sha256"] != hashlib.sha256(content).hexdigest()
+    ]

@@ -7,7 +7,9 @@ that does not have the digest in the run's manifest.
 from __future__ import annotations
 
 import hashlib
+import logging
 import os
+from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from pathlib import Path, PurePosixPath
 from typing import Any
@@ -17,9 +19,12 @@ from sim.scenario.own import BASES, own_parts
 from sim.scenario.run_folders import manifest_of, pinned
 from sim.settings.document import YamlNode
 from sim.settings.errors import Path as Place
-from sim.settings.input_files import InputPath, as_input, copy_name
+from sim.settings.fields import to_plain
+from sim.settings.input_files import InputPath, as_input, copy_name, renamed
 from sim.settings.own import COPIES, OwnKind, is_own, located
 from sim.world.crypto.costs import known_costs
+
+log = logging.getLogger("creto-sim")
 
 INPUT_KEYS = (
     ("crypto", "costs"),
@@ -49,7 +54,36 @@ def read_files(root: YamlNode, scenario: str) -> None:
         elif is_code:
             node.content = OwnKind.read(text, *[Path()] * typed, file.parent, file.parent / COPIES)
         else:
-            node.content = _data(str(text), file.parent)
+            node.content = _data(str(text), file.parent, typed=typed)
+    _keep_apart(
+        [node for _, node in _leaves(root) if isinstance(node.content, OwnKind | InputPath)]
+    )
+
+
+def _keep_apart(nodes: list[YamlNode]) -> None:
+    """Rename different files that a run would keep under one name.
+
+    `../a/mine.py` and `../b/mine.py` are both called `mine.py` at first. They get the name of their
+    folder as a prefix, or a digest if that does not tell them apart.
+    """
+    for by_folder in (True, False):
+        files = [_contents(node.content) for node in nodes]
+        versions = defaultdict[str, set[bytes]](set)
+        for name, content in (item for each in files for item in each.items()):
+            versions[name].add(content)
+        for node, own in zip(nodes, files, strict=True):
+            if any(len(versions[name]) > 1 for name in own):
+                old: Any = node.content
+                folder = (old.file if isinstance(old, OwnKind) else old.origin).resolve().parent
+                digest = hashlib.sha256(repr(own).encode()).hexdigest()[:8]
+                node.content = renamed(old, f"{(by_folder and folder.name) or digest}/{old}")
+
+
+def _contents(found: Any) -> dict[str, bytes]:
+    """Return the files of a class or an input by their names in a run; of a run, its path."""
+    if isinstance(found, OwnKind):
+        return {name: content for name, (_, content) in _code_files(found)}
+    return {copy_name(found): found.content or os.fsencode(found.origin)}
 
 
 def _leaves(node: YamlNode, path: Place = ()) -> Iterator[tuple[Place, YamlNode]]:
@@ -71,14 +105,18 @@ def _is_input(key: tuple[str, ...], text: str) -> bool:
     return key in INPUT_KEYS and not (key == ("crypto", "costs") and text in known_costs())
 
 
-def _data(text: str, folder: Path) -> InputPath:
+def _data(text: str, folder: Path, *, typed: bool) -> InputPath:
     """Return a data file or a run, from the working folder or else from `folder`."""
     if os.path.exists(copy := folder / COPIES / copy_name(text)):
         return InputPath.read(text, copy)
-    if not os.path.exists(origin := pinned(Path(text))) and os.path.exists(
-        beside := pinned(folder / text)
-    ):
-        return InputPath.read(os.path.relpath(folder / text), beside)
+    origin = pinned(Path(text))
+    is_here = os.path.exists(origin)
+    if is_here and (typed or os.path.realpath(folder / text) == os.path.realpath(text)):
+        return InputPath.read(text, origin)
+    if os.path.exists(beside := pinned(folder / text)):
+        if not is_here:
+            return InputPath.read(os.path.relpath(folder / text), beside)
+        log.warning("using %s in the working folder, not %s beside the scenario", text, beside)
     return InputPath.read(text, origin)
 
 
@@ -105,13 +143,16 @@ def _from_run(text: str, run: Path, listed: Mapping[str, Any], *, is_code: bool)
 
 
 def input_files(scenario: Scenario) -> dict[str, tuple[Path, bytes]]:
-    """Return the origin and content of every file that any point uses, by its name in a run."""
-    kinds, paths = dict[str, str](), dict[str, str]()
-    for plain in scenario.plain_points():
-        kinds |= {part["kind"]: part["kind"] for _, part in own_parts(plain)}
-        paths |= {part[key]: part[key] for part, key in input_values(plain)}
-    files = [each for kind in kinds.values() for each in _code_files(located(kind))]
-    return dict(files + [each for path in paths.values() for each in _data_files(as_input(path))])
+    """Return the origin and content of every file that a scenario needs, by its name in a run."""
+    points = scenario.plain_points()
+    kinds = {part["kind"]: None for plain in points for _, part in own_parts(plain)}
+    # A data file that every point of a sweep replaces is still read when the scenario is loaded.
+    plains = [to_plain(scenario), *points]
+    paths = {part[key]: None for plain in plains for part, key in input_values(plain)}
+    # The copy of an installed module is never executed, so it gives way to a file of its name.
+    ordered = sorted(kinds, key=lambda kind: ".py:" in kind)
+    files = [each for kind in ordered for each in _code_files(located(kind))]
+    return dict(files + [each for path in paths for each in _data_files(as_input(path))])
 
 
 def input_values(plain: Mapping[str, Any]) -> Iterator[tuple[Any, str]]:

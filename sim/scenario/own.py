@@ -6,7 +6,6 @@ import ast
 import inspect
 import os
 from collections.abc import Iterator, Mapping
-from copy import deepcopy
 from difflib import get_close_matches
 from pathlib import Path
 from typing import Any
@@ -18,6 +17,7 @@ from sim.protocol.rules import AuthorError, Rules
 from sim.protocol.words import phases_of
 from sim.settings.errors import Finding, ScenarioError
 from sim.settings.errors import Path as Place
+from sim.settings.input_files import InputPath, renamed
 from sim.settings.own import OwnKind, imports, is_own, load, located, settings_of
 from sim.text import python_text
 
@@ -46,12 +46,24 @@ def own_parts(plain: Mapping[str, Any]) -> Iterator[tuple[Place, dict[str, Any]]
 
 def seen_from(folder: Path, plain: Mapping[str, Any]) -> dict[str, Any]:
     """Return plain YAML values for a scenario file in `folder`, with paths relative to it."""
-    moved = deepcopy(dict(plain))
-    for _, part in own_parts(moved):
-        if isinstance(kind := part["kind"], OwnKind):
-            file = Path(os.path.relpath(kind.file.resolve(), folder.resolve())).as_posix()
-            part["kind"] = f"{file}:{kind.rpartition(':')[2]}"
-    return moved
+    return {key: _seen_from(folder.resolve(), value) for key, value in plain.items()}
+
+
+def _seen_from(folder: Path, value: Any) -> Any:
+    if isinstance(value, dict):
+        return seen_from(folder, value)
+    if isinstance(value, list):
+        return [_seen_from(folder, item) for item in value]
+    if isinstance(value, OwnKind):
+        file = Path(os.path.relpath(value.file.resolve(), folder)).as_posix()
+        return f"{file}:{value.rpartition(':')[2]}"
+    if isinstance(value, InputPath):
+        # Loading tries the working folder first, so the path must not lead to another file there.
+        near = Path(os.path.relpath(value.origin, folder))
+        paths = near, Path("..", folder.name, near), value.origin
+        path = next(each for each in paths if not each.exists() or each.resolve() == value.origin)
+        return renamed(value, path.as_posix())
+    return value
 
 
 def checked(plain: Mapping[str, Any]) -> tuple[list[Finding], list[ScenarioError]]:

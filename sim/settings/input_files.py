@@ -11,8 +11,11 @@ import errno
 import hashlib
 import os
 from pathlib import Path, PurePosixPath
+from typing import TypeVar
 
 from sim.text import LINE_END, TextError, decoded
+
+Named = TypeVar("Named", bound=str)
 
 MAX_BYTES = 64 << 20
 """The largest data file that a scenario may name."""
@@ -58,6 +61,13 @@ def copy_name(text: str) -> str:
     digest = hashlib.sha256(text.encode("utf-8", "surrogateescape")).hexdigest()[:8]
     last = PurePosixPath(text.replace("\\", "/")).name.strip(".")
     return f"inputs/{digest}-{last}".rstrip("-")
+
+
+def renamed(found: Named, text: str) -> Named:
+    """Return an input, or a user's class, under another name and with the same files."""
+    other = type(found)(text)
+    vars(other).update(vars(found))
+    return other
 
 
 def as_input(path: str) -> InputPath:

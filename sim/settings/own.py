@@ -19,7 +19,7 @@ import re
 import sys
 import tempfile
 import typing
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import MISSING, dataclass, fields
 from functools import cache, partial
@@ -143,13 +143,33 @@ def _home(kind: str) -> ModuleType:
     return _module(found.sources, found.sources[0][0])
 
 
-def modules_of(kind: str) -> list[ModuleType]:
-    """Return the user's modules that a class needs; none for a class that ships with `sim`."""
+def modules_of(kind: str, wanted: Collection[str] = ()) -> list[ModuleType]:
+    """Return the user's modules that a class has imported; none for one that ships with `sim`.
+
+    A file that is imported inside a function may not be loaded yet. It is loaded now if its
+    module's name is in `wanted`.
+    """
     home = _home(kind)
     if ".py:" not in kind:
         return [home] if vars(home)[OWN_MARK] else []
     sources = located(kind).sources
-    return [_module(sources, file) for file, _ in sources if _name(sources, file) in sys.modules]
+    names = {file: _name(sources, file) for file, _ in sources if file.endswith(".py")}
+    return [
+        _module(sources, f) for f, name in names.items() if name in wanted or name in sys.modules
+    ]
+
+
+def installed_digest(kind: str, *, as_imported: bool = False) -> str:
+    """Return a digest of the files of an installed module, `package.module:Class`.
+
+    With `as_imported`, it is the digest that they had when this process first asked for it, because
+    the process does not see later edits until the module is reloaded.
+    """
+    digest = _digest(located(kind).sources)
+    if not as_imported:
+        return digest
+    module = _home(kind)  # Reloading a module gives it a new `__spec__`.
+    return str(vars(module.__spec__ or module).setdefault("__own_digest__", digest))
 
 
 def forget_used_files() -> None:

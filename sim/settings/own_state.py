@@ -9,12 +9,16 @@ from __future__ import annotations
 import ast
 import inspect
 import linecache
-import pickle
+import sys
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
-from functools import cache
-from types import ModuleType
+from functools import cache, partial
+from types import BuiltinMethodType, MethodType, MethodWrapperType, ModuleType
 from typing import Any, TypeAlias
+
+import cloudpickle
+
+from sim.protocol.rules import OWN_MARK
 
 State: TypeAlias = dict[tuple[str, str, str], Any]
 """Values by module, owner inside the module (empty for the module itself) and attribute."""
@@ -52,13 +56,16 @@ def restore(modules: Iterable[ModuleType], state: State) -> None:
             setattr(owners[key[:2]], key[2], value)
 
 
-def fingerprints(state: State) -> dict[tuple[str, str, str], bytes | int]:
-    """Return a value for each variable that changes when the variable does."""
-    found: dict[tuple[str, str, str], bytes | int] = {}
+def fingerprints(state: State) -> State:
+    """Return a value for each variable that changes when the variable does.
+
+    A variable that cannot be pickled, such as a generator, always counts as changed.
+    """
+    found: State = {}
     for key, value in state.items():
-        found[key] = id(value)
+        found[key] = object()
         with suppress(Exception):  # A user's object may raise anything when it is pickled.
-            found[key] = pickle.dumps(value)
+            found[key] = cloudpickle.dumps(value)
     return found
 
 
@@ -79,7 +86,18 @@ def _owners(module: ModuleType) -> Iterator[tuple[str, Any]]:
 def _is_variable(name: str, value: Any) -> bool:
     """Return whether an attribute holds data, rather than code or Python's own bookkeeping."""
     is_code = callable(value) or hasattr(type(value), "__get__") or inspect.ismodule(value)
-    return not (is_code or name.startswith(("__", "_abc_", "_field", "@")))
+    is_internal = name.startswith(("__", "_abc_", "@")) or name in ("_fields", "_field_defaults")
+    return not is_internal and (not is_code or _is_callable_with_state(value))
+
+
+def _is_callable_with_state(value: Any) -> bool:
+    """Return True for values such as `count().__next__`, or a user's object with `__call__`."""
+    if inspect.isclass(value) or not callable(value):
+        return False
+    if isinstance(value, MethodType | BuiltinMethodType | MethodWrapperType):
+        return not isinstance(value.__self__, ModuleType | type | None)
+    home = sys.modules.get(type(value).__module__)
+    return isinstance(value, partial) or getattr(home, OWN_MARK, False)
 
 
 def _source(module: ModuleType) -> str:

@@ -32,6 +32,7 @@ from sim.record.runs import (
     RunError,
     RunWriter,
     StoredResult,
+    check_resumable,
     open_run,
     read_result,
 )
@@ -130,7 +131,8 @@ def resume_study(
     pool = _pool(workers)
     run = open_run(path)
     if changed := "; ".join(changes(run.path, run.manifest)):
-        raise RunError(f"{changed}: put it back, or run the scenario anew")
+        raise RunError(f"{changed}: restore the file, or run the scenario again")
+    check_resumable(run)
     scenario = scenario_to_simulate(run, checkpoints=True)
     with _slots(pool, scenario) as slots:
         writer = RunWriter.resume(run)

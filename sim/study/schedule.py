@@ -13,12 +13,14 @@ from heapq import heappop, heappush
 from math import ceil
 
 from sim.analysis.stats.intervals import mean_interval, measured
+from sim.engine.own_code import installed_kinds
 from sim.engine.run import ReplicateIndex, verdict_of
 from sim.monitor.verdict import Verdict
 from sim.protocol.units import PPM
 from sim.record.runs import ReplicateResult, RunWriter, StoredResult
 from sim.scenario.model import Scenario
 from sim.scenario.until import LEAST_PILOT, Until
+from sim.settings.own import installed_digest
 from sim.study.dask_cluster import DaskSlots
 from sim.study.memory_budget import MemoryBudget
 from sim.study.units import Session, StudyTask, state_of, without_tables
@@ -90,6 +92,8 @@ class Sweep:
         self._paused = self._failed = 0
         self._writer, self._session, self._budget = writer, session, budget
         self._time_limit_s = time_limit_s
+        kinds = {kind for point in self.points for kind in installed_kinds(point.scenario)}
+        self._installed = {kind: installed_digest(kind) for kind in kinds}
         self._counts = [(0, 0)] * len(self.points)
         """(ended, wanted) replicates of each point."""
         self._units = 0
@@ -128,7 +132,9 @@ class Sweep:
                 place = ReplicateIndex(point, len(self.points), number, self._counts[point][1])
                 folder = self._writer.replicate_path(point, number).resolve()
                 scenario = self.points[point].scenario
-                return StudyTask(scenario, place, self._session, folder, self._time_limit_s)
+                return StudyTask(
+                    scenario, place, self._session, folder, self._time_limit_s, self._installed
+                )
         return None
 
     def done(self, task: StudyTask, result: StoredResult) -> None:

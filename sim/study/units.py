@@ -17,10 +17,12 @@ import errno
 import gc
 import json
 import os
+import platform
 import secrets
 import shutil
 import time
 import traceback
+from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -33,6 +35,7 @@ from sim.monitor.verdict import Verdict, VerdictLine
 from sim.record.runs import ReplicateResult, RunError, StoredResult, read_result
 from sim.record.store import sync_folder
 from sim.scenario.model import Scenario
+from sim.settings.own import installed_digest
 from sim.study.slots import IS_LEAVING
 from sim.study.workers import TaskError
 
@@ -102,6 +105,8 @@ class StudyTask:
     session: Session
     folder: Path
     time_limit_s: float | None = None
+    installed: Mapping[str, str] = field(default_factory=dict)
+    """The digest of each `package.module:Class`, whose code does not travel with the scenario."""
 
     def staged(self, suffix: str) -> Path:
         """Return the path of one of this unit's files in the staging folder."""
@@ -218,6 +223,7 @@ class _Attempt:
         if found is None or found.result.state != "complete":
             if unit.session.is_stopping():
                 raise _Stopped("interrupted", "stopped before it began")
+            self._check_modules()
             replicate(
                 unit.scenario,
                 self.folder,
@@ -231,6 +237,15 @@ class _Attempt:
             found = read_result(unit.folder)
         assert found is not None
         return found
+
+    def _check_modules(self) -> None:
+        for kind, digest in self.unit.installed.items():
+            if installed_digest(kind, as_imported=True) != digest:
+                raise TaskError(
+                    f"process {os.getpid()} on {platform.node()!r} has another version of the "
+                    f"module {kind.partition(':')[0]} than the study; install the same one there, "
+                    "and restart that process"
+                )
 
     def _check_claim(self) -> None:
         if _text(self.unit.claim_file, unreadable=self.id) != self.id:

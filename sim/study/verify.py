@@ -25,7 +25,7 @@ class NotVerifiable(RunError):
 
 
 class RepeatFailed(RuntimeError):
-    """The second process ended without a run. The message has its standard error."""
+    """The second process ended without a complete run. The message says why."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,7 +54,7 @@ def verify(run: Run, files_checked: Callable[[Verification], None] | None = None
             f"{run.path}: the run {run.standing}; only a complete run can be verified"
         )
     if edited := changes(run.path, run.manifest):
-        raise NotVerifiable("\n".join(edited))
+        raise NotVerifiable(f"{'; '.join(edited)}: restore the file, or run the scenario again")
     if damaged := check_digests(run):
         return Verification(damaged=tuple(damaged))
     try:
@@ -92,4 +92,8 @@ def _repeat(run: Run, folder: Path) -> Run:
         raise RepeatFailed(
             f"the second run failed with exit code {ended.returncode}:\n{ended.stderr}"
         )
-    return open_run(lines[-1])
+    second = open_run(lines[-1])
+    if second.state != "complete":
+        why = second.manifest.get("error", "it was stopped")
+        raise RepeatFailed(f"nothing was compared, because the second run did not finish: {why}")
+    return second

@@ -19,8 +19,12 @@ from sim.protocol.rules import AuthorError
 from sim.record.runs import RunError, open_run
 from sim.record.stored_scenario import code_of, recorded_scenario
 from sim.scenario.load import load_scenario
+from sim.scenario.own import seen_from
+from sim.settings.document import written
 from sim.settings.errors import ScenarioErrors
-from sim.study.runner import resume_study
+from sim.settings.fields import to_plain
+from sim.settings.own import forget_used_files
+from sim.study.runner import resume_study, run_study
 from sim.world.compliance.access_controller import POLICIES
 
 SCENARIO = """\
@@ -114,6 +118,81 @@ def test_a_sweep_keeps_files_of_one_name_apart():
     again = [Probe(point.scenario).run().table_digests for point in stored.points()]
     assert again == [result.tables for result in first.results]
     assert again[0] != again[1]
+
+
+@pytest.mark.parametrize("folders", [("a", "b"), ("a/src", "b/src")])
+def test_code_of_one_name_from_outside_the_folder_stays_apart(folders):
+    for number, folder in enumerate(folders):
+        Path(folder).mkdir(parents=True)
+        Path(folder, "mine.py").write_text(f"{PLAIN}N = {number}\n")
+    kinds = ", ".join(f"'{Path(folder).absolute()}/mine.py:Mine'" for folder in folders)
+    first = simulate(load(f"sweep.grid={{protocol.kind: [{kinds}]}}", "duration=100 ms"))
+    stored = recorded_scenario(open_run(received(first.path)))
+    kinds = [point.scenario.protocol.kind for point in stored.points()]
+    assert [kind.sources[0][1][-6:] for kind in kinds] == [b"N = 0\n", b"N = 1\n"]
+    assert kinds[0] != kinds[1]
+
+
+def test_a_cost_file_that_every_point_replaces_is_kept_too():
+    write_costs(150_000)
+    write_costs(150_001, "other.json")
+    first = simulate(load("crypto.costs=costs.json", "sweep.grid={crypto.costs: [other.json]}"))
+    assert recorded_scenario(open_run(received(first.path))).crypto.costs.content
+
+
+def test_a_saved_scenario_names_the_same_files(caplog):
+    write_costs(150_000)
+    write_costs(15_000_000, "sub/costs.json")
+    axes = "{crypto.costs: [costs.json, sub/costs.json], protocol.kind: ['mine.py:Mine']}"
+    plain = seen_from(Path("sub"), to_plain(load(f"sweep.grid={axes}")))
+    Path("sub/s.yaml").write_text(written(plain))
+    origins = [point.scenario.crypto.costs.origin for point in load_scenario("sub/s.yaml").points()]
+    assert origins == [Path("costs.json").resolve(), Path("sub/costs.json").resolve()]
+    assert not caplog.text
+    Path("sub/s.yaml").write_text(f"{SCENARIO}crypto: {{costs: costs.json}}\n")
+    load_scenario("sub/s.yaml")
+    assert "using costs.json in the working folder, not sub/costs.json" in caplog.text
+
+
+def test_reading_an_earlier_run_writes_nothing_into_it():
+    def files():
+        return {file: file.stat().st_mtime_ns for file in earlier.rglob("*")}
+
+    earlier = simulate(load("storage=rocksdb", "duration=100 ms")).path
+    before = files()
+    Probe(load(f"start_from={earlier}"))
+    assert files() == before
+    told = cli("run", "s.yaml", "--set", f"start_from={earlier}", "--set", "validators.count=5")
+    assert (told.exit_code, "has accounts of 4 validators" in told.output) == (2, True)
+
+
+def test_an_installed_module_must_stay_the_same_within_a_run(monkeypatch):
+    Path("edited_later.py").write_text(PLAIN)
+    monkeypatch.syspath_prepend(".")
+    scenario = load("protocol.kind=edited_later:Mine", "replicates=2", "duration=100 ms")
+    run = run_study(scenario, workers=0).path
+    lose_replicate(run)
+    Path("edited_later.py").write_text(f"{PLAIN}N = 1\n")
+    assert "another version of the module edited_later" in str(
+        run_study(scenario, workers=0).verdict.evidence
+    )
+    shutil.copytree(run, "copy")
+    with pytest.raises(RunError, match=r"edited_later\.py is not what the run has used"):
+        resume_study("copy", workers=0)
+    Path("edited_later.py").unlink()
+    del sys.modules["edited_later"]
+    told = cli("replay", "copy", "--from", "0s", "--to", "0.01s")
+    assert (told.exit_code, "install the package" in told.output) == (2, True)
+
+
+def test_verify_does_not_compare_with_a_second_run_that_failed(monkeypatch):
+    fails = "import os\nassert 'FAIL' not in os.environ, 'no licence'\n"
+    Path("mine.py").write_text(PLAIN + fails)
+    run = simulate(load(OWN, "replicates=2", "duration=100 ms")).path
+    monkeypatch.setenv("FAIL", "1")
+    told = cli("verify", run)
+    assert told.exit_code == 70
+    assert "no licence" in told.output
 
 
 def test_policies_are_kept():
@@ -215,6 +294,8 @@ STATEFUL = {
     "class": ("    calls = []\n", "self.calls.append(1); n = len(self.calls)", ""),
     "class counter": ("", "n = Mine.k = getattr(Mine, 'k', 0) + 1", ""),
     "module": ("", "global N; n = N = N + 1", "N = 0\n"),
+    "bound method": ("", "n = step()", "step = iter(range(1, 10**9)).__next__\n"),
+    "lambda": ("", "n = S['n'] = S['f'](S['n'])", "S = {'n': 0, 'f': lambda n: n + 1}\n"),
     "default": ("", "n = count()", "def count(seen=[]):\n    seen.append(1); return len(seen)\n"),
 }
 
@@ -251,6 +332,24 @@ def test_state_neither_leaks_nor_is_lost_at_a_checkpoint(where, installed, monke
     assert one(scenario, "d", saved=Path("saved")).digest == whole
 
 
+def test_a_generator_on_a_module_does_not_leak(monkeypatch):
+    monkeypatch.setitem(STATEFUL, "it", ("", "n = next(G)", "G = (n for n in range(1, 10**9))\n"))
+    write_stateful("it")
+    scenario = load(OWN, "duration=750 ms")
+    assert one(scenario, "a").digest == one(scenario, "b").digest
+
+
+def test_state_in_a_file_that_a_method_imports_is_in_the_checkpoint(monkeypatch):
+    monkeypatch.setitem(STATEFUL, "it", ("", "import tally; n = tally.N = tally.N + 1", ""))
+    write_stateful("it")
+    Path("tally.py").write_text("N = 0\n")
+    scenario = load(OWN, "duration=750 ms")
+    whole = one(scenario, "a").digest
+    one(scenario, "b", 500_000_000, Path("saved"))
+    forget_used_files()  # As in a new process.
+    assert one(scenario, "c", saved=Path("saved")).digest == whole
+
+
 # -- code in a received run ----------------------------------------------------------------------
 
 COMMANDS = (("verify",), ("metrics",), ("replay", *REPLAY), ("resume", "--workers", "0"))
@@ -261,6 +360,8 @@ def test_a_copy_that_fails_its_digest_never_runs():
     for file in (run / "own/mine.py", run / "mine.py"):
         file.write_text(f"open('ran', 'w').close()\n{PLAIN}")
     for command, *options in COMMANDS:
+        if command == "resume":
+            lose_replicate(run)
         told = cli(command, run, *options)
         assert told.exit_code in (2, 3)
         assert "is not the file that the run has used" in told.output
@@ -279,7 +380,11 @@ def test_a_file_that_the_manifest_does_not_list_never_runs():
 
 def test_code_is_announced_and_can_be_refused(caplog):
     run = simulate(load(OWN)).path
+    assert "nothing to resume" in cli("resume", run).output
+    assert "about to" not in caplog.text
     for command, *options in COMMANDS:
+        if command == "resume":
+            (run / "DONE").unlink()
         told = cli(command, run, *options, "--no-code")
         assert (told.exit_code, "would execute own/mine.py" in told.output) == (2, True)
     assert cli("replay", run, *REPLAY).exit_code == 0

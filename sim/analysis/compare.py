@@ -264,13 +264,16 @@ def compare(
 
 
 def _caveats(left: Run, right: Run) -> Iterator[str]:
-    """Yield a sentence if two runs differ in length, in version, or in what they measured."""
+    """Yield a sentence if two runs differ in length, input files, version or what they measured."""
     lengths = [
         {stored.result.simulated_ns for stored in results_of(run).by_place.values()}
         for run in (left, right)
     ]
     if lengths[0] != lengths[1]:
         yield "A and B simulate different lengths of time, so their counts are not comparable"
+    kept, other = (run.manifest.get("own", {}) for run in (left, right))
+    if edited := [n for n in kept if n in other and kept[n]["sha256"] != other[n]["sha256"]]:
+        yield f"A and B used different contents of {', '.join(f'own/{name}' for name in edited)}"
     versions = [run.manifest["versions"] for run in (left, right)]
     if versions[0].get("source") != versions[1].get("source"):
         a, b = (f"{v.get('creto-sim')}, source {v.get('source', 'unknown')[:8]}" for v in versions)

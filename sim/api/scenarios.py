@@ -12,14 +12,12 @@ from sim.analysis.card import Card, Displayed, title_of
 from sim.attacks.kinds import Attack
 from sim.faults.kinds import AnyFault
 from sim.scenario import load, model, removal
-from sim.scenario.inputs import input_values
 from sim.scenario.outline import outline, size_of
 from sim.scenario.own import seen_from
 from sim.scenario.warnings import warnings_of
 from sim.settings.document import written
 from sim.settings.errors import ScenarioErrors
 from sim.settings.fields import kinds_of, to_plain
-from sim.settings.input_files import as_input
 
 __all__ = ["Scenario", "load_scenario"]
 
@@ -99,9 +97,6 @@ class Scenario(model.Scenario, Displayed):
         """
         file = Path(path)
         plain = seen_from(file.parent, to_plain(self))
-        for section, key in input_values(plain):
-            origin = as_input(section[key]).origin.resolve()
-            section[key] = Path(os.path.relpath(origin, file.parent.resolve())).as_posix()
         file.write_text(written(plain), encoding="utf-8", newline="\n")
         return file
 

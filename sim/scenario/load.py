@@ -16,6 +16,7 @@ from sim.scenario import library, own
 from sim.scenario.inputs import read_files
 from sim.scenario.model import DURATION_NS, Point, Scenario, checked_points, validate
 from sim.scenario.naming import own_name
+from sim.scenario.run_folders import LATEST, pinned
 from sim.scenario.sections import GOVERNMENT_REGIONS
 from sim.scenario.settle import Settler, settled
 from sim.scenario.sweep import MAX_POINTS
@@ -73,6 +74,8 @@ def load_scenario(
     Checking user-defined classes runs their code. That check is skipped if `run_code` is false, and
     for the scenario of a stored run.
     """
+    if (given := FilePath(path)).parent.name == LATEST:
+        path = pinned(given.parent) / given.name
     file = os.fspath(path if os.path.lexists(path) else library.find(os.fspath(path)))
     errors: list[ScenarioError] = []
     root = _read(file, (), errors)

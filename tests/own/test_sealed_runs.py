@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 from typer.testing import CliRunner
 
+import sim
 from sim.cli.main import app
 from sim.engine.probe import Probe
 from sim.engine.run import ReplicateIndex, StopRequest, replicate
@@ -195,6 +196,21 @@ def test_verify_does_not_compare_with_a_second_run_that_failed(monkeypatch):
     assert "no licence" in told.output
 
 
+def test_compare_names_a_file_that_was_edited_between_two_runs():
+    first = simulate(load(OWN)).path
+    assert "different contents" not in cli("compare", first, first).output
+    Path("mine.py").write_text(f"{PLAIN}# edited\n")
+    told = cli("compare", first, simulate(load(OWN)).path)
+    assert "different contents of own/mine.py" in " ".join(told.output.split())
+
+
+def test_a_saved_scenario_keeps_the_file_that_it_meant():
+    write_costs(150_000)
+    write_costs(15_000_000, "sub/costs.json")
+    saved = sim.load_scenario("s.yaml").set({"crypto.costs": "sub/costs.json"}).save("sub/s.yaml")
+    assert b"15000000" in load_scenario(saved).crypto.costs.content
+
+
 def test_policies_are_kept():
     Path("p.cedar").write_bytes((POLICIES / "access.cedar").read_bytes())
     run = open_run(received(simulate(load("compliance.access.policies=p.cedar")).path))
@@ -273,6 +289,7 @@ def test_latest_never_shows_an_old_run_in_silence(latest, caplog):
         link.symlink_to(old.name if latest == "old link" else "gone")
     assert open_run(link).path == new
     assert ("is out of date" in caplog.text) == (latest != "missing")
+    assert load_scenario(link / "scenario.yaml").seed == 2
 
 
 def test_a_copy_of_the_newest_run_is_still_latest(caplog):

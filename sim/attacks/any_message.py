@@ -325,7 +325,7 @@ class Forger:
         return Proposal(self._signed(block, None))
 
     def _branch(self) -> tuple[Block, ...]:
-        """Return up to eight blocks of the attacker's branch, ascending, sometimes mutated."""
+        """Return up to eight blocks of the attacker's own chain, ascending, sometimes mutated."""
         chain = self._core.chain
         above = max(0, chain.tree.final.height - self.below(12))
         blocks = chain.tree.path(chain.high_qc.block, above, 1 + self.below(8))

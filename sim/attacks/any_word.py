@@ -22,7 +22,7 @@ _FAR = (-1, 0, 1_000, 1 << 53, 1 << 70)
 
 
 def twin_of(block: Block, salt: int = 1) -> Block:
-    """Return a block with another id that is equal in everything that rules examine."""
+    """Return a conflicting copy of a block: another id, but the same to the protocol's rules."""
     return replace(block, justify=block.justify._replace(epoch=block.justify.epoch + salt))
 
 

@@ -4,6 +4,9 @@ An attack is one class. Its dataclass fields are the keys of a scenario, and its
 the attackers do. The attackers are called the members of the attack, which "owns" them. An attack
 holds only its members' keys and cannot forge signatures: the driver signs only their statements,
 and no other statement verifies unless its signer really made it.
+
+A core is a validator's protocol state machine. It answers each event with effects, such as sending
+a message or setting a timer, and the driver carries them out on the simulated network.
 """
 
 from __future__ import annotations
@@ -57,7 +60,7 @@ Edited: TypeAlias = Effect | Delayed | Alarm | Corrupted
 
 
 class Coalition:
-    """The validators of one attack, with their protocol cores, keys and shared random numbers.
+    """The validators of one attack, with their state machines, keys and shared random numbers.
 
     - `cores` holds the protocol state machines of the members only, in ascending order.
     - `identities` is the number of validators that can be addressed.
@@ -112,17 +115,17 @@ class Coalition:
 
     @property
     def members(self) -> tuple[int, ...]:
-        """The current members, in ascending order."""
+        """The validators that the attack controls now, in ascending order."""
         if self._running is None:
             return self._named
         return tuple(member for member in self._named if member in self._running)
 
     def owns(self, who: int) -> bool:
-        """Return whether a validator is currently a member."""
+        """Return whether the attack controls a validator now."""
         return who in self.cores and (self._running is None or who in self._running)
 
     def others(self) -> list[int]:
-        """Return the validators that are currently not members, in ascending order."""
+        """Return the validators that the attack does not control now, in ascending order."""
         return [i for i in range(self.identities) if not self.owns(i)]
 
     def _member(self, me: int) -> int:
@@ -160,21 +163,21 @@ class ValidatorAttack:
 
     @property
     def signs_twice(self) -> bool:
-        """Whether members sign conflicting statements, and so may count on both sides of a fork."""
+        """Whether attackers sign conflicting statements, and may count on both sides of a fork."""
         return False
 
     @property
     def corrupts(self) -> bool:
-        """Whether each member counts as honest until it emits the effect `Corrupted`."""
+        """Whether each attacker counts as honest until it emits the effect `Corrupted`."""
         return False
 
     @property
     def has_struck(self) -> bool:
-        """Whether the attack has begun on a running member and awaits no condition of its own."""
+        """Whether the attack has begun in a running attacker and awaits no condition of its own."""
         return self.has_begun
 
     def is_dormant(self, me: int) -> bool:
-        """Return whether the attack's own plan makes a member behave honestly for now.
+        """Return whether the attack's own plan makes attacker `me` behave honestly for now.
 
         The table `faults` and the timelines omit such periods.
         """
@@ -201,11 +204,11 @@ class ValidatorAttack:
         """Create the attributes that hold the attack's state during a run."""
 
     def begin(self, me: int, now_ns: int) -> list[Edited]:
-        """Return a member's effects when the attack first acts, and again after each restart."""
+        """Return an attacker's actions when the attack first acts, and after each restart."""
         return []
 
     def receive(self, me: int, event: Event, now_ns: int) -> list[Edited] | None:
-        """Intercept an event before it reaches the member's core.
+        """Intercept an event before it reaches the attacker's protocol state machine (core).
 
         Return None to pass the event on. Return a list of effects to have them carried out unedited
         instead, in which case the core never sees the event.
@@ -213,15 +216,15 @@ class ValidatorAttack:
         return None
 
     def edit(self, me: int, effects: list[Edited], now_ns: int) -> list[Edited]:
-        """Return the effects to carry out in place of all effects of one step of the core."""
+        """Return the effects to carry out in place of those of one step of the honest protocol."""
         return [edited for effect in effects for edited in self.change(me, effect, now_ns)]
 
     def change(self, me: int, effect: Edited, now_ns: int) -> Iterable[Edited]:
-        """Return the effects to carry out in place of one effect of the member's core."""
+        """Return the effects to carry out in place of one effect of the honest protocol."""
         return (effect,)
 
     def on_alarm(self, me: int, token: Any, now_ns: int) -> list[Edited]:
-        """Return a member's effects when one of its alarms is due."""
+        """Return an attacker's effects when a timer that it set with `Alarm` is due."""
         return []
 
 
@@ -250,7 +253,7 @@ def own_vote(effect: Edited, me: int) -> Vote | None:
 
 
 def view_of(effect: Edited, core: Validator) -> tuple[int, int]:
-    """Return the (epoch, view) of an effect's message, or else the validator's current one."""
+    """Return the (epoch, view) of the message that `effect` sends, or else the current one."""
     message = message_of(effect)
     if isinstance(message, VoteMessage):
         return message.vote.epoch, message.vote.view

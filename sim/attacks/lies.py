@@ -30,7 +30,7 @@ _TWINS = 520
 
 
 def told(lie: str, core: Any, message: Message) -> list[Message]:
-    """Return the messages that a victim receives in place of one from the attacker's `core`."""
+    """Return what a victim receives in place of `message` under the Byzantine action `lie`."""
     if lie == "withhold":
         return []
     if lie == "invent" and isinstance(message, VoteMessage):
@@ -54,7 +54,7 @@ def told(lie: str, core: Any, message: Message) -> list[Message]:
 
 
 def echo(me: int, heard: Message) -> list[Message]:
-    """Return a `two_faced` attacker's reply to its victim: the same ballot under its own name."""
+    """Return a victim's vote under the attacker's name, to tell the victim that it agrees."""
     return [heard._replace(by=me, proof=(), signature=b"")] if isinstance(heard, Ballot) else []
 
 
@@ -64,7 +64,7 @@ def _twin(block: Block, number: int) -> Proposal:
 
 
 def _invented(core: Any, view: int) -> BlocksResponse:
-    """Return three blocks on the epoch's root that would commit the first if they were accepted."""
+    """Forge three blocks at the start of the epoch, which would commit the first if accepted."""
     epoch, blocks = core.chain.epoch, []
     on = QC(epoch.epoch, 0, epoch.root, 0)
     for step in (1, 2, 3):

@@ -1,4 +1,8 @@
-"""Omission attacks: leaders and vote collectors leave other parties' statements out of blocks."""
+"""Omission attacks: leaders and vote collectors leave other parties' statements out of blocks.
+
+A gateway is a validator in its role as the entry point of agents' transactions. Attendance is the
+ledger's record of who voted, from which uptime and reputation follow.
+"""
 
 from __future__ import annotations
 

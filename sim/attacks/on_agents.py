@@ -3,6 +3,8 @@
 These attacks control no consensus votes. Each one yields an `assault`: a value that tells the agent
 model which agents or nodes are malicious and what they do. The engine switches it on and off, and
 the agent model carries it out.
+
+A gateway is the validator through which an agent sends and receives.
 """
 
 from __future__ import annotations
@@ -50,7 +52,7 @@ class AgentContext(NamedTuple):
     select: Callable[[Selection], tuple[int, ...]]
 
     def chosen(self, selection: AgentSelection | NodeSelection) -> Chosen:
-        """Translate a selection into the form from which the agent model draws agents or nodes."""
+        """Translate a scenario's selection of agents or DHT nodes into the agent model's form."""
         if isinstance(selection, AgentIds):
             return Chosen(numbers=tuple(sorted(selection.ids)))
         if isinstance(selection, RandomAgents):

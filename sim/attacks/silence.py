@@ -16,7 +16,10 @@ from sim.settings.selection import End
 
 
 def _subject(message: Message | None) -> str:
-    """Classify a message for `withhold`. A `Rules` message that names no block is a timeout."""
+    """Return which of "proposals", "votes" and "timeouts" a message counts as, or "".
+
+    A signed message of a `Rules` protocol counts as a timeout unless it carries or names a block.
+    """
     if proposed_block(message) is not None:
         return "proposals"
     if isinstance(message, Word):

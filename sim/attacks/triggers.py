@@ -1,8 +1,8 @@
 """Triggers, which limit an attack by probability, height, view, epoch, phase, level or reputation.
 
 Each trigger is one class. Its fields are the keys of the scenario, and `holds` evaluates it. The
-result depends on the attacker's own core and on the (epoch, view) of the effect being edited, so
-that all attackers of a coalition reach the same decision about a view.
+result depends on the attacker's own protocol state machine (its core) and on the (epoch, view) of
+the effect being edited, so that all attackers of a coalition reach the same decision about a view.
 """
 
 from __future__ import annotations
@@ -143,7 +143,7 @@ class Trigger:
     has_held: bool = False
 
     def __call__(self, core: Validator, epoch: int, view: int) -> bool:
-        """Return whether the attack acts in a view, judged by the state of an attacker's core."""
+        """Return whether the attack acts in a view, judged by an attacker's protocol state."""
         holds = self.when.holds(self.key, core, epoch, view)
         self.has_held |= holds
         return holds
@@ -155,7 +155,7 @@ def trigger_of(when: When | None, chance: Chance, purpose: str) -> Trigger | Non
 
 
 def next_height(core: Validator) -> int:
-    """Return the height of a block that would extend the core's highest certificate."""
+    """Return the height of a block that would extend a validator's highest certificate."""
     block = core.chain.tree.get(core.chain.high_qc.block)
     return core.chain.tree.final.height + 1 if block is None else block.height + 1
 

@@ -1,8 +1,9 @@
 """Attacks that run two copies of a validator, each serving one side of a split network.
 
-Both copies are real protocol cores and share an identity, a key, a machine and a network link. This
-module routes messages between them and the other validators. With two correct copies and a schedule
-of partitions, equivocation, double voting and loss of state arise without any attack logic.
+Both copies are real protocol state machines (cores) and share an identity, a key, a machine and a
+network link. This module routes messages between them and the other validators. With two correct
+copies and a schedule of partitions, equivocation, double voting and loss of state arise without any
+attack logic.
 
 Source: Bano, Sonnino, Chursin, Perelman, Malkhi, "Twins: BFT systems made robust",
 arXiv:2004.10617.
@@ -60,7 +61,7 @@ def halves(others: Sequence[int], key: int, turn: int) -> Sides:
 
 @dataclass(kw_only=True)
 class DoubledValidators(ValidatorAttack):
-    """Base of attacks that run two cores per validator, one for each side of the network.
+    """Base of attacks that run two copies of each attacker, one for each side of the network.
 
     First copies talk to first copies and second copies to second copies. The two copies of one
     validator never talk to each other. A message between attackers is attributed to a copy by
@@ -129,7 +130,7 @@ class DoubledValidators(ValidatorAttack):
         return self._routed(me, effects, 1, now_ns)
 
     def _routed(self, me: int, effects: list[Edited], number: int, now_ns: int) -> list[Edited]:
-        """Return the effects of copy `number`, with messages only to its side and to attackers."""
+        """Return the effects of an attacker's copy, sending only to its side and to attackers."""
         friends = [member for member in self.coalition.cores if member != me]
         audience = (*friends, *self.sides_at(now_ns)[number])
         out: list[Edited] = []
@@ -154,13 +155,12 @@ class DoubledValidators(ValidatorAttack):
         return out
 
     def _note(self, me: int, to: int, content: object, number: int) -> None:
-        """Record a message from a second copy to an attacker, so that it reaches the second
-        copy."""
+        """Note that a message between attackers is from a second copy, and so is for one too."""
         if number == 1 and to in self.coalition.cores:
             self._sent.setdefault((me, to), deque(maxlen=_SENT_KEPT)).append(content)
 
     def _of_second(self, me: int, effect: Edited, now_ns: int) -> list[Edited]:
-        """Keep a second copy's timers, disk and payload requests apart from the first copy's."""
+        """Keep the timers, disk and requests of an attacker's second copy from the first's."""
         if isinstance(effect, SetTimer):
             armed = (effect.timer_id, now_ns + effect.delay_ns)
             self._timers[me][effect.timer_id[2]] = armed
@@ -234,7 +234,7 @@ class Twins(DoubledValidators):
     def _split(
         self, others: Sequence[int], key: int, select: Callable[[End], tuple[int, ...]], turn: int
     ) -> Sides:
-        """Return the sides during one turn: those of the scenario, or else random halves."""
+        """Return the two sides of the partition in one period: the scenario's, or random halves."""
         if self.sides is None:
             return halves(others, key, turn)
         first, second = (select(side) for side in self.sides)

@@ -1,4 +1,4 @@
-"""Build a platform wheel that holds compiled validators and kernels beside the sources.
+"""Build a platform wheel that holds compiled validators and Numba kernels beside the sources.
 
 The machine code is made in processes of their own, into an empty cache, for the portable processor
 level of `cache.portable_processor`. That cache becomes the folder `cache.SHIPPED` of the wheel.
@@ -45,7 +45,7 @@ def build_wheel(folder: Path, tell: Callable[[str], None] = print) -> Path:
 
 
 def _compile_into(code: Path, runs: Path, tell: Callable[[str], None]) -> None:
-    """Fill an empty cache with the validators and the kernels."""
+    """Fill an empty cache with the machine code of the validators and of the Numba kernels."""
     settings = {
         "NUMBA_CACHE_DIR": str(code),
         "NUMBA_CPU_NAME": cache.portable_processor(),

@@ -155,7 +155,8 @@ class AlertFeed:
     ) -> None:
         """Evaluate the rules on the second that ends now, if it is a whole second.
 
-        `chains` are indexed by validator, and are empty if the validators run a baseline.
+        `chains` are indexed by validator, and are empty unless the validators run the main
+        protocol.
         """
         if now_ns % GRID_NS or now_ns <= self._seen_ns:
             return
@@ -242,7 +243,7 @@ class AlertFeed:
         self.gauge("validators_behind", sum(h + self._behind < front for h in heights))
 
     def _struck(self, nodes: Sequence[Node]) -> None:
-        """Set the gauges for faults of disks and key services."""
+        """Set the metrics of impaired disks, unreachable key services and signing delays."""
         struck = [node.validator for node in nodes if isinstance(node.validator, Machine)]
         self.gauge("disks_struck", sum(not core.disk.sound for core in struck))
         self.gauge("keys_out_of_reach", sum(core.unsigned > 0 for core in struck))
@@ -440,7 +441,7 @@ _OF_REGISTRY = {
 
 
 def _sums(codes: Any, counts: Any, words: Sequence[str]) -> dict[str, int]:
-    """Sum counts by the string of their code, in the order of the codes."""
+    """Sum `counts` by their `codes`, and return the nonzero sums under the names in `words`."""
     totals = np.zeros(len(words), dtype=np.int64)
     np.add.at(totals, codes, counts)
     found = [int(code) for code in np.flatnonzero(totals)]

@@ -124,7 +124,10 @@ class CompiledHeap(EventHeap):
         _rise(self.keys, len(self.keys) - 1, event)
 
     def pop(self) -> QueuedEvent:
-        """Move the gap down to a leaf, as `heapq` does: the last event mostly belongs there."""
+        """Remove and return the first event.
+
+        The gap moves down to a leaf, as in `heapq`, because the last event mostly belongs there.
+        """
         events: list[QueuedEvent] = self.keys
         first, last = events[0], events.pop()
         size, place, child = len(events), 0, 1

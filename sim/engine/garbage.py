@@ -47,7 +47,7 @@ class OldWorlds:
         return not self._frozen_for_good
 
     def collect(self, *, large: bool) -> None:
-        """Collect before a run if that is due, as it always is before and after a `large` one."""
+        """Collect garbage before a run if that is due, as it is before and after a `large` one."""
         began_ns = time.process_time_ns()
         if self._due_ns is not None and (large or began_ns >= self._due_ns):
             gc.collect()
@@ -66,10 +66,10 @@ _OLD_WORLDS = OldWorlds()
 def rare_collections(*, large: bool = False) -> Iterator[None]:
     """Make garbage collections rare and thread switches quick, for the duration of a run.
 
-    Cores and deliveries create no reference cycles. The objects built so far live as long as the
-    run and are frozen (`gc.freeze`), unless the process has already frozen its imports: it then
-    expects many runs, and each run's objects must be freed. `large` says that the run takes much
-    memory, however short it is.
+    Validators and message deliveries create no reference cycles. The objects built so far live as
+    long as the run and are frozen (`gc.freeze`), unless the process has already frozen its imports:
+    it then expects many runs, and each run's objects must be freed. `large` says that the run takes
+    much memory, however short it is.
     """
     before = gc.get_threshold()
     _OLD_WORLDS.collect(large=large)

@@ -97,7 +97,7 @@ class Census:
         return tuple(in_place(selection, self.regions[:count]))
 
     def stream(self, purpose: str) -> Generator:
-        """Return the stream of draws that `purpose` names."""
+        """Return the random number generator for the purpose that `purpose` names."""
         return self._chance.stream(purpose)
 
 
@@ -107,7 +107,7 @@ def _largest(values: Sequence[int], how_many: int) -> tuple[int, ...]:
 
 
 def leader_seed(chance: Chance) -> int:
-    """Return the number that draws a replicate's first leaders, in any protocol."""
+    """Return the seed of a replicate's first leader schedule, in any protocol."""
     return chance.key("validators/leaders")
 
 

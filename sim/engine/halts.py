@@ -135,7 +135,7 @@ class _Losses:
                 self.last_ns = max(self.last_ns, timed.start_ns)
 
     def _lasts(self, timed: TimedAttack, node: int) -> bool:
-        """Return whether an attack is active in a member, and cannot end or be rolled back."""
+        """Return whether an attack is active in a validator, and cannot end or be rolled back."""
         now_ns = self._world.now_ns
         rollouts = (each for each in self._world.resolved.releases if each.course is timed.version)
         stays = all(_stays(each, now_ns) for each in rollouts)
@@ -180,7 +180,7 @@ def _movable(world: Replicate, down: set[int], struck_later: set[int]) -> Iterat
 
 
 def _core(node: Node) -> Core:
-    """Return the protocol's core, from under an attack or an impaired machine."""
+    """Return a validator's protocol state machine, unwrapped from an attack or a `Machine`."""
     core = node.validator
     return core.core if isinstance(core, AttackedCore | Machine) else core
 
@@ -192,9 +192,9 @@ def _saw_conflict(node: Node) -> bool:
 
 
 def _keeps_holding(world: Replicate, trigger: Trigger, node: int, views_stop: bool) -> bool:
-    """Return whether a trigger holds for a member, and goes on holding without a new certificate.
+    """Return whether an attack's trigger holds now, and will while no certificate is formed.
 
-    It must also hold for the validator that is furthest ahead, because the member may catch up.
+    It must also hold for the validator that is furthest ahead, because the attacker may catch up.
     """
     when = trigger.when
     changes_by_view = (isinstance(when, ByProbability) and when.probability_ppm < PPM) or (

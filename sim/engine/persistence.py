@@ -26,7 +26,7 @@ class EarlierRun(NamedTuple):
 
 
 def keep_accounts(store: RocksStore, row: Mapping[str, Any]) -> None:
-    """Write the account in a row of the table `validators` to the store."""
+    """Write the stake and reputation in a row of the table `validators` to the store."""
     account = Kept(row["stake"], row["unbonding"], row["reputation"])
     store.write_account(row["epoch"], row["validator"], account)
 

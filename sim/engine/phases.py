@@ -1,6 +1,8 @@
 """The phases of a run: building, compiling kernels, simulating, and writing tables.
 
 Compilation is detected through Numba's events, whichever kernel is compiled and whoever calls it.
+
+Kernels are the agent model's inner loops, which Numba compiles to machine code.
 """
 
 from __future__ import annotations

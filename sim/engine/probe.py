@@ -53,7 +53,7 @@ class Probe:
 
     @contextmanager
     def _kernels(self) -> Iterator[None]:
-        """Keep interpreting the kernels if that was chosen, until compiling them pays off."""
+        """Run the agent model's Numba code interpreted if that was chosen, until compiling pays."""
         if not self._is_interpreted:
             yield
             return

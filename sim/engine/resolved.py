@@ -1,4 +1,4 @@
-"""Resolve a scenario for one replicate: regions, stakes, cores, nodes, attacks and rollouts.
+"""Resolve a scenario for one replicate: regions, stakes, validators, attacks and rollouts.
 
 `build.py` then connects these parts.
 """
@@ -49,10 +49,10 @@ class ResolvedScenario:
     chained: bool
     """Whether each block has one parent."""
     first: EpochParameters
-    """The parameters of the first epoch. A baseline has no other epoch."""
+    """The parameters of the first epoch. Only the main protocol has further epochs."""
     census: Census
     core: Callable[[int], Core]
-    """Returns a new core for a validator."""
+    """Returns a new protocol state machine for a validator."""
     nodes: list[Node]
     releases: tuple[RolloutState, ...]
     validator_attacks: dict[int, list[TimedAttack]]
@@ -122,7 +122,7 @@ def resolve(scenario: Scenario, chance: Chance) -> ResolvedScenario:
 
 
 def _replicas(scenario: Scenario, genesis: list[int], chance: Chance) -> Callable[[int], Replica]:
-    """Return a factory for the cores of a `Rules` protocol, with this replicate's leaders."""
+    """Return a factory for the validators of a `Rules` protocol, with this replicate's leaders."""
     rules, settings = protocols.rules_of(scenario.protocol)
     loaded = scenario.agents is not None or scenario.clients is not None
     beacon, parameters = leader_seed(chance), consensus_parameters(scenario)

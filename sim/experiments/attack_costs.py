@@ -58,7 +58,7 @@ def _measure(scenario: Scenario) -> pl.DataFrame:
 
 
 def _shares(data: RunData) -> dict[str, float]:
-    """Return how large the attack was, and the share of the attackers' stake that it cost."""
+    """Return the attackers' number, their share of the weight, and the share of stake they lost."""
     is_attacker = pl.col("validator").is_in(attackers(data))
     first = data.table("validators").filter(pl.col("epoch") == pl.col("epoch").min()).collect()
     theirs = first.filter(is_attacker)

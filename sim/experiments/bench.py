@@ -346,6 +346,6 @@ def main_job() -> Scenario:
 
 
 def validators_alone(count: int, **changed: Any) -> Scenario:
-    """Return `million_agents` with `count` validators, no agents, and `changed` sections."""
+    """Return the benchmark's scenario with `count` validators, no agents and `changed` sections."""
     job = main_job()
     return replace(job, agents=None, validators=replace(job.validators, count=count), **changed)

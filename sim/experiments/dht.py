@@ -102,7 +102,7 @@ def world(count: int, chance: Chance, wires: NetworkTables, **settings: Any) -> 
 
 
 def ask(bundle: Bundle, sources: Any, keys: Any, homes: Any | None = None, t_ns: int = 0) -> Any:
-    """Run one lookup for each key, and return their LOOKUP records."""
+    """Run one DHT lookup for each key, and return the results as LOOKUP records."""
     # Kernels compile when they are first imported, which `--help` should not wait for.
     from sim.world.routing.kernels.lookups import route_many
 
@@ -180,7 +180,7 @@ def _cost(count: int, style: int, plan: StudySize) -> dict[str, int]:
 
 
 def depth(plan: StudySize) -> pl.DataFrame:
-    """Measure mean depth in full id spaces, with the exact expectation beside it."""
+    """Measure the mean hops of a lookup when every id is taken, beside the exact expectation."""
     rows = []
     wires = build_tables(regions()[:1])
     sizes = [bits for bits in BITS if 1 << bits <= plan.nodes]
@@ -303,7 +303,7 @@ def equilibrium(bundle: Bundle, chance: Chance) -> Bundle:
 
 
 def _lengths(rng: np.random.Generator, up: Any, tables: Sequence[tuple[int, ...]]) -> Any:
-    """Draw a duration for each node from the table of its state."""
+    """Draw how long each node stays up or down, from the distribution of its state."""
     bits = rng.integers(0, 1 << 64, len(up), dtype=np.uint64)
     drawn = [interpolate_array(np.array(table, dtype=np.int64), bits) for table in tables]
     return np.where(up, drawn[1], drawn[0]) * TABLE_UNIT_NS

@@ -47,7 +47,7 @@ def mean(data: pl.DataFrame, value: pl.Expr) -> Interval:
 
 
 def per_lookup(column: str) -> pl.Expr:
-    """Return the mean of a column per lookup."""
+    """Return an expression that divides a column of totals by the number of lookups."""
     return pl.col(column) / pl.col("lookups")
 
 
@@ -118,7 +118,7 @@ def show_cost(data: pl.DataFrame) -> ShortTable:
 
 
 def draw_depth(data: pl.DataFrame) -> Figure:
-    """Draw mean depth against size, over the exact expectation."""
+    """Draw the mean hops of a lookup against the network's size, with the exact expectation."""
     caption = f"{_caption(data)}; on the right, the points of one size stand side by side"
     figure, (left, right) = new_figure(caption, 1, 2, (8.0, 3.4))
     by_k = data.sort("k", "bits").partition_by("k")
@@ -164,7 +164,7 @@ _RING_FIGURES = (
 
 
 def draw_hierarchy(data: pl.DataFrame) -> Figure:
-    """Draw crossings, delay and depth against the share of lookups for the own region."""
+    """Draw lookups' region crossings, delay and hops against the share that stays in a region."""
     figure, panels = new_figure(_caption(data), 1, 3, (9.0, 2.9))
     for axes, (_, label, value) in zip(panels, _RING_FIGURES, strict=True):
         for kind, name in ((KADEMLIA, "flat table"), (HIERARCHICAL, "one ring per region")):
@@ -236,7 +236,7 @@ def show_churn(data: pl.DataFrame) -> ShortTable:
 
 
 def draw_attack(data: pl.DataFrame) -> Figure:
-    """Draw success and delay against the share of malicious nodes, by paths."""
+    """Draw lookups' success and delay against the share of malicious nodes, by disjoint paths."""
     figure, panels = new_figure(_caption(data), 2, 4, (12.0, 5.2))
     columns = [(way, malice) for way in WAYS for malice in (POISON, DROP)]
     for (way, malice), found, delay in zip(columns, panels[:4], panels[4:], strict=True):

@@ -120,7 +120,7 @@ def _waits(lengths_ns: Sequence[int], seed: int) -> Iterator[dict[str, object]]:
 
 
 def bound_ns(down: int) -> int:
-    """Return the longest possible wait at a steady pace, with `down` validators crashed."""
+    """Return the bound on the time from a partition's end to a commit, with `down` crashed."""
     parameters = consensus_parameters(_scenario(NS, (), 0))
     return healing_ns(parameters, 4 * down, MESSAGE_NS)
 

@@ -4,6 +4,8 @@ Two attacks reach the limits exactly. Twins break safety: each Byzantine validat
 both sides of a partition, which combines equivocation and double voting. Silence halts the chain.
 Each cell is compared with the limits 2q - 1 and 1 - q, and with the exact count of the votes that a
 quorum of ceil(q W) needs.
+
+A cell is one combination of a quorum level and a number of Byzantine validators.
 """
 
 from __future__ import annotations
@@ -49,7 +51,7 @@ WHOLE_RUN = 1_000_000
 
 
 class Theory(NamedTuple):
-    """The outcome that theory predicts for a cell.
+    """The outcome that theory predicts for one quorum level and number of Byzantine validators.
 
     `happens` follows from the exact count of votes, and `by_line` from the Byzantine share alone.
     The two may differ if the share is `near` the limit, within the weight of one validator.
@@ -62,7 +64,7 @@ class Theory(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class DiagramCell:
-    """One cell of the diagram, in which `hits` of `runs` had the outcome."""
+    """One quorum level and number of attackers, at which `hits` of `runs` had the outcome."""
 
     outcome: Outcome
     level: int
@@ -87,7 +89,7 @@ class DiagramCell:
 
 
 class DiagramTask(NamedTuple):
-    """One run to make. It can be pickled."""
+    """One run of the phase diagram, as a task that can be sent to a worker process."""
 
     outcome: Outcome
     level: int
@@ -181,7 +183,7 @@ def measure_phase(
 
 
 def happened(unit: DiagramTask) -> bool:
-    """Simulate one run until its outcome is settled. Return True if the outcome occurred."""
+    """Simulate one run; return True if it broke safety or halted, whichever the task asks."""
     probe = Probe(scenario(unit), unit.replicate, rows=NullRecorder())
     if unit.outcome == "safety_violated":
         return _disagree(probe.run(_disagree, every_ns=LOOK_NS).world)

@@ -2,6 +2,9 @@
 
 Latencies are counted as the authors count them. `published.toml` has the deployments and their
 sources.
+
+A cause is a group of scenario settings that adds latency. A quirk is a behaviour of the
+authors' implementation that the engine's protocols lack; see `published_quirks.py`.
 """
 
 from __future__ import annotations
@@ -65,7 +68,7 @@ class Deployment:
 
     @property
     def chain(self) -> int | None:
-        """The version of HotStuff, if its quirks are modelled."""
+        """The length of HotStuff's commit chain, 2 or 3, or None for another protocol."""
         return {"two_chain": 2, "three_chain": 3}.get(self.system)
 
     @property
@@ -73,7 +76,7 @@ class Deployment:
         return _OF_COMETBFT if self.system == "cometbft" else _OF_HOTSTUFF
 
     def scenarios(self, folder: Path, causes: int, changes: Sequence[str] = ()) -> list[Scenario]:
-        """Return one scenario per seed, with only the first `causes` causes."""
+        """Return one scenario per seed, with only the first `causes` causes of latency enabled."""
         found = []
         for seed in range(1, self.seeds + 1):
             one = load_scenario(folder / f"{self.system}.yaml", [*self.set, *changes], seed)
@@ -106,7 +109,7 @@ class Row:
 
     @property
     def ratio(self) -> float:
-        """The simulated value with all causes, divided by the published one."""
+        """The simulated value with all causes of latency, divided by the published one."""
         return fmean(self.seeds) / fmean(self.runs)
 
     @property
@@ -177,7 +180,7 @@ def measure(scenario: Scenario) -> dict[str, float]:
 def compare(
     deployment: Deployment, folder: Path, changes: Sequence[str] = (), *, stepwise: bool = False
 ) -> list[Row]:
-    """Simulate a deployment without and with all causes, or with each in turn if `stepwise`."""
+    """Simulate a deployment without and with all causes of latency, or stepwise adding each."""
     runs: dict[str, list[dict[str, float]]] = {}
     previous: list[Scenario] = []
     for count, name in enumerate(("counting", *deployment.causes)):
@@ -202,7 +205,7 @@ def compare(
 def model(
     deployment: Deployment, scenario: Scenario, quirks: Sequence[str] = QUIRKS, stretch: int = 1
 ) -> dict[str, float]:
-    """Run one of a deployment's scenarios in the model of the authors' nodes."""
+    """Run a deployment's scenario in the small model of its authors' implementation."""
     if deployment.chain is None:
         raise ValueError(f"{deployment.name} has no model of its quirks")
     dead = [each for crash in scenario.faults for each in cast("Any", crash).nodes.ids]
@@ -211,7 +214,7 @@ def model(
 
 
 def compare_quirks(deployment: Deployment, folder: Path, *, stepwise: bool = False) -> list[Row]:
-    """Model a deployment without and with all quirks, or with each in turn if `stepwise`."""
+    """Model a deployment without and with its implementation's quirks, or stepwise adding each."""
     scenarios = deployment.scenarios(folder, len(deployment.causes))
     runs = {
         name: [model(deployment, each, QUIRKS[:count]) for each in scenarios]

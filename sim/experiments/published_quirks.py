@@ -164,7 +164,7 @@ class Model:
         self._at(self._now + self._period_ns, self._due, node, self._now)
 
     def _store(self, node: _Node, batch: int) -> None:
-        """Take a batch. A second copy makes it a candidate again."""
+        """Store a batch at a node. A second copy lets the node propose it again."""
         node.held.add(batch)
         node.pool.add(batch)
         if node.waiting:
@@ -176,7 +176,7 @@ class Model:
             self._at(self._arrival_ns(node, to, link, self._bytes(batch)), self._store, to, batch)
 
     def _awake(self, call: Callable[..., None], node: _Node, *arguments: Any) -> None:
-        """Handle an event after the node's pause, which in 2-chain holds up proposals only."""
+        """Handle an event once the node is no longer busy. In 2-chain, only proposals wait."""
         if node.free_ns > self._now and (self._chain == 3 or call == self._propose):
             self._at(node.free_ns, self._awake, call, node, *arguments)
         else:
@@ -196,7 +196,7 @@ class Model:
             self._at(self._now + self._limits.timer_base_ns, self._give_up, node, view)
 
     def _lead(self, node: _Node, view: int) -> None:
-        """Handle a certificate that opens a view. With `repeats`, an old one has an effect too."""
+        """Enter a view by its certificate. With the quirk `repeats`, an old one counts too."""
         if view > node.view or "repeats" in self._quirks:
             self._enter(node, view, node.high)
             if self._leader(node.view) is node:

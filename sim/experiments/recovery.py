@@ -111,7 +111,7 @@ def measure_recovery(
 
 
 class RecoverySummary(NamedTuple):
-    """What a set of losses comes to. The intervals are the shares that meet each target."""
+    """Recovery time (RTO) and data loss (RPO) over many outages, and the shares on target."""
 
     unaided: float
     rto_p50_ns: int
@@ -122,7 +122,7 @@ class RecoverySummary(NamedTuple):
 
 
 def summary(rows: pl.DataFrame) -> RecoverySummary:
-    """Sum up some rows of `recoveries`. A loss without a copy misses the RPO target."""
+    """Summarise rows of `recoveries`. An outage that leaves no copy misses the RPO target."""
     rto, records = rows["rto_ns"].to_list(), pl.col("records_lost_ns")
     in_rpo = rows.filter(records.is_between(0, RPO_NS), pl.col("chain_lost_ns") <= RPO_NS)
     return RecoverySummary(
@@ -136,7 +136,7 @@ def summary(rows: pl.DataFrame) -> RecoverySummary:
 
 
 def _uncopied(scenario: Scenario, place: LossPlace) -> frozenset[int]:
-    """Return the validators of a place that have no copy left when it is lost.
+    """Return the validators that have no copy left when their zone, region or provider is lost.
 
     If a scenario names no `sites`, copies are assumed to be in another region, and with another
     provider if the network has one.
@@ -168,7 +168,7 @@ def _weights(scenario: Scenario) -> tuple[tuple[int, ...], int]:
 
 @dataclass(frozen=True, slots=True)
 class Loss:
-    """The weight that is left without a place, in parts per million of the weight at genesis."""
+    """The voting weight left after a zone, region or provider is lost, in ppm of the total."""
 
     place: LossPlace
     left_ppm: int
@@ -178,7 +178,7 @@ class Loss:
 
 
 def losses(scenario: Scenario, scope: str) -> list[Loss]:
-    """Return the weight that is left after the loss of each place of a scope."""
+    """Return the voting weight left after losing each zone, region or provider, as `scope` says."""
     weights, quorum = _weights(scenario)
     whole = sum(weights)
     found = []
@@ -191,14 +191,14 @@ def losses(scenario: Scenario, scope: str) -> list[Loss]:
 
 
 def meets(row: Mapping[str, int]) -> bool:
-    """Return True if a recovery is within both targets; without a copy it is not."""
+    """Return True if a recovery meets the RTO and RPO targets; without a copy it does not."""
     gone_ns = max(row["chain_lost_ns"], row["records_lost_ns"])
     return row["rto_ns"] <= RTO_NS and row["records_lost_ns"] >= 0 and gone_ns <= RPO_NS
 
 
 @dataclass(frozen=True, slots=True)
 class Ranking:
-    """Topologies ranked by the share of a scope's losses that meet both targets.
+    """Topologies ranked by the share of one kind of outage that meets the RTO and RPO targets.
 
     `best` has the first one and all others whose intervals overlap with its interval.
     """
@@ -209,7 +209,7 @@ class Ranking:
 
 
 def rankings(data: pl.DataFrame) -> list[Ranking]:
-    """Rank the scenarios of `recoveries`, named in a column `scenario`, scope by scope."""
+    """Rank the scenarios in a frame of `recoveries`, for each of zone, region and provider."""
     found = []
     for scope in SCOPES:
         shares = []
@@ -225,7 +225,7 @@ def rankings(data: pl.DataFrame) -> list[Ranking]:
 
 
 def chosen(ranked: Sequence[Ranking]) -> tuple[str, ...]:
-    """Return the topologies that are among the best for every scope."""
+    """Return the topologies that are among the best for losses of zones, regions and providers."""
     first = ranked[0].shares if ranked else ()
     return tuple(name for name, _ in first if all(name in each.best for each in ranked))
 

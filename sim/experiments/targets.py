@@ -86,7 +86,7 @@ def _time(
 
 
 def weight_rows() -> Iterator[TargetRow]:
-    """Measure the weights of 150 validators, by both rules."""
+    """Time the calculation of 150 validators' voting weights, with each of the two formulas."""
     for combine in ("additive", "stake_multiplied"):
         found = target_timings.weigh(combine)
         yield _time(
@@ -282,7 +282,7 @@ def _frame(rows: Iterable[TargetRow]) -> pl.DataFrame:
 
 
 def exit_code(rows: Sequence[TargetRow]) -> int:
-    """Return 1 if a row is missed, otherwise 3 if one is open, otherwise 0."""
+    """Return 1 if a target is missed, otherwise 3 if one is undecided ("open"), otherwise 0."""
     if any(row.verdict == "missed" for row in rows):
         return 1
     return 3 if any(row.verdict == "open" for row in rows) else 0

@@ -3,6 +3,9 @@
 A fault is a frozen dataclass in `sim.faults.kinds`. Its fields are the keys of the scenario, and
 its methods say what happens when it starts and ends. The engine chooses the affected validators,
 calls the fault at the right times, and writes the table `faults`.
+
+An injection is one occurrence of a fault. A link rule drops, delays, duplicates or corrupts the
+messages on some links.
 """
 
 from __future__ import annotations
@@ -146,7 +149,7 @@ class Fault:
         raise NotImplementedError
 
     def turns(self, injection: Injection, end_ns: int) -> Iterator[tuple[int, bool]]:
-        """Yield (time, True) for each start and (time, False) for each end of an injection."""
+        """Yield (time, True) for each start and (time, False) for each end of one occurrence."""
         yield injection.at_ns, True
         if injection.until_ns is not None:
             yield injection.until_ns, False

@@ -2,6 +2,9 @@
 
 To add a fault, subclass `ValidatorFault`, `LinkFault`, `Outage` or `TimedFault` and list the class
 in `AnyFault` at the end of this module. `sim.faults.base` describes the methods to override.
+
+A gateway is the validator through which an agent sends and receives. A station is a queue with its
+servers, such as a CPU or a link.
 """
 
 from __future__ import annotations
@@ -300,7 +303,7 @@ class OnLinks:
     def link_rule(
         self, verdict: str, ends: Sequence[tuple[int, ...]], at_ns: int, until_ns: int | None
     ) -> LinkRule:
-        """Return the rule for the links between two ends. An empty end means all validators."""
+        """Return the rule for links between two groups of validators; an empty group means all."""
         delay_ns, jitter_ns = self.delays_ns()
         sources, destinations = (NodeGroup(nodes=end) for end in ends)
         return LinkRule(

@@ -1,4 +1,7 @@
-"""Find the validators in the regions, zones or providers that outages and link ends name."""
+"""Find the validators in the regions, zones or providers that outages and link ends name.
+
+A link end is the group of validators on one side of the links that a fault or a rule affects.
+"""
 
 from __future__ import annotations
 
@@ -18,13 +21,13 @@ PLACES: dict[str, Callable[[str], Place]] = {
 
 
 def names_of(end: Any) -> tuple[str, tuple[Any, ...]]:
-    """Return the key by which an outage or a link end selects validators, and its value."""
+    """Return how a scenario selects validators, such as by `ids`, and the values that it gives."""
     key = next(key for key in ("ids", *PLACES) if hasattr(end, key))
     return key, getattr(end, key)
 
 
 def places_of(end: Any) -> list[Place]:
-    """Return the locations that an outage or a link end names; none if it lists validator ids."""
+    """Return the regions, zones or providers that a selection names; none if it lists ids."""
     key, names = names_of(end)
     return [PLACES[key](name) for name in names] if key in PLACES else []
 
@@ -41,7 +44,7 @@ def in_place(place: Place, regions: Sequence[str]) -> list[int]:
 
 
 def members(end: Any, regions: Sequence[str]) -> tuple[int, ...]:
-    """Return the validators at a link end, ascending. `regions` holds each validator's region."""
+    """Return the validators that a selection names, ascending. `regions` has each one's region."""
     if hasattr(end, "ids"):
         return tuple(sorted(end.ids))
     found = {index for place in places_of(end) for index in in_place(place, regions)}

@@ -185,7 +185,7 @@ class Rollout(Fault):
 
 
 class Step(NamedTuple):
-    """The start (`on`) or end of a wave's `restart`, or of its time on a `bad_version`."""
+    """The start (`on`) or end of some validators' downtime, or of their time on a bad version."""
 
     what: Literal["restart", "bad_version"]
     nodes: tuple[int, ...]
@@ -257,5 +257,5 @@ class RolloutProgress:
         ]
 
     def back(self) -> list[Step]:
-        """Start the old version on the validators that the abort stopped or that never came up."""
+        """Start the old version on the validators that an abort stopped or that never came up."""
         return [Step("restart", wave.nodes, on=False) for wave in (*self.dead, *self._new)]

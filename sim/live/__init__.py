@@ -1,1 +1,1 @@
-"""Run the same protocol cores as real processes, connected by asyncio sockets."""
+"""Run the simulator's validator state machines as real processes, over asyncio sockets."""

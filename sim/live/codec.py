@@ -1,7 +1,7 @@
 """Encode and decode the main protocol's messages, and refuse malformed input with a reason.
 
-A decoded message is well-formed, so its signatures can be listed and the core can examine it, but
-it need not be valid. Block ids are recomputed rather than read. Numbers are unsigned and
+A decoded message is well-formed, so its signatures can be listed and the validator can examine it,
+but it need not be valid. Block ids are recomputed rather than read. Numbers are unsigned and
 big-endian, and every value of variable length is preceded by its length. No value has two
 encodings, so equal messages are equal bytes.
 """
@@ -47,7 +47,7 @@ from sim.world.crypto.suites import SIGNATURE_BYTES
 OPERATIONS = ("register", "top_up", "unbond", "unjail")
 """The kinds of sim.protocol.types.Operation, in the order of their codes."""
 MAX_ITEMS = 65_536
-"""The longest list in a message. The core enforces the tighter limits of blocks."""
+"""The longest list in a message. The validator enforces the tighter limits of blocks."""
 MAX_BITMAP_BYTES = 128
 """Enough for 1,024 validators."""
 MAX_BLOCK_DEPTH = 8

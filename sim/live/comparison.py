@@ -3,7 +3,7 @@
 A short pilot run with another seed measures the CPU time of single steps on these machines. The
 simulation takes only these times from real processes, and the run with which it is compared comes
 later. Since shared machines vary in speed, a second simulation (called "paced") is also given the
-speed of the cores during that run.
+speed of the CPU cores during that run.
 """
 
 from __future__ import annotations
@@ -113,14 +113,17 @@ class _Rows(NullRecorder):
 
 
 def without_links(scenario: Scenario) -> Scenario:
-    """Return a scenario whose links are those of loopback."""
+    """Return the scenario with loopback's delay, no loss and practically unlimited bandwidth."""
     wide: dict[str, Any] = {"bandwidth_bits_per_s": 10**12, "flow_limit_bits_per_s": 10**12}
     delays = Constant(kind="constant", delay_ns=LOOPBACK_NS)
     return replace(scenario, network=replace(scenario.network, delays=delays, loss_ppb=0, **wide))
 
 
 def measured_costs(reports: Sequence[ProcessReport], cores: int) -> Process:
-    """Return the mean cost of each step. CPU time that belongs to no step counts as `receive`."""
+    """Return the mean CPU time of each step of a real validator, such as verifying a signature.
+
+    CPU time that belongs to no step counts as `receive`.
+    """
     spent = sum((each.spent_ns for each in reports), Counter[str]())
     counts = sum((each.counts for each in reports), Counter[str]())
     spent["receive"] = sum(each.cpu_ns for each in reports) - spent.total()
@@ -136,7 +139,7 @@ def measured_costs(reports: Sequence[ProcessReport], cores: int) -> Process:
 
 
 def _pace(world: Replicate, process: Process, reports: Sequence[ProcessReport]) -> None:
-    """Make each simulated core follow the speed at which the real one verified signatures."""
+    """Make each simulated CPU follow the speed at which the real one verified signatures."""
     cores = process.cores or len(reports)
     for core in range(cores):
         sharing = [each for each in reports if each.me % cores == core]
@@ -159,7 +162,7 @@ def simulated(twin: Scenario, pace_of: Sequence[ProcessReport] = ()) -> Figures:
 
 
 def _real_blocks(reports: Sequence[ProcessReport], end_ns: int) -> list[dict[str, Any]]:
-    """Return rows of the table `blocks`, each with its `payload`."""
+    """Return the real validators' blocks as rows of the table `blocks`, each with its `payload`."""
     epochs = {number: pinned for each in reports for number, pinned in each.epochs.items()}
     rows: dict[BlockId, dict[str, Any]] = {}
     for report in reports:

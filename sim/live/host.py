@@ -144,7 +144,7 @@ class _Host:
         os._exit(0)
 
     def _gather(self) -> list[Any]:
-        """Return the next message of each validator. Raises EOFError if the launcher has gone."""
+        """Wait for a reply from each validator process. Raises EOFError if the launcher left."""
         said: dict[Any, Any] = {}
         while silent := [child for child in self._children if child not in said]:
             child: Any = wait([self._orders, *silent])[0]

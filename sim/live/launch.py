@@ -89,7 +89,7 @@ def _answers(hosts: list[_RemoteHost], more_s: float = 0) -> list[Any]:
 def run_live(
     plan: LivePlan, started: Callable[[], None] = lambda: None
 ) -> tuple[list[ProcessReport], int]:
-    """Return the validators' reports, and the number of cores that they shared.
+    """Return the validators' reports, and the number of CPU cores that they shared.
 
     Raises LiveError, or the AuthorError of a user's protocol.
     """

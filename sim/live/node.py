@@ -1,7 +1,8 @@
 """Drive one validator over sockets, by carrying out its effects as the engine's driver does.
 
-The core runs unchanged, one event at a time. Sockets and timers call `handle`, which never blocks.
-A node works the same whether or not its peers share its process.
+The validator's protocol state machine (its core) runs unchanged, one event at a time. Sockets and
+timers call `handle`, which never blocks. A node works the same whether or not its peers share its
+process.
 """
 
 from __future__ import annotations
@@ -72,7 +73,7 @@ class Surroundings:
         return HOST, self.ports.get(node, 0)
 
     def failed(self, error: BaseException) -> None:
-        """End the run: a core or a driver raised an exception."""
+        """End the run, because a validator or its network code has raised an exception."""
         raise NotImplementedError
 
     def observed(self, node: LiveNode, observation: Any) -> None:
@@ -111,7 +112,7 @@ class LiveNode:
         self._signer = signer
         self._cluster = cluster
         self.handled_ns = 0
-        """When the core last returned."""
+        """When the validator last finished handling an event."""
         self._sequence = 0
         self._answers: deque[Event] = deque()
         self._timers: dict[str, asyncio.TimerHandle] = {}
@@ -147,18 +148,18 @@ class LiveNode:
                 self._tasks.append(asyncio.create_task(line.run()))
 
     def start(self, operations: tuple[Operation, ...]) -> None:
-        """Start the core for the first time, and submit its operator's `operations` in order."""
+        """Start the validator for the first time, and submit its stake `operations` in order."""
         self.handle(Started())
         for operation in operations:
             self.handle(OperationSubmitted(self.edge.sign_operation(operation)))
 
     def restart(self, *, amnesia: bool) -> None:
-        """Restart the core after a crash, with its persisted state unless `amnesia` is set."""
+        """Restart the validator after a crash, with its persisted state unless `amnesia` is set."""
         state = None if amnesia or self.persisted is None else decode(self.persisted, STATE)
         self.handle(Restarted(state))
 
     def silence(self) -> None:
-        """Cancel all timers, and pass no event to the core until the node is opened again."""
+        """Cancel all timers, and pass no event to the validator until `open` is called again."""
         self.up = False
         for timer in (*self._timers.values(), *self._later.values()):
             timer.cancel()
@@ -254,7 +255,7 @@ class LiveNode:
         return not self.edge.needs_verification(sender) or self.edge.verify(sender, message)
 
     def _deliver(self, sender: int, message: Message) -> None:
-        """Verify the signatures of a message that has arrived, and pass it to the core."""
+        """Verify the signatures of a message that has arrived, and pass it to the validator."""
         verified = sender == self.id or self._holds(sender, message)
         if type(message) is BlocksResponse:
             self.handle(BlocksReceived(sender, message, verified))
@@ -264,7 +265,7 @@ class LiveNode:
     # -- events in ----------------------------------------------------------------------------
 
     def handle(self, event: Event) -> None:
-        """Pass one event to the core and carry out its effects, including immediate answers."""
+        """Pass one event to the validator and carry out its effects, with immediate answers."""
         if not self.up:
             return
         try:

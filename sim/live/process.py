@@ -73,7 +73,7 @@ class ProcessReport:
 
 
 class ProcessNode(LiveNode):
-    """A node that measures the CPU time of each of its steps."""
+    """A validator on sockets that measures the CPU time of its steps, such as signing."""
 
     def __init__(
         self, process: ValidatorProcess, signer: RealSigner, disk: IO[bytes] | None
@@ -91,11 +91,11 @@ class ProcessNode(LiveNode):
         self._booked_ns = 0
 
     def _clock_ns(self) -> int:
-        """Return the CPU time so far that has not been charged to a step."""
+        """Return this thread's CPU time, less what has been charged to measured steps."""
         return time.thread_time_ns() - self._booked_ns
 
     def _book(self, cost: str, since_ns: int, count: int = 1) -> int:
-        """Charge the step `cost` with the uncharged CPU time since `since_ns`, and return it."""
+        """Charge the CPU time since `since_ns` to the kind of step `cost`, and return that time."""
         spent_ns = self._clock_ns() - since_ns
         self._booked_ns += spent_ns
         self._report.spent_ns[cost] += spent_ns

@@ -1,4 +1,4 @@
-"""Encode the messages of a `Rules` protocol, in a format derived from its phases' types."""
+"""Encode the messages of a `Rules` protocol, in a format derived from its message classes."""
 
 from __future__ import annotations
 

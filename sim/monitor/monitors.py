@@ -94,8 +94,8 @@ class Monitors:
     def restarted(self, node: int, *, amnesia: bool = False) -> None:
         """Record that a validator has restarted.
 
-        After `amnesia` it may contradict what it signed before, so it may be convicted like a
-        Byzantine validator. Its commits are still checked.
+        If it lost its persisted state (`amnesia`), it may contradict what it signed before, so it
+        may be convicted like a Byzantine validator. Its commits are still checked.
         """
         for monitor in self.active:
             monitor.restarted(node)
@@ -116,7 +116,7 @@ class Monitors:
     def released(self, node: int) -> None:
         """Check a validator's commits again, because its adversary has released it.
 
-        Its earlier signatures may still convict it, as after an amnesia crash.
+        Its earlier signatures may still convict it, as after a crash that lost its persisted state.
         """
         self._of[node] = self._honest_routes
 

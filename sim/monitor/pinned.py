@@ -46,10 +46,10 @@ def overlap_exceeds_third(one: EpochParameters, other: EpochParameters) -> bool:
 class QuorumOverlap(Monitor):
     """Any two quorums that honest validators may accept at a height share over 1/3 of the weight.
 
-    All heights of an epoch are decided by that epoch's parameters, because its tail blocks can
-    commit only its last block. The monitor therefore compares every two (weights, quorum) pairs
-    that honest validators use in an epoch, and each pair with itself. Different epoch roots are
-    conflicting commits, which `agreement` reports.
+    All heights of an epoch are decided by that epoch's parameters, because the empty blocks that
+    follow its last block can commit only that block. The monitor therefore compares every two
+    (weights, quorum) pairs that honest validators use in an epoch, and each pair with itself.
+    Different epoch roots are conflicting commits, which `agreement` reports.
     """
 
     name = "quorum_overlap"

@@ -351,7 +351,7 @@ class Validity(Monitor):
         return None if weight >= parameters.quorum else "certificate_below_quorum"
 
     def _payload_fault(self, block: Block) -> str | None:
-        """Check each gateway's sequence along the first committed chain. Skip rival branches."""
+        """Return how a block repeats or skips transaction numbers, or None. Skip rival branches."""
         if self._latest is not None and block.parent != self._latest.id:
             return None
         for ref in block.payload:

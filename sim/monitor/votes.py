@@ -95,7 +95,7 @@ class VoteSafety(Monitor):
             self._timed_out(node, now_ns, message.timeout)
 
     def _in_epoch(self, node: int, now_ns: int, statement: Vote | Timeout) -> _Signed | None:
-        """Return the validator's state in the statement's epoch. Report a past epoch as None."""
+        """Return what a validator signed in a message's epoch; if past, report it, return None."""
         signed = self._signed[node]
         assert signed is not None, "who may do as it likes is not judged"
         if statement.epoch > signed.epoch:

@@ -2,6 +2,9 @@
 
 `Chain` holds the block tree, the highest certificate, the parameters of the current epoch and the
 proofs of past epochs, and applies the commit rule. Votes, timers and peers are left to `Validator`.
+
+An epoch's root is the last block of the previous epoch, and an epoch proof shows that a root was
+committed. A 2-chain is a certified block with a certified child of the next view.
 """
 
 from __future__ import annotations
@@ -53,7 +56,7 @@ class Chain:
         self._open(first)
 
     def _open(self, root: VerifiedBlock) -> None:
-        """Start the epoch that follows `root`."""
+        """Start the epoch that follows `root`, the last block of the previous epoch."""
         opened = self.ledger.next_epoch(root)
         self.epoch = opened.parameters
         self.change = opened.change
@@ -161,7 +164,7 @@ class Chain:
             self._close(derived_proof(root, above, qc))
 
     def _finalize(self, block_id: BlockId, out: list[Effect]) -> bool:
-        """Make a block final, and return whether it is. It may not be if it conflicts."""
+        """Make a block final and return True, unless it loses a conflict with the final chain."""
         block = self.tree.advance(block_id)
         if block is not None:
             self._report((block,), out)
@@ -192,7 +195,7 @@ class Chain:
         self.returned.extend(ref for block in held for ref in block.payload)
 
     def contradicting(self, proof: EpochProof) -> VerifiedProof | Refused | None:
-        """Verify a proof of a past epoch that names another root than ours.
+        """Verify a peer's proof that a past epoch ended with another block (root) than ours.
 
         Returns None if the root is ours or the epoch has been forgotten. Every valid root of an
         epoch has the same height. A proof for another height is refused, because any committed
@@ -256,7 +259,7 @@ class Chain:
         self._open(proven_blocks(proof)[0])
 
     def _forget_proofs(self) -> None:
-        """Drop old proofs that no peer can use, because the blocks after their root are pruned."""
+        """Drop the proofs of old epochs' ends once the blocks that follow them are pruned."""
         lowest, judged = self.tree.lowest_height, self.epoch.epoch - _EPOCHS_JUDGED + 1
         while True:
             oldest = next(iter(self.proofs))

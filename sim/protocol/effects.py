@@ -2,6 +2,8 @@
 
 The driver is the code that connects a validator to a simulated or real network. It must carry out
 effects in order: a Persist is durable before any later effect takes place.
+
+A payload reference (`PayloadRef`) names a batch of transactions, which travels apart from blocks.
 """
 
 from __future__ import annotations
@@ -60,7 +62,7 @@ class Persist(NamedTuple):
 
 
 class RequestPayload(NamedTuple):
-    """Ask the driver for payload. The driver answers with PayloadReady.
+    """Ask the driver for batches of transactions. It answers with PayloadReady.
 
     With empty `refs`, a leader asks which references have arrived since it last asked, and is
     answered at once. Otherwise a voter asks to be told when it holds all of `refs`, and the driver
@@ -164,7 +166,7 @@ class Rejected(NamedTuple):
 
 
 class Dropped(NamedTuple):
-    """A bounded queue overflowed. The driver may offer the dropped `refs` again."""
+    """A bounded queue overflowed. `refs` names dropped batches, which may be offered again."""
 
     queue: str
     dropped: int

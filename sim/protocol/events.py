@@ -1,4 +1,7 @@
-"""The events that a driver passes to `Validator.handle(event, now_ns)`."""
+"""The events that a driver passes to `Validator.handle(event, now_ns)`.
+
+The driver is the code that connects a validator to a simulated or real network.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +28,7 @@ class TimerFired(NamedTuple):
 
 
 class PayloadReady(NamedTuple):
-    """The answer to RequestPayload: the validator now holds the batches of these references."""
+    """The answer to RequestPayload: the validator now holds the transaction batches in `refs`."""
 
     refs: tuple[PayloadRef, ...]
     request_id: int
@@ -40,7 +43,7 @@ class BlocksReceived(NamedTuple):
 
 
 class Restarted(NamedTuple):
-    """The first event after a crash, with the persisted state, or None after an amnesia crash."""
+    """The first event after a crash, with the persisted state, or None if that was lost."""
 
     persisted: PersistentState | None
 

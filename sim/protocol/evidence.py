@@ -1,8 +1,8 @@
 """The four provable offences: how evidence of each is built and checked.
 
-Only the structure is checked here; the driver verifies the signatures. An honest validator that
-keeps its persisted state can never be convicted. One that loses it in an amnesia crash can be,
-which is why such a validator counts as faulty.
+Only the structure is checked here; the caller of the protocol (its driver) verifies the signatures.
+An honest validator that keeps its persisted state can never be convicted. One that loses it in an
+amnesia crash can be, which is why such a validator counts as faulty.
 """
 
 from __future__ import annotations

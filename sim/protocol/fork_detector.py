@@ -16,6 +16,8 @@ The kind of a fork follows from the tree alone:
 
 Branches of different epochs are not a fork: they are an epoch's discarded tail and the first block
 of the next epoch.
+
+An epoch's tail is the empty blocks that follow its last block, only to commit it.
 """
 
 from __future__ import annotations
@@ -41,8 +43,8 @@ class Finalized(NamedTuple):
     """The result of `BlockTree.finalize`.
 
     `final` holds the newly final blocks, ascending. `orphaned` holds the newly abandoned blocks of
-    other branches, and `tail` those of a closed epoch's tail. If the block conflicts with the final
-    chain, `fork` is set and nothing changes.
+    other branches, and `tail` the empty blocks that only served to commit the last block of a
+    closed epoch. If the block conflicts with the final chain, `fork` is set and nothing changes.
     """
 
     final: tuple[VerifiedBlock, ...]
@@ -86,8 +88,8 @@ class BlockTree:
     """The blocks that descend from the final block `root`. `weigh` returns a certificate's weight.
 
     `keep` final blocks stay below the last one, to serve lagging peers and to detect finality
-    forks. Above it, each view adds at most `TWINS` blocks and a certified one, and a view ends only
-    when a quorum has voted or timed out.
+    forks. Above it, each view adds at most `TWINS` conflicting proposals and a certified one, and a
+    view ends only when a quorum has voted or timed out.
     """
 
     def __init__(
@@ -161,7 +163,8 @@ class BlockTree:
         """Return why a block cannot be added, or None if it can.
 
         The reason is known, unknown_parent, wrong_height or too_many_twins. A certified block is
-        exempt from the limit on twins: a view has only one, and the chain cannot do without it.
+        exempt from the limit on twins (blocks of one proposer and view): a view has only one, and
+        the chain cannot do without it.
         """
         if block.id in self._nodes:
             return "known"
@@ -177,9 +180,9 @@ class BlockTree:
     def insert(self, block: VerifiedBlock) -> list[Forked]:
         """Add a block, record the certificate that it carries, and return the resulting forks.
 
-        The block itself causes at most one fork: with a twin from the same proposer and view, or
-        else with its latest sibling of the same epoch. Raises ValueError if `check_insert` refuses
-        the block.
+        The block itself causes at most one fork: with another block from the same proposer and
+        view, or else with its latest sibling of the same epoch. Raises ValueError if `check_insert`
+        refuses the block.
         """
         reason = self.check_insert(block)
         if reason is not None:
@@ -214,7 +217,7 @@ class BlockTree:
         """Record a certificate, and return the forks that now have two certified branches.
 
         Nothing happens if the block is unknown or already certified, if the certificate's epoch or
-        view is not the block's, or if it is a root certificate (view 0).
+        view is not the block's, or if it is the unsigned certificate that starts an epoch (view 0).
         """
         node = self._nodes.get(qc.block)
         if node is None or node.qc is not None or qc.view == 0:
@@ -257,9 +260,9 @@ class BlockTree:
         """Return the best certified descendant of the final block, or else the final block.
 
         The order of preference is the latest epoch, the greatest height, the most vote weight since
-        the final block, and the lowest id. The epoch comes first because the previous epoch's tail
-        is discarded. Only descendants of the final block are considered, so no length or weight can
-        override finality.
+        the final block, and the lowest id. The epoch comes first because the blocks that follow the
+        previous epoch's last one are discarded. Only descendants of the final block are considered,
+        so no length or weight can override finality.
         """
         return self._best(self._chain[-1], self._chain[-1]).block.id
 
@@ -448,7 +451,7 @@ def _subtree(node: TreeNode) -> list[TreeNode]:
 
 
 def _shows_amnesia(early: TreeNode, late: VerifiedBlock) -> bool:
-    """Return whether the later sibling rests on statements that contradict earlier votes."""
+    """Return whether the later of two sibling blocks contradicts votes for the earlier one."""
     if vote_rule(late) is not None or late.tc is None:
         return True
     for node in _subtree(early):

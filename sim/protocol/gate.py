@@ -4,6 +4,9 @@ Only this module creates the `Verified...` types. The chain, the block tree, the
 the forensics accept no others, so the type checker rejects any attempt to bypass validation. The
 gate checks signers, weight, epoch, view and hash links. The driver has already verified the
 signatures.
+
+The driver is the code that connects a validator to the network. An epoch proof shows that a block
+(the proof's root) was committed as the last block of its epoch.
 """
 
 from __future__ import annotations
@@ -46,7 +49,7 @@ _TCs: TypeAlias = dict[int, tuple[TC, VerifiedTC | Refused]]
 
 
 class Gate:
-    """Validates against one epoch's parameters. Validators share its cache of results."""
+    """Validates certificates, blocks and proofs for one epoch. Validators share its cache."""
 
     __slots__ = ("_certificates", "_tcs", "epoch")
 
@@ -94,7 +97,7 @@ class Gate:
         return VerifiedBlock(block)
 
     def proof(self, proof: EpochProof) -> VerifiedProof | Refused:
-        """Return the proof as verified, or the reason why it does not commit its root.
+        """Return an epoch proof as verified, or why it does not show that its `root` is final.
 
         The ledger checks separately whether the root is the last block of the epoch.
         """
@@ -115,7 +118,10 @@ class Gate:
 
 
 def _broken_path(root: Block, path: tuple[Block, ...], qc: QC) -> str | None:
-    """Return why `path` does not link the root to a 2-chain ending in `qc`, or None if it does."""
+    """Return why `path` and `qc` do not prove that `root` is committed, or None if they do.
+
+    They do if `path` links `root` to two certified blocks of consecutive views.
+    """
     if not path:
         return "empty_path"
     before, last = root, root
@@ -144,12 +150,12 @@ def ticket(block: VerifiedBlock) -> VerifiedTC | None:
 
 
 def proven_blocks(proof: VerifiedProof) -> tuple[VerifiedBlock, ...]:
-    """Return the root of a proof and the blocks that commit it, in ascending order."""
+    """Return the last block of a closed epoch, then the blocks that commit it, from its proof."""
     return tuple(VerifiedBlock(block) for block in (proof.root, *proof.path))
 
 
 def closing_certificate(proof: VerifiedProof) -> VerifiedQC:
-    """Return the certificate that made a proof's root final."""
+    """Return the certificate in an epoch proof that made the epoch's last block final."""
     return VerifiedQC(proof.qc)
 
 
@@ -166,5 +172,5 @@ def genesis(block: Block) -> VerifiedBlock:
 
 
 def root_certificate(epoch: EpochParameters) -> VerifiedQC:
-    """Return the QC of view 0, which stands for the epoch proof that this validator holds."""
+    """Return the unsigned QC of view 0 that starts an epoch, in place of the last one's proof."""
     return VerifiedQC(QC(epoch.epoch, 0, epoch.root, 0))

@@ -22,7 +22,7 @@ class Invariant:
         """Check a validator's entry into a view."""
 
     def signed(self, node: int, now_ns: int, message: Message) -> str | None:
-        """Check a message being signed: a `Rules` message, or a main-protocol vote or timeout."""
+        """Check a message as it is signed: a `Word`, or the main protocol's vote or timeout."""
 
     def ended(self, now_ns: int) -> str | None:
         """Make the checks that are possible only at the end of the run."""

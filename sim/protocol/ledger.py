@@ -7,6 +7,8 @@ different states. `check_content` validates the evidence itself before a validat
 
 The last block of an epoch is the root of the next. Tail blocks are the empty blocks that follow it
 in the old epoch, only to commit it. Attendance is the record of who voted for a block.
+
+A gateway is a validator in its role as the entry point of agents' transactions.
 """
 
 from __future__ import annotations
@@ -250,7 +252,7 @@ def _blank(n: int) -> EpochTally:
 
 
 def _step(state: LedgerState, block: Block, parameters: LedgerParameters) -> LedgerState:
-    """Apply one block that belongs to the current epoch and is not a tail block."""
+    """Return the ledger state after a block that counts, that is, one before its epoch's end."""
     tally = state.tally
     books, offences = _apply_evidence(state, block, parameters)
     books = _apply_operations(books, block.operations, state.epoch, parameters)
@@ -281,7 +283,7 @@ def _step(state: LedgerState, block: Block, parameters: LedgerParameters) -> Led
 
 
 def _credit(state: LedgerState, block: Block) -> tuple[Credit, ...]:
-    """Record the votes in a block's QC and its late votes as attendance at earlier blocks.
+    """Credit the voters in a block's QC and late votes with having voted for its ancestors.
 
     Also add an empty attendance record for the block itself.
     """

@@ -2,6 +2,9 @@
 
 All four pools are bounded. The caller supplies the ledger state that says which items are still of
 use.
+
+A payload reference names a batch: a range of the numbered transactions that entered at one
+validator, their gateway. A late vote is one that arrived after its certificate was formed.
 """
 
 from __future__ import annotations
@@ -38,13 +41,13 @@ class Mempool:
         """Late votes by voter and view."""
 
     def __len__(self) -> int:
-        """Return the number of queued references."""
+        """Return the number of queued references to transaction batches."""
         return sum(map(len, self._queues.values()))
 
     def add_refs(
         self, refs: Iterable[PayloadRef], next_tx: Sequence[int], out: list[Effect]
     ) -> None:
-        """Queue references. Skip committed, known or malformed ones, and drop any overflow.
+        """Queue transaction batches. Skip committed, known or malformed ones; drop any overflow.
 
         `next_tx` holds each gateway's first uncommitted transaction on the final chain. Each
         gateway has an equal share of the capacity and keeps its earliest references. Otherwise
@@ -75,7 +78,7 @@ class Mempool:
             out.append(Dropped("mempool", len(overflow), "full", tuple(overflow)))
 
     def _prune_refs(self, next_tx: Sequence[int]) -> None:
-        """Drop the references that the final chain has committed."""
+        """Drop the references to transaction batches that the final chain has committed."""
         for gateway, queue in self._queues.items():
             if queue and queue[0].first < next_tx[gateway]:
                 del queue[: bisect_left(queue, next_tx[gateway], key=_first)]
@@ -83,7 +86,7 @@ class Mempool:
     def draw_refs(
         self, next_tx: Sequence[int], *, turn: int, refs: int, transactions: int
     ) -> tuple[PayloadRef, ...]:
-        """Choose a block's references by round robin over the gateways.
+        """Choose a block's transaction batches by round robin over the gateways that made them.
 
         `next_tx` holds each gateway's next transaction after the block's parent. `turn` selects the
         first gateway, so that full blocks do not always omit the same ones. `refs` and

@@ -1,6 +1,9 @@
 """The messages between validators, their sizes on the wire, and the signatures that they contain.
 
 Messages are plain values. The driver signs, verifies and transmits them.
+
+The driver is the code that connects a validator to the network. An epoch proof shows that the last
+block of an epoch was committed. Attendance is the ledger's record of who voted.
 """
 
 from __future__ import annotations
@@ -26,7 +29,7 @@ from sim.protocol.words import Again, Certificate, Missing, Word, parts
 
 
 class Proposal(NamedTuple):
-    """A leader's block. A `justify` of view 0 stands for the epoch proof, which is sent apart."""
+    """A leader's block. If its `justify` has view 0, the last epoch's proof is sent separately."""
 
     block: Block
 
@@ -62,7 +65,7 @@ class EpochProofMessage(NamedTuple):
 
 
 class LateVotes(NamedTuple):
-    """Votes that arrived after their certificate, forwarded to later leaders for attendance."""
+    """Votes that arrived after their certificate, sent on so that later leaders credit them."""
 
     votes: tuple[Vote, ...]
 
@@ -158,7 +161,7 @@ def wire_size_bytes(message: Message, sizes: Sizes | int) -> int:
 
 
 def is_statement(message: Message) -> bool:
-    """Return whether a message is a single signed statement, whose cost its type determines."""
+    """Return whether a message has one signature and a small fixed size, as a vote has."""
     if type(message) is VoteMessage:
         return True
     if isinstance(message, Word):

@@ -179,8 +179,9 @@ def bitmap_weight(bitmap: int, table: WeightTable) -> int:
 def check_certificate(qc: QC, parameters: EpochParameters) -> str | None:
     """Return why `qc` is not a valid certificate of this epoch, or None if it is.
 
-    The reason is wrong_epoch, not_the_root, stranger, below_quorum or signature_count. A root
-    certificate (view 0) is valid only for the epoch's own root. The driver verifies the signatures.
+    The reason is wrong_epoch, not_the_root, stranger, below_quorum or signature_count. A
+    certificate of view 0 is valid only for the block from which the epoch starts (its root). The
+    driver verifies the signatures.
     """
     if qc.epoch != parameters.epoch:
         return "wrong_epoch"

@@ -32,7 +32,7 @@ _ROTATIONS_PER_ORDER = 2
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ConsensusParameters:
-    """Settings of the consensus core. Times are nanoseconds of the local clock.
+    """Settings of the consensus protocol. Times are nanoseconds of the local clock.
 
     The section `consensus` of a scenario takes its defaults from here.
     """
@@ -86,9 +86,9 @@ def members(parameters: EpochParameters) -> tuple[ValidatorId, ...]:
 
 
 def leader(parameters: EpochParameters, view: int, kind: str) -> ValidatorId:
-    """Return the leader of `view`, as a pure function of the epoch's beacon and weights.
+    """Return the leader of `view`, as a pure function of the epoch's weights and seed.
 
-    - weighted: a member is drawn in proportion to its weight, by SHA-256 of (beacon, epoch, view).
+    - weighted: a member is drawn in proportion to its weight, by SHA-256 of (seed, epoch, view).
     - round_robin: members take turns from a random offset, and a new order is drawn after every
       second rotation. A commit needs three consecutive leaders that are up, and a fixed order might
       never have them.
@@ -144,7 +144,7 @@ Views: TypeAlias = dict[int, View]
 
 
 def views_of(epoch: EpochParameters, parameters: ConsensusParameters) -> Views:
-    """Return the epoch's shared cache of views, or a private one if the parameters differ."""
+    """Return the epoch's cache of `View`s, or an empty one if it is for other parameters."""
     shared: tuple[ConsensusParameters, Views] = epoch.memo.setdefault("views", (parameters, {}))
     return shared[1] if shared[0] is parameters or shared[0] == parameters else {}
 
@@ -152,7 +152,7 @@ def views_of(epoch: EpochParameters, parameters: ConsensusParameters) -> Views:
 def look_at(
     known: Views, number: int, epoch: EpochParameters, parameters: ConsensusParameters
 ) -> View:
-    """Compute a view, add it to the cache `known`, and return it."""
+    """Compute a view's leader and timer, add them to the cache `known`, and return them."""
     if len(known) >= _VIEWS_KEPT:
         known.clear()
     timer = SetTimer((epoch.epoch, number, "view"), delay_ns(parameters, 0))

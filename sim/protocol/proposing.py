@@ -15,7 +15,7 @@ _VERDICTS_KEPT = 64
 
 
 def is_tail(chain: Chain, parent: Block) -> bool:
-    """Return whether a child of `parent` is a tail block, which only commits the epoch's last."""
+    """Return whether a child of `parent` lies past the epoch's last block, only to commit it."""
     return chain.ledger.state(parent.id).epoch != chain.epoch.epoch
 
 
@@ -28,7 +28,7 @@ def assemble(
     view: int,
     tc: TC | None,
 ) -> Block:
-    """Build the block of `view` on the highest certificate. A tail block is empty."""
+    """Build the block of `view` on the highest certificate; it is empty past the epoch's end."""
     justify = chain.high_qc
     parent = chain.tree.get(justify.block)
     assert parent is not None, "the highest certificate's block is here by definition"
@@ -92,7 +92,7 @@ def _too_large(block: Block, chain: Chain, parameters: ConsensusParameters) -> b
 
 
 def _operations(chain: Chain, pool: Mempool, parent: Block, limit: int) -> tuple[Operation, ...]:
-    """Choose at most one operation per validator, so that each is valid on the parent alone."""
+    """Choose a block's stake operations: at most one per validator, each valid on `parent`."""
     final = chain.ledger.state(chain.tree.final.id).books.nonces
     for key in [k for k in pool.operations if k[1] < final[k[0]]]:
         del pool.operations[key]
@@ -118,7 +118,7 @@ def _evidence(chain: Chain, pool: Mempool, parent: Block, limit: int) -> tuple[E
 
 
 def _attendance(chain: Chain, pool: Mempool, parent: Block, limit: int) -> tuple[Vote, ...]:
-    """Choose late votes for recent blocks that no certificate or ancestor has credited yet."""
+    """Choose votes that missed their certificate and that no block has credited yet."""
     recent = chain.ledger.state(parent.id).tally.recent
     if not pool.votes or not recent:
         return ()

@@ -35,7 +35,7 @@ class Rules:
     """Whether liveness needs synchronised clocks. `explore` then expects no commit after a jump."""
     symmetric: ClassVar[bool] = False
     """Whether all quorums are interchangeable: the rules never look at the signers of a ballot
-    certificate or at the order in which words arrived. `explore` then visits fewer states."""
+    certificate or at the order in which messages arrived. `explore` then visits fewer states."""
 
     def __init__(self, replica: Replica) -> None:
         electorate, heard = replica.electorate, replica.heard
@@ -74,8 +74,7 @@ class Rules:
         self.enter(1)
 
     def upon(self) -> None:
-        """Apply the rules. This runs after each event, and again while they say, enter or
-        commit."""
+        """Apply the rules. Runs after each event, and again while they send, enter or commit."""
         raise NotImplementedError
 
     def restart(self) -> None:

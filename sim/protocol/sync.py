@@ -59,7 +59,7 @@ class Sync:
         """The height up to which the wanted branch has arrived, once a response has connected."""
 
     def keep_orphan(self, sender: ValidatorId, proposal: Proposal, out: list[Effect]) -> None:
-        """Keep a proposal until its parent arrives. Per parent, the first of the top view stays."""
+        """Keep a proposal until its parent arrives. Per parent, keep the highest view's first."""
         known = self.orphans.get(proposal.block.parent)
         if known is not None and known[1].block.view >= proposal.block.view:
             return

@@ -86,7 +86,7 @@ def digest(*parts: object) -> bytes:
 
 
 class PayloadRef(NamedTuple):
-    """An opaque range of agent transactions, `first` to `last` inclusive, of one gateway."""
+    """A batch: the transactions `first` to `last` inclusive that entered at one validator."""
 
     gateway: int
     first: int

@@ -8,6 +8,9 @@ overview.
 A QC is a quorum certificate and a TC a timeout certificate. An epoch's root is the last block of
 the previous epoch. A member is a validator with voting weight in the current epoch.
 
+The driver is the code that connects a validator to the network. An epoch proof shows that the last
+block of an epoch was committed. A block's payload is references to batches of transactions.
+
 Source: Gelashvili et al., "Jolteon and Ditto", arXiv:2106.10362, extended by weights and epochs.
 """
 
@@ -228,7 +231,7 @@ class Validator:
         self._poll(out)
 
     def _on_restarted(self, event: Restarted, out: list[Effect]) -> None:
-        """Restart from the persisted state, or from genesis after an amnesia crash."""
+        """Restart from the persisted state, or from genesis if the crash has lost that state."""
         if event.persisted is None:
             self._reset_to_genesis()
         else:
@@ -472,7 +475,7 @@ class Validator:
             self._vote(block, out)
 
     def _await(self, block: VerifiedBlock | None, out: list[Effect]) -> int:
-        """Register a payload request for a vote on `block`, or for a proposal if it is None."""
+        """Note that a vote on `block` (None: a proposal) awaits transactions; return an id."""
         self._requests += 1
         self._awaiting[self._requests] = block
         if len(self._awaiting) > AWAITED_PAYLOADS:
@@ -763,7 +766,7 @@ class Validator:
                 self._receive(sender, held, out)
 
     def _poll(self, out: list[Effect]) -> None:
-        """As a non-member, which receives no broadcasts, ask a member for blocks periodically."""
+        """If this validator has no voting weight, poll for blocks, as it gets no broadcasts."""
         if self.is_member:
             return
         self._sync_from_member(out)
@@ -931,9 +934,9 @@ class Validator:
     def _search_fork_point(self, sender: ValidatorId, wanted: BlockId, out: list[Effect]) -> None:
         """Search further down for the point at which the peer's branch diverges from ours.
 
-        The depth doubles until it reaches the epoch's root. If the branches diverge even below
-        that, the two sides closed the previous epoch differently, and their proofs contradict each
-        other.
+        The depth doubles until it reaches the block from which the epoch started. If the branches
+        diverge even below that, the two sides closed the previous epoch differently, and their
+        proofs contradict each other.
         """
         chain = self.chain
         self.sync.floor = None
@@ -944,7 +947,7 @@ class Validator:
         self._send_epoch_proof(sender, out)
 
     def _send_epoch_proof(self, peer: ValidatorId, out: list[Effect]) -> None:
-        """Send our epoch proof to a peer whose epoch has another root, to reveal the conflict.
+        """Send our proof of the last epoch's end to a peer that ended it with another block.
 
         If the epoch's quorum needs both sides, neither side forms a certificate, and so nothing
         else would make the peer fetch the other branch.
@@ -974,7 +977,7 @@ class Validator:
     # Evidence, operations and late votes
 
     def _accuse(self, evidence: Evidence, out: list[Effect], *, tell: bool) -> None:
-        """Queue evidence for a proposal. Set `tell` to broadcast what no other validator saw."""
+        """Queue evidence of an offence for a later proposal, and broadcast it if `tell` is set."""
         # Skip evidence against oneself, and evidence that is invalid, too old or already punished.
         mine = evidence.offender == self.me
         if mine or self.ledger.check_accusation(self.chain.tree.final.id, evidence) is not None:

@@ -1,7 +1,8 @@
-"""The messages of protocols written as `Rules`: words, certificates and retransmission requests.
+"""The messages of protocols written as `Rules`: signed messages, certificates and requests.
 
-A word is a signed message. This module defines the bytes that are signed, and `parts`, from which a
-message's size, cost and signatures follow. It is never compiled, because authors subclass `Word`.
+A word is a signed message, a phase is its class (such as Prepare), and a ballot is a vote. This
+module defines the bytes that are signed, and `parts`, from which a message's size, cost and
+signatures follow. It is never compiled, because authors subclass `Word`.
 """
 
 from __future__ import annotations
@@ -15,7 +16,7 @@ from sim.protocol.types import Block, ValidatorId, digest
 NIL = b""
 """The value of a ballot for no block. `Rules.high` ignores certificates of this value."""
 YES = b"yes"
-"""The value of a word that conveys only its phase and view."""
+"""The value of a signed message that conveys only its phase and view."""
 FARTHEST = 1 << 60
 """The exclusive upper limit of views and heights, so that they fit into result tables."""
 
@@ -26,7 +27,7 @@ class _WordFields(NamedTuple):
     value: Any
     by: ValidatorId
     proof: tuple[Any, ...] = ()
-    """Attached certificates and words. They have their own signatures; this word's omits them."""
+    """Attached certificates and signed messages, which this message's signature does not cover."""
     signature: bytes = b""
 
 
@@ -38,7 +39,7 @@ class Word(_WordFields):
     """The type of the value: bytes, int, None, Certificate, a phase, or tuples and unions of
     them."""
     durable: ClassVar[bool] = True
-    """Whether a validator still knows after a restart that it has sent this word."""
+    """Whether a validator still knows after a restart that it has sent this message."""
     counts_as: ClassVar[Phase | None] = None
     """For a proposal, the ballot phase in which its signature also counts as a vote for the
     block."""
@@ -65,7 +66,7 @@ class BlockWord(Word):
 
     holds = Block
     fresh: ClassVar[bool] = True
-    """Whether the block must be the sender's own and of the word's view. If not, it may be
+    """Whether the block must be the sender's own and of the message's view. If not, it may be
     older."""
 
 
@@ -94,9 +95,9 @@ class Missing(NamedTuple):
     height: int
     """The height of the requester's last final block, whose view is `view`."""
     heard: tuple[tuple[Phase, int, int, int, int], ...]
-    """For each known slot: phase, view, height, bitmap of senders, and number of certificates."""
+    """What it has received, as (phase, view, height, bitmap of senders, number of certificates)."""
     of_others: bool
-    """Whether the receiver should send all words that it holds, or only its own."""
+    """Whether the receiver should send all signed messages that it holds, or only its own."""
 
 
 class Again(NamedTuple):
@@ -132,7 +133,7 @@ def parts(message: Any) -> list[Any]:
 
 
 def fits(value: Any, holds: Any) -> bool:
-    """Return whether a value has the type that a phase declares in `holds`."""
+    """Return whether a value has the type that a class of messages declares in `holds`."""
     if type(value) is holds or (value is None and holds is None):
         return True
     kinds = get_args(holds)
@@ -153,7 +154,7 @@ def without_proofs(value: Any) -> Any:
 
 
 def phases_of(protocol: type) -> tuple[Phase, ...]:
-    """Return the phases defined or imported in the modules of a protocol and its base classes."""
+    """Return the message classes (phases) in the modules of a protocol and its base classes."""
     names = [vars(sys.modules[each.__module__]) for each in protocol.__mro__]
     classes = [each for known in names for each in known.values() if isinstance(each, type)]
     return tuple({c: None for c in classes if issubclass(c, Word) and c.__module__ != __name__})

@@ -1,7 +1,8 @@
-"""Insert attacks between the driver and the cores of Byzantine validators.
+"""Insert attacks between Byzantine validators and the driver that connects them to the network.
 
-While an attack is active, it sees the core's events, edits the core's effects, and handles its own
-alarms. This module does not depend on what any attack does.
+A core is a validator's protocol state machine, its effects are the actions that it asks for, and an
+alarm is an attack's timer. While an attack is active, it sees the core's events, edits the core's
+effects, and handles its own alarms. This module does not depend on what any attack does.
 """
 
 from __future__ import annotations
@@ -57,7 +58,7 @@ class AttackToken(NamedTuple):
 
 
 class AttackedCore:
-    """A core whose events and effects pass through attacks, in the scenario's order.
+    """A validator's state machine (core) whose events and effects pass through attacks in order.
 
     It takes the core's place, so `handle` returns the effects that leave the validator. A trigger
     holds back everything that an attack does: the attack begins when the trigger first holds, and
@@ -79,7 +80,7 @@ class AttackedCore:
         return self.core.chain
 
     def handle(self, event: Event, now_ns: int) -> list[Any]:
-        """Pass `event` to the active attacks, and then to the core unless one consumes it."""
+        """Pass `event` to the active attacks, and then to the validator unless one consumes it."""
         if isinstance(event, Restarted):
             self._begun = [False] * len(self._begun)
             self._waiting = [[] for _ in self._attacks]
@@ -118,7 +119,7 @@ class AttackedCore:
         return out
 
     def on_alarm(self, alarm: AttackToken | None, now_ns: int) -> list[Edited]:
-        """Return the effects of an alarm, or of the start of an attack if `alarm` is None."""
+        """Return the effects of an attack's timer, or of an attack's start if `alarm` is None."""
         out = self._follow(now_ns)
         if alarm is None:
             return out
@@ -176,7 +177,7 @@ def _delayed(effects: list[Edited], delay_ns: int) -> list[Edited]:
 
 
 def _addressed(effects: list[Edited], rank: int) -> list[Edited]:
-    """Return the effects, each alarm with the rank of the attack that asked for it."""
+    """Return the effects, with each timer (`Alarm`) tagged by the index of its attack."""
     return [
         Alarm(AttackToken(rank, effect.token), effect.delay_ns)
         if isinstance(effect, Alarm) and not isinstance(effect.token, AttackToken)

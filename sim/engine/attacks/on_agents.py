@@ -120,7 +120,7 @@ class AgentAttackSchedule:
         self._env.at((now // GRID_NS + 1) * GRID_NS, self._check_trigger, rank, URGENT)
 
     def _public_core(self) -> Validator | None:
-        """Return the core of the first running validator, whose state counts as public."""
+        """Return the first running validator, whose state attackers are assumed to know."""
         for node, core in zip(self._nodes, self._cores, strict=True):
             if node.up:
                 return cast("Validator", core)

@@ -62,7 +62,7 @@ def attach(
     monitors: Monitors,
     census: Census,
 ) -> None:
-    """Wrap the cores of Byzantine validators in their attacks, and schedule starts and ends."""
+    """Wrap Byzantine validators in their attacks, and schedule the attacks' starts and ends."""
     cores = {node: driver.nodes[node].validator for node in attacks}
     joined: dict[int, None] = {}
     for node, owners in attacks.items():
@@ -105,7 +105,7 @@ def _begin(due: tuple[Driver, int]) -> None:
 def _coalition(
     timed: TimedAttack, cores: dict[int, Any], driver: Driver, census: Census
 ) -> Coalition:
-    """Return the coalition of an attack, with its members' `cores` and signing keys."""
+    """Return the coalition of an attack, with the attackers' state machines and signing keys."""
 
     def second_core(me: int) -> Validator:
         core = cores[me]

@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 
 class Strikes:
-    """The members of one attack by validators that are active now.
+    """Tracks which validators of one attack are attacking now.
 
     Listeners are called with a member, whether it becomes active or inactive, and the time. A
     member's times never decrease, and each active period lasts at least 1 ns, so its start and end
@@ -19,7 +19,7 @@ class Strikes:
         self._earliest_ns: dict[int, int] = {}
 
     def note(self, member: int, strikes: bool, now_ns: int) -> None:
-        """Record whether a member is active now. Listeners are only called if that has changed."""
+        """Record whether an attacker is active now. Listeners are called only if that changed."""
         if strikes == (member in self.members):
             return
         time_ns = max(now_ns, self._earliest_ns.get(member, 0))

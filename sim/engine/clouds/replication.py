@@ -1,14 +1,16 @@
 """Replicate the records of regions to their standby sites.
 
-This module decides when records are written and who sends them, carries them over the sender's
-share of the uplink for consensus, the network and the site's downlink, and records the replication
-lag. `standby.py` handles the loss and recovery of regions.
+This module decides when records are written and who sends them, carries them over the part of the
+sender's uplink that is reserved for consensus, the network and the site's downlink, and records the
+replication lag. `standby.py` handles the loss and recovery of regions.
 
 A block becomes a record in every region when it is first committed anywhere, and the record holds
 the sender's state of the chain at that time. Records are sent one piece at a time, each of at most
 100 ms at the stream's rate, so that consensus messages get in between. The transport is reliable: a
 piece that a link drops or corrupts is sent again later. In the table `traffic`, pieces have the
 kind `replication`.
+
+A standby site is another region, in which the validators of a lost region can be restarted.
 """
 
 from __future__ import annotations
@@ -44,7 +46,7 @@ _PIECES_PER_S = 10
 
 
 class Marks(NamedTuple):
-    """What a site knows of a region: the height of its chain, and what its validators signed."""
+    """What a standby site knows of a region: its chain's height, and what its validators signed."""
 
     height: int
     signed: tuple[PersistentState | None, ...]
@@ -125,14 +127,14 @@ class Replication:
         return Marks(max(heights, default=0), tuple(node.persisted for node in members))
 
     def delay_ns(self, pair: Pair) -> int:
-        """Draw a one-way delay between a region and its site."""
+        """Draw a one-way delay between a region and its standby site."""
         pair.draws += 1
         bits = proceed(begin(self._key, pair.number), pair.draws)
         home, site = self._tables.index(pair.region), self._tables.index(pair.site)
         return self._tables.delay_ns(home, site, bits)
 
     def send_back(self, pair: Pair, arrived: Callable[[Pair], None]) -> None:
-        """Copy home what the validators wrote at the site, and then call `arrived`."""
+        """Copy what validators wrote at the standby site to their region, then call `arrived`."""
         size, pair.unsaved_bytes = max(1, pair.unsaved_bytes), 0
         taken = serialisation_ns(size, self.bits_per_s) + self.delay_ns(pair)
         ends = self._tables.index(pair.site), self._tables.index(pair.region)
@@ -140,7 +142,7 @@ class Replication:
         self._env.at(self._env.now + taken, lambda _: arrived(pair))
 
     def resume(self, pair: Pair) -> None:
-        """Restart the stream once the validators are back, with the site up to date."""
+        """Resume replication once a region's validators are back, with its standby up to date."""
         pair.away = False
         pair.unsaved_bytes = 0
         pair.stream.restart(ReplicatedRecord(self._env.now, 1, self.marks(pair)))
@@ -174,7 +176,7 @@ class Replication:
         return next(rates, 0)
 
     def _second(self, now_ns: int) -> None:
-        """Write the records and the rows of the second that ends now."""
+        """Queue this second's data for replication, and write the table `replication`."""
         size = self.rate_bits_per_s(now_ns - SECOND_NS) // 8
         for pair in self.pairs.values():
             if size:

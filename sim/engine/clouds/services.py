@@ -62,7 +62,7 @@ class RegionTrail:
         self._loss: _Loss | None = None
 
     def note(self, time_ns: int, source: str, action: str, acts: int) -> None:
-        """Record actions. They become readable outside the region when the record is delivered."""
+        """Add actions to the audit trail. Other regions can read them only after a delay."""
         due_ns = time_ns + self._delay.draw_ns(self._stream)
         self._number += 1
         record = _Record(due_ns, self._number, time_ns, source, action, acts)
@@ -70,7 +70,7 @@ class RegionTrail:
         heapq.heappush(self._ages, (time_ns, self._number))
 
     def deliver(self, now_ns: int) -> None:
-        """Write the records that have been delivered by now."""
+        """Write the audit records that have become readable outside the region by now."""
         until_ns = now_ns if self._loss is None else self._loss.time_ns
         while self._under_way and self._under_way[0].due_ns <= until_ns:
             record = heapq.heappop(self._under_way)
@@ -173,7 +173,7 @@ class KeyServices:
         )
 
     def close_second(self, now_ns: int, recorder: Sink) -> None:
-        """Write what each service did in the second that ends now; idle ones have no row."""
+        """Record each key service's signatures in the second that ends now, unless it was idle."""
         for account in self.accounts:
             if not account.asked:
                 continue
@@ -209,7 +209,7 @@ class CloudServices:
         }
 
     def note(self, region: str, time_ns: int, source: str, action: str, acts: int) -> None:
-        """Record actions in a region, if the scenario models its trail."""
+        """Record actions in a region's audit trail, if the scenario models one."""
         if region in self._trails:
             self._trails[region].note(time_ns, source, action, acts)
 
@@ -220,7 +220,7 @@ class CloudServices:
                 (trail.lost if lost else trail.back)(now_ns)
 
     def struck(self, injection: Injection, now_ns: int, *, begins: bool) -> None:
-        """Record a machine fault in its regions' trails, after an outage has stopped delivery."""
+        """Record a fault's start or end in the audit trails; an outage also suspends them."""
         if injection.kind in _LOSING:
             self.turn(injection.target, now_ns, lost=begins)
         action = f"{injection.kind}_{'begin' if begins else 'end'}"
@@ -228,13 +228,13 @@ class CloudServices:
             self.note(region, now_ns, "machines", action, acts)
 
     def audited(self, keeper: int, columns: Mapping[str, Any]) -> None:
-        """Record the new records of the audit log in the trail of its keeper's region."""
+        """Copy new audit log records to the cloud audit trail of validator `keeper`'s region."""
         rows = zip(columns["time_ns"], columns["action"], columns["acts"], strict=True)
         for time_ns, action, acts in rows:
             self.note(self._regions[keeper], time_ns, "audit", action, acts)
 
     def close_second(self, now_ns: int) -> None:
-        """Write what services did in the second that ends now; each use of a key is recorded."""
+        """Record the use of key services in the second that ends now, and deliver audit records."""
         for account in self.keys.accounts:
             if account.asked:
                 self.note(account.region, now_ns, "keys", "sign", account.asked)

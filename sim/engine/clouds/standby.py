@@ -1,7 +1,8 @@
 """Promote the validators of a lost region at its standby site, and fail back when it returns.
 
-Health checks, the decision, promotion, routing and fail-back are steps in simulated time, and each
-is recorded in the table `recovery`.
+A standby site is another region that holds a copy of the data. To promote validators is to restart
+them there, and to fail back is to move them home. Health checks, the decision, promotion, routing
+and fail-back are steps in simulated time, and each is recorded in the table `recovery`.
 
 No validator is promoted while the running weight is a quorum, or while the region's validators are
 unreachable but still running, so one identity never runs twice. A promoted validator starts with
@@ -197,7 +198,7 @@ class Standby:
         )
 
     def _answers(self, state: RegionState) -> bool:
-        """Return whether a validator of a region answers a health check from its site."""
+        """Return whether a validator of a region answers a health check from its standby site."""
         host, now = state.pair.host, self._env.now
         for node in state.pair.members:
             if not self._nodes[node].up:
@@ -231,7 +232,7 @@ class Standby:
             self._order(None)
 
     def _order(self, _: None) -> None:
-        """Order the promotion of every region that is lost."""
+        """Order the failover of every lost region to its standby site."""
         for state in self._regions:
             if state.gone and not state.promoted and not state.ordered:
                 state.ordered = True
@@ -274,7 +275,7 @@ class Standby:
         self._env.at(self._env.now + int(self._draws.integers(ttl_ns + 1)), self._promote, state)
 
     def _promote(self, state: RegionState) -> None:
-        """Restore the validators of a region from the site's copy and the remaining validators."""
+        """Restore a lost region's validators from the standby's copy and the other validators."""
         if self._is_cancelled(state):
             return
         self._note(state, "routed")
@@ -293,7 +294,7 @@ class Standby:
         self._env.at(self._env.now + taken, self._come_up, (state, cores, copy.written_ns))
 
     def _come_up(self, due: tuple[RegionState, list[Validator], int]) -> None:
-        """Start a region's validators at its site."""
+        """Start a lost region's validators at its standby site."""
         state, cores, written_ns = due
         if self._is_cancelled(state):
             return
@@ -317,7 +318,7 @@ class Standby:
         self._links.stand_in(node, like)
 
     def _restored(self, node: int, copy: Copy) -> Validator:
-        """Return the core of a validator that has the blocks of a copy and nothing else."""
+        """Return a new state machine for a validator, with only the blocks of a standby's copy."""
         core = cast("Validator", self._core(node))
         load(core, chain_of(self._nodes[node]), copy.marks.height)
         return core
@@ -333,7 +334,7 @@ class Standby:
         return max(up, key=newest, default=None)
 
     def _floor(self, copy: Copy) -> PersistentState | None:
-        """Return the state that stops promoted validators from voting up to the newest view, V.
+        """Return the state that stops restored validators from voting up to the newest view, V.
 
         They still time out in V, because the remaining validators may need that to leave it. A lost
         validator can have voted in V + 1 at most, and only if a lost validator proposed in that
@@ -356,7 +357,7 @@ class Standby:
     # -- fail-back -------------------------------------------------------------------------
 
     def _came_back(self, state: RegionState) -> None:
-        """Note that a lost region is back, and schedule its fail-back."""
+        """Note that a lost region is back, and schedule its validators' return from the standby."""
         if state.returning or state.struck or not self._machines_are_up(state):
             return
         self._note(state, "returned")
@@ -407,7 +408,7 @@ class Standby:
         self._wait((state, node, self._observer.height))
 
     def _wait(self, due: tuple[RegionState, int, int]) -> None:
-        """Move the next validator once this one has all blocks that were committed by then."""
+        """Move the next validator home once the last one moved has caught up to a given height."""
         state, node, height = due
         if chain_of(self._nodes[node]).tree.final.height >= height:
             self._next(state)
@@ -426,7 +427,7 @@ class Standby:
 
 
 def load(core: Validator, chain: Chain, height: int | None) -> int:
-    """Add blocks of another chain to `core`, up to a height or all; return their bytes."""
+    """Load a validator with another chain's blocks, up to a height or all; return their bytes."""
     above, fetched = core.chain.tree.final.height, 0
     while height is None or above < height:
         epoch = core.chain.epoch.epoch

@@ -63,7 +63,7 @@ class Events(CompliancePart):
             self._env.at(event.until_ns, lambda _: self._change_hold("lift_hold", event))
 
     def _change_hold(self, action: str, event: settings.Hold) -> None:
-        """Have a lawyer place or lift a hold."""
+        """Have a lawyer place or lift a legal hold, which bars erasing a subject's data."""
         assert self._subjects is not None
         manager, name = self._subjects.manager, name_of(event.subject)
         subject, lawyer = manager.subjects.get(name), self._staff.on_duty("legal")
@@ -149,7 +149,7 @@ class Events(CompliancePart):
         self.log.broken = ""
 
     def unreported_since_ns(self) -> list[int]:
-        """Return when the controller learnt of each breach that the authority does not know of."""
+        """Return when each data breach that is not yet reported to the authority became known."""
         entries = self._register.entries
         return [breach.aware_ns for breach in entries if breach.authority_ns is None]
 

@@ -3,6 +3,9 @@
 This module carries out the attacks, provides the versions of the log that its keeper shows, and
 writes the table `insiders`, which matches each action with its detection. For an action that cannot
 be detected, the table gives the reason.
+
+A keeper is whoever stores the audit log or a replica of personal data. Witnesses are validators
+that co-sign the log's Merkle tree heads. A token is the pseudonym of a data subject.
 """
 
 from __future__ import annotations
@@ -80,7 +83,7 @@ class Insiders(CompliancePart):
         self._split: tuple[int, SplitView] | None = None
         """The first record that differs between the views, and the attack that splits them."""
         self._last_key: int | None = None
-        """Generation of the keeper's key that an insider had when it was shut out."""
+        """Generation of the audit log's signing key that an insider had when it was shut out."""
         self._evaders: dict[str, tuple[int, ErasureEvasion]] = {}
         heads.view, heads.signing_key = self._view, self._signing_key
 
@@ -152,7 +155,7 @@ class Insiders(CompliancePart):
         self._note(index, insider.kind, "log", f"{shown} of {witnesses} witnesses", reason)
 
     def _view(self, place: int) -> AuditLogger:
-        """Return the log that is shown to the witness with index `place`, or to an auditor (-1)."""
+        """Return the audit log as shown to the co-signer with index `place`, or an auditor (-1)."""
         if self._split is None or not self._deceived(place):
             return self.log
         since = self._split[0]
@@ -209,7 +212,7 @@ class Insiders(CompliancePart):
                 self._manager.stolen[subject.token] = subject.key
 
     def evasion(self, replica: str, token: str) -> str:
-        """Return how a replica's keeper evades an erasure: "kept", "hidden", or "" if it obeys."""
+        """Return how a replica's operator evades an erasure: "kept", "hidden", or "" if not."""
         if replica not in self._evaders:
             return ""
         index, insider = self._evaders[replica]
@@ -232,7 +235,7 @@ class Insiders(CompliancePart):
         self._last_key = self._heads.keys.generation(self._heads.keeper)
 
     def replace_keeper(self, replica: str) -> None:
-        """Replace the keeper of a replica by an honest one."""
+        """Replace the operator of a replica of personal data by one that obeys erasures."""
         self._evaders.pop(replica, None)
 
     def found(self, by: str, kind: str, what: str) -> bool:
@@ -254,7 +257,7 @@ class Insiders(CompliancePart):
         return bool(news)
 
     def passed_silently(self) -> list[Act]:
-        """Return the actions that a later inspection should have detected, but did not."""
+        """Return the insiders' actions that a later inspection should have detected but missed."""
         return [
             act
             for act in self.acts

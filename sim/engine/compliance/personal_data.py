@@ -7,6 +7,9 @@ replicas' copies of the consents and each read of a row, and writes the tables `
 A replica acts on the consents that it has received. If it has had no update for longer than the
 propagation bound, it processes nothing. The bound on a withdrawal therefore holds during an outage
 too, at the cost of availability.
+
+A data subject is the person whom data is about, and its token is its pseudonym. A replica is one
+region's copy of the data.
 """
 
 from __future__ import annotations
@@ -80,7 +83,7 @@ class Request:
 class Subjects(CompliancePart):
     """The data subjects of a run, with their rows and requests.
 
-    `evasion(replica, token)` returns how a replica's keeper evades an erasure, or "" if it obeys.
+    `evasion(replica, token)` returns how a replica's operator evades an erasure, or "" if it obeys.
     `push(heard)` sends the current consents to all replicas, and calls `heard` once all have them.
     """
 
@@ -431,7 +434,7 @@ class Processing(CompliancePart):
         return "processed", -1
 
     def _without_rows(self, name: str, purpose: str) -> str:
-        """Return why a subject has no rows. Missing consent is recorded as a denial."""
+        """Return why a subject has no data for a purpose. Missing consent is logged as denied."""
         subject = self._manager.subjects.get(name)
         if subject is None or any(c.purpose == purpose for c in subject.consents):
             return "unknown"

@@ -2,6 +2,9 @@
 
 This module builds the parts, logs the actions of validators and agents, does the work that is due
 each second (counts, rotation, retention and the log's rows), and makes the final checks.
+
+Witnesses are validators that co-sign the audit log's Merkle tree heads. A gateway is the validator
+through which an agent sends and receives.
 """
 
 from __future__ import annotations
@@ -81,7 +84,7 @@ def _context(setting: ResolvedScenario, rows: Sink, transport: Transport) -> Com
 
 
 def _witnesses(audit: Audit, census: Census) -> tuple[int, ...]:
-    """Choose the witnesses that co-sign. One extra is drawn, since the keeper is excluded."""
+    """Choose the validators that co-sign the audit log, other than the one that stores it."""
     chosen, wanted = audit.witnesses, len(census.stakes)
     if isinstance(chosen, Random | ByCount):
         wanted = chosen.random if isinstance(chosen, Random) else chosen.count
@@ -266,7 +269,7 @@ class ComplianceRuntime(CompliancePart):
             node.cpu.serve(self._env.now, self._context.costs.keygen_ns)
 
     def _archive(self) -> None:
-        """Archive the records that a co-signed head covers: their hashes stay in the log."""
+        """Archive the audit records that witnesses have co-signed; their hashes stay in the log."""
         self.save()
         self.log.archive(self.heads.covered)
 

@@ -152,7 +152,7 @@ class Staff(CompliancePart):
         return ALLOWED, lag
 
     def admit(self, name: str, action: str, region: str, acts: int) -> None:
-        """Decide the actions of a class of agents that were counted in the last second."""
+        """Log the access of a class of agents in the last second, as `acts` routine decisions."""
         now, gateway = self._env.now, (region, f"gateway/{region}")
         try:
             self._access.routine(name, action, gateway, now, count=acts, acted_ns=max(0, now - 1))
@@ -271,7 +271,7 @@ class Incidents(CompliancePart):
         del self._open[cause, who]
 
     def _take(self, number: int, cause: str, step: str, who: str) -> tuple[str, str]:
-        """Have a person carry out a step, and return that person and the outcome."""
+        """Have a person carry out a step of an incident response; return the person and outcome."""
         duty = (self._staff.on_duty(role, but=who) for role in _ROLES[step])
         actor = next((name for name in duty if name), "")
         if not actor:

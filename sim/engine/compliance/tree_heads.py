@@ -2,6 +2,9 @@
 
 This module also models the auditor's inspections, which check the log against the heads. Signing
 and verifying are charged to the validators' CPUs.
+
+A tree head is the size and root hash of the log's Merkle tree. Witnesses are validators that
+co-sign it, so that the log's operator cannot show different logs to different readers.
 """
 
 from __future__ import annotations
@@ -66,9 +69,9 @@ class TreeHeads(CompliancePart):
         """Returns the log that is shown to a witness, by its index, or to an auditor: -1. An
         insider can replace it."""
         self.signing_key: Callable[[int], int | None] = lambda witness: None
-        """Returns the generation of the keeper's key that signs for a witness; None: the newest."""
+        """Returns the generation of the log's key that signs for a witness; None: the newest."""
         self.kept: list[SignedHead] = []
-        """The co-signed heads in order. They are all that exists outside the log's keeper."""
+        """The co-signed heads in order. They are all that exists outside the log's own store."""
         self.rounds: list[WitnessRound] = []
         self.refusals = 0
         """Heads that a witness refused to co-sign."""

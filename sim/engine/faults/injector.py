@@ -117,7 +117,7 @@ class FaultInjector:
                 self.env.at(when_ns, self._due, (injection, begins), URGENT)
 
     def add_machines(self, injections: list[Injection]) -> None:
-        """Wrap cores in a `Machine`, which has a clock, a disk and keys, where one is needed.
+        """Wrap validators in a `Machine`, which has a clock, a disk and keys, where one is needed.
 
         A validator needs one if a machine fault affects it, or if its keys are in a key service.
         """
@@ -179,7 +179,7 @@ class FaultInjector:
             self.start(node, amnesia=amnesia)
 
     def machine_is_up(self, node: int) -> bool:
-        """Return True if a validator's own machine could run it."""
+        """Return True if no crash or outage is in force on a validator's own machine."""
         return not self._crashes[node]
 
     def leave(self, node: int, *, away: bool) -> None:
@@ -204,7 +204,7 @@ class FaultInjector:
             self._plane.apply(NodeDown(node), now)
 
     def start(self, node: int, *, amnesia: bool) -> None:
-        """Start a validator where it is; after `amnesia` it may contradict what it had signed."""
+        """Start a validator. With `amnesia` it has lost its state, and may contradict itself."""
         victim = self.nodes[node]
         victim.up = True
         if self._plane is not None:
@@ -212,7 +212,7 @@ class FaultInjector:
         self._revive(victim, amnesia)
 
     def replace(self, node: int, core: Validator) -> None:
-        """Replace the core of a stopped validator that is not Byzantine."""
+        """Replace the state machine of a stopped validator that is not Byzantine."""
         machine = self._machines.get(node)
         if machine is None:
             self.nodes[node].validator = core

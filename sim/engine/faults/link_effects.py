@@ -65,7 +65,7 @@ def _joint_effect(rules: list[LinkRule]) -> LinkEffect:
 
 
 def _arrivals(rules: list[LinkRule]) -> tuple[Fraction, Fraction]:
-    """Return the share of messages that the rules of one cause let through, and their delay.
+    """Return the share of messages that one source of link rules lets through, and their delay.
 
     The delay is the expected one with lost messages counted as 0. Both are worked out from the last
     rule to the first, because what a rule does depends on those after it only.

@@ -1,4 +1,8 @@
-"""Apply the effects of faults on gateways, links and agents to the agent model."""
+"""Apply the effects of faults on gateways, links and agents to the agent model.
+
+The code calls the agent model the plane. A gateway is the validator through which an agent sends
+and receives.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +26,7 @@ class PlaneFaults:
         self._links = links
         self._sites = sites
         self.lending: Lending | None = None
-        """Sets the links' rates if lanes are shared."""
+        """Sets the links' rates if consensus and agents may borrow each other's bandwidth."""
 
     def apply(self, change: Change, now_ns: int) -> None:
         """Advance the agent model to now, and then apply a change."""

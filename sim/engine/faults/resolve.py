@@ -67,7 +67,7 @@ def fault_order(scenario: Scenario) -> list[int]:
 
 
 def fault_key(scenario: Scenario, index: int) -> str:
-    """Return the name of the random draws of the fault at `index`."""
+    """Return the name that seeds the random numbers of the fault at `index`."""
     name = scenario.faults[index].name
     return f"fault/{fault_order(scenario).index(index) if name is None else name}"
 
@@ -94,7 +94,7 @@ def members_of(scenario: Scenario, census: Census, index: int) -> tuple[int, ...
 
 
 def attack_key(index: int) -> str:
-    """Return the name of the random draws of the adversary at `index`."""
+    """Return the name that seeds the random numbers of the adversary at `index`."""
     return f"adversary/{index}"
 
 

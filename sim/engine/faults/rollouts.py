@@ -185,7 +185,7 @@ class Rollouts:
         ]
 
     def _hand_over(self, state: RolloutState, nodes: Sequence[int], *, begins: bool) -> None:
-        """Hand validators to the adversaries that control the version, or take them back."""
+        """Hand validators to the attacker behind a malicious version, or take them back."""
         for node in nodes:
             for attack in self._attacks.get(node, ()):
                 if attack.version is not state.course:

@@ -1,1 +1,1 @@
-"""Simulated validators: their cores, CPUs and links, and the rows that they produce."""
+"""Simulated validators: their state machines, CPUs and links, and the table rows they produce."""

@@ -1,8 +1,9 @@
 """Turn the validators' observations into rows: blocks, certificates, epochs, accounts, offences.
 
 An observation that many validators make becomes one row. A block is kept only until it is final or
-orphaned, so memory is bounded by the blocks in flight. Baselines have no ledger, so they have one
-epoch and only weights. This module only records; the monitors check invariants.
+orphaned, so memory is bounded by the blocks in flight. Protocols other than the main one
+(baselines) have no ledger, so they have one epoch and only weights. This module only records; the
+monitors check invariants.
 """
 
 from __future__ import annotations
@@ -76,8 +77,8 @@ class _Entered:
 class ChainRows:
     """Writes the tables of the validators.
 
-    `honest` is the bitmap of honest validators. `ledger` is None for a baseline, which keeps the
-    parameters of the `first` epoch throughout.
+    `honest` is the bitmap of honest validators. `ledger` is None for any protocol but the main one,
+    and then the run keeps the parameters of the `first` epoch throughout.
     """
 
     def __init__(
@@ -150,7 +151,7 @@ class ChainRows:
             self._blocks[block.id] = _BlockRecord(block, size_bytes, now_ns, len(self._regions))
 
     def block_of(self, block_id: BlockId) -> Block | None:
-        """Return a proposed block; None once it is written."""
+        """Return a proposed block, or None once its row is written and the block forgotten."""
         record = self._blocks.get(block_id)
         return None if record is None else record.block
 
@@ -160,7 +161,7 @@ class ChainRows:
         return -1 if record is None else record.proposed_ns
 
     def unwritten(self) -> list[tuple[Block, int, int]]:
-        """Return the blocks still known, when each was proposed, and first committed (or -1)."""
+        """Return (block, proposal time, first commit time or -1) for blocks without a row yet."""
         return [(each.block, each.proposed_ns, each.committed_ns) for each in self._blocks.values()]
 
     def epoch_of(self, epoch: int) -> EpochParameters | None:
@@ -260,7 +261,7 @@ class ChainRows:
             self._write_below(block.height - _SETTLED_AFTER)
 
     def _quorum_committed(self, record: _BlockRecord, now_ns: int) -> None:
-        """Count a block as committed, and its ancestors too, whatever their epoch's weights."""
+        """Count a block as committed by a quorum, and its ancestors too, whatever their weights."""
         parent = self._blocks.get(record.block.parent)
         if parent is not None and parent.quorum_ns < 0 <= parent.committed_ns:
             self._quorum_committed(parent, now_ns)
@@ -274,7 +275,7 @@ class ChainRows:
             listener(block, now_ns)
 
     def _write_below(self, limit: int) -> None:
-        """Write the blocks up to a height, and forget them."""
+        """Write the rows of the blocks up to a height whose fate is settled, and forget them."""
         settled = [
             key
             for key, record in self._blocks.items()
@@ -532,7 +533,7 @@ class ChainRows:
         self._counts[key] = self._counts.get(key, 0) + n
 
     def close_second(self, now_ns: int) -> None:
-        """Write what was counted or gathered in the second that ends at `now_ns`."""
+        """Write the commits, views and rejections of the second that ends at `now_ns`."""
         self._closed_ns = now_ns
         second = (now_ns - 1) // SECOND_NS
         written: dict[str, Sequence[Any]] = {

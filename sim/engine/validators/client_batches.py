@@ -111,7 +111,7 @@ class BatchedPayload(ClientPayload):
         return list(held)
 
     def close_second(self, now_ns: int) -> None:
-        """Also count the copies that have left their uplinks by `now_ns`."""
+        """Write the rows of the second that ends now, and count the batches sent in it."""
         super().close_second(now_ns)
         while self._leaving and self._leaving[0][0] <= now_ns:
             _, source, target, size = heappop(self._leaving)
@@ -140,7 +140,7 @@ class BatchedPayload(ClientPayload):
         return twice * _NS_NHZ // (2 * self._clients.rate_nhz)
 
     def commit(self, block: Block, now_ns: int) -> None:
-        """Complete a block's transactions, except those that a rival block has completed."""
+        """Record the latency of a block's transactions, unless a rival block committed them."""
         for ref in filter(self._batch_of, block.payload):
             del self._open[ref.gateway][ref.first]
             self._ended[ref.gateway] = ref.last + 1

@@ -49,7 +49,7 @@ class ClientPayload:
         return now_ns * self._clients.rate_nhz // _NS_NHZ
 
     def _full(self, gateway: int, now_ns: int) -> int:
-        """Return how many batches of a validator are full."""
+        """Return how many full batches the clients of validator `gateway` have submitted so far."""
         return len(range(gateway, self._submitted(now_ns) // self._batch, len(self._regions)))
 
     def _ref(self, gateway: int, number: int) -> PayloadRef:
@@ -72,7 +72,7 @@ class ClientPayload:
         return now_ns if all(self._is_made(ref, now_ns) for ref in refs) else NEVER
 
     def give_back(self, validator: int, refs: tuple[PayloadRef, ...]) -> None:
-        """Do nothing, since all uncommitted batches are offered again anyway."""
+        """Ignore batches that a validator returns, as all uncommitted ones are offered again."""
 
     def submitted_ns(self, ref: PayloadRef) -> int:
         """Return when the transactions of a batch were submitted, on average."""
@@ -80,7 +80,7 @@ class ClientPayload:
         return (2 * before + self._batch + 1) * _NS_NHZ // (2 * self._clients.rate_nhz)
 
     def commit(self, block: Block, now_ns: int) -> None:
-        """Complete a block's transactions, with each batch's mean time of submission."""
+        """Record the latency of a block's transactions, from each batch's mean submission time."""
         for ref in block.payload:
             number = ref.first // self._batch
             if self._is_made(ref, now_ns) and number >= self._ended[ref.gateway]:

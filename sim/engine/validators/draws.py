@@ -63,18 +63,18 @@ class SenderDraws:
         return self._fixed_ns + self._attempt_ns * (passed + 1)
 
     def bits(self, to: int, number: int) -> int:
-        """Return the 64 bits that decide delay and loss of one copy."""
+        """Return the 64 random bits that decide the delay and loss of a message to one receiver."""
         return proceed(self._pairs[to], number)
 
     def copy(self, to: int, here: int, there: int, number: int, whole: bool) -> tuple[int, int]:
-        """Return a copy's random bits (only `LOSS_BITS` of them unless `whole`) and its delay."""
+        """Return a message's random bits (only `LOSS_BITS` unless `whole`) and its delay."""
         me: i64 = self._me
         word = mix_word(self._delay_key, me << 32 | to, number)
         delay_ns = self._tables.delay_at_ns(here, there, word >> QUANTILE_SHIFT & QUANTILE_MASK)
         return int(word) & MASK if whole else int(word & LOSS_MASK), delay_ns
 
     def star(self, number: int) -> list[list[int]]:
-        """Return the receivers of broadcast `number` in order, with their bits and their delays."""
+        """Return the receivers of broadcast `number` in order, with random bits and delays."""
         if number >= self._star_from + _AHEAD:
             me, regions = self._me, self._regions
             numbers: Any = number + np.arange(_AHEAD)[:, None]

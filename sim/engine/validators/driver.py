@@ -1,8 +1,8 @@
 """Carry out the effects of simulated validators, and feed them their events.
 
 The driver dispatches effects, runs timers, keeps the persisted state, and answers requests for
-payload and blocks. The core runs unchanged: only this module and `sim.live` differ between a
-simulation and real sockets.
+payload and blocks. A validator's protocol state machine (its core) runs unchanged: only this module
+and `sim.live` differ between a simulation and real sockets.
 """
 
 from __future__ import annotations
@@ -50,7 +50,7 @@ from sim.world.payload import Payload
 
 
 def _handled(core: Core, event: Event, now_ns: int) -> list[Effect]:
-    """Call a core. The branches let compiled code call the two known classes directly."""
+    """Pass an event to a validator. The branches let compiled code call known classes directly."""
     if isinstance(core, Validator):
         return core.handle(event, now_ns)
     if isinstance(core, Replica):
@@ -103,7 +103,7 @@ class Driver(MessageReceiver):
     # -- events in ----------------------------------------------------------------------------
 
     def deliver(self, node: Node, sent: Transmission) -> None:
-        """Hand a message that arrived to the core of `node`."""
+        """Hand a message that has arrived to the state machine of validator `node`."""
         event = sent.event
         if event is None:
             event = self._event(node, sent)
@@ -115,7 +115,7 @@ class Driver(MessageReceiver):
                 self._answer(now)
 
     def _event(self, node: Node, sent: Transmission) -> Event:
-        """Return the event for the core of `node`, and cache it if all receivers get the same."""
+        """Return the event for a message that reaches `node`; cache it if receivers share it."""
         sender, message, verified = sent.sender, sent.message, sent.verified
         doubted = verified and self.signatures.needs_verification(sender, message)
         if doubted and sender != node.id:
@@ -132,7 +132,7 @@ class Driver(MessageReceiver):
         return event
 
     def handle(self, node: Node, event: Event) -> None:
-        """Hand an event to the core of `node`, and carry out its effects, answers included."""
+        """Hand an event to validator `node`, and carry out its effects, answers included."""
         now = self.queue.now_ns
         effects = _handled(node.validator, event, now)
         if effects:
@@ -184,7 +184,7 @@ class Driver(MessageReceiver):
         self.queue.at(due, self.wake, (node, node.life, alarm.token))
 
     def wake(self, due: tuple[Node, int, Any]) -> None:
-        """Run the attack on `node` for an alarm that is due, or for its start (token None)."""
+        """Run the attack on a validator when its timer is due, or at its start (token None)."""
         node, life, token = due
         if node.attacked is not None and node.up and life == node.life:
             self.execute(node, node.attacked.on_alarm(token, self.queue.now_ns))
@@ -278,7 +278,7 @@ class Driver(MessageReceiver):
         return signed, ready
 
     def _set_timer(self, node: Node, effect: SetTimer) -> None:
-        """Set a timer. It replaces the previous timer of its purpose, which then never fires.
+        """Set a timer. It replaces the last one of the same purpose, such as the view timer.
 
         Each purpose has one valid entry in the event queue. If that entry is due before the timer,
         it is scheduled again.

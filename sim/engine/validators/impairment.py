@@ -1,4 +1,4 @@
-"""Run a core on a machine whose clock, disk and keys faults can impair.
+"""Run a validator on a machine whose clock, disk and keys faults can impair.
 
 A core is a validator's protocol state machine. The machine sits between a core and its caller,
 which is the driver or an attack. It determines the time that the core sees, and whether and when
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
 
 class Machine:
-    """A core on its machine. Callers use it in place of the core.
+    """A validator's state machine (core) with its clock, disk and keys, used in the core's place.
 
     `owes(me, message)` returns True if a message still needs a signature of `me`.
     """
@@ -57,15 +57,15 @@ class Machine:
 
     @property
     def core(self) -> Core:
-        """The core that runs on this machine."""
+        """The protocol state machine that runs on this machine."""
         return self._core
 
     def replace(self, core: Core) -> None:
-        """Run another core from now on."""
+        """Run another protocol state machine on this machine from now on."""
         self._core = core
 
     def handle(self, event: Event, now_ns: int) -> list[Any]:
-        """Pass `event` to the core at the machine's local time, and return the delayed effects."""
+        """Pass `event` to the validator at its local time, and return the delayed effects."""
         if isinstance(event, Restarted):
             # State that was not written to disk is lost in the crash.
             self._unwritten = None
@@ -83,14 +83,14 @@ class Machine:
         return self._delayed(effects, now_ns)
 
     def _timed(self, effect: Any, now_ns: int) -> Any:
-        """Convert a timer's delay from its own clock to true time."""
+        """Convert a timer's delay from the validator's local clock to true time."""
         if type(effect) is not SetTimer:
             return effect
         due_ns = self.clock.true_ns(self.clock.local_ns(now_ns) + effect.delay_ns)
         return SetTimer(effect.timer_id, max(0, due_ns - now_ns))
 
     def _unimpaired(self, now_ns: int) -> bool:
-        """Return True if the core's effects can be passed on unchanged."""
+        """Return True if no fault or key service delays or blocks the validator's messages."""
         if self.unsigned or self.services or self._unwritten is not None:
             return False
         return self.disk.sound and self.disk.durable_ns(now_ns) == now_ns >= self._last_ns

@@ -2,6 +2,9 @@
 
 In each round, it handles all messages that have arrived, in a fixed order, and then the timers that
 are due. As in the driver, a timer replaces the previous one of the same name.
+
+A core is a validator's protocol state machine. In the code, letters are the messages that arrive in
+a round, deeds are the faults injected in it, and lies are Byzantine actions.
 """
 
 from __future__ import annotations
@@ -35,12 +38,12 @@ _MARKS: Final = Signatures(None, 0)
 
 
 def signed(me: int, message: Message) -> Message:
-    """Return a message as it arrives: with the mark that stands for its sender's signature."""
+    """Return a message as it arrives, with a placeholder for its sender's signature."""
     return _MARKS.sign(me, message) if _MARKS.needs_signature(me, message) else message
 
 
 class RoundNode:
-    """A core with its clock, its timers, its disk, and its Byzantine actions (`lies`)."""
+    """A validator that runs in rounds, with its clock, timers, disk and Byzantine actions."""
 
     def __init__(self, core: Any, size: int, round_ns: int) -> None:
         self.core, self.size, self.round_ns = core, size, round_ns
@@ -77,7 +80,7 @@ class RoundNode:
         return out
 
     def next_round(self) -> int:
-        """Return the round in which its next timer fires."""
+        """Return the round in which the validator's next timer fires."""
         due_ns: int = min(self.timers.values(), default=(1 << 62,))[0]
         return -((self.ahead_ns - due_ns) // self.round_ns)
 
@@ -99,7 +102,7 @@ class RoundNode:
             self._take(TimerFired(first[1]), number, out)
 
     def _take(self, event: Event, number: int, out: list[Any]) -> None:
-        """Pass an event to the core, followed at once by the messages that it sends itself."""
+        """Pass an event to the validator, followed at once by the messages that it sends itself."""
         me: int = self.core.me
         waiting, now_ns = [event], number * self.round_ns + self.ahead_ns
         while waiting:
@@ -140,7 +143,7 @@ def received(sender: int, message: Message) -> Event:
 
 
 class LockstepCore:
-    """Takes a core's place in a run. It acts in rounds at first, and then event by event."""
+    """Wraps a validator in a run, so that it acts in rounds at first and then event by event."""
 
     def __init__(self, core: Any, size: int, lockstep: Lockstep) -> None:
         self._node, self._lockstep = RoundNode(core, size, lockstep.round_ns), lockstep

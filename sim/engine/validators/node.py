@@ -1,4 +1,4 @@
-"""One validator of a run: its core, its CPU and its links, and the state that survives a crash."""
+"""One validator of a run: its state machine ("core"), CPU, links and persisted state."""
 
 from __future__ import annotations
 
@@ -16,20 +16,20 @@ _RELAYED_KEPT = 1024
 
 
 class Core(Protocol):
-    """Handles the events of a node: a validator's core, attacked or not."""
+    """A validator's protocol state machine, attacked or not, which turns events into effects."""
 
     def handle(self, event: Event, now_ns: int) -> list[Effect]: ...
 
 
 class Chained(Protocol):
-    """A core of the main protocol, attacked or not."""
+    """A validator of the main protocol, attacked or not, which exposes its chain."""
 
     @property
     def chain(self) -> Chain: ...
 
 
 class CoreUnderAttack(Core, Protocol):
-    """A core whose events and effects pass through attacks."""
+    """A validator's state machine whose events and effects pass through attacks."""
 
     host: Core
     """What runs the core: itself, or the faulty machine under it."""
@@ -38,7 +38,7 @@ class CoreUnderAttack(Core, Protocol):
 
 
 class ArmedTimer:
-    """The latest timer of one purpose. `wake_ns` is the time of its valid queue entry."""
+    """A validator's latest timer of one kind. `wake_ns` is the time of its valid queue entry."""
 
     __slots__ = ("due_ns", "id", "wake_ns")
 
@@ -82,7 +82,7 @@ class Node:
         self.validator: Core = validator
         self.cpu = cpu
         self.links = links
-        """Uplink and downlink, both lanes of each."""
+        """Uplink and downlink, each with a share for consensus and one for agents."""
         self.uplink: Lane = links[0].consensus
         self.downlink: Lane = links[1].consensus
         self.up = True
@@ -97,8 +97,8 @@ class Node:
         """The copies that may still wait in the uplink, each with the time its last bit leaves."""
         self.attacked: CoreUnderAttack | None = None
         self.copies: list[Validator] = []
-        """Further cores with this identity, which an adversary runs."""
+        """Further state machines with this identity, which an adversary runs."""
 
     def take_over(self, attacked: CoreUnderAttack) -> None:
-        """Replace the core by an attacked one."""
+        """Replace the validator's state machine by one that is wrapped in attacks."""
         self.attacked = self.validator = attacked

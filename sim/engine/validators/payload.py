@@ -76,10 +76,10 @@ class PlanePayload:
         self._returned.setdefault(validator, []).extend(self._plane.made(refs))
 
     def commit(self, block: Block, now_ns: int) -> None:
-        """Complete a block's transactions, except those that a rival block has completed.
+        """Mark a block's transactions as committed, except those that a rival block committed.
 
         Each branch commits a gateway's ranges in order and without gaps. If two branches were both
-        committed, which violates safety, each transaction is completed once, at its first commit.
+        committed, which violates safety, each transaction counts once, at its first commit.
         """
         ended = self._ended
         new = [ref for ref in block.payload if ref.first >= ended.get(ref.gateway, 0)]

@@ -1,7 +1,7 @@
 """Record the load on validators' links and CPUs in the table `stations`.
 
 A station is a queue with its servers, such as a CPU with its workers. A lane is the share of a
-station that is reserved for one class of traffic: consensus, agents or clients' batches.
+station for one class of traffic: consensus, agents or clients' batches.
 """
 
 from __future__ import annotations

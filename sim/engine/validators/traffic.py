@@ -22,7 +22,7 @@ class PairCounts:
 
 
 class Flow:
-    """One kind of message in the running second, by region pair (source * regions + target)."""
+    """Counts of one kind of message in this second, by region pair (source * regions + target)."""
 
     __slots__ = ("is_busy", "name", "pairs")
 
@@ -45,7 +45,8 @@ class Flow:
 class ConsensusTraffic:
     """The message counts of all kinds.
 
-    `delivered` counts the messages that reached cores, from the start up to the last closed second.
+    `delivered` counts the messages that reached validators, from the start up to the last closed
+    second.
     """
 
     __slots__ = ("_closed", "_flows", "_lost", "_names", "_other", "_rows", "delivered", "regions")
@@ -71,7 +72,7 @@ class ConsensusTraffic:
         return messages, size
 
     def flow(self, message: Message) -> Flow:
-        """Return the flow of a message's kind."""
+        """Return the counters for a message's kind."""
         found = self._flows.get(type(message))
         if found is None:
             found = self._flows[type(message)] = Flow(
@@ -92,7 +93,7 @@ class ConsensusTraffic:
         cell[1] += size_bytes
 
     def close_second(self, now_ns: int) -> None:
-        """Write the second that ends with `now_ns`, that instant included."""
+        """Write the table `traffic` for the second that ends at `now_ns`, that instant included."""
         second, names, regions = (now_ns - 1) // SECOND_NS, self._names, self.regions
         rows: list[tuple[object, ...]] = []
 

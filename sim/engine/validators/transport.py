@@ -1,4 +1,4 @@
-"""Carry messages between validators: uplink, network, downlink, verification, core.
+"""Carry messages between validators: uplink, network, downlink and signature verification.
 
 This module models all the time between an effect and the event that it causes at a peer. It looks
 only at a message's size and signatures. A delivery is one object that is scheduled for the arrival
@@ -6,6 +6,8 @@ of its last bit, and again for the end of its verification. A node's own signed 
 the order in which it made them.
 
 Relays of a tree or of gossip forward a message before they verify it.
+
+A core is a validator's protocol state machine. A copy is one message on its way to one receiver.
 """
 
 from __future__ import annotations
@@ -105,7 +107,7 @@ class Transmission:
         """Whether its signatures were in doubt, and a receiver has verified them."""
         self.risk = risk
         self.event: Any = None
-        """The event for the receivers' cores: the same for all, so it is made once."""
+        """The event for the receiving validators: the same for all, so it is made once."""
 
     def corrupted(self) -> Transmission:
         """Return the transmission as it arrives after corruption, with invalid signatures."""
@@ -152,7 +154,7 @@ NOWHERE = -1
 
 
 class MessageTrace:
-    """Records each copy that is in flight at some time in a window, including its ends.
+    """Records each message that is in flight at some time in a window, including its ends.
 
     Its memory is bounded by the messages in flight.
     """
@@ -165,12 +167,12 @@ class MessageTrace:
         """For each copy in flight: its sender, when it was queued, and when it left."""
 
     def sent(self, copy: QueuedCopy, source: Node, now_ns: int, departed_ns: int) -> None:
-        """Note a copy that is handed to its sender's uplink."""
+        """Note that a message for one receiver is handed to its sender's uplink."""
         if now_ns <= self._to_ns:
             self._open[copy] = (source.id, now_ns, departed_ns)
 
     def ended(self, copy: QueuedCopy, now_ns: int, outcome: str, reason: str = "") -> None:
-        """Write a copy that reaches its receiver's core, or never will."""
+        """Write the row of a message that has reached its receiver, or never will."""
         noted = self._open.pop(copy, None)
         if noted is None or now_ns < self._from_ns:
             return
@@ -194,7 +196,7 @@ class MessageTrace:
         )
 
     def finish(self, now_ns: int) -> None:
-        """Write what is still under way when the run ends."""
+        """Write the rows of the messages that are still in flight when the run ends."""
         for copy in list(self._open):
             self.ended(copy, now_ns, "in_flight")
 
@@ -229,15 +231,15 @@ def repair_ns(loss_ppb: int, size_bytes: int, delay_ns: int, bits: int) -> int:
 
 
 class MessageReceiver:
-    """Takes the messages that reach a core."""
+    """Takes the messages that have arrived at a validator and been verified."""
 
     def deliver(self, node: Node, sent: Transmission) -> None:
-        """Hand `sent` to the core of `node`."""
+        """Hand the message `sent` to the state machine of validator `node`."""
         raise NotImplementedError
 
 
 class Transport:
-    """The links and CPUs of all validators.
+    """The links and CPUs of all validators. Messages that arrive are passed to `receiver`.
 
     Messages that reach a core go to `receiver`. `revocable` says that validators may crash, so
     unsent copies must be tracked. `aggregate_ns` is the cost per signer of verifying a certificate
@@ -299,7 +301,7 @@ class Transport:
     # -- leaving ------------------------------------------------------------------------------
 
     def sign(self, node: Node) -> int:
-        """Return when `node` has signed a message made now. A key service has already done so."""
+        """Return when a signature that `node` starts now is done; at once with a key service."""
         node.sequence = number = node.sequence + 1
         if node.keys_elsewhere:
             return self.queue.now_ns
@@ -377,7 +379,7 @@ class Transport:
     def _flood(
         self, mesh: PeerGraph, source: Node, sent: Transmission, number: int, ready_ns: int
     ) -> None:
-        """Send each node the copy that reaches it first, over relays that are up now."""
+        """Broadcast over the peer graph: each validator gets the first copy that would reach it."""
         size, limit = sent.size_bytes, source.uplink.flow_bits_per_s
         copy_ns = np.array([node.uplink.service_ns(size) for node in self.nodes], np.int64)
         flow_ns = 0 if limit is None else serialisation_ns(size, limit)
@@ -417,7 +419,7 @@ class Transport:
     def _launch(
         self, source: Node, sent: Transmission, to: int, departed: int, delay: int, bits: int
     ) -> None:
-        """Schedule a copy for the earliest time at which its last bit can arrive."""
+        """Schedule a message's arrival for the earliest time at which its last bit can arrive."""
         target = self.nodes[to]
         size = sent.size_bytes
         pair = source.region * self._region_count + target.region
@@ -464,14 +466,14 @@ class Transport:
         return delay
 
     def _note(self, source: Node, departed_ns: int, event: QueuedCopy) -> None:
-        """Track a copy until it has left the uplink, and forget those that have left."""
+        """Track a message until it has left the uplink, so that a crash can still drop it."""
         leaving, now = source.leaving, self.queue.now_ns
         while leaving and leaving[0][0] <= now:
             leaving.popleft()
         leaving.append((departed_ns, event))
 
     def revoke(self, source: Node) -> None:
-        """Drop the copies whose last bit has not yet left a validator that crashes now."""
+        """Drop the messages whose last bit has not yet left a validator that crashes now."""
         now = self.queue.now_ns
         for departed_ns, event in source.leaving:
             if departed_ns > now:
@@ -501,7 +503,7 @@ class Transport:
     # -- arriving -----------------------------------------------------------------------------
 
     def arrive(self, event: QueuedCopy) -> None:
-        """Start to receive a copy: its last bit can be here now, if the downlink was idle."""
+        """Start to receive a message. Its last bit is here now, unless the downlink is busy."""
         node = event.receiver
         if event.life != node.life or not node.up:
             self._lose(event, "receiver_down")
@@ -515,7 +517,7 @@ class Transport:
             self.receive(event)
 
     def receive(self, event: QueuedCopy) -> None:
-        """Decode and verify a copy that has arrived, after forwarding it if this is a relay."""
+        """Decode and verify a message that has arrived, after forwarding it if this is a relay."""
         node, sent = event.receiver, event.transmission
         if sent.relay is not None and not self._relay(node, event, sent.relay):
             return
@@ -538,7 +540,7 @@ class Transport:
         queue.schedule(done, event)
 
     def _relay(self, node: Node, event: QueuedCopy, relay: BroadcastRelay) -> bool:
-        """Forward a tree or gossip copy; False when this copy is a duplicate."""
+        """Forward a broadcast along its tree or by gossip. Return False for a duplicate."""
         if not node.relayed.add(relay.message):
             self._lose(event, "duplicate")
             return False
@@ -553,7 +555,7 @@ class Transport:
         return True
 
     def hand_over(self, event: QueuedCopy) -> None:
-        """Hand a copy to the core of its receiver: it is verified now."""
+        """Hand a message to its receiver's state machine, now that it is verified."""
         node, sent = event.receiver, event.transmission
         if event.life != node.life or not node.up:
             self._lose(event, "receiver_down")

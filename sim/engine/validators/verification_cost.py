@@ -41,7 +41,7 @@ _TCS_KEPT = 512
 
 
 def load_of(message: Message) -> Load:
-    """Count the signatures that a receiver of `message` must verify: `signed_statements` of it."""
+    """Count the signatures that a receiver of `message` must verify; see `signed_statements`."""
     if isinstance(message, _ONE_STATEMENT):
         return _ONE
     if isinstance(message, Proposal):

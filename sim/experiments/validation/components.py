@@ -153,7 +153,7 @@ def attack(q: float, z: int, rng: np.random.Generator, *, poisson: bool) -> bool
 
 
 def caught_up(q: float, z: int, trials: int, *, poisson: bool) -> float:
-    """Return the share of races in which the attacker drew level."""
+    """Return the share of races in which an attacking miner drew level after z confirmations."""
     rng = Chance(SEED, z).stream(f"validation/race/{round(10 * q)}/{poisson}")
     return sum(attack(q, z, rng, poisson=poisson) for _ in range(trials)) / trials
 
@@ -182,7 +182,7 @@ _FALLS, _RECOVERS, _STEPS = 0.003, 0.05, 200
 
 
 def shortfalls(draws: int = DRAWS) -> pl.DataFrame:
-    """Estimate how often too much weight is late: by tilting at once, by splitting over time."""
+    """Estimate how often too much voting weight is late, by importance sampling and splitting."""
     rows = []
     ones = [1] * VALIDATORS
     for late in LATE:

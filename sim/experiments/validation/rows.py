@@ -75,7 +75,7 @@ def judged(data: pl.DataFrame) -> pl.DataFrame:
 
 
 def table(*frames: pl.DataFrame) -> pl.DataFrame:
-    """Return one row per part: its cases, how many hold, the furthest off, and the widest band.
+    """Return one row per kind of comparison: its cases, how many agree, and the furthest off.
 
     `band` is the widest band of agreement, in per cent of the expected value.
     """

@@ -106,7 +106,7 @@ def messages_a_block(kind: str, n: int, late_vote_leaders: int) -> float:
 
 
 def steps(sizes: Sequence[int] = STEP_SIZES) -> pl.DataFrame:
-    """Count the delays that a block takes until it is final, and the messages."""
+    """Measure each protocol's message delays until a block is final, and its messages per block."""
     rows = []
     plan = ProtocolComparison(sizes=sizes, delay_ns=STEP_NS, seed=SEED)
     for protocol, delays in DELAYS:
@@ -212,7 +212,7 @@ _TIMER_NS = 400 * MS
 
 
 class _Fates(NullRecorder):
-    """Count blocks by what became of them."""
+    """A recorder that counts blocks by their final status, such as committed or orphaned."""
 
     def __init__(self) -> None:
         self.of: Counter[str] = Counter()
@@ -267,7 +267,7 @@ def expected_growth(attack: Attacked, byzantine: int) -> tuple[float, float]:
 
 
 def growth_error(attack: Attacked, byzantine: int, blocks: int) -> float:
-    """Return the standard error of the committed share, with neighbours correlated."""
+    """Return the standard error of the share of blocks committed, allowing for correlation."""
     survives, overlap = expected_growth(attack, byzantine)
     return sqrt((survives * (1 - survives) + 2 * (overlap - survives**2)) / blocks)
 

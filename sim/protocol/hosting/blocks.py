@@ -107,7 +107,7 @@ class BlockStore:
         return found
 
     def history(self, block_id: BlockId, above: int, most: int) -> tuple[Block, ...]:
-        """Return up to `most` blocks, ascending: one and its nearest ancestors above a height."""
+        """Return a block and its nearest ancestors above a height: at most `most`, ascending."""
         found: dict[BlockId, Block] = {}
         waiting = deque([block_id])
         while waiting and len(found) < most:

@@ -26,7 +26,7 @@ _KEPT: Final = 4096
 
 
 class Electorate:
-    """The values that all validators of a run share. Each is a pure function of the arguments.
+    """The validator set of a run, with its weights, fault bound and leader schedule.
 
     The weights are the `stakes` divided by their greatest common divisor. `beacon` seeds the leader
     schedule and the common coin. `loaded` says whether any transactions are submitted.
@@ -62,7 +62,7 @@ class Electorate:
         self.pinned = EpochParameters(0, root, 0, table, 0, self.quorum, self.faults, root)
 
     def leader(self, turn: int) -> ValidatorId:
-        """Return the leader of a turn: drawn by weight, or from one fixed rotation."""
+        """Return the leader of a turn, such as a view: drawn by weight, or by rotation."""
         known = self._turns.get(turn)
         if known is None:
             if len(self._turns) >= _KEPT:

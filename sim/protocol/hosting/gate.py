@@ -2,6 +2,9 @@
 
 A message is accepted or rejected in its entirety. The result depends only on the message and the
 protocol, so it is computed once for all receivers.
+
+A word is a signed message, a slot is its (phase, view, height), and a tally holds the words of a
+slot.
 """
 
 from __future__ import annotations
@@ -17,8 +20,8 @@ from sim.protocol.words import FARTHEST, BlockWord, Certificate, Word, fits, par
 class Contents:
     """The parts of a message, or in `flaw` the reason why it is invalid.
 
-    Each certificate and proposal comes with its slot and with a tally that holds it alone. All
-    validators that have received nothing else in that slot share this tally.
+    Each certificate and proposal comes with its slot (phase, view, height) and with a `Tally` that
+    counts it alone. All validators that have received nothing else in that slot share this tally.
     """
 
     __slots__ = ("certificates", "flaw", "message", "proposals", "words")

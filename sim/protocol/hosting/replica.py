@@ -3,6 +3,8 @@
 It does the work that all protocols need, so that their authors need not: it validates messages,
 signs at most one message (a `Word`) per phase, view and height, runs timers, survives restarts,
 fills blocks with transactions, and requests lost messages again.
+
+A replica is also called a core: a validator's state machine, without clock or network.
 """
 
 from __future__ import annotations
@@ -152,13 +154,13 @@ class Replica:
         return out
 
     def twin(self) -> Replica:
-        """Return a second core for this validator, at genesis."""
+        """Return a second state machine with this validator's identity, at genesis."""
         return Replica(
             self.me, self.parameters, self.electorate, self._made_of[0], self._made_of[1]
         )
 
     def copy(self) -> Replica:
-        """Return a core in the same state with new rules. Valid only without transactions."""
+        """Return a copy of this replica with new `Rules`. Valid only without transactions."""
         twin = self.twin()
         twin.heard.become(self.heard)
         twin.blocks.become(self.blocks)
@@ -181,7 +183,7 @@ class Replica:
         return f"{place} and has received {', '.join(heard) or 'nothing'}; {quorum}"
 
     def _apply(self) -> None:
-        """Apply the rules repeatedly until a pass sends, enters and commits nothing."""
+        """Call the protocol's rules repeatedly, until a pass sends, enters and commits nothing."""
         rules, self._moved = self.rules, True
         if self._applied_ns != self._now_ns:
             rules.now_ns = self._applied_ns = self._now_ns
@@ -192,7 +194,7 @@ class Replica:
             rules.upon()
 
     def _request_pass(self) -> None:
-        """Schedule another pass. An endless loop raises here, so the traceback shows its rule."""
+        """Ask for another pass over the rules. Raise inside the rule if they loop endlessly."""
         self._moved = True
         if self._passes > _MAX_PASSES:
             raise RuntimeError("the rules loop for ever: this one fires on every pass")
@@ -290,7 +292,7 @@ class Replica:
         return self.say(phase, view, block, height, proof=proof)
 
     def _draw(self, next_tx: tuple[int, ...]) -> tuple[PayloadRef, ...] | None:
-        """Return the payload of a new block, or None while waiting for pending transactions."""
+        """Return a new block's transaction batches, or None while they are being requested."""
         if self._drawn_ns != self._now_ns:
             self._out.append(RequestPayload((), 0))
             return None
@@ -510,7 +512,10 @@ class Replica:
                 self._out.append(Send(peer, asked))
 
     def _relays(self) -> list[ValidatorId]:
-        """Return two peers whose ids lie far apart, different ones at each repair."""
+        """Choose the two peers that a stalled validator asks for all messages that they hold.
+
+        Their ids lie far apart, and they change with each request.
+        """
         size, turn = self.electorate.size, self._stalls + self.committed
         return [(self.me + 1 + (turn + step) % (size - 1)) % size for step in (0, size // 2)]
 
@@ -520,7 +525,7 @@ class Replica:
             self._out.append(Send(self._sender, Again(tuple(lacking))))
 
     def _forget(self) -> None:
-        """Prune old messages and blocks, and set the number of slots at which to prune again."""
+        """Prune old messages and blocks, and set the size at which to prune again."""
         heard = self.heard
         heard.forget()
         self.blocks.forget(heard.block_ids())
@@ -533,7 +538,7 @@ class Replica:
 
 
 def _checked(phase: Phase, value: Any) -> Any:
-    """Return a value in the form that is sent. Raises TypeError if it does not fit the phase."""
+    """Return a message's value without nested proofs. Raises TypeError if it has a wrong type."""
     if not fits(value, phase.holds):
         holds = phase.holds.__name__ if isinstance(phase.holds, type) else phase.holds
         hint = (
@@ -544,7 +549,7 @@ def _checked(phase: Phase, value: Any) -> Any:
 
 
 def _checked_proof(proof: Sequence[Any]) -> tuple[Any, ...]:
-    """Return a proof in the form that is sent. Raises TypeError for an invalid element."""
+    """Return the certificates and signed messages to attach. Raises TypeError for other values."""
     if not all(each is None or isinstance(each, (Word, Certificate)) for each in proof):
         raise TypeError("`proof` must be a list of certificates and words")
     kept = [e for e in proof if isinstance(e, Word) or (e is not None and e.signers)]

@@ -93,7 +93,7 @@ class Tallies:
         """Whether the rules are applied after every ballot, and not only from a quorum on."""
 
     def become(self, other: Tallies) -> None:
-        """Copy the state of another instance, all of whose tallies must be `shared`."""
+        """Copy the state of `other`. Its tallies are not copied, so they must be `shared`."""
         self.slots, self.final, self.eager = other.slots.copy(), other.final, other.eager
         self._quorums, self._high = other._quorums.copy(), other._high.copy()
         self._top, self._beyond = other._top.copy(), other._beyond.copy()
@@ -166,7 +166,7 @@ class Tallies:
         return self.final.height - height if height and self.chained else self.final.view - view
 
     def settle(self, final: Block) -> None:
-        """Record a new final block, and drop older certificates from the recent ones."""
+        """Record a new final block, and drop older certificates from the lists of recent ones."""
         self.final = final
         for recent in self._recent.values():
             recent[:] = [c for c in recent if self.age(c.view, c.height) <= 0]
@@ -179,7 +179,7 @@ class Tallies:
         return known
 
     def share(self, slot: Slot, tally: Tally) -> bool:
-        """Use `tally` for a slot if the slot is still empty, and return whether it was."""
+        """Store `tally` for a (phase, view, height) that has none yet; return whether it was."""
         before = len(self.slots)
         self.slots.setdefault(slot, tally)
         if len(self.slots) == before:
@@ -253,7 +253,7 @@ class Tallies:
             self._high[phase] = new
 
     def forget(self) -> None:
-        """Prune old slots, and limit the others per signer.
+        """Drop the messages of old views and heights, and limit the rest per signer.
 
         A validator that floods its peers therefore cannot displace the messages of another.
         """
@@ -265,12 +265,12 @@ class Tallies:
         self._recent.clear()
 
     def young(self, slots: dict[Slot, Any]) -> list[Slot]:
-        """Return the slots whose `age` is at most `KEPT_BEHIND`."""
+        """Return the (phase, view, height) keys at most `KEPT_BEHIND` behind the final block."""
         view, height = self.final.view - KEPT_BEHIND, self.final.height - KEPT_BEHIND
         return [s for s in slots if (s[2] >= height if s[2] and self.chained else s[1] >= view)]
 
     def _surplus(self, slots: list[Slot]) -> dict[Slot, None]:
-        """Return the slots that are not among the highest of any validator that signed in them."""
+        """Return the (phase, view, height) keys to drop: those not among any signer's newest."""
         # If blocks form a DAG, a validator may sign one message for each block of a view.
         each = KEPT_OF_EACH * (1 if self.chained else self.electorate.size)
         counts: dict[Slot, int] = {}
@@ -284,7 +284,7 @@ class Tallies:
         return found
 
     def block_ids(self) -> list[bytes]:
-        """Return the ids of the proposed or certified blocks in the slots that are kept."""
+        """Return the ids of the blocks that the stored messages propose or certify."""
         found = [certificate.value for certificate in self._high.values()]
         for slot, tally in self.slots.items():
             found += tally.certificates
@@ -295,7 +295,7 @@ class Tallies:
     # Retransmission
 
     def missing(self) -> Missing:
-        """Return a request that lists the messages received from the final block on."""
+        """Return a request for lost messages, listing those received from the final block on."""
         heard = {(c.phase, c.view, c.height): (0, 1) for c in self._high.values()}
         for slot, tally in self.slots.items():
             if self.age(slot[1], slot[2]) <= 0:

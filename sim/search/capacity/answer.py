@@ -1,4 +1,9 @@
-"""The answer of a capacity search for people: sentences, frames and a figure."""
+"""The answer of a capacity search for people: sentences, frames and a figure.
+
+A trial runs the scenario with one amount of the varied resource, such as the load. It holds if the
+scenario's expectations are met and no backlog grows. The knee is the capacity limit: the most
+demanding amount that held.
+"""
 
 from __future__ import annotations
 
@@ -60,7 +65,7 @@ class Capacity(Displayed, SearchResult):
         return [f"{text}." for text in (limit, failure, cause) if text]
 
     def facts(self) -> list[tuple[str, str]]:
-        """Return the findings as (label, text): the knee, the headroom, the bottleneck and more."""
+        """Return the findings as (label, text): the limit ("knee"), headroom, bottleneck, etc."""
         of, edge = self.plan.of, self.bracket
         facts = [("knee", self._knee())]
         if self.headroom is not None:
@@ -117,7 +122,7 @@ class Capacity(Displayed, SearchResult):
         return pl.DataFrame(rows, schema=schema, orient="row")
 
     def plot(self, ax: Axes | None = None) -> Figure:
-        """Draw the utilisation of the busiest resources against the amount, and mark the knee."""
+        """Draw the utilisation of the busiest resources in each trial, and mark the limit."""
         return draw(self, ax=ax)
 
     def card(self) -> Card:
@@ -134,7 +139,7 @@ class Capacity(Displayed, SearchResult):
         return f"{held} holds, {amount_text(of, edge.failed)} does not"
 
     def _latencies(self) -> Iterator[str]:
-        """Yield the first replicate's mean block latency at the scenario's amount and the knee."""
+        """Yield the first replicate's mean block latency, as stated and at the capacity limit."""
         for each in dict.fromkeys((self.own, self.bracket.held)):
             if (trial := self.trial(each)) is not None and trial.runs:
                 mean, doubt = trial.runs[0].block_latency_ns, trial.runs[0].block_latency_doubt_ns
@@ -160,7 +165,7 @@ class Capacity(Displayed, SearchResult):
                 yield label, f"{each.load.description}; {self._relief(each)}"
 
     def _relief(self, relieved: Relieved) -> str:
-        """Describe how doubling one resource moved the knee."""
+        """Describe how doubling one resource moved the capacity limit."""
         relief, old, new, of = relieved.relief, self.bracket, relieved.bracket, self.plan.of
         if not relieved.moved and new.why:
             return new.why

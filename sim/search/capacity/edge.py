@@ -12,7 +12,7 @@ from sim.search.capacity.resources import Unworkable
 
 @dataclass(frozen=True, slots=True)
 class Bracket:
-    """The limit lies between the hardest amount that `held` and the easiest that `failed`.
+    """The bounds on a limit: the hardest amount that `held` and the easiest that `failed`.
 
     An end is None if the search did not find it, and `why` then gives the reason.
     """

@@ -28,7 +28,7 @@ _AXES = {
 
 @style()
 def draw(capacity: SearchResult, *, ax: Axes | None = None) -> Figure:
-    """Draw the sustained utilisation of the busiest resources at each trial, and mark the knee."""
+    """Draw the sustained utilisation of the busiest resources in each trial, and mark the limit."""
     plan = capacity.plan
     unit = {"load": WHOLE, "bandwidth": 10**9}.get(plan.of, 1)
     trials = sorted((t for t in capacity.trials if not t.setting), key=lambda t: t.amount)

@@ -1,7 +1,8 @@
 """The resources that a capacity search varies, and the settings that remove each bottleneck.
 
-A station is a queue with its servers, such as a CPU or a link. A lane is the share of a link that
-is reserved for one class of traffic. A relief is a change that gives a station more capacity.
+A station is a queue with its servers, such as a CPU or a link. A lane is the share of a station for
+one class of traffic. A relief doubles the setting that limits a station. A trial runs the scenario
+with one amount of the resource that the search varies.
 
 This module scales one resource of a scenario and adjusts its expectations to match. At k times the
 load, `messages_delivered` at least 10,000 asks for k times as many messages. Otherwise more load
@@ -47,7 +48,7 @@ class Unworkable(ValueError):
 
 @dataclass(frozen=True, slots=True)
 class Expectations:
-    """The expectations of a trial. `set_aside` names those that it is too short to judge."""
+    """The expectations for one trial run. `set_aside` names those that it is too short to judge."""
 
     checks: tuple[Check, ...]
     set_aside: tuple[str, ...] = ()
@@ -210,7 +211,7 @@ class Relief:
 
 
 def relief(scenario: Scenario, station: str, lane: str) -> Relief | None:
-    """Double one resource and leave the others alone. Return None if no setting does that."""
+    """Double the capacity of one kind of queue for one traffic class; None if no setting can."""
     if station in ("uplink", "downlink", "relay_uplink", "relay_downlink"):
         return _wider_lane(scenario, lane)
     if station == "shared core" and (process := scenario.validators.process) and process.cores:

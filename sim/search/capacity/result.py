@@ -1,6 +1,7 @@
 """The request of a capacity search, and the limit, bottleneck and forecasts that it found.
 
-A trial holds if it meets the scenario's expectations and no backlog grows.
+A trial runs the scenario with one amount of the varied resource, such as the load. It holds if it
+meets the scenario's expectations and no backlog grows.
 """
 
 from __future__ import annotations
@@ -86,7 +87,7 @@ class SearchResult:
 
     @property
     def own(self) -> int:
-        """The amount that the scenario states."""
+        """The original scenario's amount of the varied resource, such as its number of agents."""
         return resources.own_amount(self.scenario, self.plan.of)
 
     @property

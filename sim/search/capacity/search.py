@@ -1,8 +1,9 @@
 """Search for the most load or agents, or the fewest validators or least bandwidth, that holds.
 
-Each trial is an ordinary study. After it has bracketed the limit, the search doubles the busiest
-resources in turn to confirm the bottleneck. It assumes that a scenario that holds at some amount
-also holds at every easier one.
+Each trial runs the scenario with one amount, and is stored like any other run. It holds if the
+expectations are met and no backlog grows. After it has bracketed the limit, the search doubles the
+busiest resources in turn to confirm the bottleneck. It assumes that a scenario that holds at some
+amount also holds at every easier one.
 """
 
 from __future__ import annotations
@@ -192,7 +193,10 @@ class _Search:
         return self.attempt(amount).held
 
     def attempt(self, amount: int, relieve: ClassLoad | None = None) -> Trial:
-        """Try an amount once, with the resource of `relieve` doubled. Raises Unworkable."""
+        """Run the trial of an amount, unless it has run, with the resource `relieve` doubled.
+
+        Raises Unworkable if that amount cannot be tried.
+        """
         plan, setting = self.plan, ""
         asked = resources.trial_scenario(
             self.scenario, plan.of, amount, duration_ns=plan.duration_ns, replicates=plan.replicates
@@ -263,7 +267,7 @@ class _Search:
         return open_run(outcome.path)
 
     def reliefs(self, bracket: Bracket) -> Iterator[Relieved]:
-        """Relieve one resource after another, the busiest first, until the limit moves."""
+        """Double one resource after another, the busiest first, until the capacity limit moves."""
         at_limit = self.found(bracket).at_limit
         if at_limit is None or bracket.failed is None:
             return
@@ -302,7 +306,7 @@ class _Search:
         return Relieved(relief, edge, load, moved=True)
 
     def add_points(self, bracket: Bracket) -> None:
-        """Try smaller amounts until enough trials have held to fit a line through them."""
+        """Try smaller amounts until enough trials have passed to extrapolate from them."""
         assert bracket.held is not None
         for part in _FRACTIONS:
             if len(self.found(bracket).unsaturated) >= LEAST_POINTS:

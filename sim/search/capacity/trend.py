@@ -45,7 +45,7 @@ class FittedLine:
         return self.slope > self.slope_doubt(confidence)
 
     def slope_doubt(self, confidence: float = 0.95) -> float:
-        """Return half the width of the slope's interval."""
+        """Return half the width of the confidence interval of the slope."""
         return self._reach(confidence) / sqrt(self.spread)
 
     def at(self, x: float, confidence: float = 0.95) -> Interval:

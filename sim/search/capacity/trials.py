@@ -1,4 +1,8 @@
-"""Read the result of one trial of a capacity search from its stored study."""
+"""Read the result of one trial of a capacity search from its stored study.
+
+A trial runs the scenario with one amount of the varied resource. A study is the folder of its
+replicates.
+"""
 
 from __future__ import annotations
 
@@ -79,7 +83,7 @@ class Trial:
 
 
 def found_before(folder: Path, asked: Scenario) -> Run | None:
-    """Return a stored study of this scenario by this version of the code, if there is one."""
+    """Return the stored results of this scenario from this version of the code, or None."""
     for path in sorted(folder.glob("*/manifest.json")):
         if path.parent.is_symlink():
             continue

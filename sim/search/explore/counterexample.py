@@ -1,4 +1,7 @@
-"""Present a counterexample of `explore` as text, as a scenario file, and as a diagram."""
+"""Present a counterexample of `explore` as text, as a scenario file, and as a diagram.
+
+A story is a fault schedule: the faults of the counterexample, each with its round.
+"""
 
 from __future__ import annotations
 
@@ -128,7 +131,7 @@ class Telling:
         return f"{phase}{subject} in view {message.view}{height}"
 
     def _marks(self) -> list[tuple[int, int, str]]:
-        """Return the round, validator and label of each fault that the diagram would not show."""
+        """Return the round, validator and label of each early timer and Byzantine action."""
         return [
             (at, nodes[0], "its timer fires early" if kind == "early" else "turns Byzantine")
             for at, kind, nodes in self.story

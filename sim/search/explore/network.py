@@ -42,7 +42,7 @@ CUTS = ("unheard", "deaf", "apart", "alone_hears", "heal")
 
 
 class Step(NamedTuple):
-    """One fault. `nodes` are the affected validators, or the attacker and its victim."""
+    """One fault in a schedule. `nodes` are the affected validators, or the attacker and victim."""
 
     round: int
     kind: str
@@ -53,7 +53,7 @@ Story: TypeAlias = tuple[Step, ...]
 
 
 def cuts(size: int) -> list[tuple[str, tuple[int, ...]]]:
-    """Return all partitions, around one validator or between two sides. Each replaces the last."""
+    """Return all partitions to try: of one validator or into two sides, and also their healing."""
     sides = (side for k in range(2, size // 2 + 1) for side in combinations(range(size), k))
     halves = [("apart", side) for side in sides if 2 * len(side) < size or 0 in side]
     return [("heal", ()), *((kind, (i,)) for kind in CUTS[:-1] for i in range(size)), *halves]
@@ -176,7 +176,7 @@ class SmallNetwork:
         witness: Witness | None = None,
         goal: int = NO_GOAL,
     ) -> tuple[str, int]:
-        """Continue from round `number` until a violation, or until the healed network commits."""
+        """Run a fault schedule from round `number` to a violation, or to commits after healing."""
         healed, lost = self.heal_of(story), frozenset[tuple[int, int]]()
         first = number
         for number in range(first, healed + STILL_ROUNDS):
@@ -219,7 +219,7 @@ class SmallNetwork:
         return self.healed if lasting or last_cut != "heal" else self.last_fault + 1
 
     def is_excused(self, story: Story) -> bool:
-        """Return True if the protocol need not commit after a schedule, as its clocks are off."""
+        """Return True if no commit is due: a timer fired early, and the protocol needs clocks."""
         return self.needs_clocks and any(step.kind == "early" for step in story)
 
     # -- as a scenario --------------------------------------------------------------------------
@@ -269,7 +269,7 @@ class SmallNetwork:
         }
 
     def monitored(self, story: Story) -> dict[str, Any]:
-        """Return a schedule as a scenario for all monitors, with some stake being unbonded."""
+        """Return a fault schedule as a scenario for all monitors, in which stake is unbonded."""
         plain = self.scenario(story)
         if self.protocol["kind"] == "creto":
             unbond = {"kind": "unbond", "amount": 1_000, "at": self.time(0.5)}

@@ -4,6 +4,9 @@ The search advances round by round, and keeps each state of the network once, wi
 schedule that leads to it. A validator's round depends only on its own state and its incoming
 messages, so it is computed once for all states that share them. A fault that has no effect yet is
 postponed to the round in which it would have one.
+
+In the code, a story is a fault schedule, letters are messages in flight, and a lie is a Byzantine
+action.
 """
 
 from __future__ import annotations
@@ -159,7 +162,7 @@ class Explorer:
             self._judge(story, self._end(state, story))
 
     def _next(self, layer: _Layer, step: Callable[..., Iterable[tuple[_State, Story]]]) -> _Layer:
-        """Return the states after one more round, each with its shortest schedule."""
+        """Return the network's states after one more round, each with its shortest schedule."""
         self._played.clear()
         self._masked.cache_clear()
         self._snapshots.forget()
@@ -178,7 +181,7 @@ class Explorer:
         return after
 
     def _end(self, state: _State, story: Story) -> str:
-        """Run from a state to the end of its schedule, and return the violation, if any."""
+        """Run the network from a state to the end of its fault schedule; return any violation."""
         locals_, letters, _, chain, goal = state
         copy = self._snapshots.copy
         nodes = {me: copy(each.snapshot) for me, each in enumerate(locals_) if each is not _DOWN}
@@ -192,7 +195,7 @@ class Explorer:
         return broke
 
     def _breaks(self, story: Story, broke: str) -> bool:
-        """Count a completed schedule, and return True if the search should stop."""
+        """Count a completed fault schedule, and return True if the search should stop."""
         self.found.healed += 1
         broke = broke or self._breach(story)
         if broke and self._is_real(story, broke):
@@ -202,7 +205,7 @@ class Explorer:
         return self._look(self.found)
 
     def _breach(self, story: Story) -> str:
-        """Return BREACH if the monitors are enabled and one of them fails, and otherwise ""."""
+        """Rerun a fault schedule with monitors, if enabled; return BREACH if one fails, or ""."""
         if not self.network.monitors:
             return ""
         run = probe(self.network.monitored(story))
@@ -225,7 +228,7 @@ class Explorer:
     # -- one round ------------------------------------------------------------------------------
 
     def _struck(self, faults: int, state: _State, story: Story) -> Iterator[tuple[_State, Story]]:
-        """Yield each successor of a state whose schedule has at most `faults` faults."""
+        """Yield the network's possible next states, with at most `faults` faults in all."""
         (nodes, post, links, chain, goal), left = state, faults - len(story)
         if not left:
             yield self._joined(map(self._play, nodes, post), links, chain, goal, story), story
@@ -250,7 +253,7 @@ class Explorer:
                     yield after, (*told, Step(self.found.round, *cut))
 
     def _held(self, state: _State, story: Story) -> list[tuple[_State, Story]]:
-        """Return a state's successor after the last fault, unless it has reached its goal."""
+        """Return the network's next state without new faults, unless it has committed enough."""
         (nodes, post, links, chain, goal), number = state, self.found.round
         if number == self.network.last_fault + 1 == self.network.heal_of(story):
             goal = len(chain) + 2

@@ -1,8 +1,9 @@
-"""Copy and compare the states of any protocol core, including user-defined ones.
+"""Copy and compare the states of validators of any protocol, including user-defined ones.
 
-A snapshot is the pickled core, in which each immutable value (a block, a `Word`, a class, or an
-object that validators share) is replaced by a number. Equal snapshots mean equal cores. A class
-that keeps a cache can leave it out with `__getstate__`, as for any pickle.
+A snapshot is the pickled state machine (core) of a validator, in which each immutable value (a
+block, a `Word`, a class, or an object that validators share) is replaced by a number. Equal
+snapshots mean equal cores. A class that keeps a cache can leave it out with `__getstate__`, as for
+any pickle.
 """
 
 from __future__ import annotations
@@ -35,12 +36,12 @@ _OF_ONE_EVENT: dict[type, dict[str, Any]] = {
 
 
 def _value(number: int) -> Any:
-    """Stand for the table of values in a snapshot. Unpickling replaces this function."""
+    """Stand in a pickle for a lookup of a numbered value. Unpickling replaces this function."""
     raise NotImplementedError
 
 
 class Snapshots:
-    """Takes snapshots and restores cores from them. It keeps every value that they refer to."""
+    """Pickles and restores validators' states, and keeps the values that they refer to."""
 
     def __init__(self) -> None:
         self.values: list[Any] = []
@@ -59,7 +60,7 @@ class Snapshots:
         self._writer, self._reader = Writer, Reader
 
     def number(self, value: Any) -> int:
-        """Return the number of a value. Equal values have the same number."""
+        """Return the number that stands for a value in snapshots. Equal values share a number."""
         if known := self._by_identity.get(id(value)):
             return int(known[1][0])
         number = len(self.values)

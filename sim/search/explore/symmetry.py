@@ -76,7 +76,7 @@ class SymmetricSnapshots:
         return self._parts.setdefault(part, len(self._parts))
 
     def _tally(self, slot: Slot, tally: Tally, me: int) -> None:
-        """Give a tally two numbers by which states are compared.
+        """Number the messages of one phase, view and height in two ways, for comparing states.
 
         The first applies while peers may still request its messages, and the second afterwards.
         """

@@ -29,7 +29,7 @@ class WatchedNode(RoundNode):
     """The messages that it has signed in phases that are not durable."""
 
     def act(self, number: int, letters: list[Letter], deeds: Any = ()) -> list[Letter]:
-        """Run one round, and return the outgoing messages with their receivers."""
+        """Run one round on arrived messages and faults; return (receiver, message) pairs."""
         me: int = self.core.me
         sent: list[Letter] = []
         effects = self.play(number, letters, deeds)
@@ -51,7 +51,7 @@ class WatchedNode(RoundNode):
         return sent
 
     def copy(self, core: Any) -> WatchedNode:
-        """Return a validator in the same state as this one, with `core` as its core."""
+        """Return a copy of this validator, with `core` as its protocol state machine."""
         twin = WatchedNode(core, self.size, self.round_ns)
         twin.ahead_ns, twin.timers, twin.disk = self.ahead_ns, self.timers.copy(), self.disk
         twin.lies, twin.liar, twin.chain = self.lies, self.liar, self.chain

@@ -3,6 +3,10 @@
 Scenario k of a seed is the same on every worker, so the seed alone determines which scenarios fail.
 A campaign with a time limit finds the same failures, as far as it gets. The number of workers can
 only affect which of one monitor's failures is shrunk.
+
+A scenario is above the protocol's limits if it has so much Byzantine weight that safety is not
+expected, and below them otherwise. To shrink a failure is to find a smaller scenario that still
+fails.
 """
 
 from __future__ import annotations
@@ -78,7 +82,7 @@ class Failure:
 class FuzzCounts:
     """The counts of a campaign's runs.
 
-    `over` counts the runs above the protocol's limits, in which safety is not expected, and
+    `over` counts the runs with so much Byzantine weight that safety is not expected, and
     `conflicts` those of them in which honest validators disagreed.
     """
 
@@ -96,7 +100,7 @@ class FuzzCounts:
 
     @property
     def below(self) -> int:
-        """Scenarios within the limits, in which every invariant has to hold."""
+        """The number of scenarios within the fault tolerance, in which all invariants must hold."""
         return self.runs - self.over
 
     @property
@@ -129,13 +133,13 @@ class Search:
 
     @property
     def bound_ppm(self) -> int:
-        """The 95 % upper bound on the probability that a scenario below the limits fails."""
+        """The 95 % upper bound on the probability that a scenario within fault tolerance fails."""
         tally = self.tally
         return upper_bound_ppm(tally.failed_below, tally.below) if tally.below else 1_000_000
 
     @property
     def interval_ppm(self) -> tuple[int, int]:
-        """The two-sided 95 % interval of the probability that a scenario below the limits fails."""
+        """The two-sided 95 % interval of the failure probability within fault tolerance."""
         tally = self.tally
         return interval_ppm(tally.failed_below, tally.below) if tally.below else (0, 1_000_000)
 
@@ -147,7 +151,7 @@ Result: TypeAlias = tuple[FuzzCounts, list[Failure]] | Failure
 
 @dataclass(slots=True)
 class _Source:
-    """The tasks of a search; see `sim.study.workers.Source`."""
+    """Hands the fuzzer's tasks to worker processes; see `sim.study.workers.Source`."""
 
     seed: int
     first: int

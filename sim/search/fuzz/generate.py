@@ -90,9 +90,9 @@ RANGES: Settings = _ranges.plain()
 def draw(seed: int, number: int) -> Settings:
     """Return scenario `number` of `seed` as plain YAML values, with its expectations.
 
-    A scenario below the protocol's limits expects safety, and a commit within a bound after it has
-    healed. One above the limits expects a safety violation, which may or may not occur; all other
-    invariants must still hold in it.
+    A scenario within the protocol's fault tolerance expects safety, and a commit within a bound
+    after it has healed. One beyond it expects a safety violation, which may or may not occur; all
+    other invariants must still hold in it.
     """
     attempt = 0
     while True:
@@ -152,7 +152,7 @@ def _drawn(die: Die, seed: int, number: int) -> Settings:
 
 
 def heading(die: Die, seed: int, number: int) -> Settings:
-    """Return the first keys of a random scenario."""
+    """Return the header of a random scenario: its schema, name, title, question and seed."""
     return {
         "schema": "creto-sim/1",
         "name": f"fuzz_{seed}_{number}",
@@ -274,7 +274,7 @@ def _weights(die: Die) -> Settings:
 def _faults_and_attacks(
     die: Die, on: list[str], drawn: Settings, everyone: list[int], heal_ms: int, *, over: bool
 ) -> None:
-    """Draw faults and adversaries: at most a third of the validators, unless `over` the limits."""
+    """Draw faults and attacks. At most a third of the validators attack, unless `over` is set."""
     count = len(everyone)
     broken = faults(die, everyone, heal_ms) if "faults" in on else []
     most = (count - 1) // 3

@@ -1,8 +1,8 @@
 """Run one scenario without tables or files, and decide whether it failed.
 
-Below the protocol's limits, any broken invariant is a failure. If more weight may equivocate than
-two quorums have in common, conflicting commits and their consequences are excused. All other
-invariants must still hold: enough offenders are convicted, and no honest validator is.
+Within the protocol's fault tolerance, any broken invariant is a failure. If more weight may
+equivocate than two quorums have in common, conflicting commits and their consequences are excused.
+All other invariants must still hold: enough offenders are convicted, and no honest validator is.
 """
 
 from __future__ import annotations

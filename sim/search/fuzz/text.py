@@ -43,7 +43,7 @@ def _wrapped(opening: str, items: list[str]) -> list[str]:
 
 
 def flow(value: Any) -> str:
-    """Return a value on one line."""
+    """Format a value as YAML in flow style, on one line."""
     if isinstance(value, Mapping):
         return "{" + ", ".join(f"{key}: {flow(item)}" for key, item in value.items()) + "}"
     if isinstance(value, list | tuple):

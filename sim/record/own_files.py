@@ -31,7 +31,11 @@ def keep(folder: Path, files: Mapping[str, tuple[Path, bytes]]) -> dict[str, dic
 
 
 def seal(folder: Path, manifest: Mapping[str, Any]) -> dict[str, str]:
-    """Return the manifest's entries that identify who made a run, and in which folder."""
+    """Return two entries to add to a run's manifest: a signature, and a hash of the folder's path.
+
+    The signature is made with this user's secret key, and `is_made_here` checks it. The hash shows
+    later whether the run has been moved or copied.
+    """
     return {"own_signature": signature(_signed(manifest)), "own_place": _place(folder)}
 
 

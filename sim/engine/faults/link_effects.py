@@ -19,7 +19,11 @@ Nodes: TypeAlias = tuple[int, ...]
 
 
 class LinkEffect(NamedTuple):
-    """The effect of rules on a link, with the fields of the agent model's `LinkChange`."""
+    """What the drop, corrupt and delay rules of one link do together to the agents' traffic.
+
+    The link is either blocked, or has an added mean delay and an added probability of loss. These
+    values are passed to the agent model in a `LinkChange`.
+    """
 
     blocked: bool
     extra_delay_ns: int
@@ -67,8 +71,8 @@ def _joint_effect(rules: list[LinkRule]) -> LinkEffect:
 def _arrivals(rules: list[LinkRule]) -> tuple[Fraction, Fraction]:
     """Return the share of messages that one source of link rules lets through, and their delay.
 
-    The delay is the expected one with lost messages counted as 0. Both are worked out from the last
-    rule to the first, because what a rule does depends on those after it only.
+    The delay is the mean over all messages, with lost ones counted as 0. Both values are computed
+    from the last rule to the first, because a rule's effect depends only on the rules after it.
     """
     share, total_ns = Fraction(1), Fraction(0)
     for rule in reversed(rules):

@@ -5,8 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 from html import escape
+from typing import TYPE_CHECKING
 
-from sim.scenario.model import Scenario
+if TYPE_CHECKING:
+    from sim.scenario.model import Scenario
 
 _BADGES = {"met": "#00795a", "missed": "#9a6700", "violated": "#c0392b"}
 _WARNING = "#d55e00"
@@ -131,5 +133,5 @@ def _note(text: str) -> str:
 
 def title_of(scenario: Scenario) -> str:
     """Return a scenario's title, or its name if it has been given a name but no title."""
-    is_untitled = scenario.title == Scenario.__dataclass_fields__["title"].default
+    is_untitled = scenario.title == scenario.__dataclass_fields__["title"].default
     return scenario.name if is_untitled and scenario.name != "scenario" else scenario.title

@@ -85,7 +85,8 @@ async def _stop_listening(server: asyncio.Server) -> None:
     """Stop accepting connections, and then close the server.
 
     asyncio accepts a connection in one iteration of the loop and attaches it to its server in the
-    next. The connection would leak if the server were closed in between.
+    next. The connection would leak if the server were closed in between. `wait_closed` is not
+    awaited: from Python 3.12 on it waits for all connections, which the caller closes only later.
     """
     loop = asyncio.get_running_loop()
     for listener in server.sockets:
@@ -93,7 +94,6 @@ async def _stop_listening(server: asyncio.Server) -> None:
     for _ in range(3):
         await asyncio.sleep(0)
     server.close()
-    await server.wait_closed()
 
 
 class LiveNode:

@@ -37,11 +37,12 @@ def agent_bytes() -> int:
 
     total = 0
     for hint in typing.get_type_hints(Population).values():
-        arguments = typing.get_args(hint)
-        if typing.get_origin(hint) is np.ndarray and len(arguments) == 2:
-            (scalar,) = typing.get_args(arguments[1])
-            if isinstance(scalar, type) and issubclass(scalar, np.generic):
-                total += np.dtype(scalar).itemsize
+        # `NDArray[T]` has the argument T from NumPy 2.5 on, and (shape, dtype[T]) before.
+        scalar = hint
+        while arguments := typing.get_args(scalar):
+            scalar = arguments[-1]
+        if isinstance(scalar, type) and issubclass(scalar, np.generic):
+            total += np.dtype(scalar).itemsize
     return total
 
 

@@ -93,7 +93,8 @@ def begin(*_: object, **__: object) -> None:
 
 LONG_WORK: dict[str, tuple[str, object]] = {
     "run": ("sim.engine.run.run", begin),
-    "resume": ("sim.study.runner.resume_study", begin),
+    # The run of the example is complete, which `resume` notices before it begins its work.
+    "resume": ("sim.record.runs.check_resumable", begin),
     "evidence": ("sim.export.report.controls.write_evidence", begin),
     "capacity": ("sim.search.capacity.search.run_study", begin),
     "dht": ("sim.experiments.dht.STUDIES", dict.fromkeys(STUDIES, begin)),

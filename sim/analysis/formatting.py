@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 from sim.protocol.units import SECOND_NS
 from sim.settings.quantities import DURATION, SHARE, SIZE, AtLeast
+from sim.settings.quantities import plural as plural
 
 if TYPE_CHECKING:
     from sim.analysis.stats.intervals import Interval
@@ -26,11 +27,6 @@ _MULTIPLES = {
     "bytes": ((1e9, "GB"), (1e6, "MB"), (1e3, "kB"), (1, "B")),
 }
 _STATISTICS = {"p50": "median", "p99": "99th percentile", "max": "highest", "mean": "mean"}
-
-
-def plural(count: int, noun: str) -> str:
-    """Return a count with its noun: `1 region`, `3 regions`."""
-    return f"{count:,} {noun}{'' if count == 1 else 's'}"
 
 
 def join(*parts: str, by: str = "  ") -> str:

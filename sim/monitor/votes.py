@@ -95,7 +95,10 @@ class VoteSafety(Monitor):
             self._timed_out(node, now_ns, message.timeout)
 
     def _in_epoch(self, node: int, now_ns: int, statement: Vote | Timeout) -> _Signed | None:
-        """Return what a validator signed in a message's epoch; if past, report it, return None."""
+        """Return the record of a validator's signatures in the epoch of a statement.
+
+        A statement of an earlier epoch is reported as a violation, and the result is None.
+        """
         signed = self._signed[node]
         assert signed is not None, "who may do as it likes is not judged"
         if statement.epoch > signed.epoch:

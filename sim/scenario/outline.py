@@ -11,14 +11,9 @@ from sim.scenario.estimate import estimate_text
 from sim.scenario.model import Scenario
 from sim.scenario.sweep import Sobol, value_text
 from sim.settings.fields import to_plain, yaml_key
-from sim.settings.quantities import BANDWIDTH, DURATION
+from sim.settings.quantities import BANDWIDTH, DURATION, plural
 
 _MOST_LINES = 8
-
-
-def plural(count: int, noun: str) -> str:
-    """Return a count with its noun: `1 region`, `3 regions`."""
-    return f"{count:,} {noun}{'' if count == 1 else 's'}"
 
 
 def size_of(scenario: Scenario, *, needs: bool = True) -> str:

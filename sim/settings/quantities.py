@@ -257,3 +257,8 @@ class AtLeast(int):
     """A lower bound: the thing that it measures had not finished when the run ended."""
 
     __slots__ = ()
+
+
+def plural(count: int, noun: str) -> str:
+    """Return a count with its noun: `1 region`, `3 regions`."""
+    return f"{count:,} {noun}{'' if count == 1 else 's'}"

@@ -212,7 +212,7 @@ class Supervisor(Generic[T, R]):
             self.source.failed(task, f"{name}{error}")
 
     def _retry(self, task: T) -> None:
-        """Give out again a task whose worker died, unless that keeps happening at one place."""
+        """Retry a task whose worker died, unless workers keep dying at the same point of it."""
         place = task, self.checkpoint(task)
         self._deaths[place] += 1
         if place[1] is not None and self._deaths[place] == 1:

@@ -43,6 +43,9 @@ class Rules:
     """Whether each block has one parent. If not, `commit` orders all ancestors of a block."""
     synchronous_clocks: ClassVar[bool] = False
     """Whether liveness needs synchronised clocks. `explore` then expects no commit after a jump."""
+    honest_leaders: ClassVar[int | None] = None
+    """How many honest leaders in a row a commit needs while a Byzantine validator attacks. By
+    default `explore` assumes 1 if a single proposal can commit, and otherwise 8."""
     symmetric: ClassVar[bool] = False
     """Whether all quorums are interchangeable: the rules never look at the signers of a ballot
     certificate or at the order in which messages arrived. `explore` then visits fewer states."""

@@ -129,6 +129,9 @@ def _wrong_declarations(protocol: type[Rules]) -> Iterator[str]:
         yield f"`{name}.resilience` must be a positive integer, such as 3 for n >= 3f + 1"
     if not isinstance(protocol.byzantine, bool | None):
         yield f"`{name}.byzantine` must be True or False"
+    leaders = protocol.honest_leaders
+    if leaders is not None and (type(leaders) is not int or not 1 <= leaders <= 30):
+        yield f"`{name}.honest_leaders` must be an integer from 1 to 30"
     bounds = [
         "timer_base",
         *(each for each in settings_of(protocol, Rules, None)[0] if each.endswith("_ns")),

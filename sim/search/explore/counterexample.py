@@ -299,8 +299,7 @@ class Telling:
         }
         if self.network.has_rules:
             # The seed decides the order of leaders, and the script needs that order in any file.
-            leader = self.network.nodes()[0].core.electorate.leader
-            plain["lockstep"]["leaders"] = [leader(turn) for turn in range(self.network.size)]
+            plain["lockstep"]["leaders"] = self.network.rotation()
         if self.broke in (CONFLICT, CONTRADICTION, ERROR):
             # Stay in lockstep to the end, since other delays might not lead to the violation.
             rounds = max(self.last, self.network.heal_of(self.story))

@@ -110,7 +110,7 @@ class TimedSearch:
         if course.healed == NO_GOAL:
             # The attack was still going on, and a replay must not heal the network earlier.
             course.story.append(Step(course.number + 1, STABLE))
-        if course.siege is not None:
+        if course.siege is not None and not broke:
             self._playbook.learn(course.siege)
         return course, broke
 

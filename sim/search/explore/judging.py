@@ -8,6 +8,7 @@ from dataclasses import replace
 from typing import Any
 
 from sim.scenario.script import FALSIFYING, ScriptRule
+from sim.search.explore.leaders import needs_rotation
 from sim.search.explore.network import BREACH, STILL_TIMERS, SmallNetwork
 from sim.search.explore.schedule import BYZANTINE, LIFT, RULE, SIEGE, STABLE, Step, Story
 from sim.search.explore.sight import Sight
@@ -31,7 +32,9 @@ def breach(network: SmallNetwork, story: Story) -> str:
 
 
 def is_real(network: SmallNetwork, story: Story, broke: str) -> bool:
-    """Return False for a stall that ends as soon as messages no longer arrive in lockstep."""
+    """Return False for a stall that needs lockstep, and for a livelock that needs rotation."""
+    if broke == LIVELOCK:
+        return not needs_rotation(network, story)
     for jitter in JITTERS if broke == STANDSTILL else ():
         run = probe(network.scenario(story, jitter))
         assert not run.refused, run.refused

@@ -23,6 +23,7 @@ from sim.search.explore.judging import is_real
 from sim.search.explore.network import SmallNetwork
 from sim.search.explore.schedule import Story, fault_count
 from sim.search.explore.search import Explorer, can_copy, random_story
+from sim.search.explore.watched import LIVELOCK
 from sim.search.fuzz.generate import Die
 from sim.world.chance import Chance
 
@@ -73,6 +74,8 @@ class Covered:
     sieges: int = 0
     states: int = 0
     false_alarms: int = 0
+    rotation_livelocks: Counter[int] = field(default_factory=Counter)
+    """The livelocks that end with more honest leaders in a row, by size of the network."""
     complete: int = -1
     """The number of faults up to which the exhaustive search has tried all schedules."""
     unfired: tuple[Site, ...] = ()
@@ -129,6 +132,8 @@ class Lane:
         covered.sieges += course.siege is not None
         if broke and is_real(network, story, broke):
             covered.finding = Finding(broke, story, strategy, size)
+        elif broke == LIVELOCK:
+            covered.rotation_livelocks[size] += 1
         elif broke:
             covered.false_alarms += 1
         return course

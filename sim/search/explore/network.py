@@ -7,7 +7,8 @@ schedule is a `Story`, a partition is a cut, and a Byzantine action is a lie.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
+from copy import copy
 from dataclasses import replace
 from decimal import Decimal
 from typing import Any
@@ -113,6 +114,8 @@ class SmallNetwork:
             self._consensus["min_block_interval"] = self.time(TIMER_ROUNDS / 2)
             self._resolve()
         rules = getattr(first.core, "rules", None)
+        self.rules: Any = rules
+        """One validator's rules, for their declarations, or None for the main protocol."""
         self.tolerated, self.has_rules = self.model.tolerated(size), rules is not None
         self.needs_clocks: bool = getattr(rules, "synchronous_clocks", False)
         self.symmetric: bool = getattr(rules, "symmetric", False)
@@ -164,6 +167,17 @@ class SmallNetwork:
 
     def nodes(self) -> list[WatchedNode]:
         return [WatchedNode(self._core(i), self.size, self.round_ns) for i in range(self.size)]
+
+    def rotation(self) -> list[int]:
+        """Return the order in which the validators of a protocol written as `Rules` lead."""
+        return [self.rules.leader(turn) for turn in range(self.size)]
+
+    def led_by(self, order: Sequence[int]) -> SmallNetwork:
+        """Return a copy of such a network, whose courses have other leaders."""
+        other = copy(self)
+        other._resolve()
+        other.nodes()[0].core.electorate.order = tuple(order)
+        return other
 
     def course(self, story: Story, *, is_open: bool = False) -> Course:
         """Return a schedule, ready to be played. If it `is_open`, an adversary will end it."""

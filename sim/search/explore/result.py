@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from html import escape
@@ -21,6 +22,7 @@ from sim.search.explore.lanes import (
     Covered,
     Request,
 )
+from sim.search.explore.leaders import honest_leaders
 from sim.search.explore.schedule import fault_count
 from sim.search.explore.script_rules import listed
 from sim.search.explore.search import can_copy
@@ -138,7 +140,22 @@ class Explored:
             )
         if alarms := sum(each.false_alarms for each in self.lanes):
             lines.append(f"{plural(alarms, 'stall')} ended once messages left the lockstep.")
-        return [*lines, *self._rules(), f"{NO_PROOF}, and only drawn schedules had that many."]
+        no_proof = f"{NO_PROOF}, and only drawn schedules had that many."
+        return [*lines, *self._rotation(), *self._rules(), no_proof]
+
+    def _rotation(self) -> Iterator[str]:
+        livelocks = sum((each.rotation_livelocks for each in self.lanes), Counter[int]())
+        if livelocks:
+            needed = honest_leaders(self.request.network(min(livelocks)))
+            yield (
+                "Do not let leaders take strict turns: in "
+                f"{plural(livelocks.total(), 'schedule')} of {listed(sorted(livelocks))} "
+                "validators, a Byzantine one then kept the healed network from committing."
+            )
+            yield (
+                f"  With {needed} honest leaders in a row, as drawn leaders give, it could not. "
+                "To see the attack, set `honest_leaders = 1` in the protocol's class."
+            )
 
     def _covered(self, strategy: str) -> str:
         counts = {

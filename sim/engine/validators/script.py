@@ -131,7 +131,8 @@ class Director:
 
     def _route(self, core: Any, to: int, message: Any) -> None:
         if isinstance(message, Again):
-            kept = [part for part in message.proof if self._may_repeat(core.me, to, part)]
+            own = self._rule(core.me, to, message)
+            kept = [part for part in message.proof if self._may_repeat(core.me, to, part, own)]
             if not kept:
                 return
             message = Again(tuple(kept))
@@ -147,15 +148,16 @@ class Director:
                 return
         self._late.setdefault(number, []).append(Send(to, message))
 
-    def _may_repeat(self, relay: int, to: int, part: Word | Certificate) -> bool:
+    def _may_repeat(self, relay: int, to: int, part: Word | Certificate, own: int | None) -> bool:
         """Return whether a retransmission may carry a part, or would undo a rule by doing so.
 
+        `own` is the rule that matches the retransmission itself, and so is not undone.
         A Byzantine signer cannot keep honest validators from passing its messages on.
         """
         signers = [part.by] if isinstance(part, Word) else members(part.signers)
         for by in (relay, *(each for each in signers if each not in self.byzantine)):
             index = None if by == to else self._rule(by, to, part)
-            if index is not None and self.script[index].does != "deliver":
+            if index is not None and index != own and self.script[index].does != "deliver":
                 return False
         return True
 

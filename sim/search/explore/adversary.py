@@ -11,12 +11,14 @@ from random import Random
 
 from sim.scenario.script import ScriptRule
 from sim.search.explore.course import Course
-from sim.search.explore.falsehoods import Falsehoods, Habits, Takeover
+from sim.search.explore.falsehoods import Falsehoods, Habits
 from sim.search.explore.network import SmallNetwork
+from sim.search.explore.rewrites import Perjury, Takeover
 from sim.search.explore.schedule import BYZANTINE, LIFT, RULE, SIEGE, STABLE, Step, Story
 from sim.search.explore.script_rules import send
 from sim.search.explore.siege import Playbook
 from sim.search.explore.sight import VOTE, Sight
+from sim.search.explore.synchrony import Staggering
 from sim.search.explore.tactics import (
     RETRANSMISSION,
     Deliveries,
@@ -148,6 +150,8 @@ class Adversary:
         if may_take_over and die.random() < (0.15 if has_rival else 0.6):
             powers = _powers(network, self._liars)
             self._tactics, self._views = [Takeover(die, sight, powers, final)], network.size + 1
+        elif may_take_over and network.has_claims and die.random() < (0.15 if has_rival else 0.6):
+            self._tactics = [Perjury(die, sight, _powers(network, self._liars))]
         yield Step(sight.round, "apart", ahead)
         if sight.certified and self._tactics and network.chained:
             # If its vote has not reached the rest, a liar can deny them the deciding quorum.
@@ -173,6 +177,8 @@ class Adversary:
             ]
         elif self._liars:
             kinds.append(Falsehoods if network.has_rules and die.random() < 0.88 else Habits)
+            if is_bounded and network.chained and die.random() < 0.4:
+                kinds = [Staggering]
         powers = _powers(network, self._liars)
         self._tactics = [kind(die, self._sight, powers) for kind in kinds]
 

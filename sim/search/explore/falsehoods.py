@@ -87,7 +87,7 @@ class Falsehoods(Tactic):
                 targets, name = None if to is None else [to], block_name(self.sight, said.value)
                 if own in self.sight.fresh:
                     yield drop(number, slot, [liar], targets)
-                yield send(number, slot, liar, targets, name)
+                yield send(self.sight.known_from(said.value), slot, liar, targets, name)
                 if liar == liars[-1]:
                     self._agreed.add((slot, said.value, to))
 
@@ -151,7 +151,7 @@ class Falsehoods(Tactic):
             moved = Slot(slot.phase, max(0, slot.view + views), slot.height + heights)
             value = None if word.value == YES else name_of(sight, word.value)
             yield send(sight.round, moved, said.by, to, value, name_of(sight, word.proof) or None)
-        elif word.value in (YES, None) or (word.proof and draw < 0.4):
+        elif word.value == YES or (word.proof and draw < 0.4):
             proof = () if word.proof and self.chance(0.5) else (self._certificate(),)
             yield replace(sight.round, slot, said.by, to, None, proof)
         else:
@@ -227,43 +227,6 @@ class Falsehoods(Tactic):
         """Draw one of the options, mostly from the last few, or else `oldest`."""
         back = int(self.die.expovariate(0.4))
         return options[-1 - back] if back < len(options) else oldest
-
-
-class Takeover(Falsehoods):
-    """Lets honest leaders fail until a Byzantine one leads, and proposes a rival of a final block.
-
-    The rival is invalid, so the leader also falsifies what would justify it. Validators that do not
-    check such a justification in full then commit both blocks.
-    """
-
-    def __init__(self, die: Random, sight: Sight, powers: Powers, final: bytes) -> None:
-        super().__init__(die, sight, powers)
-        self._conceals, self._invents, self._withholds, self._agrees = 1, 0, 0, True
-        self._parent = sight.blocks[final].parent if final in sight.blocks else b""
-
-    def steps(self) -> Iterator[Step]:
-        for said in self.sight.opened:
-            if said.role == PROPOSAL and said.by in self.honest:
-                yield drop(said.round, said.slot, [said.by], None)
-        yield from super().steps()
-
-    def _lie(self, said: Said) -> Iterator[Step]:
-        sight, word = self.sight, said.message
-        if said.role == PROPOSAL:
-            votes = [each.slot for each in sight.certified if each.block == self._parent]
-            proof = [*map(certificate_name, votes)]
-            proof += [name_of(sight, each) for each in word.proof if isinstance(each, Word)]
-            proof += [self._certificate()] * self.chance(0.3)
-            value = block_name(sight, self._parent, "new block on")
-            yield replace(said.round, said.slot, said.by, None, value, tuple(proof))
-            yield from self._keep_votes_back(said, None)
-        elif said.role != VOTE and any(s.by == said.by and s.role == PROPOSAL for s in sight.fresh):
-            value = name_of(sight, word.value) if word.value != YES else "same"
-            if value != "same" and self.chance(0.8):
-                value = self.false_value(word.holds, word.value, said.slot)
-            yield replace(said.round, said.slot, said.by, None, value)
-        else:
-            yield from super()._lie(said)
 
 
 class Habits(Tactic):

@@ -186,7 +186,9 @@ def _summary(course: Course, sight: Sight, network: SmallNetwork) -> tuple[Stage
     # Any number of branches in a row that have only votes count as two.
     stage = [x for at, x in enumerate(levels) if levels[at : at + 3] != [_VOTED] * 3]
     roles = tuple(_ROLES.index(said.role) for said in sight.opened)
-    return tuple(stage[-4:]), (len(final), liars, roles, *details[-5:])
+    # A false report can quote a certificate of an earlier height only if there is one.
+    has_past = network.has_claims and bool(liars and height)
+    return tuple(stage[-4:]), (len(final), liars, roles, has_past, *details[-5:])
 
 
 def _is_open(sight: Sight, block: bytes, settled: tuple[bytes, ...]) -> bool:

@@ -125,6 +125,9 @@ class SmallNetwork:
         self.roles = {"Timeout": REPORT} if rules is None else _roles(type(rules))
         """Whether each phase is a proposal, a vote or a report."""
         self.last_fault = self._rounds_of(views)
+        phases = () if rules is None else phases_of(type(rules))
+        self.has_claims = any(self.roles[p.__name__] == REPORT and p.holds != bytes for p in phases)
+        """Whether some report has fields, such as a view change with its sender's lock."""
 
     def _fit_into_the_bound(self, timer_ns: int) -> None:
         """Make a round a half or a third of the protocol's bound on message delays."""

@@ -148,14 +148,15 @@ class Explored:
         if livelocks:
             needed = honest_leaders(self.request.network(min(livelocks)))
             yield (
-                "Do not let leaders take strict turns: in "
-                f"{plural(livelocks.total(), 'schedule')} of {listed(sorted(livelocks))} "
-                "validators, a Byzantine one then kept the healed network from committing."
+                "Warning: with leaders in strict rotation, a Byzantine validator among "
+                f"{listed(sorted(livelocks))} kept the healed network from committing in "
+                f"{plural(livelocks.total(), 'schedule')}."
             )
             yield (
-                f"  With {needed} honest leaders in a row, as drawn leaders give, it could not. "
-                "To see the attack, set `honest_leaders = 1` in the protocol's class."
+                f"  Each livelock ended with {needed} honest leaders in a row, which leaders drawn "
+                "at random give now and then."
             )
+            yield "  For a counterexample, declare `honest_leaders = 1` in the protocol's class."
 
     def _covered(self, strategy: str) -> str:
         counts = {

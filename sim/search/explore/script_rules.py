@@ -44,9 +44,15 @@ def delay(
 
 
 def replace(
-    number: int, slot: Slot, by: int, to: Sequence[int] | None, value: Any, proof: Any = None
+    number: int,
+    slot: Slot,
+    by: int,
+    to: Sequence[int] | None,
+    value: Any,
+    proof: Any = None,
+    rounds: int | None = None,
 ) -> Step:
-    return _step(number, slot, [by], to, does="replace", value=value, proof=proof)
+    return _step(number, slot, [by], to, does="replace", value=value, proof=proof, rounds=rounds)
 
 
 def send(
@@ -123,9 +129,10 @@ def rule_text(rule: ScriptRule) -> str:
     """Return a rule of the search as a sentence."""
     subject, by = subject_text(rule), listed(rule.source or ())
     to = f" to {listed(rule.target)}" if rule.target else ""
+    late = f"{rule.rounds} round{'s' * (rule.rounds != 1)} late"
     if rule.does in ("drop", "delay"):
-        rounds = f"{rule.rounds} round{'s' * (rule.rounds != 1)} late"
-        return f"{subject}{f' from {by}' * bool(by)}{to} is {rounds if rule.rounds else 'lost'}"
+        return f"{subject}{f' from {by}' * bool(by)}{to} is {late if rule.rounds else 'lost'}"
+    to += f", {late}" * bool(rule.rounds)
     given = {"value": rule.value, "proof": rule.proof}
     contents = [f"{key} {_contents_text(each)}" for key, each in given.items() if each is not None]
     verb = "falsifies its" if rule.does == "replace" else "sends an extra"

@@ -159,6 +159,11 @@ class Sight:
         recent = reversed(self.certified[-_WATCHED:])
         return next((each for each in recent if 0 < len(each.holders) <= most), None)
 
+    def known_from(self, block_id: bytes) -> int:
+        """Return the first round from now on in which others than its proposer can name a block."""
+        proposal = self.proposals.get(block_id)
+        return self.round + (proposal is not None and proposal.round == self.round)
+
     def extends(self, block_id: bytes, ancestor_id: bytes) -> bool:
         """Return whether a block is the given ancestor, or descends from it by first parents."""
         while block_id != ancestor_id and block_id in self.blocks:

@@ -1,0 +1,23 @@
+extends: no_attack.yaml
+title: One Byzantine validator forces view changes for ever
+question: Can one validator pass for f + 1 by asking for two views?
+protocol: {kind: fisco_views.py:Flawed}
+lockstep:
+  byzantine: [0]
+  script:
+    # No message of an honest validator is lost or late.
+    # 0 asks for a view that it leads and for the next one, so everybody joins the first. There it stays silent.
+    # It does the same again before the timer of that view ends.
+    - {phase: ViewChange, view: [7, 8], height: 1, from: [0], round: 1, does: send, value: none}
+    - {phase: ViewChange, view: [11, 12], height: 1, from: [0], round: 13, does: send, value: none}
+    - {phase: ViewChange, view: [15, 16], height: 1, from: [0], round: 25, does: send, value: none}
+    - {phase: ViewChange, view: [19, 20], height: 1, from: [0], round: 37, does: send, value: none}
+    - {phase: ViewChange, view: [23, 24], height: 1, from: [0], round: 49, does: send, value: none}
+    - {phase: ViewChange, view: [27, 28], height: 1, from: [0], round: 61, does: send, value: none}
+    - {phase: ViewChange, view: [31, 32], height: 1, from: [0], round: 73, does: send, value: none}
+    - {phase: ViewChange, view: [35, 36], height: 1, from: [0], round: 85, does: send, value: none}
+    - {phase: ViewChange, view: [39, 40], height: 1, from: [0], round: 97, does: send, value: none}
+    - {phase: ViewChange, view: [43, 44], height: 1, from: [0], round: 109, does: send, value: none}
+    - {phase: ViewChange, view: [47, 48], height: 1, from: [0], round: 121, does: send, value: none}
+    - {phase: ViewChange, view: [51, 52], height: 1, from: [0], round: 133, does: send, value: none}
+    - {from: [0], round: {from: 1}, does: drop}

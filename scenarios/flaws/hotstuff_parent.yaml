@@ -1,0 +1,9 @@
+extends: no_attack.yaml
+title: HotStuff forks if a block need not extend its certificate
+question: Is a fresh certificate enough to vote for a block on any parent?
+protocol: {kind: hotstuff_parent.py:Flawed}
+lockstep:
+  byzantine: [0]
+  script:
+    # Leader 0 shows the true certificate of view 3, which makes the block of view 2 final. Its block skips that one.
+    - {phase: Proposal, view: 4, from: [0], does: replace, value: new block on view 1, proof: [Vote certificate of view 3]}

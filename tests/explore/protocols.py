@@ -1,8 +1,9 @@
 """Small protocols that test whether the search keeps to a fault model and explains itself."""
 
+from sim.protocol.baselines import hotstuff
 from sim.protocol.baselines.simplex import Simplex
 from sim.protocol.baselines.tendermint import Tendermint
-from sim.protocol.rules import Ballot, BlockWord, Rules, Word
+from sim.protocol.rules import NIL, Ballot, BlockWord, Rules, Word
 
 
 class Proposal(BlockWord):
@@ -99,4 +100,13 @@ class WithDeadRule(Simplex):
     def upon(self):
         if self.view < 0:
             self.enter(-1, timeout=True)
+        super().upon()
+
+
+class Resentful(hotstuff.HotStuff):
+    """Never commits again once it has received a vote for no block."""
+
+    def upon(self):
+        if NIL in self.said(hotstuff.Vote, self.view - 1).weights:
+            self.commit = lambda block: True
         super().upon()

@@ -65,6 +65,12 @@ def test_retransmission_does_not_undo_a_rule(sent):
     assert min(repeated) >= 30
 
 
+def test_a_rule_that_delays_all_messages_loses_no_retransmission(sent):
+    lost = {"phase": "Proposal", "height": 1, "from": [2], "to": [3], "does": "drop"}
+    Probe(scripted(lost, {"does": "delay", "rounds": 1})).run()
+    assert any(to == 3 and isinstance(each, Again) for _, _, to, each in sent)
+
+
 def test_a_byzantine_leader_equivocates_and_votes_for_both_blocks(sent):
     rule = {"phase": ["Proposal", "Prepare"], "from": [2], "to": [3], "does": "replace"}
     assert Probe(scripted(rule | {"value": "twin"})).run().verdict.outcome == "met"

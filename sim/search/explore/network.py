@@ -126,7 +126,8 @@ class SmallNetwork:
         """Whether each phase is a proposal, a vote or a report."""
         self.last_fault = self._rounds_of(views)
         phases = () if rules is None else phases_of(type(rules))
-        self.has_claims = any(self.roles[p.__name__] == REPORT and p.holds != bytes for p in phases)
+        reports = [each for each in phases if self.roles[each.__name__] == REPORT]
+        self.has_claims = any(each.holds is not bytes for each in reports)
         """Whether some report has fields, such as a view change with its sender's lock."""
 
     def _fit_into_the_bound(self, timer_ns: int) -> None:

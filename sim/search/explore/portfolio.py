@@ -16,6 +16,7 @@ from rich.console import Console
 from sim.analysis.formatting import join, plural
 from sim.cgroups import cores
 from sim.engine.stopping import graceful
+from sim.scenario import own
 from sim.scenario.load import load_scenario
 from sim.scenario.model import Scenario
 from sim.search.explore.counterexample import Telling
@@ -131,7 +132,11 @@ def _protocol_of(
         kind = OwnKind.read(kind, Path())
         if not kind.sources:
             raise ValueError(f"`{kind.file}` is not a file that can be read")
-    return {**protocol, "kind": kind}
+    chosen = {**protocol, "kind": kind}
+    findings, errors = own.checked({"protocol": chosen})
+    if errors or findings:
+        raise ValueError("\n".join([*map(str, errors), *(text for _, text in findings)]))
+    return chosen
 
 
 def _shown(progress: bool | Console, line: Callable[[], str]) -> Any:

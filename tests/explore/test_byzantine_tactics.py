@@ -1,0 +1,83 @@
+"""The tactics of Byzantine validators take effect, and the engine repeats what they find."""
+
+from pathlib import Path
+from random import Random
+
+import pytest
+
+from sim.cli.scenarios import parts_of
+from sim.engine.run import run
+from sim.search.explore.counterexample import Telling
+from sim.search.explore.falsehoods import Falsehoods
+from sim.search.explore.network import SmallNetwork
+from sim.search.explore.rewrites import Perjury
+from sim.search.explore.schedule import BYZANTINE, STABLE, Step
+from sim.search.explore.script_rules import drop, rule_text
+from sim.search.explore.sight import Sight, Slot
+from sim.search.explore.synchrony import Staggering
+from sim.search.explore.tactics import Powers
+from sim.search.explore.watched import CONFLICT
+
+FLAWS = Path(__file__).parents[2] / "scenarios/flaws"
+
+
+def network(kind, size=4):
+    return SmallNetwork(parts_of(f"{FLAWS}/{kind}")["protocol"], size, 3)
+
+
+def attacked(small, tactic, liars, seed, faults=(), begin=1, heal=40, **rates):
+    """Play some faults and one tactic from round `begin` on. Return the course and violation."""
+    story = (*(Step(1, BYZANTINE, (me,)) for me in liars), *faults, Step(heal, STABLE))
+    course = small.course(story)
+    course.sight = Sight(course.nodes)
+    powers = Powers(small.tolerated, liars, small.timer_rounds, small.most_delay)
+    attacker = tactic(Random(seed), course.sight, powers)
+    vars(attacker).update(rates)
+    course.adversary = lambda: attacker.steps() if begin <= course.number < heal - 20 else ()
+    return course, small.outcome(course)
+
+
+def first_fork(small, *arguments, **options):
+    attempts = (attacked(small, *arguments, seed, **options) for seed in range(60))
+    course = next((course for course, broke in attempts if broke == CONFLICT), None)
+    return course and tuple(sorted(course.story, key=lambda step: step.round))
+
+
+def test_a_liar_votes_for_a_block_only_once_it_can_have_received_it():
+    small = network("three_phases.py:ThreePhases")
+    liar = (small.first_leader + 1) % 4
+    course, _ = attacked(small, Falsehoods, (liar,), 1, _agrees=True)
+    vote = next(s for s in course.story if s.detail and s.detail.does == "send")
+    assert (vote.detail.phase, vote.round) == (("Prepare",), 2)
+
+
+def test_a_report_without_a_value_can_be_given_a_false_one():
+    small, lost = (
+        network("three_phases.py:ThreePhases"),
+        drop(1, Slot("Proposal", -1, 0), None, None),
+    )
+    courses = [attacked(small, Falsehoods, (0,), n, [lost], _invents=1)[0] for n in range(4)]
+    rules = [step.detail for course in courses for step in course.story if step.detail]
+    assert any(r.phase == ("ViewChange",) and "certificate" in str(r.value) for r in rules)
+
+
+@pytest.mark.parametrize("twin", ["Flawed", "Mended"])
+def test_a_certificate_of_an_earlier_height_misleads_an_honest_leader(twin):
+    small = network(f"concord_invalid.py:{twin}")
+    alone = small.rules.leader(3)
+    rest = [me for me in range(4) if me != alone]
+    faults = (drop(1, Slot("Commit", 1, 2), None, rest), Step(7, "apart", (alone,)))
+    assert alone != 0
+    assert bool(first_fork(small, Perjury, (0,), faults=faults, begin=7)) == (twin == "Flawed")
+
+
+def test_a_late_rival_block_forks_a_synchronous_protocol_within_its_bound(tmp_path):
+    small = network("sync_wait.py:Flawed", 5)
+    liars = (small.first_leader, small.rotation()[0])
+    story = first_fork(small, Staggering, liars, heal=50)
+    late = [s.detail for s in story if s.detail and s.detail.value == "twin"]
+    assert ", 1 round late: value twin" in rule_text(late[0])
+    # The verdict would be "not tested" if an honest message had exceeded the bound.
+    Telling(small, story).save(tmp_path / "fork.yaml")
+    assert run(tmp_path / "fork.yaml", tmp_path).verdict.outcome == "violated"
+    assert not network("sync_wait.py:Mended", 5).play(story)[0]

@@ -1,0 +1,88 @@
+"""A livelock counts only if it outlasts the honest leaders in a row that the protocol needs."""
+
+from collections import Counter
+from pathlib import Path
+
+import pytest
+
+from sim.cli.scenarios import parts_of
+from sim.search.explore.judging import is_real
+from sim.search.explore.lanes import STRATEGIES, Lane, Request
+from sim.search.explore.leaders import honest_leaders
+from sim.search.explore.network import SmallNetwork
+from sim.search.explore.portfolio import explore
+from sim.search.explore.result import Explored
+from sim.search.explore.schedule import BYZANTINE, SIEGE, STABLE, Step
+from sim.search.explore.siege import Manner
+from sim.search.explore.watched import LIVELOCK
+from sim.search.fuzz.probe import probe
+
+FLAWS = Path(__file__).parents[2] / "scenarios/flaws"
+OWN = Path(__file__).with_name("protocols.py")
+SPOILS_TWO_VIEWS = (
+    Manner("Proposal", "twin", 3, 1),
+    Manner("Vote", "blank", 0, 1),
+    Manner("NewView", "blank", 0, 1),
+)
+SIEGE_BY_1 = (Step(1, BYZANTINE, (1,)), Step(2, STABLE), Step(2, SIEGE, (1,), SPOILS_TWO_VIEWS))
+
+
+def network(kind, **settings):
+    return SmallNetwork(parts_of(str(kind))["protocol"] | settings, 4, 3)
+
+
+def hotstuff_that_declares(folder, leaders):
+    (folder / "mine.py").write_text(
+        "from sim.protocol.baselines.hotstuff import HotStuff\n"
+        f"class Mine(HotStuff):\n    honest_leaders = {leaders!r}\n"
+    )
+    return f"{folder}/mine.py:Mine"
+
+
+@pytest.mark.parametrize(
+    ("kind", "needed"),
+    [
+        *((kind, 1) for kind in ("creto", "pbft", "tendermint", "simplex")),
+        (f"{FLAWS}/tendermint_valid.py:Flawed", 1),
+        *((kind, 8) for kind in ("hotstuff", "streamlet")),
+    ],
+    ids=lambda each: Path(str(each)).name,
+)
+def test_only_a_pipelined_commit_rule_is_granted_several_honest_leaders(kind, needed):
+    assert honest_leaders(network(kind)) == needed
+
+
+@pytest.mark.parametrize(("declared", "counts"), [(None, False), (3, True), (4, False)])
+def test_hotstuff_needs_more_honest_leaders_than_a_rotation_of_four_has(tmp_path, declared, counts):
+    small = network(hotstuff_that_declares(tmp_path, declared))
+    assert small.play(SIEGE_BY_1)[0] == LIVELOCK
+    assert is_real(small, SIEGE_BY_1, LIVELOCK) == counts
+
+
+def test_the_engine_shows_that_livelock_and_a_reign_of_four_views_ends_it():
+    small = network("hotstuff")
+    assert probe(small.scenario(SIEGE_BY_1)).monitors == ("liveness",)
+    assert not network("hotstuff", reign=4).play(SIEGE_BY_1)[0]
+
+
+def test_a_livelock_that_needs_no_rotation_counts_in_a_pipelined_protocol():
+    small = network(f"{OWN}:Resentful")
+    assert (honest_leaders(small), small.play(SIEGE_BY_1)[0]) == (8, LIVELOCK)
+    assert is_real(small, SIEGE_BY_1, LIVELOCK)
+
+
+def test_the_verdict_warns_of_a_livelock_that_needs_rotation(monkeypatch):
+    request = Request({"kind": "hotstuff"}, (4,), 1, False, STRATEGIES[1:2])
+    monkeypatch.setattr("sim.search.explore.lanes.random_story", lambda *_: SIEGE_BY_1)
+    lane = Lane(request, 0)
+    lane.sample(lambda: bool(lane.covered.schedules))
+    assert (lane.covered.finding, lane.covered.rotation_livelocks) == (None, Counter({4: 1}))
+    told = str(Explored(request, request.network(4).model, (lane.covered,), 0, 1, None, False))
+    for words in ("strict rotation", "among 4", "8 honest leaders", "`honest_leaders = 1`"):
+        assert words in told
+
+
+@pytest.mark.parametrize("wrong", [0, 31, True, "five"])
+def test_a_wrong_number_of_leaders_is_refused(tmp_path, wrong):
+    with pytest.raises(ValueError, match="honest_leaders` must be an integer from 1 to 30"):
+        explore(hotstuff_that_declares(tmp_path, wrong), 0.001, workers=0)

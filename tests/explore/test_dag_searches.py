@@ -6,13 +6,15 @@ import pytest
 
 from sim.search.explore.portfolio import explore
 from sim.search.fuzz.campaign import FuzzTask, work
+from tests.own import wrong_dags
 
 WRONG = "tests.own.wrong_dags"
+BUGS = [name for name, each in vars(wrong_dags).items() if getattr(each, "__module__", "") == WRONG]
 QUIET = {"workers": 0, "shorten": False, "progress": False, "nodes": 4}
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("bug", ["SkipsOnOneBlame", "VotesForAnyTwin", "NeedsNoPath"])
+@pytest.mark.parametrize("bug", BUGS)
 def test_explore_finds_a_planted_bug(bug: str) -> None:
     found = explore({"kind": f"{WRONG}:{bug}"}, 5, strategies=("timed", "guided"), **QUIET)
     assert found.finding == "conflict"

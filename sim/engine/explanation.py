@@ -13,12 +13,16 @@ from sim.monitor.stall import explain_stall
 from sim.monitor.verdict import Explanation
 from sim.scenario.fault_model import excuse
 
+_RULES_NAMED = 6
+
 
 def explanation_of(world: Replicate, violations: Sequence[Violation]) -> Explanation:
     """Return the explanation of a replicate that has ended with these violations."""
     first_ns = min((each.time_ns for each in violations), default=None)
     why = "" if first_ns is None else excuse(world.scenario, first_ns)
-    unused = ", ".join(_unused_rules(world))
+    rules = _unused_rules(world)
+    unused = ", ".join(rules[:_RULES_NAMED])
+    unused += f" and {len(rules) - _RULES_NAMED:,} more" * (len(rules) > _RULES_NAMED)
     return Explanation(why, _stall(world, violations), unused and f"{unused} never applied")
 
 

@@ -15,6 +15,7 @@ from sim.protocol.types import Block
 from sim.protocol.words import NIL, YES, Ballot, BlockWord, Certificate, Word
 
 Namer: TypeAlias = Callable[[bytes], str]
+NOT_RECEIVED = "no validator has received more than"
 _MOST_GROUPS = 4
 """The number of different views or locks that are listed."""
 _MOST_IDS = 8
@@ -183,7 +184,7 @@ def _shortfall(cores: Mapping[int, Replica], words: list[Word], name: Namer) -> 
     text += " for one block and has " if is_vote else " and has "
     text += " and ".join(parts)
     if max(map(weigh, voters.values())) >= needed > received:
-        return f"{text}, but no validator has received more than {received:,}"
+        return f"{text}, but {NOT_RECEIVED} {received:,}"
     silent = set(cores) - {word.by for word in words}
     return f"{text}, but nothing from {_listed(silent)}" if silent else text
 

@@ -12,7 +12,7 @@ from sim.search.explore.falsehoods import Falsehoods
 from sim.search.explore.network import SmallNetwork
 from sim.search.explore.rewrites import Perjury
 from sim.search.explore.schedule import BYZANTINE, STABLE, Step
-from sim.search.explore.script_rules import drop, rule_text
+from sim.search.explore.script_rules import drop
 from sim.search.explore.sight import Sight, Slot
 from sim.search.explore.synchrony import Staggering
 from sim.search.explore.tactics import Powers
@@ -75,9 +75,10 @@ def test_a_late_rival_block_forks_a_synchronous_protocol_within_its_bound(tmp_pa
     small = network("sync_wait.py:Flawed", 5)
     liars = (small.first_leader, small.rotation()[0])
     story = first_fork(small, Staggering, liars, heal=50)
-    late = [s.detail for s in story if s.detail and s.detail.value == "twin"]
-    assert ", 1 round late: value twin" in rule_text(late[0])
+    told = Telling(small, story)
+    for words in ("1 round late (value: a conflicting block)", "(value: B2)", "from now on, every"):
+        assert words in str(told)
     # The verdict would be "not tested" if an honest message had exceeded the bound.
-    Telling(small, story).save(tmp_path / "fork.yaml")
+    told.save(tmp_path / "fork.yaml")
     assert run(tmp_path / "fork.yaml", tmp_path).verdict.outcome == "violated"
     assert not network("sync_wait.py:Mended", 5).play(story)[0]

@@ -6,6 +6,8 @@ from pathlib import Path
 import pytest
 
 from sim.cli.scenarios import parts_of
+from sim.scenario.load import load_scenario
+from sim.search.explore.counterexample import Telling
 from sim.search.explore.judging import is_real
 from sim.search.explore.lanes import STRATEGIES, Lane, Request
 from sim.search.explore.leaders import honest_leaders
@@ -16,6 +18,7 @@ from sim.search.explore.schedule import BYZANTINE, SIEGE, STABLE, Step
 from sim.search.explore.siege import Manner
 from sim.search.explore.watched import LIVELOCK
 from sim.search.fuzz.probe import probe
+from sim.settings.fields import to_plain
 
 FLAWS = Path(__file__).parents[2] / "scenarios/flaws"
 OWN = Path(__file__).with_name("protocols.py")
@@ -63,6 +66,17 @@ def test_the_engine_shows_that_livelock_and_a_reign_of_four_views_ends_it():
     small = network("hotstuff")
     assert probe(small.scenario(SIEGE_BY_1)).monitors == ("liveness",)
     assert not network("hotstuff", reign=4).play(SIEGE_BY_1)[0]
+
+
+def test_a_saved_livelock_is_violated_although_one_block_becomes_final(tmp_path):
+    manners = (SPOILS_TWO_VIEWS[0], Manner("Vote", "silent", 0, 1), SPOILS_TWO_VIEWS[2])
+    story = (Step(1, BYZANTINE, (2,)), Step(2, STABLE), Step(2, SIEGE, (2,), manners))
+    told = Telling(network("hotstuff"), story)
+    assert told.conclusion()[0].startswith("Only 1 block became final")
+    assert not [each for each in told.conclusion() if "has received" in each]
+    told.save(file := tmp_path / "livelock.yaml")
+    assert probe(to_plain(load_scenario(file))).monitors == ("liveness",)
+    assert "test a remedy with `creto-sim explore`" in file.read_text()
 
 
 def test_a_livelock_that_needs_no_rotation_counts_in_a_pipelined_protocol():

@@ -100,6 +100,12 @@ def test_the_verdict_names_rules_that_never_applied():
     assert Probe(scripted(never, unknown)).run().verdict.outcome == "not tested"
 
 
+def test_the_verdict_names_only_the_first_of_many_such_rules():
+    rules = [{"view": 900 + number, "does": "drop"} for number in range(40)]
+    (line,) = Probe(scripted({"phase": "Commit", "does": "deliver"}, *rules)).run().verdict.lines
+    assert line.found.endswith("lockstep.script.6 and 34 more never applied")
+
+
 def test_the_main_protocol_loses_its_proposals():
     main = {"protocol": {"kind": "creto"}, "lockstep.leaders": None}
     rule = {"phase": "Proposal", "does": "drop"}

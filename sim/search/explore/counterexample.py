@@ -5,23 +5,21 @@ A story is a fault schedule: the faults of the counterexample, each with its rou
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from itertools import count
 from pathlib import Path
-from textwrap import fill
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from sim.analysis.formatting import plural
-from sim.analysis.message_trace import Stretch, scene
 from sim.engine.run import run
 from sim.engine.validators.lockstep import Letter
-from sim.monitor.stall import explain_stall
-from sim.plots.spacetime import draw
-from sim.plots.style import literal, save_figure
+from sim.monitor.stall import NOT_RECEIVED, explain_stall
+from sim.plots.style import save_figure
 from sim.protocol.messages import TimeoutMessage, VoteMessage, proposed_block
 from sim.protocol.words import NIL, YES, Word
 from sim.record.runs import Run, open_run
 from sim.scenario.own import seen_from
+from sim.search.explore.diagram import diagram
 from sim.search.explore.judging import from_the_start
 from sim.search.explore.network import BREACH, SmallNetwork
 from sim.search.explore.schedule import (
@@ -35,7 +33,7 @@ from sim.search.explore.schedule import (
     Story,
     fault_count,
 )
-from sim.search.explore.script_rules import listed, rule_text, subject_text
+from sim.search.explore.script_rules import block_name, listed, rule_text, subject_text
 from sim.search.explore.sight import Sight
 from sim.search.explore.watched import (
     CONFLICT,
@@ -82,10 +80,12 @@ _FAULTS = {
     "flood": "{0} turns Byzantine: it sends hundreds of versions of each of its blocks",
 }
 _PROPOSALS_SHOWN = 4
-_LABELS, _WIDTH = 2, 150
-"""The most blocks that one label of the diagram names, and the characters in a line below it."""
 _AFTER_THE_HEAL = {STANDSTILL: 6, LIVELOCK: 45}
 """The number of rounds without a commit that are shown."""
+_ONE_RUN = (
+    "The script records this one run, view by view, under the order in `lockstep.leaders`.",
+    "With other leaders or rules it may miss its aim, so test a remedy with `creto-sim explore`.",
+)
 _REPEATS = 3
 """How often some views must recur to count as a cycle."""
 
@@ -98,10 +98,10 @@ class Saved(NamedTuple):
     no_picture: str = ""
 
 
-def fault_text(step: Step, story: Story) -> str:
-    """Return a fault as a sentence."""
+def fault_text(step: Step, story: Story, names: Mapping[str, str]) -> str:
+    """Return a fault as a sentence. `names` has the short name of each block that rules name."""
     if step.kind == RULE:
-        return rule_text(step.detail)
+        return rule_text(step.detail, names)
     if step.kind == LIFT:
         return f"{subject_text(step.detail)} gets through again"
     if step.kind == SIEGE:
@@ -144,7 +144,9 @@ class Telling:
             ends = ", and Byzantine behaviour ends" * (course.siege is None)
             has_liars = any(node.liar for node in course.nodes.values())
             lines.append((healed, True, "all links work again" + ends * has_liars))
-        lines += [(s.round, True, fault_text(s, story)) for s in story if s.kind != STABLE]
+        names = {block_name(course.sight, block): name for block, name in self._names.items()}
+        names = {key: name for key, name in names.items() if key.startswith(("block", "twin"))}
+        lines += [(s.round, True, fault_text(s, story, names)) for s in story if s.kind != STABLE]
         for at, acts in self._acts.items():
             lines += [(at, False, f"{listed(who)}: {act}") for act, who in acts]
         lines += [(at, False, f"{listed(who)}: {act}") for (at, act), who in self._commits.items()]
@@ -163,9 +165,12 @@ class Telling:
         cores = {me: node.core for me, node in course.nodes.items() if not node.liar}
         blocks = len(course.chain) + course.blocks_due - course.goal
         final = f"Only {plural(blocks, 'block')}" if blocks else "No further block"
+        clauses = explain_stall(cores, self._name)
+        if self.broke == LIVELOCK:  # The validators are busy, so such messages are under way.
+            clauses = [each for each in clauses if NOT_RECEIVED not in each]
         return [
             f"{final} became final in {course.number - course.healed} rounds.{self._cycle()}",
-            *(f"  {clause}" for clause in explain_stall(cores, self._name)),
+            *(f"  {clause}" for clause in clauses),
         ]
 
     def _cycle(self) -> str:
@@ -277,8 +282,8 @@ class Telling:
             return Saved((file,), verdict, str(error))
         return Saved((file, *save_figure(figure, folder, name, png=True)), verdict)
 
-    def _faults(self) -> list[str]:
-        return [f"round {at}: {text}" for at, is_fault, text in self.lines if is_fault]
+    def _faults(self) -> list[tuple[int, str]]:
+        return [(at, text) for at, is_fault, text in self.lines if is_fault]
 
     def _plainest(self) -> Story:
         """Return the schedule without the rounds of its rules, if they make no difference."""
@@ -306,30 +311,11 @@ class Telling:
             plain["lockstep"] |= {"rounds": rounds, "honest_from": self.network.heal_of(self.story)}
             plain |= {"duration": time(rounds + 1), "expect": plain["expect"][:1]}
         path.parent.mkdir(parents=True, exist_ok=True)
-        comments = [f"creto-sim explore: {HEADLINES[self.broke]}", *self._faults()]
+        comments = [f"creto-sim explore: {HEADLINES[self.broke]}"]
+        comments += [f"round {at}: {text}" for at, text in self._faults()]
+        comments += _ONE_RUN * (self._course.siege is not None)
         path.write_text(scenario_text(plain, comments), encoding="utf-8")
 
     def figure(self, run: Run) -> Figure:
         """Draw a run of the saved scenario as a space-time diagram, with its blocks and faults."""
-        network = self.network
-        window = Stretch(0, 0, 0, (2 * self.last + 1) * network.round_ns // 2)
-        figure = draw(scene(run, window), network.seed, range(network.size))
-        axis, rounds = figure.axes[0], range(1, self.last + 1, 1 + self.last // 30)
-        axis.set_xticks([at * network.round_ns / 1e6 for at in rounds], list(map(str, rounds)))
-        axis.set_xlabel("round")
-        label: dict[str, Any] = {"textcoords": "offset points", "fontsize": 7, "zorder": 8}
-        label["bbox"] = {"fc": "white", "ec": "none", "alpha": 0.8, "pad": 0.3}
-        for labels, rise in ((self._final, 7), (self._proposed, -12)):
-            for (at, node), names in labels.items():
-                text = ", ".join(names) if len(names) <= _LABELS else f"{len(names)} blocks"
-                if at <= self.last:
-                    place = (at * network.round_ns / 1e6, node)
-                    axis.annotate(text, place, (0, rise), ha="center", **label)
-        edge = axis.get_xaxis_transform()
-        for at in dict.fromkeys(at for at, is_fault, _ in self.lines if is_fault):
-            place = (at * network.round_ns / 1e6, 1)
-            axis.annotate("!", place, (0, -9), edge, ha="center", weight=700, **label)
-        below = "\n".join(fill(f"! {fault}", _WIDTH) for fault in self._faults())
-        axis.annotate(literal(below), (0, 0), (0, -32), "axes fraction", va="top", **label)
-        figure.set_figheight(figure.get_figheight() + 0.125 * len(below.splitlines()))
-        return figure
+        return diagram(run, self.network, self.last, self._proposed, self._final, self._faults())

@@ -144,6 +144,12 @@ class SmallNetwork:
         """The first round without partitions and Byzantine behaviour."""
         return self.last_fault + HOLD_ROUNDS + 1
 
+    @property
+    def blocks_due(self) -> int:
+        """The number of blocks that the healed network must commit."""
+        # One commit orders many blocks of a DAG, and a disagreement may show only in the next.
+        return 2 if self.chained else 3 * self.size
+
     def _resolve(self) -> None:
         plain = self.scenario(())
         del plain["lockstep"]
@@ -187,9 +193,7 @@ class SmallNetwork:
         """Return a schedule, ready to be played. If it `is_open`, an adversary will end it."""
         healed = NO_GOAL if is_open else self.heal_of(story)
         course = Course(self.size, dict(enumerate(self.nodes())), story, healed)
-        if not self.chained:
-            # One commit orders many blocks of a DAG, and a disagreement may show only in the next.
-            course.blocks_due = 3 * self.size
+        course.blocks_due = self.blocks_due
         return course
 
     def play(self, story: Story, witness: Witness | None = None) -> tuple[str, int]:
@@ -274,7 +278,9 @@ class SmallNetwork:
         lockstep = {"round": time(1), "rounds": end if stays else healed - 1}
         lockstep |= {"deeds": list(self._deeds(story, healed)), **self._script(story, healed)}
         links = {"loss": "0 %", "delays": {"kind": "constant", "delay": time(0.8)}, "rules": rules}
-        live = {"commit_within": time(patience), "after": time(healed)}
+        # A livelock may commit one block, which divides the wait into two gaps.
+        longest_gap = patience // self.blocks_due if besieged else patience
+        live = {"commit_within": time(longest_gap), "after": time(healed)}
         return {
             "schema": "creto-sim/1",
             "name": "story",

@@ -141,22 +141,23 @@ class Explored:
         if alarms := sum(each.false_alarms for each in self.lanes):
             lines.append(f"{plural(alarms, 'stall')} ended once messages left the lockstep.")
         no_proof = f"{NO_PROOF}, and only drawn schedules had that many."
-        return [*lines, *self._rotation(), *self._rules(), no_proof]
+        return [*lines, *self._leaders(), *self._rules(), no_proof]
 
-    def _rotation(self) -> Iterator[str]:
-        livelocks = sum((each.rotation_livelocks for each in self.lanes), Counter[int]())
-        if livelocks:
-            needed = honest_leaders(self.request.network(min(livelocks)))
+    def _leaders(self) -> Iterator[str]:
+        """Say what the search has assumed about leaders, and what it saw without that."""
+        needed = honest_leaders(self.request.network(self.request.sizes[0]))
+        if needed > 1 and self.model.byzantine:
+            yield (
+                f"A livelock counted only if it outlasted {needed} honest leaders in a row, which "
+                "leaders drawn at random give now and then."
+            )
+            yield "  For leaders in strict rotation, search a subclass with `honest_leaders = 1`."
+        if livelocks := sum((each.rotation_livelocks for each in self.lanes), Counter[int]()):
             yield (
                 "Warning: with leaders in strict rotation, a Byzantine validator among "
                 f"{listed(sorted(livelocks))} kept the healed network from committing in "
                 f"{plural(livelocks.total(), 'schedule')}."
             )
-            yield (
-                f"  Each livelock ended with {needed} honest leaders in a row, which leaders drawn "
-                "at random give now and then."
-            )
-            yield "  For a counterexample, declare `honest_leaders = 1` in the protocol's class."
 
     def _covered(self, strategy: str) -> str:
         counts = {
@@ -186,7 +187,7 @@ class Explored:
         if not self.unfired:
             yield f"All {self.rules} rules that send, commit or enter a view have fired."
             return
-        yield f"{len(self.unfired)} of {self.rules} rules never fired, and so were not tested:"
+        yield f"{len(self.unfired)} of {self.rules} rules never fired. Not tested:"
         yield from (f"  {site}" for site in self.unfired)
 
     def __str__(self) -> str:

@@ -7,7 +7,7 @@ schedule can therefore forge a signature, however it is shortened.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 from sim.attacks.any_word import twin_of
@@ -109,10 +109,12 @@ def listed(nodes: Iterable[int]) -> str:
     return ", ".join(map(str, nodes))
 
 
-def _contents_text(contents: Any) -> str:
+def _contents_text(contents: Any, names: Mapping[str, str]) -> str:
     if isinstance(contents, tuple):
-        return f"[{', '.join(map(_contents_text, contents))}]"
-    return str(contents).replace(" height 0", "")
+        return f"[{', '.join(_contents_text(each, names) for each in contents)}]"
+    if contents == "twin":
+        return "a conflicting block"
+    return names.get(contents) or str(contents).replace(" height 0", "")
 
 
 def subject_text(rule: ScriptRule) -> str:
@@ -125,15 +127,17 @@ def subject_text(rule: ScriptRule) -> str:
     return f"{rule.phase[0] if rule.phase else 'every message'}{view}{height}"
 
 
-def rule_text(rule: ScriptRule) -> str:
-    """Return a rule of the search as a sentence."""
+def rule_text(rule: ScriptRule, names: Mapping[str, str]) -> str:
+    """Return a rule of the search as a sentence. `names` has short names for its contents."""
     subject, by = subject_text(rule), listed(rule.source or ())
     to = f" to {listed(rule.target)}" if rule.target else ""
     late = f"{rule.rounds} round{'s' * (rule.rounds != 1)} late"
     if rule.does in ("drop", "delay"):
+        if rule.view is None:
+            subject = f"from now on, every {subject.removeprefix('every ')}"
         return f"{subject}{f' from {by}' * bool(by)}{to} is {late if rule.rounds else 'lost'}"
     to += f", {late}" * bool(rule.rounds)
     given = {"value": rule.value, "proof": rule.proof}
-    contents = [f"{key} {_contents_text(each)}" for key, each in given.items() if each is not None]
+    contents = [f"{key}: {_contents_text(x, names)}" for key, x in given.items() if x is not None]
     verb = "falsifies its" if rule.does == "replace" else "sends an extra"
-    return f"{by} {verb} {subject}{to}{': ' * bool(contents)}{', '.join(contents)}"
+    return f"{by} {verb} {subject}{to}" + f" ({'; '.join(contents)})" * bool(contents)

@@ -8,13 +8,14 @@ many honest leaders in a row as the protocol needs.
 
 from __future__ import annotations
 
+from contextlib import suppress
 from itertools import cycle, groupby, islice
 
+from sim.protocol.rules import AuthorError
 from sim.search.explore.network import SmallNetwork
 from sim.search.explore.schedule import BYZANTINE, SIEGE, STABLE, Step, Story
 from sim.search.explore.script_rules import drop
 from sim.search.explore.sight import PROPOSAL, Sight, Slot
-from sim.search.explore.watched import LIVELOCK
 
 PIPELINED = 8
 """The honest leaders in a row that a protocol is granted if one proposal cannot commit."""
@@ -37,8 +38,9 @@ def _is_pipelined(network: SmallNetwork) -> bool:
     phases = [phase for phase, role in network.roles.items() if role == PROPOSAL]
     lost = (drop(first + 1, Slot(phase, -1, 0), None, None) for phase in phases)
     course = network.course((*lost, Step(end, STABLE)))
-    while course.number < end and not course.chain and not course.play_round():
-        pass
+    with suppress(AuthorError):  # The search reports such errors, with a schedule.
+        while course.number < end and not course.chain and not course.play_round():
+            pass
     return not course.chain
 
 
@@ -57,7 +59,7 @@ def needs_rotation(network: SmallNetwork, story: Story) -> bool:
     for _ in range(network.patience(besieged=True) // needed):
         order += [*faulty, *islice(honest, needed)]
     other = network.led_by(order)
-    return other.outcome(other.course(story)) != LIVELOCK
+    return not other.outcome(other.course(story))
 
 
 def _turns_until_healed(network: SmallNetwork, story: Story) -> int:

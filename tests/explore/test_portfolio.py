@@ -109,19 +109,18 @@ def test_twins_fork_a_protocol_whose_quorums_need_not_share_an_honest_validator(
 
 
 @pytest.mark.parametrize(
-    ("kind", "broke"),
+    ("kind", "lane", "broke"),
     [
-        (f"{FLAWS}/fast_hotstuff.py:Flawed", CONFLICT),
-        (f"{FLAWS}/ibft_lock.py:Flawed", STANDSTILL),
-        (f"{OWN}:Hasty", CONFLICT),
-        (f"{OWN}:Forgetful", CONFLICT),
+        (f"{FLAWS}/fast_hotstuff.py:Flawed", 0, CONFLICT),
+        (f"{FLAWS}/ibft_lock.py:Flawed", 1, STANDSTILL),  # Lane 0 finds this flaw as a livelock.
+        (f"{OWN}:Hasty", 0, CONFLICT),
+        (f"{OWN}:Forgetful", 0, CONFLICT),
     ],
     ids=["partitions", "stall", "synchrony", "restart"],
 )
 @pytest.mark.slow
-def test_a_flaw_is_found_shortened_and_repeated(kind, broke, tmp_path):
-    findings = (covered(kind, 3_000, lane).finding for lane in range(5))
-    finding = next(each for each in findings if each and each.broke == broke)
+def test_a_flaw_is_found_shortened_and_repeated(kind, lane, broke, tmp_path):
+    finding = covered(kind, 3_000, lane).finding
     small = network(kind)
     told = Telling(small, shortened(small, finding.story, finding.broke))
     assert told.broke == broke

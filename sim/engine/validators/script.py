@@ -130,13 +130,12 @@ class Director:
         return None
 
     def _route(self, core: Any, to: int, message: Any) -> None:
+        index, number = self._rule(core.me, to, message), self._number
         if isinstance(message, Again):
-            own = self._rule(core.me, to, message)
-            kept = [part for part in message.proof if self._may_repeat(core.me, to, part, own)]
+            kept = [part for part in message.proof if self._may_repeat(core.me, to, part, index)]
             if not kept:
                 return
             message = Again(tuple(kept))
-        index, number = self._rule(core.me, to, message), self._number
         if index is not None:
             rule = self.script[index]
             with suppress(_UnknownError):

@@ -14,7 +14,7 @@ from sim.search.explore.course import Course
 from sim.search.explore.falsehoods import Falsehoods, Habits
 from sim.search.explore.network import SmallNetwork
 from sim.search.explore.rewrites import Perjury, Takeover
-from sim.search.explore.schedule import BYZANTINE, LIFT, RULE, SIEGE, STABLE, Step, Story
+from sim.search.explore.schedule import BYZANTINE, LIFT, RULE, SIEGE, STABLE, Step, Story, liars_of
 from sim.search.explore.script_rules import send
 from sim.search.explore.siege import Playbook
 from sim.search.explore.sight import VOTE, Sight
@@ -72,7 +72,7 @@ class Adversary:
         self._die, self._network, self._course = die, network, course
         self._playbook, self._start, self._views = playbook, start, views
         self._sight = course.sight = Sight(course.nodes)
-        self._liars = tuple(step.nodes[0] for step in course.story if step.kind == BYZANTINE)
+        self._liars = liars_of(course.story)
         self._tactics: list[Tactic] = []
         self._height = self._lifted = 0
         self._seen: set[int] = set()
@@ -147,11 +147,11 @@ class Adversary:
             for each in sight.certified[-4:]
         )
         may_take_over = self._liars and network.has_rules and network.chained
-        if may_take_over and die.random() < (0.15 if has_rival else 0.6):
-            powers = _powers(network, self._liars)
+        powers, probability = _powers(network, self._liars), 0.15 if has_rival else 0.6
+        if may_take_over and die.random() < probability:
             self._tactics, self._views = [Takeover(die, sight, powers, final)], network.size + 1
-        elif may_take_over and network.has_claims and die.random() < (0.15 if has_rival else 0.6):
-            self._tactics = [Perjury(die, sight, _powers(network, self._liars))]
+        elif may_take_over and network.has_claims and die.random() < probability:
+            self._tactics = [Perjury(die, sight, powers)]
         yield Step(sight.round, "apart", ahead)
         if sight.certified and self._tactics and network.chained:
             # If its vote has not reached the rest, a liar can deny them the deciding quorum.

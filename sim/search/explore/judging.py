@@ -10,7 +10,7 @@ from typing import Any
 from sim.scenario.script import FALSIFYING, ScriptRule
 from sim.search.explore.leaders import needs_rotation
 from sim.search.explore.network import BREACH, STILL_TIMERS, SmallNetwork
-from sim.search.explore.schedule import BYZANTINE, LIFT, RULE, SIEGE, STABLE, Step, Story
+from sim.search.explore.schedule import LIFT, RULE, SIEGE, STABLE, Step, Story, liars_of
 from sim.search.explore.sight import Sight
 from sim.search.explore.watched import LIVELOCK, STANDSTILL
 from sim.search.fuzz.probe import probe
@@ -32,7 +32,7 @@ def breach(network: SmallNetwork, story: Story) -> str:
 
 
 def is_real(network: SmallNetwork, story: Story, broke: str) -> bool:
-    """Return False for a stall that needs lockstep, and for a livelock that needs rotation."""
+    """Return False if a stall needs lockstep delivery, or a livelock needs round-robin leaders."""
     if broke == LIVELOCK:
         return not needs_rotation(network, story)
     for jitter in JITTERS if broke == STANDSTILL else ():
@@ -144,7 +144,7 @@ def _simpler(story: Story) -> Iterator[Story]:
 
 def _is_allowed(network: SmallNetwork, story: Story) -> bool:
     """Return whether each step that needs a Byzantine validator, or a rule to end, has one."""
-    liars = {step.nodes[0] for step in story if step.kind == BYZANTINE}
+    liars = set(liars_of(story))
     rules = [step.detail for step in story if step.kind == RULE]
 
     def allowed(step: Step) -> bool:

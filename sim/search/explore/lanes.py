@@ -15,7 +15,7 @@ from random import Random
 from typing import Any, NamedTuple
 
 from sim.engine.run import rare_collections
-from sim.protocol.rules import AuthorError, FaultModel
+from sim.protocol.rules import AuthorError
 from sim.search.explore.course import Course
 from sim.search.explore.coverage import Coverage, Site
 from sim.search.explore.guided import TimedSearch
@@ -90,11 +90,10 @@ class Lane:
         self._request, self._number = request, number
         self._searches: dict[int, TimedSearch] = {}
         self._die = Die(Chance(request.seed, number).stream("explore"))
-        sample = request.network(request.sizes[0], 1).nodes()[0].core
-        self.coverage = Coverage(getattr(sample, "rules", None))
+        smallest = request.network(request.sizes[0], 1)
+        self.coverage = Coverage(smallest.rules)
         self.covered = Covered(unfired=self.coverage.unfired)
-        resilience = FaultModel.of(getattr(sample, "rules", None)).resilience
-        tight = [size for size in request.sizes if size % resilience == 1]
+        tight = [size for size in request.sizes if size % smallest.model.resilience == 1]
         main = (request.sizes[0], *tight[:1])
         self._shares = {
             (strategy, size): share * (_MAIN_SIZE_SHARE if size in main else 1)

@@ -1,9 +1,9 @@
-"""Tell a livelock of a protocol from one that strict rotation of its leaders brings about.
+"""Decide whether a livelock is a flaw of the protocol, or occurs only with round-robin leaders.
 
 A pipelined commit rule needs several honest leaders in a row: Streamlet's proof asks for five.
-Among four validators that take turns, an attacker never leaves more than three. The search rotates
-leaders all the same, since its attacks aim at the next ones. It then repeats each livelock with as
-many honest leaders in a row as the protocol needs.
+Round-robin among four validators, one of them Byzantine, has at most three. The search still uses
+round-robin, because its attacks target upcoming leaders. It then replays each livelock with as many
+consecutive honest leaders as the protocol needs.
 """
 
 from __future__ import annotations
@@ -13,12 +13,12 @@ from itertools import cycle, groupby, islice
 
 from sim.protocol.rules import AuthorError
 from sim.search.explore.network import SmallNetwork
-from sim.search.explore.schedule import BYZANTINE, SIEGE, STABLE, Step, Story
+from sim.search.explore.schedule import SIEGE, STABLE, Step, Story, liars_of
 from sim.search.explore.script_rules import drop
 from sim.search.explore.sight import PROPOSAL, Sight, Slot
 
 PIPELINED = 8
-"""The honest leaders in a row that a protocol is granted if one proposal cannot commit."""
+"""The default of `honest_leaders` for a protocol that needs later proposals to commit a block."""
 _TIMERS_TO_COMMIT = 10
 
 
@@ -30,10 +30,7 @@ def honest_leaders(network: SmallNetwork) -> int:
 
 def _is_pipelined(network: SmallNetwork) -> bool:
     """Return whether the first block stays uncommitted for as long as no later proposal arrives."""
-    calm = network.course(())
-    sight = calm.sight = Sight(calm.nodes)
-    network.outcome(calm)
-    first = min((each.round for each in sight.proposals.values()), default=0)
+    first = network.first_proposal_round
     end = first + _TIMERS_TO_COMMIT * network.timer_rounds
     phases = [phase for phase, role in network.roles.items() if role == PROPOSAL]
     lost = (drop(first + 1, Slot(phase, -1, 0), None, None) for phase in phases)
@@ -63,12 +60,12 @@ def needs_rotation(network: SmallNetwork, story: Story) -> bool:
 
 
 def _turns_until_healed(network: SmallNetwork, story: Story) -> int:
-    """Return a bound on the turns of leaders that a schedule's faults before the heal depend on."""
+    """Return an upper bound on the number of leader turns that pass before the network heals."""
     course = network.course(story)
     sight = course.sight = Sight(course.nodes)
     while course.number <= course.healed:
         course.play_round()
-    liars = [step.nodes[0] for step in story if step.kind == BYZANTINE]
+    liars = liars_of(story)
     said = [each for senders in sight.said.values() for each in senders.values()]
     honest = [each.slot for each in said if each.by not in liars]
     return 2 + max((slot.height + slot.view for slot in honest), default=0)

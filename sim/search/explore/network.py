@@ -31,6 +31,7 @@ from sim.search.explore.schedule import (
     STABLE,
     Story,
     cut_ends,
+    liars_of,
 )
 from sim.search.explore.schedule import Step as Step
 from sim.search.explore.schedule import longer as longer
@@ -173,6 +174,9 @@ class SmallNetwork:
         self.roles |= {each.slot.phase: VOTE for each in course.sight.support.values()}
         self.roles |= {each.slot.phase: PROPOSAL for each in course.sight.proposals.values()}
         self.first_leader = next((each.by for each in course.sight.proposals.values()), 0)
+        self.first_proposal_round = min(
+            (p.round for p in course.sight.proposals.values()), default=0
+        )
         return max(1, begun.get(views + 1, TIMER_ROUNDS * views + 1) - 1)
 
     def nodes(self) -> list[WatchedNode]:
@@ -341,7 +345,7 @@ class SmallNetwork:
         script = [
             to_plain(_spanning(step, last, healed)) for step, last in spans if step.round <= last
         ]
-        liars = [step.nodes[0] for step in story if step.kind == BYZANTINE]
+        liars = list(liars_of(story))
         stays = any(step.kind == "oldest_first" for step in story)
         keys = {"honest_from": healed, "byzantine": liars, "script": script}
         return {key: value for key, value in keys.items() if value and (stays or spans or liars)}

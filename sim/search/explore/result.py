@@ -144,7 +144,7 @@ class Explored:
         return [*lines, *self._leaders(), *self._rules(), no_proof]
 
     def _leaders(self) -> Iterator[str]:
-        """Say what the search has assumed about leaders, and what it saw without that."""
+        """Yield the assumed number of consecutive honest leaders, and any round-robin livelocks."""
         needed = honest_leaders(self.request.network(self.request.sizes[0]))
         if needed > 1 and self.model.byzantine:
             yield (

@@ -5,7 +5,7 @@ In the code, a fault schedule is a `Story`, a partition is a cut, and a Byzantin
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from functools import cache
 from itertools import combinations, product, zip_longest
 from typing import Any, NamedTuple, TypeAlias
@@ -42,6 +42,11 @@ Story: TypeAlias = tuple[Step, ...]
 def fault_count(story: Story) -> int:
     """Return the number of steps that are faults, and not only the start or the end of others."""
     return sum(step.kind not in (LIFT, BYZANTINE, STABLE) for step in story)
+
+
+def liars_of(story: Iterable[Step]) -> tuple[int, ...]:
+    """Return the validators that a schedule declares Byzantine."""
+    return tuple(step.nodes[0] for step in story if step.kind == BYZANTINE)
 
 
 def cuts(size: int) -> list[tuple[str, tuple[int, ...]]]:

@@ -160,7 +160,7 @@ class Sight:
         return next((each for each in recent if 0 < len(each.holders) <= most), None)
 
     def known_from(self, block_id: bytes) -> int:
-        """Return the first round from now on in which others than its proposer can name a block."""
+        """Return the current round, or the next if the block was just proposed and is in flight."""
         proposal = self.proposals.get(block_id)
         return self.round + (proposal is not None and proposal.round == self.round)
 

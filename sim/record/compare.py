@@ -55,13 +55,14 @@ def _words(row: Mapping[str, Any] | None) -> str:
 def compare_digests(left: Run, right: Run) -> list[TableDifference]:
     """Return the tables that differ, by point, replicate and name; empty for equal runs.
 
-    Runs of different detail differ in the tables that one of them does not keep.
+    Runs of different detail differ in the tables that one of them does not keep. A supplementary
+    table is compared only if both runs have it, since an earlier version may have made one of them.
     """
     ours, theirs = left.digests(), right.digests()
     differences = []
     for place in sorted(ours.keys() | theirs.keys()):
         a, b = ours.get(place), theirs.get(place)
-        if a != b:
+        if a != b and ((a and b) or not table_of(place[-1]).supplementary):
             found = _first_difference(left, right, *place) if a and b else (None, None, None)
             digests = a and a.digest, b and b.digest
             differences.append(TableDifference(*place, *digests, *found))

@@ -19,7 +19,7 @@ import numpy as np
 import polars as pl
 
 from sim.protocol.types import digest
-from sim.record.tables import Column, Table, table_of
+from sim.record.tables import TABLES, Column, Table, table_of
 
 SMALL_ROWS = 4096
 """Up to this many rows, calling Polars takes longer than the work that it does on them."""
@@ -186,7 +186,8 @@ def digest_of_nothing(name: str) -> TableDigest:
 
 def replicate_digest(tables: Mapping[str, str]) -> str:
     """Return a replicate's digest from the digests of its tables, given by name."""
-    return digest("replicate", tuple((name, tables[name]) for name in sorted(tables))).hex()
+    names = sorted(name for name in tables if name not in TABLES or not TABLES[name].supplementary)
+    return digest("replicate", tuple((name, tables[name]) for name in names)).hex()
 
 
 def run_digest(replicates: Iterable[tuple[int, int, str]]) -> str:

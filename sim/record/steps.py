@@ -19,7 +19,7 @@ from sim.world.chance import I64
 
 STEPPED = frozenset(
     ("traffic", "latency", "stations", "lookups", "lookup_latency", "registry", "batches")
-)
+) | {"machines"}
 
 
 class _CodedSums:

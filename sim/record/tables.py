@@ -54,6 +54,8 @@ class Table:
     detail: str = "rounds"
     optional: bool = False
     """True for the table of an optional feature. Without rows, it enters no digest."""
+    supplementary: bool = False
+    """True for a table that has a digest of its own, but does not enter that of its replicate."""
     span: tuple[str, str] = ("time_ns", "time_ns")
     """The columns with a row's start and end. A window keeps the rows that overlap it."""
 

@@ -109,6 +109,8 @@ class ChainRows:
         From then on, the block and its transactions count as committed.
         """
         self._blocks: dict[BlockId, _BlockRecord] = {}
+        self._unsent: dict[BlockId, _BlockRecord] = {}
+        """Blocks that have not left their proposers. They get a row only if they are certified."""
         self._epochs: dict[int, EpochParameters] = {}
         self._once = Recent(_ONCE_KEPT)
         self._rounds: dict[ViewChanged, _Entered] = {}
@@ -154,10 +156,23 @@ class ChainRows:
         """Note a proposal as it leaves its proposer."""
         if block.id not in self._blocks:
             self._blocks[block.id] = _BlockRecord(block, size_bytes, now_ns, len(self._regions))
+            self._unsent.pop(block.id, None)
+
+    def built(self, block: Block, now_ns: int, size_bytes: int) -> None:
+        """Note a proposal that has not left its proposer, which may hold a quorum alone."""
+        if block.id not in self._blocks and block.id not in self._unsent:
+            record = _BlockRecord(block, size_bytes, now_ns, len(self._regions))
+            remember(self._unsent, block.id, record)
+
+    def _record_of(self, block_id: BlockId) -> _BlockRecord | None:
+        """Return the record of a block that is certified or committed, even if it was not sent."""
+        if block_id in self._unsent:
+            self._blocks[block_id] = self._unsent.pop(block_id)
+        return self._blocks.get(block_id)
 
     def block_of(self, block_id: BlockId) -> Block | None:
         """Return a proposed block, or None once its row is written and the block forgotten."""
-        record = self._blocks.get(block_id)
+        record = self._blocks.get(block_id) or self._unsent.get(block_id)
         return None if record is None else record.block
 
     def _front(self) -> int:
@@ -192,7 +207,7 @@ class ChainRows:
     ) -> Certified | None:
         """Return an observation for a `Rules` certificate, if it is the first of its block."""
         _, view, height, value, signers, _ = certificate
-        record, pinned = self._blocks.get(value), self._fixed
+        record, pinned = self._record_of(value), self._fixed
         if record is None or record.certified_ns >= 0 or record.block.view != view or not pinned:
             return None
         weight = sum([pinned.weights.weights[who] for who in members(signers)])
@@ -205,7 +220,7 @@ class ChainRows:
 
     def _certified(self, node: int, now_ns: int, seen: Certified) -> None:
         qc = seen.qc
-        record = self._blocks.get(qc.block)
+        record = self._record_of(qc.block)
         if record is not None and record.certified_ns < 0:
             record.certified_ns = now_ns
         if self._new("qc", qc.epoch, qc.view, qc.block):
@@ -244,7 +259,7 @@ class ChainRows:
             pinned = self.epoch_of(seen.epoch)
             has_weight = pinned is None or pinned.weights.weights[node] > 0
             self.rejoins.committed(node, now_ns, seen.block, has_weight=has_weight)
-        record = self._blocks.get(seen.block)
+        record = self._blocks.get(seen.block) or self._record_of(seen.block)
         if record is None or record.holders[node]:
             return
         record.holders[node] = True

@@ -194,6 +194,8 @@ class Driver(MessageReceiver):
             block = effect.message.block
             if block.proposer == node.id:
                 self._monitors.proposed(block, self.queue.now_ns)
+        if isinstance(effect, Send) and effect.to == node.id:
+            self._built(effect.message)
         self._later(node, self.queue.now_ns + held.delay_ns, self.execute, [held.effect])
 
     def _later(
@@ -253,6 +255,7 @@ class Driver(MessageReceiver):
         if self.signatures.needs_signature(node.id, message):
             message, ready = self._signed(node, message)
         if to == node.id:
+            self._built(message)
             self.transport.loop_back(node, message, ready)
             return
         size = self._sizes.get(type(message))
@@ -272,6 +275,13 @@ class Driver(MessageReceiver):
     def is_trusted(self, sender: int, message: Message) -> bool:
         """Return whether the signatures of a message count as valid without a check."""
         return not self.signatures.needs_verification(sender, message)
+
+    def _built(self, message: Message) -> None:
+        """Record a proposal that a validator sends to itself, and perhaps to nobody else."""
+        if isinstance(message, Proposal):
+            self._chain_rows.built(message.block, self.queue.now_ns, self._size(message))
+        elif isinstance(message, Word) and isinstance(block := message.value, Block):
+            self._chain_rows.built(block, self.queue.now_ns, self._size(message))
 
     def _proposed(self, node: Node, message: Message, size_bytes: int) -> None:
         """Record a proposal when it is sent, unless the sender forged it in another's name."""

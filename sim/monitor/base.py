@@ -17,6 +17,7 @@ from sim.protocol.invariant import Invariant
 from sim.protocol.ledger import Ledger
 from sim.protocol.messages import Message, TimeoutMessage, VoteMessage
 from sim.protocol.types import Block, BlockId, EpochParameters
+from sim.protocol.units import SECOND_NS
 from sim.protocol.words import Word
 from sim.settings.quantities import DURATION
 
@@ -145,6 +146,8 @@ class MonitorContext:
     """The limits on evidence, or None if the punishment of offences is not checked."""
     ledger: Ledger | None = None
     """The ledger with the stakes after each block, or None if penalties are not checked."""
+    view_timeout_ns: int = SECOND_NS
+    """The shortest view timeout, after which validators repeat their requests."""
     cap_ppm: int = 1_000_000
     """Maximum share of the voting weight that one validator may have."""
     baseline: bool = False
@@ -164,6 +167,8 @@ class MonitorContext:
     state."""
     conflict_ns: int | None = None
     """Time of the earlier of two conflicting commits, or None while there is no conflict."""
+    parting: tuple[int, BlockId] | None = None
+    """The height of the first two conflicting commits, and the block of the earlier one."""
     conflicts: dict[int, EpochParameters | None] = field(default_factory=dict)
     """The first `KEEP` epochs with conflicting commits, in order, with their parameters."""
 

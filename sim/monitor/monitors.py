@@ -9,7 +9,17 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
-from sim.monitor import branches, own, peers, pinned, progress, punishment, safety, votes
+from sim.monitor import (
+    accountability,
+    branches,
+    own,
+    peers,
+    pinned,
+    progress,
+    punishment,
+    safety,
+    votes,
+)
 from sim.monitor.base import (
     Handler,
     Monitor,
@@ -31,7 +41,7 @@ from sim.protocol.messages import Message
 from sim.protocol.types import Block
 from sim.protocol.words import Word
 
-MODULES = (safety, votes, progress, pinned, branches, punishment, peers, own)
+MODULES = (safety, accountability, votes, progress, pinned, branches, punishment, peers, own)
 """Every monitor in these modules is active in the runs to which it applies."""
 
 
@@ -52,7 +62,8 @@ class Monitors:
         self.traffic = ByteConservation(context)
         counting: list[Monitor] = [self.messages, self.registrations, self.supply, self.traffic]
         self.peers = peers.PeerBounds(context)
-        made = {type(monitor): monitor for monitor in (*counting, self.peers)}
+        self.accountability = accountability.Accountability(context)
+        made = {type(each): each for each in (*counting, self.peers, self.accountability)}
         self.active = [
             made.get(kind) or kind(context) for kind in _kinds() if kind.applies(context)
         ]
@@ -141,6 +152,11 @@ class Monitors:
         if self.is_honest(node):
             for monitor in self.active:
                 monitor.received(node, now_ns, message)
+
+    def heard(self, node: int, sender: int, now_ns: int) -> None:
+        """Record that a message of `sender` has reached `node`. It matters only after a fork."""
+        if self.is_honest(node) and self.is_honest(sender):
+            self.accountability.heard(node, sender, now_ns)
 
     def proposed(self, block: Block, now_ns: int) -> None:
         """Pass on a block when its proposer builds it, and again when it is sent."""

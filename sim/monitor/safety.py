@@ -13,7 +13,6 @@ from typing import NamedTuple
 from sim.monitor.base import KEEP, NOBODY, Monitor, MonitorContext, first, plain, remember
 from sim.protocol.chain import Chain
 from sim.protocol.effects import (
-    Accused,
     Certified,
     Committed,
     EpochChanged,
@@ -163,7 +162,7 @@ class Agreement(Monitor):
         if epoch not in context.conflicts and len(context.conflicts) < KEEP:
             context.conflicts[epoch] = context.epoch(epoch)
         if context.conflict_ns is None:
-            context.conflict_ns = known.time_ns
+            context.conflict_ns, context.parting = known.time_ns, (height, known.block)
         self._fire(
             node,
             now_ns,
@@ -393,54 +392,3 @@ class Validity(Monitor):
                 return f"{kind}_transactions_of_gateway_{ref.gateway}"
             self._next[ref.gateway] = ref.last + 1
         return None
-
-
-class Accountability(Monitor):
-    """No honest validator is ever convicted, and a conflict convicts enough Byzantine weight.
-
-    Two conflicting commits in an epoch need certificates that overlap in 2Q - W, where Q is the
-    quorum weight and W the total. At least that weight must be convicted by the end of the run.
-    """
-
-    name = "accountability"
-
-    def __init__(self, context: MonitorContext) -> None:
-        super().__init__(context)
-        self._convicted = 0
-
-    def _accused(self, node: int, now_ns: int, seen: Accused) -> None:
-        evidence = seen.evidence
-        offender = evidence.offender
-        if self._context.accountable >> offender & 1 and not self._convicted >> offender & 1:
-            self._fire(
-                node,
-                now_ns,
-                now_ns,
-                offender=offender,
-                offence=evidence.kind,
-                epoch=evidence.epoch,
-                view=evidence.view,
-                why="an honest validator is convicted",
-            )
-        self._convicted |= 1 << offender
-
-    def finish(self, now_ns: int) -> None:
-        since_ns = self._context.conflict_ns
-        if since_ns is None:
-            return
-        for epoch, parameters in self._context.conflicts.items():
-            if parameters is None:
-                continue
-            weights = parameters.weights.weights
-            found = sum(w for i, w in enumerate(weights) if self._convicted >> i & 1)
-            needed = 2 * parameters.quorum - parameters.weights.total
-            if found < needed:
-                self._fire(
-                    NOBODY,
-                    now_ns,
-                    since_ns,
-                    epoch=epoch,
-                    convicted_weight=found,
-                    needed_weight=needed,
-                    why="conflicting commits without enough evidence",
-                )

@@ -80,6 +80,8 @@ class Coverage:
     """Time at which the last fault ended, if no commit followed."""
     struck_ns: int | None = None
     """Time at which the last fault or attack started."""
+    after_fork: str = ""
+    """The invariant that a fork did not put to the test, and why. It changes no outcome."""
 
 
 class Explanation(NamedTuple):
@@ -194,7 +196,15 @@ def judge(
             line = VerdictLine(f"{violation.monitor} holds", "violated", str(violation))
             is_promise = violation.monitor in SAFETY
             lines.append(_explained(line, explanation, is_live=False) if is_promise else line)
+    if coverage is not None and coverage.after_fork:
+        lines = [_beside_fork(line, coverage.after_fork) for line in lines]
     return Verdict(_worst([line.outcome for line in lines]), tuple(lines))
+
+
+def _beside_fork(line: VerdictLine, remark: str) -> VerdictLine:
+    """Add a remark to a line that reports conflicting commits."""
+    reports_fork = line.expectation in ("safety held", "safety violated", "agreement holds")
+    return line._replace(found=f"{line.found}; {remark}") if reports_fork else line
 
 
 def _explained(line: VerdictLine, explanation: Explanation, *, is_live: bool) -> VerdictLine:

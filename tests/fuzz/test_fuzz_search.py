@@ -111,7 +111,7 @@ def test_a_probe_says_what_a_run_says() -> None:
     assert found.breaches[0].time_ns == 3 * 10**9
 
 
-def test_above_the_limits_only_conflicts_are_excused() -> None:
+def test_above_the_limits_only_conflicts_are_excused(monkeypatch: pytest.MonkeyPatch) -> None:
     twins = {"kind": "twins", "nodes": {"ids": [0, 1]}, "end": "2 s"}
     split = {**SMALL, "duration": "9 s", "adversaries": [twins]}
     split["consensus"] = {**SMALL["consensus"], "leader": "round_robin"}
@@ -119,7 +119,9 @@ def test_above_the_limits_only_conflicts_are_excused() -> None:
     found = probe(split)
     assert (found.over, found.conflicts, found.monitors) == (True, True, ())
     for_ever = {**split, "duration": "3 s", "adversaries": [{**twins, "end": "2990 ms"}]}
-    assert probe(for_ever).monitors == ("accountability",)
+    assert probe(for_ever).monitors == (), "the sides had no time to find the evidence"
+    monkeypatch.setattr("sim.protocol.validator.Validator._accuse", lambda *_, **__: None)
+    assert "accountability" in probe(split).monitors
 
 
 def test_what_is_no_scenario_is_refused_and_an_exception_is_a_failure(

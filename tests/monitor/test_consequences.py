@@ -273,7 +273,7 @@ def test_a_conflict_that_the_monitor_of_agreement_missed() -> None:
     noticed.observe(0, 1, commit(one))
     noticed.observe(1, 2, commit(two))
     noticed.each_second(9, dict(enumerate(standings)))
-    assert [v.monitor for v in noticed.finish(9)] == ["agreement", "accountability"]
+    assert [v.monitor for v in noticed.finish(9)] == ["agreement"]
     same = watch(chain)
     same.each_second(9, {0: standings[0], 1: standings[0]})
     assert same.finish(9) == ()

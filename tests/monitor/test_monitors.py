@@ -19,6 +19,7 @@ from sim.protocol.effects import (
     Certified,
     Committed,
     EpochChanged,
+    Forked,
     Observation,
     Reconciled,
     ViewChanged,
@@ -344,6 +345,7 @@ def test_a_conflict_convicts_its_authors(guilty: tuple[int, ...], enough: bool) 
     rival = chain.add(1, 9, ROOT, QC(0, 0, ROOT, 0))
     watch.observe(0, 100, commit(chain.line[0]))
     watch.observe(1, 200, commit(rival))
+    watch.observe(0, 300, Forked("finality", ROOT, (chain.line[0].id, rival.id)))
     for offender in guilty:
         watch.observe(0, 300, accuse(offender))
     found = {v.monitor: v for v in watch.finish(400)}

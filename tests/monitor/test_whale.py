@@ -31,7 +31,10 @@ SITUATIONS: dict[str, dict[str, Any]] = {
         "faults": [{"kind": "partition", "groups": [{"ids": [0]}], "at": "0 s", "until": "500 ms"}]
     },
     "never heard": {
-        "lockstep": {**ROUNDS, "script": [{"from": [0], "round": {"from": 0, "to": 30}, "does": "drop"}]}
+        "lockstep": {
+            **ROUNDS,
+            "script": [{"from": [0], "round": {"from": 0, "to": 30}, "does": "drop"}],
+        }
     },
     "ahead of its disk": {
         "lockstep": ROUNDS,

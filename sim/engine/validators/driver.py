@@ -108,6 +108,8 @@ class Driver(MessageReceiver):
         if event is None:
             event = self._event(node, sent)
         now = self.queue.now_ns
+        if self._monitors.context.parting is not None and sent.verified:
+            self._monitors.heard(node.id, sent.sender, now)
         effects = self._handled(node, event, now)
         if effects:
             self.execute(node, effects)
@@ -120,6 +122,9 @@ class Driver(MessageReceiver):
         if isinstance(core, Replica):
             core.heard.add_all(ballots)
         elif isinstance(core, Validator):
+            if self._monitors.context.parting is not None:
+                for ballot in ballots:
+                    self._monitors.heard(node.id, ballot.timeout.signer, self.queue.now_ns)
             self.execute(node, core.count_timeouts(ballots))
 
     def _handled(self, node: Node, event: Event, now_ns: int) -> list[Effect]:

@@ -356,17 +356,18 @@ def _bounds(check: MetricCheck, metrics: Mapping[str, int | None], complete: boo
     value = metrics.get(name)
     if value is None:
         return VerdictLine(words, "inconclusive", "nothing to measure")
-    found = "> " * isinstance(value, AtLeast) + _text(check, value, digits=6)
+    figure = _text(check, value, digits=6)
+    found = f"> {figure}" if isinstance(value, AtLeast) else figure
     low = at_least is not None and value < at_least
     high = at_most is not None and value > at_most
     halt = _halt(metrics)
     if halt and name == "longest_commit_gap_ns":
         # The last gap of a halted chain never ends, so it exceeds every upper bound.
-        return VerdictLine(words, "met" if at_most is None else "missed", f"> {found}: {halt}")
-    # A running chain always has blocks in flight, and one of them may be the slowest. That alone
-    # does not make its latency a mere lower bound.
+        return VerdictLine(words, "met" if at_most is None else "missed", f"> {figure}: {halt}")
+    # A running chain always waits for its next blocks, and that wait may be the longest. That
+    # alone does not leave an expectation untested.
     stopped = bool(halt) or metrics.get("stalled_since_ns") is not None
-    goes_on = name.startswith("block_latency") and not stopped
+    goes_on = name.startswith(("block_latency", "longest_commit_gap")) and not stopped
     is_open = isinstance(value, AtLeast) and not goes_on
     # The last gap of a stalled chain is still growing, and may yet exceed any upper bound.
     is_open |= stopped and name == "longest_commit_gap_ns"

@@ -15,7 +15,8 @@ from sim.analysis.replicate import RunData
 from sim.plots.over_time import EVENT_COLOURS
 from sim.plots.style import COLOURS, FAINT, INK, literal, new_figure, style
 from sim.protocol.units import PPM
-from sim.record.runs import Run, RunError
+from sim.record.runs import Run, RunError, restored_metrics
+from sim.settings.quantities import AtLeast
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
@@ -116,17 +117,20 @@ def attackers(data: RunData) -> list[int]:
 def owned_share(data: RunData | Run) -> pl.DataFrame:
     """Return the attackers' share of the voting weight in each epoch, in parts per million.
 
-    The columns are `epoch` and `share_ppm`. If the run has kept its epochs, `limit_ppm` is the
-    share that the epoch's quorum can do without: more silent weight than that halts the chain.
+    The columns are `epoch`, `share_ppm`, and `seated`, the number of attackers that have a vote.
+    Identities that register during the run have none in its first epoch. If the run has kept its
+    epochs, `limit_ppm` is the share that the epoch's quorum can do without: more silent weight than
+    that halts the chain.
     """
     data = _replicate(data)
     weight = pl.col("weight")
-    theirs = weight.filter(pl.col("validator").is_in(attackers(data))).sum()
-    rows = data.table("validators").group_by("epoch").agg(share_ppm=theirs * PPM // weight.sum())
+    theirs = weight.filter(pl.col("validator").is_in(attackers(data)))
+    share_ppm, seated = theirs.sum() * PPM // weight.sum(), (theirs > 0).sum().cast(pl.Int64)
+    rows = data.table("validators").group_by("epoch").agg(share_ppm=share_ppm, seated=seated)
     with suppress(RunError):  # A copy of a run may lack this table.
         spare = (pl.col("total_weight") - pl.col("quorum")) * PPM // pl.col("total_weight")
         rows = rows.join(data.table("epochs").select("epoch", limit_ppm=spare), on="epoch")
-    return rows.sort("epoch").collect()
+    return rows.select(pl.exclude("seated"), "seated").sort("epoch").collect()
 
 
 @style()
@@ -195,13 +199,21 @@ _EFFECTS = (
 
 
 def attack_table(runs: Mapping[str, RunData]) -> pl.DataFrame:
-    """Return one row per run, with its verdict and the metrics that attacks affect."""
+    """Return one row per run, with its verdict and the metrics that attacks affect.
+
+    `lower_bounds` names the columns whose true value may be larger, as in the frame of runs.
+    """
     rows = []
     for name, data in runs.items():
         entry = _entry(data)
-        effects = {metric: entry["metrics"].get(metric) for metric in _EFFECTS}
-        rows.append({"attack": name, "verdict": entry["verdict"], **effects})
-    return pl.DataFrame(rows, schema_overrides=dict.fromkeys(_EFFECTS, pl.Int64))
+        metrics = restored_metrics(entry)
+        effects = {metric: metrics.get(metric) for metric in _EFFECTS}
+        bounds = " ".join(each for each in effects if isinstance(effects[each], AtLeast)) or None
+        rows.append(
+            {"attack": name, "verdict": entry["verdict"], **effects, "lower_bounds": bounds}
+        )
+    types = {**dict.fromkeys(_EFFECTS, pl.Int64), "lower_bounds": pl.String}
+    return pl.DataFrame(rows, schema_overrides=types)
 
 
 def plot_attacks(table: pl.DataFrame) -> Figure:
@@ -223,31 +235,45 @@ def attacks(table: pl.DataFrame, seed: int | str) -> Figure:
             ("blocks_per_s", 1, "Blocks per second"),
             ("gap_ns", 1e6, "Longest commit gap (ms)"),
         ]
+    if "served_percent" in table.columns and table["served_percent"].is_not_null().any():
+        panels.append(("served_percent", 1, "Honest requests served in time (%)"))
     has_shares = "lost_percent" in table.columns
     if has_shares:
         panels.append(("lost_percent", 1, "Attackers' stake burned (%)"))
     else:
         panels.append(("stake_slashed", 1e3, "Stake burned (thousands)"))
-    rows = table.sort(panels[0][0], "attack").fill_null(0)
-    size = (9.0, 1.2 + 0.4 * rows.height)
+    rows = table.sort(panels[0][0], "attack")
+    size = (max(9.0, 2.8 * len(panels)), 1.2 + 0.4 * rows.height)
     figure, axes = new_figure(f"seed {seed}, one run each", 1, len(panels), size, sharey=True)
     places = np.arange(rows.height)[::-1]
     runs = (("", 1, "under attack"), ("calm_", 6, "the same time without attackers"))
     for axis, (column, unit, words) in zip(axes, panels, strict=True):
         shifts = (0.19, -0.19) if f"calm_{column}" in rows.columns else (0.0,)
         for (prefix, colour, label), shift in zip(runs, shifts, strict=False):
-            values = rows[prefix + column].to_numpy() / unit
+            values = rows[prefix + column].fill_null(0).to_numpy() / unit
             bars = axis.barh(places + shift, values, 0.36, color=COLOURS[colour], label=label)
-            axis.bar_label(bars, fmt=lambda value: rounded(value, 3), padding=2, size=7.5)
+            axis.bar_label(bars, _bar_labels(rows, prefix + column, unit), padding=2, size=7.5)
         axis.set(title=words, xlim=(0, 1.15 * max(1.0, axis.dataLim.x1)))
         axis.grid(visible=False, axis="y")
     names = [literal(name.replace("_", " ")) for name in rows["attack"]]
     if has_shares:
         sizes = rows.select("attackers", "validators", "weight_percent").rows()
-        names = [
-            f"{name}\n{count} of {of} validators, {share:.0f} % of the weight"
-            for name, (count, of, share) in zip(names, sizes, strict=True)
-        ]
+        names = [f"{name}\n{_size(*size)}" for name, size in zip(names, sizes, strict=True)]
     axes[0].set_yticks(places, names)
     figure.legend(*axes[0].get_legend_handles_labels(), loc="outside upper center", ncols=2)
     return figure
+
+
+def _bar_labels(rows: pl.DataFrame, column: str, unit: float) -> list[str]:
+    """Return the values of a column as text. A lower bound begins with `>`."""
+    labels = []
+    for row in rows.iter_rows(named=True):
+        text = "" if row[column] is None else rounded(row[column] / unit, 3)
+        labels.append(f"> {text}" if column in (row.get("lower_bounds") or "").split() else text)
+    return labels
+
+
+def _size(count: int, validators: int, weight_percent: float) -> str:
+    if not count:
+        return "by agents, without a validator"
+    return f"{count} of {validators} validators, {rounded(weight_percent, 3)} % of the weight"

@@ -20,6 +20,7 @@ from sim.record import availability, unfinished
 from sim.record.closed import ClosedTables
 from sim.record.histogram import open_quantile_ns, quantile_ns
 from sim.record.outcomes import GROUPS, Outcomes, RequestCounts, Tables, few
+from sim.record.runs import with_open_gap
 from sim.settings.quantities import AtLeast
 
 T = TypeVar("T")
@@ -107,6 +108,8 @@ _TIMED = {
     "registration_latency": GROUPS["registrations"],
 }
 """The kinds of requests that each latency covers."""
+CONTAINED_CAUSES = ("tampering", "erasure_evasion", "offence", "denials", "breach")
+"""The causes of incidents whose playbook has a step that contains them."""
 Words: TypeAlias = str | list[str]
 """The value that a column must have, or a list of the allowed values."""
 
@@ -286,10 +289,21 @@ def _unrecorded(tables: Tables) -> int:
 def _containment(tables: Tables) -> int | None:
     """Return the longest time from the detection of an incident to its containment."""
     steps = tables("incidents")
-    begun = steps.filter(step="detect").select("incident", begun="time_ns")
-    both = steps.filter(step="contain", outcome="done").join(begun, on="incident")
-    longest: int | None = both.select(pl.col("time_ns") - pl.col("begun")).max().collect().item()
-    return longest
+    begun = steps.filter(step="detect").select("incident", "cause", begun="time_ns")
+    done = steps.filter(step="contain", outcome="done").select("incident", "time_ns")
+    both = begun.join(done, on="incident", how="left")
+    longest_ns = few(both.select((pl.col("time_ns") - pl.col("begun")).max())).item()
+    waiting = both.filter(pl.col("time_ns").is_null(), pl.col("cause").is_in(CONTAINED_CAUSES))
+    since_ns = few(waiting.select(pl.col("begun").min())).item()
+    end_ns = unfinished.ended_ns(tables) or 0
+    return unfinished.longest_of(longest_ns, None if since_ns is None else end_ns - since_ns)
+
+
+def _longest_request(*kinds: str) -> Measure:
+    """Return a measure of the longest time that a request of a data subject took or has waited."""
+    done, waiting = (_where((), {"kind": list(kinds), "outcome": o}) for o in ("done", "open"))
+    since_ns = pl.col("asked_ns").filter(*waiting)
+    return unfinished.longest_wait_ns("requests", _TAKEN.filter(*done), since_ns)
 
 
 def _latencies(name: str, meaning: str) -> dict[str, Stated]:
@@ -687,19 +701,23 @@ METRICS: tuple[RunMetric, ...] = (
         privileges_unused=("rights granted and never used", _rows("privileges")),
         insider_found_max_ns=(
             "longest time from an insider's action until its detection",
-            _most("insiders", pl.col("delay_ns"), outcome="found"),
+            unfinished.longest_wait_ns(
+                "insiders",
+                pl.col("delay_ns").filter(outcome="found"),
+                pl.col("time_ns").filter(outcome="open"),
+            ),
         ),
         erasure_max_ns=(
             "longest time from an erasure request until the last replica confirmed it",
-            _most("requests", _TAKEN, kind="erasure", outcome="done"),
+            _longest_request("erasure"),
         ),
         request_max_ns=(
             "longest time taken to serve a request for access or export",
-            _most("requests", _TAKEN, kind=["access", "export"], outcome="done"),
+            _longest_request("access", "export"),
         ),
         withdrawal_max_ns=(
             "longest time from a withdrawal of consent until it reached the last replica",
-            _most("requests", _TAKEN, kind="withdrawal", outcome="done"),
+            _longest_request("withdrawal"),
         ),
         reads_late_max_ns=(
             "longest time after a withdrawal at which data was still processed",
@@ -739,7 +757,7 @@ METRICS: tuple[RunMetric, ...] = (
         ),
         trail_delay_max_ns=(
             "longest time from an action until its record was readable outside its region",
-            _most("trail", _TRAIL_DELAY),
+            unfinished.longest_wait_ns("trail", _TRAIL_DELAY, pl.col("time_ns").filter(~_SEEN)),
         ),
         trail_gap_ns=(
             "longest period whose audit trail had not completely left a region when it was lost",
@@ -855,7 +873,8 @@ def metrics_of(
         (shared,) = begun
     if messages_expiring is None:
         found |= dict.fromkeys(availability.MEASURES)
-    return found | {name: figure.derive(shared) for name, figure in derived.items()}
+    found |= {name: figure.derive(shared) for name, figure in derived.items()}
+    return with_open_gap(found)
 
 
 def _table_figures(

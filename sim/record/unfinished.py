@@ -7,6 +7,7 @@ decides that.
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Callable
 from itertools import accumulate, pairwise
 
 import polars as pl
@@ -15,6 +16,7 @@ from sim.record.outcomes import Outcomes, few
 from sim.record.outcomes import Tables as Tables
 from sim.record.outcomes import ended_ns as ended_ns
 from sim.record.outcomes import flows as flows
+from sim.settings.quantities import AtLeast
 
 _USUAL_GAPS = 10
 """A chain has stalled when it waits for this many usual gaps between commits."""
@@ -29,8 +31,29 @@ def commits_ns(tables: Tables) -> list[int]:
 def longest_gap_ns(tables: Tables) -> int | None:
     """Return the longest time without a commit, the waits at both ends of the run included."""
     end_ns, times = ended_ns(tables), commits_ns(tables)
-    whole = times if end_ns is None else [0, *times, end_ns]
-    return max((b - a for a, b in pairwise(whole)), default=None)
+    if end_ns is None:
+        return max((b - a for a, b in pairwise(times)), default=None)
+    *ended, open_ns = (b - a for a, b in pairwise([0, *times, end_ns]))
+    return longest_of(max(ended, default=None), open_ns)
+
+
+def longest_of(ended_ns: int | None, open_ns: int | None) -> int | None:
+    """Return the longer of a wait that ended and one that goes on, which is a lower bound."""
+    return AtLeast(open_ns) if open_ns is not None and open_ns > (ended_ns or 0) else ended_ns
+
+
+def longest_wait_ns(
+    table: str, taken_ns: pl.Expr, open_since_ns: pl.Expr
+) -> Callable[[Tables], int | None]:
+    """Return a measure of the longest wait in a table, from the ended waits and the open ones."""
+
+    def measure(tables: Tables) -> int | None:
+        both = tables(table).select(ended=taken_ns.max(), since=open_since_ns.min())
+        longest_ns, since_ns = few(both).row(0)
+        open_ns = None if since_ns is None else (ended_ns(tables) or 0) - since_ns
+        return longest_of(longest_ns, open_ns)
+
+    return measure
 
 
 def stalled_since_ns(tables: Tables) -> int | None:

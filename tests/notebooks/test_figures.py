@@ -73,7 +73,7 @@ def test_attacks_show_their_size_and_their_cost_in_a_panel_of_its_own() -> None:
     pace, _, cost = experiments.plot_attacks(stored("attacks")).axes
     labels = words(pace.get_yticklabels())
     burned = dict(zip(labels, (bar.get_width() for bar in cost.patches), strict=True))
-    assert burned["lazy votes\n3 of 7 validators, 43 % of the weight"] == 0
+    assert burned["lazy votes\n3 of 7 validators, 42.9 % of the weight"] == 0
     assert burned["double voting\n2 of 10 validators, 20 % of the weight"] > 0
 
 

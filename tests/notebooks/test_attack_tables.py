@@ -1,0 +1,94 @@
+"""Tables and figures of attacks count newcomers, mark lower bounds, and take attacks by agents."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import polars as pl
+import pytest
+
+import sim
+from sim.engine.compliance.staff import PLAYBOOKS
+from sim.record.runs import restored_metrics
+from sim.record.summary import CONTAINED_CAUSES
+from sim.record.unfinished import longest_wait_ns
+from sim.settings.quantities import AtLeast
+from tests.notebooks.test_figures import words
+from tests.notebooks.test_notebooks import NOTEBOOKS, _run
+
+NETWORK = {
+    "duration": "2 s",
+    "validators": {"count": 7, "placement": ["aws:us-gov-west-1"]},
+    "consensus": {"timer_base": "200 ms", "min_block_interval": "50 ms", "epoch_blocks": 8},
+}
+
+
+def with_newcomers() -> sim.Scenario:
+    return sim.load_scenario(NETWORK).with_attack(
+        "silent", nodes={"stake": "10 %", "identities": 7}
+    )
+
+
+def test_newcomers_are_counted_with_the_weight_of_their_seats() -> None:
+    table = sim.experiments.measure_attacks([with_newcomers()])
+    assert table.select("attackers", "validators").row(0) == (7, 14)
+    # By hand, 0.4 x 10 % + 0.6 x 7/14 = 34 %, less the reputation that the others earned first.
+    assert table["weight_percent"].item() == pytest.approx(33.6, abs=0.05)
+    assert table["lower_bounds"].item() == "longest_commit_gap_ns gap_ns"
+    pace, gap, *_ = sim.experiments.plot_attacks(table).axes
+    assert "7 of 14 validators, 33.6 % of the weight" in words(pace.get_yticklabels())[0]
+    assert [text.startswith(">") for text in words(gap.texts)] == [True, False]
+
+
+def test_the_notebook_of_weights_counts_newcomers(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    Path("mine.yaml").write_text(with_newcomers().to_yaml())
+    additive, multiplied = _run(NOTEBOOKS[3], SCENARIO="mine.yaml")["table"]["weight_percent"]
+    assert additive == 33.6
+    assert multiplied == pytest.approx(10, abs=0.5)
+
+
+def test_the_longest_gap_is_a_lower_bound_only_if_the_chain_has_stopped(tmp_path: Path) -> None:
+    halted, calm = (sim.run(each, tmp_path) for each in (with_newcomers(), NETWORK))
+    assert halted.frame(metrics=["longest_commit_gap"])["lower_bounds"][0] == "longest_commit_gap_s"
+    assert calm.frame(metrics=["longest_commit_gap"])["lower_bounds"][0] is None
+    assert "> >" not in str(halted.verdict.lines)
+
+
+def test_the_gap_of_a_halted_run_of_an_earlier_release_is_a_lower_bound() -> None:
+    stored = {"metrics": {"longest_commit_gap_ns": 7, "halted_since_ns": 0}}
+    assert isinstance(restored_metrics(stored)["longest_commit_gap_ns"], AtLeast)
+
+
+@pytest.mark.parametrize(("open_since", "longest"), [(None, 30), (90, 30), (20, AtLeast(80))])
+def test_an_open_wait_that_exceeds_the_ended_ones_is_a_lower_bound(
+    open_since: int | None, longest: int
+) -> None:
+    frames = {
+        "waits": pl.LazyFrame(
+            {"taken": [30, None], "since": pl.Series([None, open_since], dtype=pl.Int64)}
+        ),
+        "ending": pl.LazyFrame({"time_ns": [100]}),
+    }
+    found = longest_wait_ns("waits", pl.col("taken"), pl.col("since"))(frames.__getitem__)
+    assert (found, type(found)) == (longest, type(longest))
+
+
+def test_only_incidents_that_a_playbook_contains_wait_for_containment() -> None:
+    assert set(CONTAINED_CAUSES) == {cause for cause in PLAYBOOKS if "contain" in PLAYBOOKS[cause]}
+
+
+def test_an_attack_by_agents_is_drawn() -> None:
+    agents = {
+        "count": 40,
+        "workload": {"messages": {"arrivals": {"kind": "poisson", "rate": "2 /s"}}},
+    }
+    spam = sim.load_scenario({**NETWORK, "agents": agents}).with_attack(
+        "agent_spam", agents={"random": 2}, what="messages", rate="20 /s", start="1 s"
+    )
+    table = sim.experiments.measure_attacks([spam])
+    assert table.select("attackers", "validators", "weight_percent").row(0) == (0, 7, 0)
+    axes = sim.experiments.plot_attacks(table).axes
+    assert words(axes[0].get_yticklabels())[0].endswith("by agents, without a validator")

@@ -11,8 +11,6 @@ from bisect import bisect_right
 from collections import Counter
 from collections.abc import Sequence
 
-import numpy as np
-
 from sim.engine.row_stream import RowStream
 from sim.protocol.types import Block, PayloadRef
 from sim.protocol.units import SECOND_NS
@@ -55,7 +53,7 @@ class ClientPayload:
         """Batches have size `_sizes[i]` from a validator's transaction `_firsts[i]` on."""
         self._ended = [0] * len(regions)
         """Committed transactions, by validator."""
-        self._offered = np.zeros(len(regions), np.int64)
+        self._offered = [0] * len(regions)
         self._latencies: Counter[tuple[str, int]] = Counter()
         self._outcomes: Counter[tuple[str, str]] = Counter()
         """The transactions of the current second, by region and outcome."""
@@ -139,14 +137,20 @@ class ClientPayload:
                 bucket = bucket_of(now_ns - self.submitted_ns(ref))
                 self._latencies[self._regions[ref.gateway], bucket] += ref.tx_count
 
+    def _submitted_to_each(self, now_ns: int) -> list[int]:
+        first, size, begun = self._round(now_ns)
+        return [first + min(max(begun - size * i, 0), size) for i in range(len(self._regions))]
+
+    def submitted_bytes(self, now_ns: int) -> list[int]:
+        """Return the bytes that clients have submitted to each validator, refused ones included."""
+        return [count * self._clients.size_bytes for count in self._submitted_to_each(now_ns)]
+
     def close_second(self, now_ns: int) -> None:
         """Write what was submitted and committed in the second that ends at `now_ns`."""
-        first, size, begun = self._round(now_ns)
-        shares = np.clip(begun - size * np.arange(len(self._regions)), 0, size)
-        before, self._offered = self._offered, first + shares
+        before, self._offered = self._offered, self._submitted_to_each(now_ns)
         counts, self._outcomes = self._outcomes, Counter()
-        for region, count in zip(self._regions, (self._offered - before).tolist(), strict=True):
-            counts[region, "offered"] += count
+        for region, earlier, offered in zip(self._regions, before, self._offered, strict=True):
+            counts[region, "offered"] += offered - earlier
 
         def write(table: str, region: str, **values: int | str) -> None:
             values |= {"source_region": region, "destination_region": region}

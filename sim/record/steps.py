@@ -19,7 +19,9 @@ from sim.world.chance import I64
 
 STEPPED = frozenset(
     ("traffic", "latency", "stations", "lookups", "lookup_latency", "registry", "batches")
-) | {"machines"}
+) | {"machines", "attack_traffic", "attack_latency"}
+_PER_SECOND = {"traffic": "flows", "attack_traffic": "attack_flows"}
+"""The tables that keep the counts of requests per second, by the table that is aggregated."""
 
 
 class _CodedSums:
@@ -63,7 +65,7 @@ class SteppedRecorder:
         self._open: dict[tuple[str, ...], _CodedSums] = {}
         """The sums of the current step, by table and by the strings that stand for whole columns.
         """
-        self._flows: list[dict[str, Any]] = []
+        self._flows: dict[str, list[dict[str, Any]]] = {}
         self._first = 0
         """The first second of the step that is open."""
 
@@ -90,10 +92,10 @@ class SteppedRecorder:
         if key not in self._open:
             self._open[key] = _CodedSums(table_of(table), columns)
         self._open[key].add(columns)
-        if table == "traffic" and columns["lane"] == "agents":
-            flows = _CodedSums(table_of("flows"), {})
+        if table in _PER_SECOND and columns.get("lane", "agents") == "agents":
+            flows = _CodedSums(table_of(_PER_SECOND[table]), {})
             flows.add(columns)
-            self._flows.append(flows.columns(second))
+            self._flows.setdefault(_PER_SECOND[table], []).append(flows.columns(second))
 
     def append_row(self, table: str, **values: Any) -> None:
         if table == "traffic" and values["lane"] == "agents":
@@ -125,10 +127,10 @@ class SteppedRecorder:
         """Pass the current step to the recorder, which merges it with any later rows of it."""
         for (table, *_), sums in self._open.items():
             self._recorder.append(table, sums.columns(self._first))
-        if flows := self._flows:
+        for table, flows in self._flows.items():
             joined = {name: np.concatenate([each[name] for each in flows]) for name in flows[0]}
-            self._recorder.append("flows", joined)
-        self._open, self._flows = {}, []
+            self._recorder.append(table, joined)
+        self._open, self._flows = {}, {}
 
 
 def stepped(recorder: Sink, step_ns: int | None) -> Sink:

@@ -61,6 +61,7 @@ MUST_OCCUR = (
     "forgotten",
     "copied_anew",
     "lied",
+    "flood_served",
     "relayed",
     "relay_full",
     "entered_elsewhere",

@@ -47,6 +47,10 @@ def record_rows(rows: Drained, recorder: Sink, *, record_bytes: int, batches: bo
         ("lookup_latency", rows.lookup_latency),
         ("registry", rows.registry),
         ("availability", rows.availability),
+        ("machines", _of_machines(rows.machines)),
+        ("machines", _of_machines(rows.copy_links)),
+        ("attack_traffic", rows.attack_traffic),
+        ("attack_latency", rows.attack_latency),
     ]
     if batches:
         tables.append(("batches", sent))
@@ -62,6 +66,11 @@ def _between_gateways(kind: str, rows: Columns, messages: Any, size_bytes: Any) 
     columns = {name: rows[name] for name in ("second", *REGIONS)}
     columns = _where(columns | {"messages": messages, "bytes": size_bytes}, messages > 0)
     return columns | {"lane": "gateways", "kind": kind, "outcome": "offered", "reason": ""}
+
+
+def _of_machines(rows: Columns) -> Columns:
+    """Return rows of `machines`. The capacity of a link is not the agent model's to state."""
+    return rows | {"link_bytes": np.zeros_like(rows["node"])}
 
 
 def _where(columns: Columns, chosen: Any) -> Columns:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections import Counter, deque
+from collections import Counter, defaultdict, deque
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any, cast
@@ -72,6 +72,8 @@ class Message:
     target_region: int = 0
     refuge: int = -1
     """The gateway at which this registration tries to fail over, or -1 for any other message."""
+    is_flooded: bool = False
+    """Whether an attack sent it, in addition to the workload."""
     over: Any = None
     """The event on which a closed-loop agent waits for this message to finish."""
 
@@ -111,6 +113,8 @@ class ReferenceStation:
         """The factors on service times: the current one, and the one at the lane's own rate."""
         self.meter: MeterReference | None = None
         self.way = 0
+        self.link_column: int | None = None
+        """For an uplink or a downlink, the one of `tables.MACHINE_SUMS` that counts its bytes."""
         self.of_copies = False
         """Whether it serves copies of transaction batches, which have rows of their own."""
         self.workers = 1
@@ -184,6 +188,9 @@ class ReferenceStation:
     def _end(self, job: Job) -> None:
         if job in self.serving:
             self.serving.remove(job)
+            if self.link_column is not None:
+                rows = self.ledgers.copy_links if self.of_copies else self.ledgers.machines
+                rows[second_of(self.env.now), self.node][self.link_column] += job.owner.size_bytes
             job.done.succeed()
             self._call()
 
@@ -313,6 +320,11 @@ def second_of(time_ns: int) -> int:
     return (time_ns - 1) // SECOND_NS
 
 
+def _machine_sums() -> defaultdict[tuple[int, int], list[int]]:
+    """Return a table of `tables.MACHINE_SUMS` by (second, node), in which all sums start at 0."""
+    return defaultdict(([0] * len(tables.MACHINE_SUMS)).copy)
+
+
 @dataclass(eq=False)
 class Ledgers:
     """The counts of everything that happened, per second."""
@@ -333,6 +345,10 @@ class Ledgers:
     copies: dict[tuple[int, ...], list[int]] = field(default_factory=dict)
     copy_stations: dict[tuple[int, int, int], list[int]] = field(default_factory=dict)
     availability: list[tuple[int, ...]] = field(default_factory=list)
+    machines: dict[tuple[int, int], list[int]] = field(default_factory=_machine_sums)
+    copy_links: dict[tuple[int, int], list[int]] = field(default_factory=_machine_sums)
+    attack_traffic: dict[tuple[int, ...], list[int]] = field(default_factory=dict)
+    attack_latency: Counter[tuple[int, ...]] = field(default_factory=Counter)
 
     def note(self, what: str) -> None:
         """Count a case, so that tests can check that they have covered it."""
@@ -346,6 +362,9 @@ class Ledgers:
         self.traffic[(*place, 0)] += 1
         self.traffic[(*place, 1)] += m.size
         self.totals[m.kind, outcome, reason] += 1
+        if m.is_flooded:
+            messages, size = self.attack_traffic.get(place, (0, 0))
+            self.attack_traffic[place] = [messages + 1, size + m.size]
         if reason:
             self.note(kinds.REASONS[reason - 1])
 
@@ -355,11 +374,19 @@ class Ledgers:
             bucket = capped_bucket(now_ns - m.created_ns)
             where = (second_of(now_ns), m.kind, m.source_region, m.target_region)
             self.latency[(*where, bucket)] += 1
+            if m.is_flooded:
+                self.attack_latency[(*where, bucket)] += 1
+                self.note("flood_served")
         else:
             self.count(m, now_ns, tables.DROPPED, outcome)
         if scaled(mix(self.sample_key, m.ident), PPM) < self.parameters.sample_ppm:
             row = (m.ident, m.kind, m.source, m.target, m.source_region, m.target_region)
             self.samples.append((*row, m.created_ns, now_ns, outcome, m.attempt + 1, m.size))
+
+    def machine(self, now_ns: int, node: int, column: int, amount: int) -> None:
+        """Add to one of a node's `tables.MACHINE_SUMS`."""
+        if amount:
+            self.machines[second_of(now_ns), node][column] += amount
 
     def batch(self, batch: OpenBatch, now_ns: int, second: bool, ends: tuple[int, int]) -> None:
         """Count a batch of messages that its uplink has sent."""
@@ -457,32 +484,33 @@ class Ledgers:
         def due(second: int) -> bool:
             return before_second is None or second < before_second
 
+        def taken(sums: dict[Any, list[int]]) -> list[tuple[int, ...]]:
+            return [(*place, *sums.pop(place)) for place in sorted(sums) if due(place[0])]
+
+        def counted(counts: Counter[Any]) -> list[tuple[int, ...]]:
+            return [(*place, counts.pop(place)) for place in sorted(counts) if due(place[0])]
+
         places = sorted({place[:-1] for place in self.traffic if due(place[0])})
         traffic = [(*p, self.traffic.pop((*p, 0)), self.traffic.pop((*p, 1))) for p in places]
-        buckets = sorted(place for place in self.latency if due(place[0]))
-        latency = [(*place, self.latency.pop(place)) for place in buckets]
         met = sorted(place for place in self.stations if due(place[0]))
         loads = [(place, self.stations.pop(place)) for place in met]
         # Leave out rows of zeros, which arise if a job only joined an empty queue.
         stations = [(*place, *load) for place, load in loads if any(load)]
         samples = sorted(row for row in self.samples if due(second_of(row[7])))
         self.samples = [row for row in self.samples if not due(second_of(row[7]))]
-        asked = [(*p, *self.lookups.pop(p)) for p in sorted(self.lookups) if due(p[0])]
-        answers = [(*p, self.answers.pop(p)) for p in sorted(self.answers) if due(p[0])]
-        events = [(*p, *self.events.pop(p)) for p in sorted(self.events) if due(p[0])]
-        sent = [(*p, *self.batches.pop(p)) for p in sorted(self.batches) if due(p[0])]
-        moved = [(*p, self.moved.pop(p)) for p in sorted(self.moved) if due(p[0])]
-        copies = [(*p, *self.copies.pop(p)) for p in sorted(self.copies) if due(p[0])]
         loads = [(p, self.copy_stations.pop(p)) for p in sorted(self.copy_stations) if due(p[0])]
         queues = [
             (*place, served, busy, waited, tables.NOT_MEASURED, dropped)
             for place, (served, busy, waited, _, dropped) in loads
             if served or dropped
         ]
-        rows: list[Any] = [traffic, latency, stations, samples, asked, answers, events, sent]
+        rows: list[Any] = [traffic, counted(self.latency), stations, samples, taken(self.lookups)]
+        rows += [counted(self.answers), taken(self.events), taken(self.batches)]
         served = [row for row in self.availability if due(row[0] // SECOND_NS)]
         del self.availability[: len(served)]
-        rows += [moved, copies, queues, served]
+        rows += [counted(self.moved), taken(self.copies), queues, served]
+        rows += [taken(self.machines), taken(self.copy_links)]
+        rows += [taken(self.attack_traffic), counted(self.attack_latency)]
         return Drained(*map(_columns, tables.COLUMNS, rows))
 
 

@@ -44,7 +44,7 @@ from sim.engine.reference.stations import (
 from sim.engine.reference.transit import TransitReference
 from sim.protocol.types import PayloadRef
 from sim.protocol.units import PPM, SECOND_NS
-from sim.world.agents import draws, kinds
+from sim.world.agents import draws, kinds, tables
 from sim.world.agents.changes import (
     Attack,
     Change,
@@ -104,7 +104,7 @@ class Reference:
         self.transit = TransitReference(self, (BATCH, BATCH_TIMER), second=False)
         self.onward = TransitReference(self, (REBATCH, REBATCH_TIMER), second=True)
         self.payload = PayloadReference(self, (PAYLOAD, PAYLOAD_TIMER))
-        self.next_cell = 0
+        self.next_cell = self.counted_ns = 0
         self.sessions = SessionsReference(self)
         self._start_loops()
 
@@ -115,20 +115,20 @@ class Reference:
         while self.next_cell * GRID_NS < now_ns:
             start_ns = self.next_cell * GRID_NS
             self._run_to(start_ns)
-            self._expire(start_ns)
-            self.registry.publish(start_ns)
+            self._end_step(start_ns)
             self.payload.request_wanted()
             cell = self.workload.cell(self.next_cell)
             rows = zip(*(column.tolist() for column in cell), strict=True)
             first = self.next_cell << kinds.ID_INDEX_BITS
+            first_flooded = first + len(cell.time_ns) - self.workload.flooded(self.next_cell)
             for ident, (time_ns, kind, source, target, size) in enumerate(rows, first):
                 message = Message(ident, kind, source, target, size, time_ns)
+                message.is_flooded = ident >= first_flooded
                 self.env.process(self.drawn(message))
             self.next_cell += 1
         self._run_to(now_ns)
         if now_ns % GRID_NS == 0:
-            self._expire(now_ns)
-            self.registry.publish(now_ns)
+            self._end_step(now_ns)
 
     def apply(self, change: Change) -> None:
         """Apply a fault after everything at the present instant."""
@@ -178,6 +178,8 @@ class Reference:
         return self.meter.take(self.env.now)
 
     def drain(self, final: bool = False) -> Drained:
+        if final and self.env.now % SECOND_NS:
+            self._count_connected()
         return self.ledgers.drain(None if final else (self.env.now - 1) // SECOND_NS)
 
     def counters(self) -> Counters:
@@ -193,6 +195,28 @@ class Reference:
         """Run to the end of an instant: SimPy's own `until` would stop before it."""
         end = at_priority(self.env, FAULTS, now_ns - self.env.now)
         self.env.run(until=end)
+
+    def _end_step(self, now_ns: int) -> None:
+        """Do what is due at a step boundary. Calling this again at that boundary is harmless."""
+        self._expire(now_ns)
+        self.registry.publish(now_ns)
+        if now_ns % SECOND_NS == 0 and now_ns > self.counted_ns:
+            self.counted_ns = now_ns
+            self._count_connected()
+
+    def _count_connected(self) -> None:
+        """Count each online agent at the first of its two gateways that is up."""
+        for agent in filter(self.online, range(self.p.agents)):
+            gateways = (int(self.people.home[agent]), int(self.people.secondary[agent]))
+            if up := [gateway for gateway in gateways if not self.down[gateway]]:
+                self.ledgers.machine(self.env.now, up[0], tables.CONNECTED, 1)
+
+    def count_unqueued(self, source: int, target: int, size: int, *, passes: bool) -> None:
+        """Count bytes of the directory on the links of two nodes; `passes` if they get across."""
+        if source != target:
+            self.ledgers.machine(self.env.now, source, tables.SENT_BYTES, size)
+            if passes and not self.down[target]:
+                self.ledgers.machine(self.env.now, target, tables.RECEIVED_BYTES, size)
 
     def online(self, agent: int) -> bool:
         return bool(self.people.session[agent] & 1)
@@ -321,6 +345,8 @@ class Reference:
         self.finish(m, kinds.DELIVERED)
 
     def _access(self, m: Message, way: str, agent: int, gateway: int) -> Steps:
+        if way == "last":
+            self.ledgers.machine(self.env.now, gateway, tables.TO_USERS_BYTES, m.size)
         last_mile = self.p.access[int(self.people.access[agent])]
         if below(mix(self.keys[f"{way}_loss"], m.ident, m.attempt), last_mile.loss_ppb):
             raise Lost(kinds.ACCESS_LOSS)
@@ -341,6 +367,7 @@ class Reference:
     def _admit(self, job: Job, node: int) -> int | None:
         """Check a message's registration on arrival, and then the gateway's rate limit (GCRA)."""
         m = job.owner
+        self.ledgers.machine(self.env.now, node, tables.FROM_USERS_BYTES, m.size)
         if m.kind != kinds.REGISTRATION and self.env.now >= m.lease_ns:
             return kinds.NOT_REGISTERED
         step = max(1, 10**18 // self.p.admission.rate_nhz)

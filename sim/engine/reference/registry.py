@@ -174,6 +174,9 @@ class RegistryReference:
         sums = (away, away, away, away, away * self.d.query_bytes, pair[0] != pair[1], 0)
         self.plane.ledgers.lookup(query, self.env.now, tables.ROUTE_FOUND, pair, sums)
         if away:
+            bits = mix(self.plane.keys["query_loss"], query.ident, query.attempt)
+            passes = self.plane.links.verdict(gateway, host, bits) is None
+            self.plane.count_unqueued(gateway, host, self.d.query_bytes, passes=passes)
             place = (query.ident, query.attempt, "query")
             yield self.env.timeout(self.plane.crossing_ns(gateway, host, *place))
 
@@ -217,6 +220,8 @@ class RegistryReference:
             held_back = sum(1 << rank for rank in missed)
             for source, target in ((query.gateway, host), *((host, node) for _, node in others)):
                 ledgers.records(self.env.now, source, target, int(source != target))
+                passes = not self.plane.links.blocked(source, target)
+                self.plane.count_unqueued(source, target, self.d.record_bytes, passes=passes)
             self.written.append(Write(self.env.now, query, host, held_back, confirmed))
 
     def _others(self, key: int, node: int) -> list[tuple[int, int]]:

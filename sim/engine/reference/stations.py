@@ -11,6 +11,7 @@ from sim.engine.reference.lanes import DOWN, UP, MeterReference
 from sim.engine.reference.parts import Clock, Ledgers, ReferenceStation
 from sim.world.agents import kinds
 from sim.world.agents.parameters import Link, PlaneParameters, Workers, per_node
+from sim.world.agents.tables import RECEIVED_BYTES, SENT_BYTES
 
 # The order within one instant. SimPy's own events have the priorities 0 (urgent) and 1 (normal).
 INGRESS, DESK, CACHE, SHARD, BATCH, BATCH_TIMER, UPLINK, DOWNLINK = range(11, 19)
@@ -53,9 +54,12 @@ class StationsReference:
         self._ups = (self.uplink, self.relay_uplink, self.copy_uplink)
         self._downs = (self.downlink, self.relay_downlink, self.copy_downlink)
         self._workers = (self.ingress, self.shard, self.egress, self.relay, self.copy_cpu)
-        for way, links in ((UP, self._ups), (DOWN, self._downs)):
+        for way, links, column in (
+            (UP, self._ups, SENT_BYTES),
+            (DOWN, self._downs, RECEIVED_BYTES),
+        ):
             for station in chain(*links):
-                station.meter, station.way = meter, way
+                station.meter, station.way, station.link_column = meter, way, column
 
     def _class(
         self, name: str, priority: int, what: Workers | Link, full: int

@@ -19,6 +19,7 @@ from sim.world.agents.kinds import KINDS, TRANSACTION
 from sim.world.agents.room import with_samples
 from sim.world.agents.state import (
     DELIVERED_COLUMN,
+    I32,
     JobBlock,
     PlaneState,
     TrafficCounts,
@@ -43,13 +44,15 @@ class CommitState(NamedTuple):
     people: Any
     think_table: I64
     thinkers: Pending
+    first_flooded: I32
 
 
 class Commits:
     """Table rows and totals of committed transactions, and the slots that remain to be freed."""
 
     def __init__(self, state: PlaneState) -> None:
-        counts = empty_counts(0, state.counts.lookups.shape[1], DELIVERED_COLUMN + 1)
+        regions, floods = state.counts.lookups.shape[1], len(state.first_flooded) > 0
+        counts = empty_counts(0, regions, DELIVERED_COLUMN + 1, floods=floods)
         shared = (getattr(state, name) for name in CommitState._fields[2:])
         self._state = CommitState(counts, empty_block(), *shared)
         self._totals = np.zeros((len(KINDS), DELIVERED_COLUMN + 1), dtype=np.int64)
@@ -68,6 +71,8 @@ class Commits:
         most = self._state.counts.sampled.item() + len(slots)
         if (counts := with_samples(self._state.counts, most)) is not self._state.counts:
             self._state = self._state._replace(counts=counts)
+        if state.first_flooded is not self._state.first_flooded:
+            self._state = self._state._replace(first_flooded=state.first_flooded)
         commit_batches(self._state, state.messages.row, batches, slots, now_ns)
         self._rows += len(slots)
         self._ended.append(slots)

@@ -112,6 +112,8 @@ class BatchNetwork:
         )
         self._closed: list[Rows] = []
         self._closed_bytes = np.zeros((regions, regions), np.int64)
+        self._carried_bytes = np.zeros((2, nodes), np.int64)
+        """What each validator's uplink and downlink have carried in all closed seconds."""
 
     @property
     def held(self) -> I64:
@@ -185,7 +187,7 @@ class BatchNetwork:
 
     def sent_bytes(self) -> int:
         """Return the bytes that all uplinks have sent since the start."""
-        return int(self._net.queues["sent_bytes"].sum())
+        return int(self._net.queues["carried_bytes"][UPLINK].sum())
 
     def bytes_between(self) -> I64:
         """Return the bytes that all uplinks have sent since the start, by pair of regions."""
@@ -204,7 +206,16 @@ class BatchNetwork:
         loads = (served, busy_ns, waited_ns, np.full(len(at), tables.NOT_MEASURED), dropped)
         sums = np.asarray(net.traffic).view(np.int64).reshape(*net.traffic.shape, -1)
         stations = np.stack((at, _CLASS_OF_QUEUE[queue], node, *loads))
-        self._closed.append({"copies": taken(sums, second), "copy_stations": stations})
+        rows = {"copies": taken(sums, second), "copy_stations": stations}
+        self._closed.append(rows | {"copy_links": self._link_rows(second)})
+
+    def _link_rows(self, second: int) -> I64:
+        """Return the bytes that each validator has sent and received since the last call."""
+        before = self._carried_bytes
+        self._carried_bytes = np.array(self._net.queues["carried_bytes"][[UPLINK, DOWNLINK]])
+        sums = np.zeros((before.shape[1], len(tables.MACHINE_SUMS)), np.int64)
+        sums[:, [tables.SENT_BYTES, tables.RECEIVED_BYTES]] = (self._carried_bytes - before).T
+        return taken(sums, second, range(len(tables.MACHINE_SUMS)))
 
     def take(self) -> list[Rows]:
         """Remove and return the rows of the closed seconds."""

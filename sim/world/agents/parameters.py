@@ -292,6 +292,11 @@ class PlaneParameters:
         return self.directory.replicas > 1 or self.moves
 
     @property
+    def has_floods(self) -> bool:
+        """Whether an attack sends requests of its own."""
+        return any(isinstance(assault, Flood) for assault in self.assaults)
+
+    @property
     def onward(self) -> RelayParameters:
         """The relay parameters or, without relays, placeholders for stations that stay idle."""
         idle = RelayParameters(station=self.ingress, uplink=self.uplink, downlink=self.downlink)

@@ -87,6 +87,13 @@ def fitted(state: PlaneState, fresh: int, idle: int, released: int) -> PlaneStat
     return state
 
 
+def with_step(state: PlaneState, step: int) -> PlaneState:
+    """Return the state with an entry of `first_flooded` for the time step `step`."""
+    if step < len(state.first_flooded):
+        return state
+    return state._replace(first_flooded=np.resize(state.first_flooded, 2 * step))
+
+
 def with_samples(counts: TrafficCounts, rows: int) -> TrafficCounts:
     """Return `counts` with room for `rows` samples in total."""
     if len(counts.samples) >= rows:

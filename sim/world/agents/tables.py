@@ -89,9 +89,21 @@ COPY_STATIONS = STATION
 """The uplinks, downlinks and signature checks of those copies; `queue_max` is `NOT_MEASURED`."""
 NOT_MEASURED = -1
 
+MACHINE_SUMS = ("sent_bytes", "received_bytes", "to_users_bytes", "from_users_bytes", "agents")
+SENT_BYTES, RECEIVED_BYTES, TO_USERS_BYTES, FROM_USERS_BYTES, CONNECTED = range(len(MACHINE_SUMS))
+MACHINES = ("second", "node", *MACHINE_SUMS)
+"""What crossed each node's link, by the second in which a transmission ended, and the online agents
+that used the node at the end of that second."""
+COPY_LINKS = MACHINES
+"""The same for the copies of transaction batches, which only have bytes sent and received."""
+
+ATTACK_TRAFFIC, ATTACK_LATENCY = TRAFFIC, LATENCY
+"""The part of `TRAFFIC` and `LATENCY` that comes from the requests of floods."""
+
 COLUMNS = (
     *(TRAFFIC, LATENCY, STATION, SAMPLES, LOOKUPS, LOOKUP_LATENCY, REGISTRY, BATCHES),
-    *(RECORDS, COPIES, COPY_STATIONS, AVAILABILITY),
+    *(RECORDS, COPIES, COPY_STATIONS, AVAILABILITY, MACHINES, COPY_LINKS),
+    *(ATTACK_TRAFFIC, ATTACK_LATENCY),
 )
 """The columns of each table in the order of `Drained`, under the names that the recorder uses."""
 
@@ -114,6 +126,10 @@ class Drained(NamedTuple):
     copies: dict[str, I64]
     copy_stations: dict[str, I64]
     availability: dict[str, I64]
+    machines: dict[str, I64]
+    copy_links: dict[str, I64]
+    attack_traffic: dict[str, I64]
+    attack_latency: dict[str, I64]
 
 
 class Counters(NamedTuple):

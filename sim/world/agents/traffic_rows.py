@@ -76,6 +76,7 @@ class TrafficRows:
         rows["lookup_latency"] = _latency_rows(counts.answers, regions, second)
         rows["registry"] = taken(counts.registry, second)
         rows["batches"] = taken(counts.batches, second)
+        rows["machines"] = taken(counts.machines, second, range(len(tables.MACHINE_SUMS)))
         rows["records"] = taken(counts.records, second)
         rows["lookups"] = taken(
             counts.lookups if self._dht else _by_flow(counts.asked, regions), second
@@ -135,17 +136,18 @@ def message_rows(counts: TrafficCounts, second: int, totals: I64) -> Rows:
     np.add.at(totals, (traffic[2], traffic[1]), traffic[5])
     samples = counts.samples[: counts.sampled.item()].T.copy()
     counts.sampled[0] = 0
-    return {
-        "traffic": traffic,
-        "latency": _latency_rows(counts.latency, regions, second),
-        "samples": samples,
-    }
+    latency = _latency_rows(counts.latency, regions, second)
+    rows = {"traffic": traffic, "latency": latency, "samples": samples}
+    if counts.attack_traffic.size:
+        rows["attack_traffic"] = taken(_by_flow(counts.attack_traffic, regions), second)
+        rows["attack_latency"] = _latency_rows(counts.attack_latency, regions, second)
+    return rows
 
 
 def drained(seconds: list[Rows]) -> Drained:
     """Combine the rows of several seconds into tables."""
     parts = {name: [rows[name] for rows in seconds if name in rows] for name in Drained._fields}
-    for name in ("traffic", "copies"):
+    for name in ("traffic", "copies", "attack_traffic"):
         parts[name] = [
             np.stack((second, *flow, _OUTCOME[column], _REASON[column], messages, size))
             for second, column, *flow, messages, size in parts[name]

@@ -191,6 +191,10 @@ class WorkloadDraws:
             size += count
         return columns if size == room else part(columns, 0, size)
 
+    def flooded(self, number: int) -> int:
+        """Return how many of the last arrivals of `cell(number)` belong to floods."""
+        return sum(self._flood_count(each, number, place) for place, each in self._attacks.items())
+
     def _count(self, first: int) -> I64:
         """Draw the number of candidates, at each stream's peak rate, for a group of time steps."""
         cells = range(first, first + _CELLS_AT_A_TIME)

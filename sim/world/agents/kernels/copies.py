@@ -104,12 +104,12 @@ gateway (`own`), and their service time at each queue if all validators are equa
 
 QUEUE_ROW = line_dtype(
     *((name, np.int64) for name in ("served", "busy_ns", "waited_ns", "dropped")),
-    *((name, np.int64) for name in ("free_ns", "factor_ppm", "sent_bytes")),
+    *((name, np.int64) for name in ("free_ns", "factor_ppm", "carried_bytes")),
     ("head", np.int32),
     ("tail", np.int32),
 )
 """One queue. The copy at its `head` is in service until `free_ns`, which is later than the time
-simulated so far. `sent_bytes` is the total that an uplink has sent since the start."""
+simulated so far. `carried_bytes` is the total that has passed a link since the start."""
 QUEUE_SUMS = range(4)
 """The indices of the 64-bit fields of `QUEUE_ROW` that hold the sums of the current second."""
 
@@ -345,7 +345,7 @@ def put_on_wire(plane: Any, net: Any, node: int, sent: int) -> None:
         row = net.copies[copy]
         batch = net.batches[row.place]
         block.ident[j], block.attempt[j], block.to[j] = row.ident, row.attempt, row.receiver
-        net.queues[UPLINK, node].sent_bytes += batch.size_bytes
+        net.queues[UPLINK, node].carried_bytes += batch.size_bytes
         count(plane, net, copy, state.OFFERED_COLUMN)
         if row.child != NONE:
             net.copies[row.child].time_ns = block.time_ns[j]
@@ -364,8 +364,10 @@ def put_on_wire(plane: Any, net: Any, node: int, sent: int) -> None:
 @inlined
 def receive(plane: Any, net: Any, copy: int, end_ns: int) -> None:
     """Count a copy whose last byte passes its receiver's downlink at `end_ns`."""
+    row = net.copies[copy]
+    net.queues[DOWNLINK, row.receiver].carried_bytes += net.batches[row.place].size_bytes
     count(plane, net, copy, state.DELIVERED_COLUMN)
-    schedule(net, copy, end_ns, RECEIVED, net.copies[copy].receiver)
+    schedule(net, copy, end_ns, RECEIVED, row.receiver)
 
 
 @noinline

@@ -15,6 +15,7 @@ import numpy as np
 from sim.world.agents import kinds, state
 from sim.world.agents.kernels.outcomes import deliver_all
 from sim.world.agents.kernels.requests import (
+    bytes_in,
     completions,
     dated_ns,
     has_detours,
@@ -28,6 +29,7 @@ from sim.world.agents.kernels.transit import over_downlink, unpack_all, unpack_c
 from sim.world.agents.kernels.ways import enter, over_last_miles
 from sim.world.agents.kinds import MESSAGE
 from sim.world.agents.population import AWAY, UNKNOWN
+from sim.world.agents.tables import TO_USERS_BYTES
 from sim.world.kernels.events import (
     SLOT,
     TIME_SHIFT,
@@ -125,6 +127,7 @@ def meet_receivers(plane: Any, node: int, keys: Any, place: int, t0: int) -> int
 def last_miles(plane: Any, node: int, count: int, t0: int, t1: int) -> None:
     """Send the chunk's messages from the gateway `node` over their receivers' access links."""
     block, events = plane.block, plane.pending.due[state.LAST_MILE]
+    plane.counts.machines[node, TO_USERS_BYTES] += bytes_in(plane.messages.row, block.key[:count])
     sent = over_last_miles(plane, count, plane.draw[0].last_loss, plane.draw[0].last_delay)
     for key in block.key[sent:count]:
         lose(plane, key & SLOT, t0 + (key >> TIME_SHIFT), kinds.ACCESS_LOSS)

@@ -13,9 +13,10 @@ from typing import Any
 import numpy as np
 
 from sim.world.agents import kinds, state
-from sim.world.agents.kernels.outcomes import count_message, drop, flow_of, think
+from sim.world.agents.kernels.outcomes import count_flooded, count_message, drop, flow_of, think
 from sim.world.agents.kernels.requests import (
     addressee,
+    bytes_in,
     completions,
     dated_ns,
     fails_over,
@@ -34,6 +35,7 @@ from sim.world.agents.kernels.stations import serve, set_service_times
 from sim.world.agents.kernels.ways import enter, over_last_miles, schedule_all
 from sim.world.agents.kinds import GRID_NS, MESSAGE
 from sim.world.agents.population import LEASED, UNKNOWN
+from sim.world.agents.tables import FROM_USERS_BYTES
 from sim.world.kernels.events import (
     NOTE_SHIFT,
     SLOT,
@@ -71,6 +73,8 @@ def offer_pass(plane: Any, cell: Any, t0: int, t1: int) -> None:
         count = list_offered(plane, cell, low, t0, t1)
         list_free(plane.messages, count, block.slot)
         write_offered(plane, cell, count, first)
+        for j in range(count if len(plane.first_flooded) else 0):
+            count_flooded(plane, plane.messages.row[block.slot[j]], state.OFFERED_COLUMN)
         take_listed(plane.messages, block.slot[max(count - 1, 0)], count)
         send_all(plane, count)
 
@@ -211,6 +215,8 @@ def gateway_pass(plane: Any, t0: int, t1: int) -> None:
     for node in range(nodes):
         n = copy_due(plane.carried, node, keys)
         jobs = plane.order.keys[due_at(plane.order, node)]
+        if not plane.down[node]:
+            plane.counts.machines[node, FROM_USERS_BYTES] += bytes_in(row, jobs)
         jobs = jobs[: admit(plane, node, jobs, t0)]
         set_service_times(row, jobs, constants.ingress_work_ns, constants.ingress_per_kib_ns)
         ends = completions(plane, keys, state.INGRESSED, node, t0, t1)

@@ -14,7 +14,7 @@ import numpy as np
 
 from sim.protocol.units import PPM
 from sim.world.agents import kinds, state
-from sim.world.agents.kinds import GRID_NS
+from sim.world.agents.kinds import GRID_NS, ID_INDEX_BITS
 from sim.world.agents.tables import BUCKETS
 from sim.world.kernels.events import AHEAD, SLOT, TIME_SHIFT, schedule
 from sim.world.kernels.shared import (
@@ -58,12 +58,29 @@ def count_message(plane: Any, message: Any, column: int) -> None:
     sums = plane.counts.traffic[column, flow]
     sums.messages += 1
     sums.size_bytes += message.size_bytes
+    count_flooded(plane, message, column)
+
+
+@inlined
+def is_flooded(plane: Any, ident: int) -> bool:
+    """Return whether an id is that of a flood's request. Only open-loop ids name a time step."""
+    step, index = ident >> ID_INDEX_BITS, ident & ((1 << ID_INDEX_BITS) - 1)
+    return bool(step < len(plane.first_flooded) and index >= plane.first_flooded[step])
+
+
+@inlined
+def count_flooded(plane: Any, message: Any, column: int) -> None:
+    """Add a message to one column of the attackers' traffic sums, if it belongs to a flood."""
+    if is_flooded(plane, message.ident):
+        flow = flow_of(plane.counts, message.kind, message.source_region, message.target_region)
+        sums = plane.counts.attack_traffic[column, flow]
+        sums.messages += 1
+        sums.size_bytes += message.size_bytes
 
 
 @noinline
-def count_flows(counts: Any, column: int, block: Any, count: int) -> None:
-    """Add the chunk's first `count` messages to one column of the traffic sums."""
-    traffic = counts.traffic[column]
+def count_flows(traffic: Any, block: Any, count: int) -> None:
+    """Add the chunk's first `count` messages to `traffic`, one column of the traffic sums."""
     for j in range(count):
         sums, size = traffic[block.flow[j]], block.size_bytes[j]
         sums.messages += 1
@@ -123,8 +140,10 @@ def count_delivered(plane: Any, row: Any, keys: Any, t0: int) -> None:
             block.kind[j], block.size_bytes[j] = message.kind, message.size_bytes
         for j in range(padded(count)):
             block.flow[j] = flow_of(plane.counts, block.kind[j], block.here[j], block.there[j])
-        count_flows(plane.counts, state.DELIVERED_COLUMN, block, count)
+        count_flows(plane.counts.traffic[state.DELIVERED_COLUMN], block, count)
         count_latencies(plane.counts.latency, block, count)
+        if len(plane.first_flooded):
+            count_flooded_delivered(plane, count)
         sample, ppm, least = plane.draw[0].sample, plane.constants[0].sample_ppm, PPM
         for j in range(count):
             idents |= block.ident[j]
@@ -137,6 +156,21 @@ def count_delivered(plane: Any, row: Any, keys: Any, t0: int) -> None:
                 if block.loss[j] < ppm or block.ident[j] & kinds.LOOP_ID_BIT:
                     key = keys[low + j]
                     ended(plane, row[key & SLOT], t0 + (key >> TIME_SHIFT), kinds.DELIVERED)
+
+
+@noinline
+def count_flooded_delivered(plane: Any, count: int) -> None:
+    """Count the floods' messages among the chunk's delivered ones in the attackers' sums.
+
+    This overwrites the chunk's flows, sizes and times, and keeps its ids.
+    """
+    block, flooded = plane.block, 0
+    for j in range(count):
+        block.flow[flooded], block.size_bytes[flooded] = block.flow[j], block.size_bytes[j]
+        block.time_ns[flooded], block.since_ns[flooded] = block.time_ns[j], block.since_ns[j]
+        flooded += is_flooded(plane, block.ident[j])
+    count_flows(plane.counts.attack_traffic[state.DELIVERED_COLUMN], block, flooded)
+    count_latencies(plane.counts.attack_latency, block, flooded)
 
 
 @noinline

@@ -11,7 +11,7 @@ import numpy as np
 
 from sim.world.agents import state
 from sim.world.agents.kernels.requests import doubt_lease, fails_over, leased_at
-from sim.world.agents.kernels.ways import link_delay
+from sim.world.agents.kernels.ways import count_unqueued, link_delay
 from sim.world.agents.kinds import GRID_NS, NEVER, PPB, RE_HOME
 from sim.world.agents.parameters import DENY, STALE_LIE
 from sim.world.agents.population import WRITTEN
@@ -168,15 +168,21 @@ def missed_copies(plane: Any, key: int, node: int) -> int:
 
 
 @inner
+def count_record(plane: Any, source: int, target: int) -> None:
+    """Count a record that one node sends to another."""
+    links, size = plane.links, plane.constants[0].record_bytes
+    plane.counts.records[links.region[source], links.region[target], 0] += source != target
+    count_unqueued(plane, source, target, size, not blocked(links, source, target))
+
+
+@inner
 def count_records(plane: Any, key: int, gateway: int, node: int) -> None:
     """Count the transfers of a written record: from its gateway to `node`, then to each replica."""
-    places, region = others_of(plane, key, node), plane.links.region
-    hosts = plane.registry.hosts[row_of(plane, key)]
-    if gateway != node:
-        plane.counts.records[region[gateway], region[node], 0] += 1
+    places, hosts = others_of(plane, key, node), plane.registry.hosts[row_of(plane, key)]
+    count_record(plane, gateway, node)
     for rank in range(len(hosts)):
         if (places >> rank) & 1:
-            plane.counts.records[region[node], region[hosts[rank]], 0] += 1
+            count_record(plane, node, hosts[rank])
 
 
 @inner

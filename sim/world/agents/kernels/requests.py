@@ -8,10 +8,12 @@ from __future__ import annotations
 
 from typing import Any
 
+import numpy as np
+
 from sim.world.agents import kinds, state
 from sim.world.agents.kernels.stations import Completions
 from sim.world.agents.population import AWAY, LEASED, ONLINE, UNKNOWN, UNSURE, WRITTEN
-from sim.world.kernels.events import schedule
+from sim.world.kernels.events import SLOT, schedule
 from sim.world.kernels.shared import choose, cold, compiled, inlined, noinline
 from sim.world.kernels.slots import take_free
 
@@ -87,6 +89,15 @@ def lose_refused(plane: Any, reason: int) -> None:
         event = pending.due[state.REFUSED, i]
         lose(plane, event.slot, event.time_ns, reason)
     pending.size[state.REFUSED] = 0
+
+
+@noinline
+def bytes_in(row: Any, keys: Any) -> int:
+    """Return the total size of the messages of `keys`."""
+    total = np.int64(0)
+    for key in keys:
+        total += row[key & SLOT].size_bytes
+    return int(total)
 
 
 @noinline

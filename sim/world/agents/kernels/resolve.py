@@ -22,7 +22,7 @@ from sim.world.agents.kernels.replicas import (
     coordinator,
 )
 from sim.world.agents.kernels.requests import fails_over, leased_at, lose
-from sim.world.agents.kernels.ways import over_links, schedule_all
+from sim.world.agents.kernels.ways import count_unqueued, over_links, schedule_all
 from sim.world.agents.kinds import GRID_NS, NEVER
 from sim.world.agents.population import UNKNOWN
 from sim.world.agents.tables import LIMITED
@@ -163,6 +163,8 @@ def send_queries(plane: Any, gateway: int, count: int) -> None:
             block.to[j] = gateway
     count_questions(plane, gateway, count)
     sent = over_links(plane.links, block, gateway, count, draws.query_loss, draws.query_delay)
+    for j in range(count):
+        count_unqueued(plane, gateway, block.to[j], plane.constants[0].query_bytes, j < sent)
     schedule_all(plane.pending, state.ASKING, block, sent, 0)
     for j in range(sent, count):
         fail(plane, block.slot[j], block.time_ns[j])

@@ -14,7 +14,9 @@ from typing import Any
 import numpy as np
 
 from sim.world.agents.kernels.outcomes import OCTAVES, SUBS, count_waiting
+from sim.world.agents.population import ONLINE, UNSURE
 from sim.world.agents.state import RETURNS
+from sim.world.agents.tables import CONNECTED
 from sim.world.kernels.shared import choose, compiled, holds_gil, prefetch, trailing_zeros
 from sim.world.kernels.slots import REACH, WORD
 from sim.world.latency_buckets import SUB_BITS
@@ -84,6 +86,28 @@ def take_latencies(histogram: Any, places: Any, second: int, regions: int, rows:
         for i in range(first, n):
             rows[0, i], rows[1, i], rows[2, i], rows[3, i] = second, kind, source, target
     return n
+
+
+@compiled
+def count_connected(plane: Any) -> None:
+    """Count the online agents of each gateway. An agent whose home is down uses its secondary."""
+    connected, contacts, down = plane.counts.machines[:, CONNECTED], plane.contacts, plane.down
+    # Neighbours mostly share their gateway, so a register sums each run of them.
+    current = online = 0
+    for agent in range(len(contacts)):
+        contact = contacts[agent]
+        gateway = np.int64(contact.secondary if down[contact.home] else contact.home)
+        if gateway != current:
+            connected[current] += online
+            current, online = int(gateway), 0
+        if contact.marks & UNSURE:
+            online += plane.people[agent].session & 1
+        else:
+            online += int(contact.marks & ONLINE)
+    connected[current] += online
+    for node in range(len(down)):
+        if down[node]:
+            connected[node] = 0
 
 
 @compiled

@@ -21,6 +21,7 @@ from sim.world.agents.kernels.requests import completions, gateway_of, lose, los
 from sim.world.agents.kernels.stations import serve, set_service_times
 from sim.world.agents.kernels.ways import enter, over_links, schedule_all
 from sim.world.agents.kinds import MESSAGE
+from sim.world.agents.tables import RECEIVED_BYTES, SENT_BYTES
 from sim.world.kernels.events import (
     AHEAD,
     KEY_END,
@@ -278,6 +279,7 @@ def depart_all(plane: Any, leg: int, node: int, keys: Any, t0: int) -> None:
             if bps != up_bps:
                 batch_row.work_ns = wire_ns(bps, np.int64(batch_row.size_bytes))
         plane.counts.sent_bytes[node] += sent_bytes
+        plane.counts.machines[node, SENT_BYTES] += sent_bytes
         loss = draws.relay_loss if leg else draws.transit_loss
         jitter = draws.relay_delay if leg else draws.transit_delay
         sent = over_links(plane.links, block, node, count, loss, jitter)
@@ -348,10 +350,13 @@ def unpack_all(plane: Any, node: int, n: int, keys: Any) -> int:
     """
     rows, others = plane.messages.row, plane.carried.keys[due_at(plane.carried, node)]
     arrived = other = 0
+    received_bytes = np.int64(0)
     for j in range(n):
         batch_row = plane.batches.row[plane.opened[j] & SLOT]
         second_line = choose(batch_row.count > state.FIRST_MEMBERS, state.FIRST_MEMBERS, 0)
         prefetch_near(batch_row.members, second_line)
+        received_bytes += batch_row.size_bytes
+    plane.counts.machines[node, RECEIVED_BYTES] += received_bytes
     for j in range(n):
         ask_far(plane.batches.row, plane.order, plane.order.first[node] + j)
         key = plane.opened[j]
@@ -390,6 +395,7 @@ def unpack(plane: Any, batch: int, t: int) -> None:
     """Schedule a batch's messages at its host's egress, or at its relay workers if they go on."""
     batch_row, rows = plane.batches.row[batch], plane.messages.row
     relays = plane.constants[0].relays and batch_row.leg == 0
+    plane.counts.machines[batch_row.host, RECEIVED_BYTES] += batch_row.size_bytes
     list_members(rows, batch_row, plane.members, 0)
     for slot in plane.members[: batch_row.count]:
         onward = relays and gateway_of(rows[slot]) != batch_row.host

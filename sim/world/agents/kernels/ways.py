@@ -10,6 +10,7 @@ from typing import Any
 
 from sim.world.agents.kinds import PPB
 from sim.world.agents.state import BLOCKED, LOST_ON_LINK
+from sim.world.agents.tables import RECEIVED_BYTES, SENT_BYTES
 from sim.world.kernels.events import DUE, write_event
 from sim.world.kernels.shared import (
     BLOCK,
@@ -65,6 +66,18 @@ def link_delay(links: Any, source: int, target: int, bits: Any) -> int:
     )
     special = links.altered[source] and links.special[source, target]
     return drawn + links.extra_ns[source, target] if special else drawn
+
+
+@inlined
+def count_unqueued(plane: Any, source: int, target: int, size: int, passes: bool) -> None:
+    """Count bytes of the directory, which wait in no lane, on the links of two nodes.
+
+    `passes` says whether the link between the nodes delivers them.
+    """
+    if source != target:
+        plane.counts.machines[source, SENT_BYTES] += size
+        if passes and not plane.down[target]:
+            plane.counts.machines[target, RECEIVED_BYTES] += size
 
 
 @inlined

@@ -28,7 +28,7 @@ def asked_metrics(
     found: Metrics = {}
     for check in scenario.expect:
         if isinstance(check, MetricCheck) and (name := summary_name(check)) not in known:
-            measure = asked_metric(check.metric, check.region).measure
+            measure = asked_metric(check.metric, check.region, scenario.deadline_ns).measure
             if measure is not None:
                 found[name] = measure(tables)
             elif check.metric in UTILISATIONS:

@@ -34,7 +34,13 @@ from sim.settings.quantities import plural
 log = logging.getLogger("creto-sim")
 
 _FROM_TABLES = ("blocks_", "block_latency_", "longest_commit_gap_", "stalled_since_")
-_OF_CLIENTS = ("transactions_", "commit_")
+_OF_CLIENTS = (
+    "transactions_",
+    "commit_",
+    "honest_transactions_",
+    "honest_commit_",
+    "served_in_time",
+)
 """The beginnings of the names of the metrics that the recorded tables determine."""
 _SHORTEST_NS = 100_000_000
 _EARLY_NS = 3 * SECOND_NS

@@ -6,6 +6,7 @@ one region. `sim.engine.asked_metrics` measures them when a replicate has ended.
 
 from __future__ import annotations
 
+import re
 from dataclasses import replace
 from functools import partial
 
@@ -14,6 +15,7 @@ import polars as pl
 from sim.record.outcomes import Tables
 from sim.record.summary import METRICS, Measure, RunMetric, SharedFigure, latency_measure
 from sim.scenario.checks import (
+    DEADLINE_NS,
     UTILISATIONS,
     dimension_of,
     is_regional,
@@ -29,8 +31,13 @@ _FROM_REQUESTS = {
 """Blocks do not say where their transactions came from, so a region counts its served requests."""
 
 
-def asked_metric(metric: str, region: str | None = None) -> RunMetric:
-    """Return the metric that an expectation names. A utilisation has no `measure`."""
+def asked_metric(
+    metric: str, region: str | None = None, deadline_ns: int = DEADLINE_NS
+) -> RunMetric:
+    """Return the metric that an expectation names. A utilisation has no `measure`.
+
+    `deadline_ns` is the deadline of a region's `served_in_time`.
+    """
     name = measured_name(metric, region)
     if metric in UTILISATIONS:
         meaning = f"sustained utilisation of the busiest {UTILISATIONS[metric][0]} of any validator"
@@ -44,6 +51,8 @@ def asked_metric(metric: str, region: str | None = None) -> RunMetric:
     if region is None:
         return whole
     measure = _FROM_REQUESTS.get(metric, whole.measure)
+    if isinstance(measure, SharedFigure):
+        measure = partial(measure, deadline_ns=deadline_ns)
     regional = None if measure is None else partial(_in_region, measure, region)
     return replace(whole, name=name, meaning=f"{whole.meaning}, in {region}", measure=regional)
 
@@ -51,7 +60,7 @@ def asked_metric(metric: str, region: str | None = None) -> RunMetric:
 def described(name: str) -> RunMetric | None:
     """Return the metric that a run stores under `name`, with or without a unit, or None."""
     for stem in (name.rpartition("_")[0], name):
-        metric, _, region = stem.partition("_in_")
+        metric, region = [*re.split("_in_(?!time)", stem, maxsplit=1), ""][:2]
         if dimension_of(metric) and (not region or is_regional(metric)):
             found = asked_metric(metric, region or None)
             unit = name.removeprefix(stem)

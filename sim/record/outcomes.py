@@ -11,7 +11,7 @@ from collections import Counter
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
-from functools import cached_property
+from functools import cached_property, partial
 from itertools import pairwise
 from typing import TypeAlias
 
@@ -21,6 +21,7 @@ import polars as pl
 from sim.protocol.units import SECOND_NS
 from sim.record.histogram import bucket_edges, open_quantile_ns
 from sim.record.runs import NotRecorded
+from sim.record.tables import table_of
 from sim.settings.quantities import AtLeast
 from sim.world.chance import I64
 
@@ -41,6 +42,10 @@ _OVER_A_LIMIT = frozenset(
 """Reasons for a refusal that mean too much load."""
 _REFUSED = _OVER_A_LIMIT | {"not_registered", "unknown_target", "store_full"}
 _EXPIRED = frozenset(("expired", "requester_offline"))
+_FLOODS = ("agent_spam", "registration_flood")
+"""The attacks that send requests of their own."""
+_WITH_ATTACKS = ("traffic", "flows", "latency")
+"""The tables of requests. A table `attack_NAME` holds the attackers' part of each."""
 _PARTS = 4
 """An overload's backlog grows through each of this many parts of the second half of a run."""
 _GROWS_PPM = 50_000
@@ -71,6 +76,52 @@ def flows(tables: Tables) -> pl.LazyFrame:
         if few(tables("flows").head(1)).height:
             return tables("flows")
     return tables("traffic").filter(lane="agents")
+
+
+def has_attack_traffic(tables: Tables) -> bool:
+    """Return whether attacks sent requests of their own.
+
+    Raises NotRecorded if they did in a run of a version that did not count those requests apart.
+    """
+    if _has_rows(tables, "attack_traffic"):
+        return True
+    # A version that counts them apart also records `machines` for every run with agents.
+    if _has_rows(tables, "machines") or not _has_rows(tables, "faults", kind=_FLOODS):
+        return False
+    raise NotRecorded(
+        "the attackers' requests were not recorded apart: an earlier version made this run; "
+        "run it again"
+    )
+
+
+def _has_rows(tables: Tables, name: str, **among: tuple[str, ...]) -> bool:
+    """Return whether a table was recorded and has a row with one of the values in each column."""
+    conditions = [pl.col(column).is_in(values) for column, values in among.items()]
+    try:
+        return bool(few(tables(name).filter(True, *conditions).head(1)).height)
+    except NotRecorded:
+        return False
+
+
+def honest_tables(tables: Tables) -> Tables:
+    """Return the tables without the requests that attacks sent; `tables` itself if none did.
+
+    Any measure of requests that is given these tables describes the honest users. Raises
+    NotRecorded as `has_attack_traffic` does.
+    """
+    return partial(_without_attacks, tables) if has_attack_traffic(tables) else tables
+
+
+def _without_attacks(tables: Tables, name: str) -> pl.LazyFrame:
+    """Return a table, from whose sums those of the attackers have been subtracted."""
+    if name not in _WITH_ATTACKS:
+        return tables(name)
+    whole, table = tables(name), table_of(name)
+    schema, sums = whole.collect_schema(), [n for n in table.names if n not in table.keys]
+    attacks = tables(f"attack_{name}").with_columns(-pl.col(sums), lane=pl.lit("agents"))
+    both = pl.concat([whole, attacks.select(pl.col(n).cast(kind) for n, kind in schema.items())])
+    left = both.group_by(n for n in schema if n not in sums).agg(pl.col(sums).sum())
+    return left.filter(pl.col(sums[0]) > 0).select(*schema)
 
 
 @dataclass(frozen=True)
@@ -167,9 +218,13 @@ class RequestCounts:
 
 
 class Outcomes:
-    """All requests of one replicate, from one grouped query over its traffic."""
+    """All requests of one replicate, from one grouped query over its traffic.
 
-    def __init__(self, tables: Tables) -> None:
+    With `honest`, the requests that attacks sent are left out; see `honest_tables`.
+    """
+
+    def __init__(self, tables: Tables, *, honest: bool = False) -> None:
+        tables = honest_tables(tables) if honest else tables
         keys = ("kind", "outcome", "reason")
         sums = flows(tables).group_by("second", *keys).agg(pl.col("messages").sum())
         rows = sums.collect(engine="streaming")

@@ -11,7 +11,7 @@ from collections import Counter
 from collections.abc import Callable, Hashable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
-from functools import partial
+from functools import cached_property, partial
 from typing import Any, NamedTuple, TypeAlias, TypeVar, cast
 
 import polars as pl
@@ -19,8 +19,10 @@ import polars as pl
 from sim.record import availability, unfinished
 from sim.record.closed import ClosedTables
 from sim.record.histogram import open_quantile_ns, quantile_ns
-from sim.record.outcomes import GROUPS, Outcomes, RequestCounts, Tables, few
+from sim.record.in_time import Timeliness, in_time_ppm, timeliness
+from sim.record.outcomes import GROUPS, Outcomes, RequestCounts, Tables, few, honest_tables
 from sim.record.runs import with_open_gap
+from sim.scenario.checks import DEADLINE_NS, HONEST
 from sim.settings.quantities import AtLeast
 
 T = TypeVar("T")
@@ -67,8 +69,10 @@ class Standing(NamedTuple):
 class Shared:
     """The data from which many metrics of a replicate are derived, so that it is read only once."""
 
-    def __init__(self, tables: Tables, halted_since_ns: int | None = None) -> None:
-        self.tables = tables
+    def __init__(
+        self, tables: Tables, halted_since_ns: int | None = None, deadline_ns: int = DEADLINE_NS
+    ) -> None:
+        self.tables, self.deadline_ns = tables, deadline_ns
         self.outcomes = Outcomes(tables)
         sums = tables("latency").group_by("kind", "bucket").agg(pl.col("count").sum())
         self._latencies = sums.collect(engine="streaming").rows()
@@ -77,13 +81,27 @@ class Shared:
         self.stalled_since_ns = None if has_halted else unfinished.stalled_since_ns(tables)
         self.stopped_since_ns = halted_since_ns or self.stalled_since_ns
 
+    @cached_property
+    def honest(self) -> Shared:
+        """The same data without the requests that attacks sent."""
+        tables = honest_tables(self.tables)
+        return self if tables is self.tables else Shared(tables, deadline_ns=self.deadline_ns)
+
     def latency_ns(self, kinds: tuple[str, ...], ppm: int) -> int | None:
         """Return a latency quantile of the admitted requests of some kinds."""
+        return self.outcomes.of(*kinds).latency_ns(self._served(kinds), ppm)
+
+    def timeliness(self, kinds: tuple[str, ...]) -> Timeliness:
+        """Return how many requests of some kinds were served by the deadline."""
+        return timeliness(self.outcomes.of(*kinds), self._served(kinds), self.deadline_ns)
+
+    def _served(self, kinds: tuple[str, ...]) -> Counter[int]:
+        """Return the number of served requests of some kinds in each latency bucket."""
         served: Counter[int] = Counter()
         for kind, bucket, count in self._latencies:
             if kind in kinds:
                 served[bucket] += count
-        return self.outcomes.of(*kinds).latency_ns(served, ppm)
+        return served
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,8 +110,8 @@ class SharedFigure:
 
     derive: Callable[[Shared], int | None]
 
-    def __call__(self, tables: Tables) -> int | None:
-        return self.derive(Shared(tables))
+    def __call__(self, tables: Tables, deadline_ns: int = DEADLINE_NS) -> int | None:
+        return self.derive(Shared(tables, deadline_ns=deadline_ns))
 
 
 Measure: TypeAlias = Callable[[Tables], int | None]
@@ -196,6 +214,19 @@ def _outcomes(group: str, what: str, served: str, *more: str) -> dict[str, State
     }
     share = _of_requests(group, partial(RequestCounts.share_ppm, outcome="refused"))
     return stated | {f"{group}_refused_share_ppm": (f"share of the {what} that was refused", share)}
+
+
+def _honest(figure: Measure | None) -> SharedFigure:
+    """Return the measure that leaves the attackers' requests out of a metric of requests."""
+    assert isinstance(figure, SharedFigure)
+    return SharedFigure(lambda shared: figure.derive(shared.honest))
+
+
+def _in_time(*groups: str) -> SharedFigure:
+    """Return the share of the honest requests of some groups that was served by the deadline."""
+    return _honest(
+        SharedFigure(lambda shared: in_time_ppm(shared.timeliness(GROUPS[g]) for g in groups))
+    )
 
 
 def _request_latency(kinds: tuple[str, ...], ppm: int, shared: Shared) -> int | None:
@@ -316,6 +347,8 @@ def _latencies(name: str, meaning: str) -> dict[str, Stated]:
 
 def latency_measure(name: str, ppm: int) -> Measure:
     """Return the measure of any quantile of a latency, such as `commit_latency`."""
+    if name.startswith(HONEST):
+        return _honest(latency_measure(name.removeprefix(HONEST), ppm))
     if name == "directory_latency":
         return _quantile(ppm, "lookup_latency")
     if name == "block_latency":
@@ -348,6 +381,46 @@ _RISE = pl.col("new_level") - pl.col("old_level")
 _TAKEN = pl.col("done_ns") - pl.col("asked_ns")
 _SEEN = pl.col("visible_ns") >= 0
 _TRAIL_DELAY = (pl.col("visible_ns") - pl.col("time_ns")).filter(_SEEN)
+_OUTCOMES = {
+    "transactions": _outcomes("transactions", "transactions", "that a quorum has committed"),
+    "messages": _outcomes("messages", "direct messages", "that were delivered", "held", "expired"),
+    "lookups": _outcomes("lookups", "lookups by agents", "that were answered", "expired"),
+    "registrations": _outcomes(
+        "registrations", "registrations and renewals", "that were confirmed", "expired"
+    ),
+}
+_LATENCIES = {
+    **_latencies(
+        "commit_latency",
+        f"time from a transaction's submission until a quorum has committed it, {_ADMITTED}",
+    ),
+    **_latencies(
+        "delivery_latency", f"time from sending a direct message until its delivery, {_ADMITTED}"
+    ),
+    **_latencies("lookup_latency", f"time from a lookup by id until its answer, {_ADMITTED}"),
+    **_latencies(
+        "registration_latency",
+        f"time from a registration or renewal until its confirmation, {_ADMITTED}",
+    ),
+}
+_OF_HONEST_USERS: dict[str, Stated] = {
+    "served_in_time_ppm": (
+        "share of the honest users' requests that was served within `request_deadline`",
+        _in_time(*GROUPS),
+    ),
+    **{
+        f"{group}_served_in_time_ppm": (
+            f"share of the honest users' {group} that was served within `request_deadline`",
+            _in_time(group),
+        )
+        for group in GROUPS
+    },
+    **{
+        HONEST + name: (f"{meaning}, without those that attacks sent", _honest(measure))
+        for stated in (*_OUTCOMES.values(), _LATENCIES)
+        for name, (meaning, measure) in stated.items()
+    },
+}
 
 METRICS: tuple[RunMetric, ...] = (
     *_metrics(
@@ -358,7 +431,7 @@ METRICS: tuple[RunMetric, ...] = (
             _rows("blocks", status=["orphaned", "tail"]),
         ),
         epochs=("epochs entered, the first included", _distinct("epochs", ["epoch"])),
-        **_outcomes("transactions", "transactions", "that a quorum has committed"),
+        **_OUTCOMES["transactions"],
         transactions_committed=(
             "agent transactions in committed blocks",
             _TRANSACTIONS_COMMITTED,
@@ -375,7 +448,7 @@ METRICS: tuple[RunMetric, ...] = (
             "validator operations that took effect",
             _rows("operations", event="applied"),
         ),
-        **_outcomes("messages", "direct messages", "that were delivered", "held", "expired"),
+        **_OUTCOMES["messages"],
         messages_expiring=(
             "held messages that will expire before their receivers come back",
             None,
@@ -397,10 +470,8 @@ METRICS: tuple[RunMetric, ...] = (
             "direct messages that were stored because their receiver was offline",
             _direct("stored"),
         ),
-        **_outcomes("lookups", "lookups by agents", "that were answered", "expired"),
-        **_outcomes(
-            "registrations", "registrations and renewals", "that were confirmed", "expired"
-        ),
+        **_OUTCOMES["lookups"],
+        **_OUTCOMES["registrations"],
         messages_dropped=(
             "agents' messages of all kinds that were given up, each with a reason",
             _total("traffic", "messages", lane="agents", outcome="dropped"),
@@ -506,22 +577,8 @@ METRICS: tuple[RunMetric, ...] = (
             "block_latency",
             "time from a block's proposal until a quorum has committed it or its replacement",
         ),
-        **_latencies(
-            "commit_latency",
-            f"time from a transaction's submission until a quorum has committed it, {_ADMITTED}",
-        ),
-        **_latencies(
-            "delivery_latency",
-            f"time from sending a direct message until its delivery, {_ADMITTED}",
-        ),
-        **_latencies(
-            "lookup_latency",
-            f"time from a lookup by id until its answer, {_ADMITTED}",
-        ),
-        **_latencies(
-            "registration_latency",
-            f"time from a registration or renewal until its confirmation, {_ADMITTED}",
-        ),
+        **_LATENCIES,
+        **_OF_HONEST_USERS,
     ),
     *_metrics(
         "batches",
@@ -823,6 +880,7 @@ def metrics_of(
     routing_ppm: tuple[int, int] | None = None,
     messages_expiring: int | None = None,
     standing: Standing | None = None,
+    deadline_ns: int = DEADLINE_NS,
 ) -> Metrics:
     """Return every metric of one replicate.
 
@@ -830,7 +888,7 @@ def metrics_of(
     `messages_expiring` are None without agents, and then so are the metrics of availability.
     `routing_ppm` holds the shares of underfilled DHT
     buckets and of stale contacts, or is None if nothing was routed. Without `standing`, a chain can
-    be reported as stalled but never as halted.
+    be reported as stalled but never as halted. `deadline_ns` is that of `served_in_time`.
     """
     found: Metrics = dict.fromkeys(metric.name for metric in METRICS)
     found["lost_messages"], found["messages_expiring"] = lost_messages, messages_expiring
@@ -865,7 +923,7 @@ def metrics_of(
     # help if all tables are in memory.
     with ThreadPoolExecutor(2, "metrics") as threads:
         each = map if closed and not closed.files else threads.map
-        begun = each(partial(Shared, tables), [found["halted_since_ns"]])
+        begun = each(partial(Shared, tables), [found["halted_since_ns"]], [deadline_ns])
         measured = each(of_measure, others)
         for row in each(of_table, figures):
             found |= row

@@ -25,6 +25,10 @@ with Path(__file__).with_name("metrics.csv").open(encoding="utf-8") as _file:
 DIMENSION: dict[str, str] = {row["metric"]: row["dimension"] for row in _TABLE}
 """The dimension of each metric, by its name in `sim.record.summary` without the unit suffix."""
 METRICS = tuple(DIMENSION)
+HONEST = "honest_"
+"""The prefix of a metric of requests that leaves out those which attacks sent."""
+DEADLINE_NS = 5_000_000_000
+"""The default of `request_deadline`. A healthy network meets it even after one retry."""
 
 
 def _metrics(dimension: str) -> tuple[str, ...]:
@@ -60,7 +64,7 @@ _PERCENTILE = rf"({'|'.join(_LATENCIES)})_p(100|[1-9][0-9]?(?:\.[0-9]{{0,3}}[1-9
 _REGIONAL = re.compile(
     r"(transactions|messages|lookups|registrations)_"
     r"(offered|served|committed|delivered|waiting|pending|refused|refused_share|failed|dropped)"
-    r"|(commit|delivery)_share|retries|(consensus|network|cross_region)_bytes"
+    r"|.*served_in_time|(commit|delivery)_share|retries|(consensus|network|cross_region)_bytes"
     r"|(commit|delivery|lookup|registration|directory|directory_region)_latency_p.*"
     r"|agent_(availability|minutes_lost|recovery_time)|agents_(cut_off|stranded)|.*utilisation"
 )
@@ -81,7 +85,7 @@ def dimension_of(metric: str) -> str:
 
 def is_regional(metric: str) -> bool:
     """Return True if a metric can be measured for one region."""
-    return _REGIONAL.fullmatch(metric) is not None
+    return _REGIONAL.fullmatch(metric.removeprefix(HONEST)) is not None
 
 
 def listed_metric(metric: str) -> str:

@@ -14,7 +14,7 @@ from typing import Annotated, Any, Literal, NamedTuple, TypeAlias
 from sim.attacks.kinds import Attack
 from sim.faults.kinds import AnyFault
 from sim.scenario.alerts import Alerts, block_interval_ns, rules_in_force
-from sim.scenario.checks import Check, DurationCheck, Safety
+from sim.scenario.checks import DEADLINE_NS, Check, DurationCheck, Safety
 from sim.scenario.lockstep import Lockstep
 from sim.scenario.placing import complete_validators
 from sim.scenario.protocols import CRETO, Clients, OwnMonitor, Protocol
@@ -102,6 +102,9 @@ class Scenario:
     """A steady stream of transactions, as a simpler load in place of `agents`. Default: none."""
     agents: Agents | None = None
     """Agents that use the network. Default: none."""
+    request_deadline_ns: Annotated[int, duration("1 ms", "1 d")] | None = None
+    """Longest time that a request of an agent or a client may take and still count towards the
+    metric `served_in_time`. Default: 5 s."""
     clouds: Clouds | None = None
     """Cloud services around the validators. By default every link is open, and deployment plans use
     default values."""
@@ -145,6 +148,11 @@ class Scenario:
         """Return the SHA-256 (hex) of every field, defaults included."""
         text = json.dumps(to_plain(self), separators=(",", ":"), default=str)
         return hashlib.sha256(text.encode()).hexdigest()
+
+    @property
+    def deadline_ns(self) -> int:
+        """The time within which a request counts as served in time."""
+        return self.request_deadline_ns or DEADLINE_NS
 
     def to_yaml(self) -> str:
         """Return every field, defaults included, as YAML that loads to an equal scenario."""

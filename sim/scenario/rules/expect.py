@@ -8,6 +8,7 @@ from typing import Any
 from sim.faults.rollout import Rollout
 from sim.scenario.checks import (
     AGENT_METRICS,
+    HONEST,
     UTILISATIONS,
     Level,
     Liveness,
@@ -52,7 +53,8 @@ def _rollouts_are_there(expect: Any, faults: Any) -> Iterator[Finding]:
 
 def _counted(path: Path, metric: str, agents: Any, clients: Any, record: Any) -> Iterator[Finding]:
     """Yield a finding if a metric about agents would not be measured."""
-    submitted = clients is not None and metric.startswith(("transactions", "commit", "overloaded"))
+    of_clients = ("transactions", "commit", "overloaded", "served_in_time")
+    submitted = clients is not None and metric.removeprefix(HONEST).startswith(of_clients)
     if agents is None and listed_metric(metric) in AGENT_METRICS and not submitted:
         yield (*path, "metric"), f"`{metric}` needs agents, and there are none"
     elif metric in needing("batches") and not record.batches:
@@ -115,7 +117,7 @@ def _regions_are_measured(
         elif region not in homes:
             meant = hint(region, homes, f"they are in {', '.join(homes)}", cutoff=0.6)
             yield where, f"there are no {who} in `{region}`; {meant}"
-        elif "latency" in metric and record.step_s > 1:
+        elif ("latency" in metric or "in_time" in metric) and record.step_s > 1:
             yield where, f"`{metric}` of one region needs rows per second: remove `record.step`"
 
 

@@ -1,0 +1,88 @@
+"""Availability as users feel it: the share of their requests that are served by a deadline.
+
+`sim/docs/model/outcomes.md` defines which requests are judged.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import NamedTuple
+
+import numpy as np
+
+from sim.protocol.units import PPM, SECOND_NS
+from sim.record.histogram import bucket_edges, quantile_ns
+from sim.record.outcomes import RequestCounts
+from sim.settings.quantities import AtLeast
+
+_USERS_OWN = frozenset(
+    (
+        *("not_registered", "unknown_target"),
+        *("sender_offline", "requester_offline", "store_full", "expired"),
+    )
+)
+"""The reasons for which a request is dropped because an agent is unregistered or offline."""
+
+
+class Timeliness(NamedTuple):
+    """How many requests of one group were judged, and how many of them were served in time."""
+
+    judged: int
+    in_time: float
+    """An estimate, since it includes the share of the waiting requests that will be in time."""
+    is_lower_bound: bool
+    """Whether requests count as late that have not reached their deadline yet."""
+
+
+def timeliness(requests: RequestCounts, served: Mapping[int, int], deadline_ns: int) -> Timeliness:
+    """Judge a group's requests. `served` maps latency buckets to the number of served requests.
+
+    A waiting request fares like the served ones that had waited as long (a Kaplan-Meier estimate),
+    so it is late if it has waited longer than all of them.
+    """
+    served = _without_slowest(served, requests.released)
+    waiting, left = max(0, requests.count("waiting")), sum(served.values())
+    admitted = left + waiting
+    # Ages are estimates. Without a margin, the oldest request of a healthy run could seem stuck.
+    margin_ns = quantile_ns(served, PPM // 2) or 0
+    buckets = [bucket for bucket in sorted(served) if bucket_edges(bucket)[1] <= deadline_ns]
+    ages_ns = [min(bucket_edges(bucket)[1] + margin_ns, deadline_ns) for bucket in buckets]
+    *older, overdue = _waiting_longer(requests, [*ages_ns, deadline_ns])
+    late = 1.0
+    for bucket, still_waiting in zip(buckets, older, strict=True):
+        late *= 1 - served[bucket] / (left + still_waiting)
+        left -= served[bucket]
+    lost = sum(int(n.sum()) for reason, n in requests.dropped.items() if reason not in _USERS_OWN)
+    is_open = not overdue and bool(older[-1] if older else waiting)
+    return Timeliness(admitted + lost, admitted * (1 - late), is_open)
+
+
+def in_time_ppm(groups: Iterable[Timeliness]) -> int | None:
+    """Return the share of these groups' requests that was served in time; None without requests."""
+    judged, in_time, is_lower_bound = map(sum, zip(*groups, strict=True))
+    if not judged:
+        return None
+    share_ppm = round(in_time * PPM / judged)
+    return AtLeast(share_ppm) if is_lower_bound else share_ppm
+
+
+def _without_slowest(served: Mapping[int, int], count: int) -> dict[int, int]:
+    """Return a histogram of latencies without its `count` longest ones."""
+    kept = {}
+    for bucket in sorted(served, reverse=True):
+        if served[bucket] > count:
+            kept[bucket] = served[bucket] - count
+        count = max(0, count - served[bucket])
+    return kept
+
+
+def _waiting_longer(requests: RequestCounts, ages_ns: list[int]) -> list[int]:
+    """Return for each age how many of the requests that wait at the end are older.
+
+    They count as the newest requests, and those of one second as evenly spread over it.
+    """
+    admitted = (requests.offered - requests.entered["refused"]).clip(min=0)
+    so_far = np.concatenate(([0], admitted.cumsum()))
+    edges_ns = np.minimum(np.arange(len(so_far)) * SECOND_NS, requests.end_ns)
+    newer = so_far[-1] - np.interp(requests.end_ns - np.array(ages_ns), edges_ns, so_far)
+    return list((requests.count("waiting") - newer).clip(min=0).astype(np.int64).tolist())

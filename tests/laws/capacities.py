@@ -1,0 +1,122 @@
+"""No resource does more than its capacity, and a machine that is asked for more is overloaded."""
+
+from __future__ import annotations
+
+from itertools import permutations
+from typing import NamedTuple
+
+import polars as pl
+
+from sim.protocol.units import SECOND_NS
+from sim.search.fuzz.die import Die
+from sim.settings.quantities import BANDWIDTH
+from tests.laws.case import Case
+from tests.laws.cuts import ARRIVED
+from tests.laws.lawbook import Claims, law
+
+_ROUNDING = 1.001
+"""Service times are rounded to nanoseconds, and shares to millionths."""
+
+
+class Capacity(NamedTuple):
+    """The link of a validator in each direction, and its cores if the scenario states them."""
+
+    bytes_per_s: float
+    cores: int | None
+
+
+def capacity_of(case: Case, node: int) -> Capacity:
+    """Return a validator's hardware: from its row, its machine type, or the section `network`."""
+    draft = case.draft
+    stated = {"bandwidth": draft.get("network.bandwidth", "10 Gbit/s"), "cores": None}
+    for machine in draft.files.get("machines.csv", ()):
+        stated |= machine if machine["name"] == draft.get("validators.machine") else {}
+    if rows := draft.files.get("validators.csv"):
+        stated |= {column: cell for column, cell in rows[node].items() if cell}
+    return Capacity(BANDWIDTH.parse(stated["bandwidth"]) / 8, stated["cores"])
+
+
+def _lane_share(case: Case, lane: str) -> float:
+    """Return the most of a link that the lane `consensus` or `batches` may use."""
+    network = case.scenario.network
+    consensus = network.consensus_share_ppm / 1e6
+    if network.lanes == "shared":
+        return 1
+    if lane == "consensus":
+        return consensus
+    return (1 - consensus) * (network.dissemination_share_ppm / 1e6 if case.scenario.agents else 1)
+
+
+def _servers(case: Case, station: str, lane: str, node: int) -> int:
+    """Return the most servers that a station can have."""
+    scenario = case.scenario
+    if station == "cpu":
+        return capacity_of(case, node).cores or getattr(scenario.validators.workers, lane)
+    if station == "execution":
+        return scenario.clients.costs.execution_workers
+    parts = {"ingress": "ingress", "egress": "egress", "shard": "directory", "relay": "next_hop"}
+    return getattr(scenario.agents, parts[station]).servers if station in parts else 1
+
+
+@law()
+def no_station_works_longer_than_the_run(case: Case, die: Die) -> Claims:
+    """A station's servers are busy for at most the time that has passed.
+
+    Stations for agents count a whole job when it begins, so the last row may overhang by its jobs.
+    """
+    rows = case.table("stations").sort("second").group_by("class", "lane", "station")
+    sums = rows.agg(pl.col("busy_ns").sum(), pl.last("second", "served"), last=pl.last("busy_ns"))
+    for station, lane, node, busy_ns, second, served, last_ns in sums.iter_rows():
+        servers = _servers(case, station, lane, node)
+        is_exact = lane == "consensus" or case.scenario.agents is None
+        overhang_ns = 0 if is_exact else min(last_ns, 10 * servers * last_ns // max(1, served))
+        holds = busy_ns <= servers * (second + 1) * SECOND_NS + overhang_ns
+        yield holds, f"{station}, {lane} of {node} worked {busy_ns:,} ns in {second + 1} s"
+
+
+@law()
+def no_message_is_faster_than_its_lane(case: Case, die: Die) -> Claims:
+    """The consensus messages of each uplink and downlink fit into its lane, one after another."""
+    if case.draft.get("consensus.dissemination.kind") == "mesh":
+        return  # The rows of a mesh are whole paths, and do not say which links they took.
+    rows = case.table("messages").filter(ARRIVED, pl.col("source") != pl.col("destination"))
+    # The copies that a duplicating link adds have left their sender only once.
+    sent = rows.unique(("source", "destination", "departed_ns"))
+    for end, done, copies in (("source", "departed_ns", sent), ("destination", "ended_ns", rows)):
+        for (node,), own in copies.sort("sent_ns").partition_by(end, as_dict=True).items():
+            rate = capacity_of(case, node).bytes_per_s * _lane_share(case, "consensus") * _ROUNDING
+            free_ns = done_ns = early_ns = 0
+            for sent_ns, at_ns, size in own.select("sent_ns", done, "size_bytes").iter_rows():
+                free_ns = max(free_ns, sent_ns) + int(size * SECOND_NS / rate)
+                done_ns = max(done_ns, at_ns)
+                early_ns = max(early_ns, free_ns - done_ns)
+            yield not early_ns, f"messages of the {end} {node} were {early_ns:,} ns too early"
+
+
+@law()
+def no_batches_exceed_their_lane(case: Case, die: Die) -> Claims:
+    """The validators of a region send and receive no more batches than their lanes carry."""
+    seconds, share = case.draft.end_ns / SECOND_NS, _lane_share(case, "batches") * _ROUNDING
+    rows = case.table("traffic").filter(lane="batches")
+    for end, outcome in (("source_region", "offered"), ("destination_region", "delivered")):
+        sums = rows.filter(outcome=outcome).group_by(end).agg(pl.col("bytes").sum())
+        for region, moved in sums.iter_rows():
+            links = sum(capacity_of(case, node).bytes_per_s for node in case.nodes_in(region))
+            most = int(links * share * seconds)
+            yield moved <= most, f"{region} has {moved:,} bytes {outcome}, on lanes for {most:,}"
+
+
+@law()
+def no_tunnel_exceeds_its_bandwidth(case: Case, die: Die) -> Claims:
+    """A tunnel delivers at most its bandwidth, apart from the burst that fills its queue."""
+    if (tunnels := case.draft.get("clouds.tunnels")) is None:
+        return
+    most = BANDWIDTH.parse(tunnels["bandwidth"]) // 8 * (case.draft.end_ns // SECOND_NS)
+    for source, target in permutations(dict.fromkeys(case.regions), 2):
+        if source.partition(":")[0] != target.partition(":")[0]:
+            rows = case.table("traffic").filter(
+                pl.col("lane") != "agents", source_region=source, destination_region=target
+            )
+            offered = rows.filter(outcome="offered").group_by("second").agg(pl.col("bytes").sum())
+            moved, burst = rows.filter(ARRIVED)["bytes"].sum(), offered["bytes"].max() or 0
+            yield moved <= most + burst, f"{moved:,} bytes went through a tunnel for {most:,}"

@@ -1,0 +1,86 @@
+"""One scenario under examination: its run in memory, its run folder, and edited copies of it."""
+
+from __future__ import annotations
+
+import itertools
+from collections.abc import Mapping
+from functools import cached_property
+from pathlib import Path
+
+import polars as pl
+
+import sim
+from sim.engine.probe import Probe
+from sim.scenario.load import Scenario, ScenarioErrors, from_values
+from tests.laws.draft import Draft
+from tests.laws.generate import drafts
+
+_ATTEMPTS = 50
+
+
+class Case:
+    """A valid draft, written into `folder`. Each kind of run is made when a law first needs it."""
+
+    def __init__(self, draft: Draft, folder: Path) -> None:
+        self.draft, self.folder = draft, folder
+        self.file = draft.write(folder)
+        # Parsing the file would take a third as long as the run.
+        self.scenario: Scenario = from_values(draft.plain(folder))
+        self._tables: dict[str, pl.DataFrame] = {}
+
+    def edited(self, name: str, draft: Draft) -> Case:
+        """Return the case of another draft, which is kept in the subfolder `name`."""
+        return Case(draft, self.folder / name)
+
+    @cached_property
+    def probe(self) -> Probe:
+        """The run in memory."""
+        return Probe(self.scenario).run()
+
+    @cached_property
+    def stored(self) -> sim.Result:
+        """The run in a folder."""
+        return sim.run(self.scenario, out=self.folder / "results", progress=False)
+
+    @property
+    def metrics(self) -> Mapping[str, int | None]:
+        return self.probe.metrics
+
+    @cached_property
+    def regions(self) -> list[str]:
+        """The region of each validator."""
+        return list(self.scenario.validators.regions())
+
+    @cached_property
+    def weights(self) -> list[dict[int, int]]:
+        """The voting weight of each validator in each epoch. Only the main protocol has epochs."""
+        if epochs := self.table("validators").partition_by("epoch"):
+            return [dict(rows.select("validator", "weight").iter_rows()) for rows in epochs]
+        listed = [row["stake"] for row in self.draft.files.get("validators.csv", ())]
+        stakes = self.draft.get("validators.stake.amounts", listed or [1] * len(self.regions))
+        return [dict(enumerate(stakes))]
+
+    def nodes_in(self, *regions: str) -> list[int]:
+        """Return the validators of some regions."""
+        return [node for node, region in enumerate(self.regions) if region in regions]
+
+    def table(self, name: str) -> pl.DataFrame:
+        """Return a table of the run in memory, with its words as plain text."""
+        if name not in self._tables:
+            words = pl.col(pl.Enum, pl.Categorical).cast(pl.String)
+            self._tables[name] = self.probe.tables(name).with_columns(words).collect()
+        return self._tables[name]
+
+    def total(self, name: str, column: str, *conditions: pl.Expr, **values: object) -> int:
+        """Return the sum of a column over the rows of a table that meet the conditions."""
+        return int(self.table(name).filter(True, *conditions, **values)[column].sum())
+
+
+def drawn_case(seed: int, number: int, folder: Path) -> Case:
+    """Return scenario `number` of a seed."""
+    for draft in itertools.islice(drafts(seed, number), _ATTEMPTS):
+        try:
+            return Case(draft, folder)
+        except ScenarioErrors as errors:
+            refusal = errors
+    raise refusal

@@ -1,0 +1,66 @@
+"""A scenario as a user writes it: plain settings and table files, which laws can read and edit."""
+
+from __future__ import annotations
+
+import csv
+import json
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+from typing import Any
+
+import yaml
+
+from sim.search.fuzz.die import Settings
+from sim.settings.quantities import DURATION
+
+Rows = list[dict[str, Any]]
+_DUMPER = getattr(yaml, "CSafeDumper", yaml.SafeDumper)
+
+
+@dataclass(frozen=True)
+class Draft:
+    """The settings of a scenario, and the rows of the CSV files that they name."""
+
+    settings: Settings
+    files: dict[str, Rows] = field(default_factory=dict)
+
+    def get(self, path: str, default: Any = None) -> Any:
+        """Return the setting at a dotted path, or `default` if the scenario does not state it."""
+        found: Any = self.settings
+        for key in path.split("."):
+            if key not in found:
+                return default
+            found = found[key]
+        return found
+
+    @property
+    def end_ns(self) -> int:
+        return DURATION.parse(self.settings["duration"])
+
+    def having(self, **sections: Any) -> Draft:
+        """Return this draft with some sections replaced."""
+        return replace(self, settings=self.settings | sections)
+
+    def adding(self, section: str, item: Settings) -> Draft:
+        """Return this draft with one more item at the end of `faults` or `adversaries`."""
+        return self.having(**{section: [*self.get(section, []), item]})
+
+    def plain(self, folder: Path = Path()) -> Settings:
+        """Return a copy of the settings without decimals, which names the tables in `folder`."""
+        text = json.dumps(self.settings, default=float)
+        for name in self.files:
+            text = text.replace(json.dumps(name), json.dumps(str(folder / name)))
+        return json.loads(text)
+
+    def write(self, folder: Path) -> Path:
+        """Write the scenario and its tables into a folder, and return the scenario's file."""
+        folder.mkdir(parents=True, exist_ok=True)
+        for name, rows in self.files.items():
+            with (folder / name).open("w", newline="", encoding="utf-8") as file:
+                writer = csv.DictWriter(file, list(rows[0]))
+                writer.writeheader()
+                writer.writerows(rows)
+        text = yaml.dump(self.plain(), Dumper=_DUMPER, sort_keys=False, default_flow_style=None)
+        path = folder / "scenario.yaml"
+        path.write_text(text, encoding="utf-8")
+        return path

@@ -1,0 +1,113 @@
+"""What means nothing changes nothing: idle faults and attacks, names, and the order of a file."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Collection
+from typing import Any
+
+from sim.search.fuzz.die import Die, Settings, milliseconds, time_text
+from tests.laws.case import Case
+from tests.laws.draft import Draft
+from tests.laws.generate import CITIES, validators_of
+from tests.laws.lawbook import Claims, law
+
+_NEW_NAMES = dict(zip(CITIES, ("zeta", "mu", "alpha"), strict=True))
+"""They reverse the alphabetical order."""
+_TABLES_OF_THE_HONEST = ("blocks", "latency", "ending")
+_METRICS_OF_THE_HONEST = ("attacker_weight_ppm", "attacker_stake_slashed")
+"""These depend on which validators are honest, and one that attacks later never is."""
+
+
+def _same_metrics(case: Case, other: Case, but: Collection[str] = ()) -> Claims:
+    changed = {
+        name: (value, other.metrics.get(name))
+        for name, value in case.metrics.items()
+        if value != other.metrics.get(name) and name not in but
+    }
+    yield not changed, f"{other.file} differs in {dict(list(changed.items())[:4])}"
+
+
+def _same_tables(case: Case, other: Case, but: Collection[str] = ()) -> Claims:
+    ours, theirs = case.probe.table_digests, other.probe.table_digests
+    changed = [name for name in ours | theirs if ours.get(name) != theirs.get(name)]
+    yield set(changed) <= set(but), f"{other.file} differs in the tables {changed}"
+
+
+def _with_late(draft: Draft, section: str, item: Settings) -> Draft:
+    """Add a fault or an attack that begins after the end, as `--set duration=...` leaves one."""
+    key = "at" if section == "faults" else "start"
+    return draft.having(shortened_from="1 min").adding(section, item | {key: "30 s"})
+
+
+@law(15)
+def a_fault_that_does_nothing_changes_nothing(case: Case, die: Die) -> Claims:
+    """A fault of no strength, or one after the end, leaves every other table as it is."""
+    draft, end_ms = case.draft, milliseconds(case.draft.get("duration"))
+    nodes = {"ids": die.some(validators_of(draft), 1, 2)}
+    # A fault without a name draws its random numbers by its position in the order of `at`.
+    unnamed = [milliseconds(f.get("at", "0 s")) for f in draft.get("faults", ()) if "name" not in f]
+    at_ms = die.time_ms(max(unnamed, default=0) + 1, end_ms)
+    if at_ms < end_ms and die.chance(70):
+        idle = (
+            {"kind": "slow_node", "nodes": nodes, "factor": 1},
+            {"kind": "throttle", "nodes": nodes, "bandwidth_left": "100 %"},
+            {"kind": "link_loss", "to": nodes, "probability": "1 ppb"},
+        )
+        draft = draft.adding("faults", die.pick(idle) | {"at": time_text(at_ms)})
+    else:
+        late = {"kind": "link_loss", "to": nodes}, {"kind": "kms_outage", "nodes": nodes}
+        draft = _with_late(draft, "faults", die.pick(late))
+    other = case.edited("idle_fault", draft)
+    yield from _same_tables(case, other, but=("faults",))
+    yield from _same_metrics(case, other)
+
+
+@law(15)
+def an_attack_that_does_nothing_changes_nothing(case: Case, die: Die) -> Claims:
+    """An attack that never begins changes only what is defined by who is honest."""
+    draft = case.draft
+    taken = [n for each in draft.get("adversaries", ()) for n in each.get("nodes", {}).get("ids", ())]
+    if "agents" in draft.settings and die.chance(50):
+        attack, tables, metrics = {"kind": "agent_spam", "agents": {"random": 2}, "rate": "50 /s"}, (), ()
+    else:
+        nodes = {"ids": [die.pick([node for node in validators_of(draft) if node not in taken])]}
+        attack = {"kind": die.pick(("silent", "equivocate", "double_vote")), "nodes": nodes}
+        tables, metrics = _TABLES_OF_THE_HONEST, _METRICS_OF_THE_HONEST
+    other = case.edited("idle_attack", _with_late(draft, "adversaries", attack))
+    yield from _same_tables(case, other, but=tables)
+    yield from _same_metrics(case, other, but=metrics)
+
+
+@law(35)
+def renaming_regions_changes_nothing(case: Case, die: Die) -> Claims:
+    """Regions of the user's own give the same figures under other names."""
+    if case.regions[0] not in CITIES:
+        return
+    text = json.dumps([case.draft.settings, case.draft.files], default=float)
+    for old, new in _NEW_NAMES.items():
+        text = text.replace(old, new)
+    yield from _same_metrics(case, case.edited("renamed", Draft(*json.loads(text))))
+
+
+def _shuffled(items: Collection[Any], die: Die) -> list[Any]:
+    return sorted(items, key=lambda _: die.whole(0, 10**9))
+
+
+def _with_shuffled_keys(value: Any, die: Die) -> Any:
+    if isinstance(value, dict):
+        return {key: _with_shuffled_keys(value[key], die) for key in _shuffled(value, die)}
+    return [_with_shuffled_keys(item, die) for item in value] if isinstance(value, list) else value
+
+
+@law(20)
+def reordering_a_file_changes_nothing(case: Case, die: Die) -> Claims:
+    """The order of keys, faults, columns and rows has no meaning, except in a list of validators."""
+    settings = case.draft.settings | {"faults": case.draft.get("faults", [])[::-1]}
+    files = {
+        name: rows if name == "validators.csv" else _shuffled(rows, die)
+        for name, rows in case.draft.files.items()
+    }
+    other = case.edited("reordered", Draft(*_with_shuffled_keys([settings, files], die)))
+    yield from _same_tables(case, other, but=("faults",))
+    yield from _same_metrics(case, other)

@@ -1,0 +1,126 @@
+# The ranges of the laws' scenarios, in the notation of sim/search/fuzz/ranges.yaml: a list means
+# one of its items. They keep a run to about a tenth of a CPU-second.
+
+protocol:
+  - {kind: pbft}
+  - {kind: hotstuff}
+  - {kind: tendermint}
+  - {kind: streamlet}
+  - {kind: simplex}
+  - {kind: mysticeti}
+  - {kind: bullshark}
+  - {kind: tusk}
+
+consensus:
+  timer_base: [300 ms, 400 ms, 600 ms]
+  min_block_interval: [100 ms, 150 ms, 200 ms]
+  leader: [weighted, round_robin]
+
+dissemination:
+  - {kind: tree, fanout: 2}
+  - {kind: gossip, fanout: 3}
+  - {kind: mesh, fanout: 3}
+
+network:
+  bandwidth: [10 Mbit/s, 50 Mbit/s, 200 Mbit/s, 1 Gbit/s]
+  consensus_share: [20 %, 50 %, 50 %, 80 %]
+  loss: [0 %, 10 ppm, 10 ppm, 1 %]
+
+delays:
+  - {kind: constant, delay: [10 ms, 20 ms, 40 ms]}
+  - {kind: normal, mean: 30 ms, deviation: 4 ms}
+  - {kind: regional, edition: 2025}
+
+tunnels: {bandwidth: [2 Mbit/s, 10 Mbit/s, 100 Mbit/s], between: [regions, providers]}
+
+workers: {consensus: 1 to 2, agents: 1 to 3}
+
+clients:
+  always: {rate: [200 /s, 1000 /s, 4000 /s], size: [200 B, 512 B, 2 kB]}
+  sometimes:
+    batches:
+      - {size: [50 kB, 500 kB], age: [100 ms, 200 ms], acknowledged: maybe}
+      - {size: 100 kB, age: 150 ms, acknowledged: maybe, tcp: {nagle: maybe}}
+    costs: {verify: [0 s, 50 us, 500 us], execute: [0 s, 0 s, 300 us], delay: [0 s, 30 ms]}
+    mempool: [100, 2000, 100000]
+
+workload:
+  messages:
+    arrivals:
+      - {kind: poisson, rate: [1 /s, 3 /s]}
+      - {kind: bursts, rate: 1 /s, burst_rate: 5 /s, calm: 1 s, burst: 500 ms}
+    size: [512 B, 5 kB, 50 kB]
+    destinations: {kind: [uniform, zipf], locality: [0 %, 50 %, 95 %]}
+  transactions:
+    arrivals: [{kind: poisson, rate: [0.5 /s, 2 /s]}, {kind: closed_loop, think: 300 ms}]
+    size: [5 kB, 20 kB]
+  lookups: {by_id: {arrivals: {kind: poisson, rate: 0.5 /s}}}
+  registrations: {arrivals: {kind: poisson, rate: 0.2 /s}}
+
+agents:  # each of these only sometimes
+  sessions: {kind: weibull, on_shape: 1, on_scale: 3 s, off_shape: 1, off_scale: 1 s}
+  admission: {rate: [20 /s, 200 /s], burst: 10}
+  ingress: {servers: 1 to 2, service: [1 ms, 20 ms], queue: [10, 1000]}
+  egress: {servers: 1 to 2, service: [1 ms, 20 ms], queue: [10, 1000]}
+  retries: {timeout: [200 ms, 500 ms], limit: 1 to 3}
+  failover: {detection: 200 ms, jitter: 200 ms, timeout: 300 ms, order: [nearest, random]}
+  store: {messages_per_agent: [1, 100], ttl: [500 ms, 5 min]}
+  transaction_batch: {age: [100 ms, 200 ms]}
+
+batch_paths:
+  - {transaction_relays: {timeout: [100 ms, 200 ms]}}
+  - {transaction_fanout: 2}
+
+routing:
+  - {kind: kademlia, k: 2, nodes: {kind: [gateways, agents]}}
+  - {kind: hierarchical, k: 2, nodes: {kind: routers}}
+
+link_faults:
+  - {kind: link_loss, probability: [30 %, 100 %]}
+  - {kind: link_delay, amount: 50 ms to 1 s}
+  - {kind: link_duplication, probability: 50 %}
+  - {kind: link_corruption, probability: [30 %, 100 %]}
+
+agent_faults:
+  - {kind: overload_burst, factor: [2, 4]}
+  - {kind: mass_disconnect, share: [30 %, 100 %], register: maybe}
+
+agent_attacks:
+  - kind: agent_spam
+    agents: {random: 1 to 4}
+    what: [messages, transactions, lookups]
+    rate: [10 /s, 30 /s]
+    size: [5 kB, 100 kB]
+  - {kind: registration_flood, agents: {random: 1 to 4}, rate: 20 /s}
+  - {kind: lying_host, hosts: {random: 1}, lie: deny}
+
+routing_attacks:
+  - {kind: [lookup_drop, lookup_misroute], nodes: {share: 30 %}}
+
+# In each of these, one resource can carry about 40 % of the load, and all others are wide.
+saturated:
+  - network: {bandwidth: 20 Mbit/s}
+    clients: {rate: 2000 /s, size: 2 kB, batches: {size: 20 kB, age: 100 ms, acknowledged: maybe}}
+  - network: {bandwidth: 40 Mbit/s}
+    consensus: {max_block_transactions: 200, timer_base: 2 s}
+    clients: {rate: 5000 /s, size: 2 kB}
+  - validators: {workers: {agents: 1}}
+    clients: {rate: 2500 /s, costs: {verify: 1 ms}, batches: {size: 20 kB, age: 100 ms}}
+  - clients: {rate: 2500 /s, costs: {verify: 0 s, execute: 1 ms}}
+  - consensus: {max_block_transactions: 50}
+    clients: {rate: 6000 /s, size: 100 B}
+  - agents:
+      ingress: {servers: 1, service: 50 ms}
+      workload: {messages: {arrivals: {kind: poisson, rate: 5 /s}}}
+  - agents:
+      egress: {servers: 1, service: 50 ms}
+      workload: {messages: {arrivals: {kind: poisson, rate: 5 /s}}}
+  - agents:
+      directory: {servers: 1, service: 50 ms, timeout: 10 s}
+      workload: {lookups: {by_id: {arrivals: {kind: poisson, rate: 5 /s}}}}
+  - network: {bandwidth: 24 Mbit/s, dissemination_share: 90 %}
+    agents: {workload: {messages: {arrivals: {kind: poisson, rate: 5 /s}, size: 10 kB}}}
+  - network: {bandwidth: 48 Mbit/s, dissemination_share: 10 %}
+    agents:
+      transaction_batch: {age: 100 ms}
+      workload: {transactions: {arrivals: {kind: poisson, rate: 5 /s}, size: 5 kB}}

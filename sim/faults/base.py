@@ -90,6 +90,8 @@ class AgentTargets(NamedTuple):
     validators: int
     select: Callable[[Selection], tuple[int, ...]]
     """Returns the validators that a selection names."""
+    rank: int = 0
+    """The fault's position among those of its kind, whatever their order in the file."""
 
 
 @dataclass(frozen=True, slots=True)

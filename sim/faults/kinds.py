@@ -694,7 +694,7 @@ class OverloadBurst(TimedFault):
     ) -> changes.Change | None:
         return changes.Surge(
             factor_ppm=self.factor_micro if on else _WHOLE,
-            place=injection.index,
+            place=agents.rank,
             kinds=tuple(_TRAFFIC[kind] for kind in self.kinds),
             regions=tuple(agents.regions.index(region) for region in self.regions),
         )

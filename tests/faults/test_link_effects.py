@@ -187,6 +187,8 @@ def test_the_order_of_faults_changes_no_table_but_their_own(tmp_path: Path) -> N
         {"kind": "slow_node", "nodes": {"random": 2}, "factor": 20, "at": "1 s"},
         {"kind": "link_loss", "probability": "5 %", "at": "0 s", **ACROSS},
         {"kind": "link_reordering", "within": "20 ms", "at": "0 s", **ACROSS},
+        {"kind": "overload_burst", "factor": 2, "at": "300 ms", "until": "800 ms"},
+        {"kind": "overload_burst", "factor": 3, "at": "1 s", "until": "1200 ms"},
     ]
     forward, backward = (
         ran(tmp_path / name, duration="2 s", validators=TWO_REGIONS, agents=AGENTS, faults=listed)

@@ -111,7 +111,8 @@ def fault_injections(scenario: Scenario, census: Census) -> list[Injection]:
     Rollouts are left out, because their course can depend on the run; see `rollouts.py`.
     """
     found: list[Injection] = []
-    for index in fault_order(scenario):
+    order = fault_order(scenario)
+    for index in order:
         fault = scenario.faults[index]
         if isinstance(fault, Rollout) or fault.at_ns >= scenario.duration_ns:
             continue
@@ -126,12 +127,14 @@ def fault_injections(scenario: Scenario, census: Census) -> list[Injection]:
         if scenario.agents is None:
             found.extend(injections)
             continue
+        alike = [i for i in order if scenario.faults[i].kind == scenario.faults[index].kind]
         agents = AgentTargets(
             regions=region_names(scenario),
             registration_bytes=registration_bytes(scenario.agents),
             shards=len(shard_hosts(scenario, census)),
             validators=len(census.regions),
             select=partial(census.select, purpose=draws),
+            rank=alike.index(index),
         )
         for injection in injections:
             begin, end = (fault.agent_change(agents, injection, on=on) for on in (True, False))

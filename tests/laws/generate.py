@@ -23,7 +23,7 @@ RANGES = read_document(
 CLOUD_REGIONS = ("aws:us-gov-west-1", "aws:us-gov-east-1", "az:usgovvirginia", "az:usgovtexas")
 CITIES = {"lisbon": (38.72, -9.14), "oslo": (59.91, 10.75), "sofia": (42.70, 23.32)}
 MACHINE_TYPES = [
-    {"name": "tiny", "cores": 2, "memory": "64 GiB", "bandwidth": "8 Mbit/s"},
+    {"name": "tiny", "cores": 1, "memory": "64 GiB", "bandwidth": "8 Mbit/s"},
     {"name": "small", "cores": 3, "memory": "64 GiB", "bandwidth": "40 Mbit/s"},
     {"name": "large", "cores": 16, "memory": "64 GiB", "bandwidth": "1 Gbit/s"},
 ]

@@ -15,7 +15,7 @@ from tests.laws.lawbook import Claims, law
 _NEW_NAMES = dict(zip(CITIES, ("zeta", "mu", "alpha"), strict=True))
 """They reverse the alphabetical order."""
 _TABLES_OF_THE_HONEST = ("blocks", "latency", "ending")
-_METRICS_OF_THE_HONEST = ("attacker_weight_ppm", "attacker_stake_slashed")
+_METRICS_OF_THE_HONEST = ("attacker_weight_ppm", "attacker_stake_slashed", "longest_commit_gap_ns")
 """These depend on which validators are honest, and one that attacks later never is."""
 
 
@@ -67,9 +67,15 @@ def a_fault_that_does_nothing_changes_nothing(case: Case, die: Die) -> Claims:
 def an_attack_that_does_nothing_changes_nothing(case: Case, die: Die) -> Claims:
     """An attack that never begins changes only what is defined by who is honest."""
     draft = case.draft
-    taken = [n for each in draft.get("adversaries", ()) for n in each.get("nodes", {}).get("ids", ())]
+    taken = [
+        n for each in draft.get("adversaries", ()) for n in each.get("nodes", {}).get("ids", ())
+    ]
     if "agents" in draft.settings and die.chance(50):
-        attack, tables, metrics = {"kind": "agent_spam", "agents": {"random": 2}, "rate": "50 /s"}, (), ()
+        attack, tables, metrics = (
+            {"kind": "agent_spam", "agents": {"random": 2}, "rate": "50 /s"},
+            (),
+            (),
+        )
     else:
         nodes = {"ids": [die.pick([node for node in validators_of(draft) if node not in taken])]}
         attack = {"kind": die.pick(("silent", "equivocate", "double_vote")), "nodes": nodes}
@@ -102,7 +108,7 @@ def _with_shuffled_keys(value: Any, die: Die) -> Any:
 
 @law(20)
 def reordering_a_file_changes_nothing(case: Case, die: Die) -> Claims:
-    """The order of keys, faults, columns and rows has no meaning, except in a list of validators."""
+    """The order of keys, faults, columns and rows has no meaning, except for validators."""
     settings = case.draft.settings | {"faults": case.draft.get("faults", [])[::-1]}
     files = {
         name: rows if name == "validators.csv" else _shuffled(rows, die)

@@ -21,6 +21,7 @@ GROUPS = {
     "registrations": ("registration", "renewal"),
 }
 OUTCOMES = ("served", "waiting", "held", "refused", "expired", "failed")
+_FLOODS = ("agent_spam", "registration_flood")
 _FIBRE_NS_PER_KM = 4_900
 _EARTH_KM = 6_371
 
@@ -68,7 +69,9 @@ def least_delay_ns(case: Case, source: str, target: str) -> float:
         rtt_ms = next(r["rtt (ms)"] for r in rows if (r["from"], r["to"]) == (source, target))
         return 0.9 * rtt_ms * 1e6 / 2  # The jitter of a table is a few per cent.
     if delays["kind"] == "regional" and source in CITIES:
-        (north, east), (to_north, to_east) = (map(math.radians, CITIES[c]) for c in (source, target))
+        (north, east), (to_north, to_east) = (
+            map(math.radians, CITIES[c]) for c in (source, target)
+        )
         across = math.cos(north) * math.cos(to_north) * math.cos(east - to_east)
         angle = math.acos(min(1, math.sin(north) * math.sin(to_north) + across))
         return angle * _EARTH_KM * _FIBRE_NS_PER_KM
@@ -107,3 +110,53 @@ def _needs_two_regions(case: Case) -> bool:
         for weight in case.weights
         for region in case.regions
     )
+
+
+@law()
+def honest_and_attackers_requests_add_up(case: Case, die: Die) -> Claims:
+    """Honest requests are all requests without the attackers', for every outcome."""
+    if not any(attack["kind"] in _FLOODS for attack in case.draft.get("adversaries", ())):
+        return
+    for group, kinds in GROUPS.items():
+        for name, outcome in (("offered", "offered"), ("served", "delivered")):
+            of_group = pl.col("kind").is_in(kinds)
+            attackers = case.total("attack_traffic", "messages", of_group, outcome=outcome)
+            honest, everybody = (
+                case.metrics[f"honest_{group}_{name}"],
+                requests(case, group, outcome),
+            )
+            words = f"{honest} honest and {attackers} other {group} of {everybody} were {name}"
+            yield (honest or 0) + attackers == everybody, words
+        counts = {each: case.metrics.get(f"honest_{group}_{each}") or 0 for each in OUTCOMES}
+        within = all(0 <= n <= (case.metrics.get(f"{group}_{e}") or 0) for e, n in counts.items())
+        offered = case.metrics[f"honest_{group}_offered"] or 0
+        yield within and sum(counts.values()) == offered, f"{offered} honest {group}: {counts}"
+
+
+@law(50)
+def a_flood_adds_no_honest_request(case: Case, die: Die) -> Claims:
+    """Honest agents offer the same messages and lookups with and without an attacker's flood.
+
+    Transactions and registrations are left out, because they can depend on what was served.
+    """
+    attacks = case.draft.get("adversaries", [])
+    if attacks and attacks[-1]["kind"] == "agent_spam":
+        calm = case.edited("no_flood", case.draft.having(adversaries=attacks[:-1]))
+        for group in ("messages", "lookups"):
+            honest, usual = (
+                case.metrics[f"honest_{group}_offered"],
+                requests(calm, group, "offered"),
+            )
+            yield (honest or 0) == usual, f"{honest} honest {group}, and {usual} without the flood"
+
+
+@law()
+def without_a_flood_all_requests_are_honest(case: Case, die: Die) -> Claims:
+    """Each honest figure equals the plain one unless an attack sends requests of its own."""
+    if not any(attack["kind"] in _FLOODS for attack in case.draft.get("adversaries", ())):
+        for name, value in case.metrics.items():
+            if (honest := f"honest_{name}") in case.metrics and value:
+                yield (
+                    case.metrics[honest] == value,
+                    f"{honest} is {case.metrics[honest]}, not {value}",
+                )

@@ -1,35 +1,46 @@
 """How near each kind of resource is to saturation, and which validator's is the busiest.
 
-A resource is a station (a queue with servers) of one validator, or the space in blocks. Stations
+The resources are those of the account in `sim.engine.machine_use`, and the space in blocks. Those
 of one class and lane, such as all uplinks for transaction batches, are reported together under
 their busiest one: a network saturates when that one does, however idle the others are.
 
-Utilisation is the work done divided by what all servers of the station can do, so it never exceeds
-100 %. Sustained utilisation is its mean after the warm-up.
+Utilisation is the work done divided by what all servers of the resource can do. Sustained
+utilisation is its mean after the warm-up.
 """
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 
 import polars as pl
 
-from sim.engine.asked_metrics import WARM_UP_SHARE as WARM_UP_SHARE
-from sim.engine.asked_metrics import warm_up
-from sim.engine.genesis import validator_regions
-from sim.engine.validators.servers import Servers
+from sim.engine.machine_use import WARM_UP_SHARE as WARM_UP_SHARE
+from sim.engine.machine_use import MachineAccount, ResourceUse
+from sim.engine.validators.servers import LEADER, WHOLE, Servers
 from sim.protocol.units import PPM, SECOND_NS
-from sim.record.runs import ReplicateResult, Run, RunError
+from sim.record.runs import ReplicateResult, Run
 from sim.scenario.model import Scenario
 from sim.world.cloud import tunnels
 
 SATURATED_PPM = 900_000
 """Sustained utilisation from which a resource counts as saturated."""
-ON_CORES = ("cpu", "execution", "ingress", "egress", "shard", "relay")
-"""The stations whose servers are the machine's processor cores."""
 _NEVER_IDLE_PPM = 990_000
 _RESOURCES = {
+    ("uplink", WHOLE): "uplink (all traffic together)",
+    ("downlink", WHOLE): "downlink (all traffic together)",
+    ("cpu", WHOLE): "CPU (all cores together)",
+    ("disk", WHOLE): "disk's write rate",
+    ("connections", WHOLE): "connection limit",
+    ("uplink", LEADER): "leader's uplink",
+    ("downlink", LEADER): "leader's downlink",
+    ("cpu", LEADER): "leader's CPU",
+    ("flow", LEADER): "leader's flow to each peer",
+    ("flow", "consensus"): "flow to each peer for consensus",
+    ("flow", "batches"): "flow to each peer for transaction batches",
+    ("admission", "agents"): "rate limit for agents' requests",
     ("uplink", "consensus"): "uplink for consensus",
     ("downlink", "consensus"): "downlink for consensus",
     ("cpu", "consensus"): "CPU for consensus",
@@ -59,7 +70,8 @@ class ClassLoad:
     `mean_ppm` is the mean over all its stations, and `sustained_ppm` that of the busiest one, both
     after the warm-up. `peak_ppm` is the highest value of any station in one recorded step. `node`
     is the validator of the busiest station; it is -1 for blocks, and in capacity searches that
-    stored only a mean.
+    stored only a mean. Validators lead in turn, so the utilisation of a leader's resource is the
+    sum over all of them, and `node` is the one with the largest part.
     """
 
     station: str
@@ -83,11 +95,18 @@ class ClassLoad:
         return resource_name(self.station, self.lane)
 
     @property
+    def follows_load(self) -> bool:
+        """Whether the utilisation grows with the requests. Consensus slows down instead."""
+        return self.lane not in ("consensus", LEADER) and self.station != "connections"
+
+    @property
     def where(self) -> str:
         """The location of the busiest station, in words."""
         if self.station == "block":
             return "the chain"
-        if self.node < 0:
+        if self.lane == LEADER:
+            return "whichever validator leads"
+        if self.node < 0 or self.station == "disk":
             return "every validator"
         if self.lane == tunnels.LANE:
             # A tunnel that ends at a provider also starts at one.
@@ -98,7 +117,9 @@ class ClassLoad:
     def located(self) -> str:
         """The resource and the location of its busiest station, in words."""
         owner = f" {'from' if self.lane == tunnels.LANE else 'of'} {self.where}"
-        if self.node < 0:
+        if self.lane == LEADER:
+            owner = " during its own views"
+        elif self.node < 0:
             owner = "" if self.station == "block" else ", mean over the validators"
         return f"{self.resource}{owner}"
 
@@ -122,53 +143,76 @@ def class_loads(
 
     `scenario` is the scenario of that point. The space in blocks is included.
     """
-    found = station_loads(run, scenario, point, replicate)
-    return _busiest_first(found + _block_loads(run, scenario, point, replicate))
+    account = _account(run, scenario, point, replicate)
+    return _busiest_first(machine_loads(account) + block_loads(account))
+
+
+def station_loads(
+    run: Run, scenario: Scenario, point: int = 0, replicate: int = 0
+) -> list[ClassLoad]:
+    """Return the loads of a replicate without the space in blocks, the busiest first."""
+    return machine_loads(_account(run, scenario, point, replicate))
+
+
+def _account(run: Run, scenario: Scenario, point: int, replicate: int) -> MachineAccount:
+    return MachineAccount(scenario, partial(run.table, point=point, replicate=replicate))
 
 
 def _busiest_first(loads: list[ClassLoad]) -> list[ClassLoad]:
     return sorted(loads, key=lambda load: (-load.sustained_ppm, load.station, load.lane))
 
 
-def station_loads(
-    run: Run, scenario: Scenario, point: int = 0, replicate: int = 0
+def machine_loads(
+    account: MachineAccount, first: int | None = None, end: int | None = None
 ) -> list[ClassLoad]:
-    """Return the loads that the table `stations` holds, the nearest to saturation first."""
-    first, step_s = warm_up(scenario, scenario.duration_ns)
-    regions = validator_regions(scenario)
-    servers = Servers(scenario)
-    # The last second may be a part of one.
-    after_ns = scenario.duration_ns - first * SECOND_NS
-    rows = run.table("stations", point=point, replicate=replicate).collect()
-    if (process := scenario.validators.process) and process.cores:
-        # A shared core is named after the first validator on it.
-        cores = rows.filter(pl.col("class") == "cpu", lane="consensus")
-        by_core = cores.group_by("second", "lane", pl.col("station") % process.cores)
-        used = by_core.agg(pl.col("busy_ns").sum(), pl.lit("shared core").alias("class"))
-        rows = pl.concat([rows.cast({"class": pl.String}), used], how="diagonal_relaxed")
+    """Return the load of each kind of resource of an account in a period, the busiest first."""
+    kinds: defaultdict[tuple[str, str], list[ResourceUse]] = defaultdict(list)
+    for use in account.uses(first, end):
+        kinds[use.station, use.lane].append(use)
+    loads = {kind: _load(account, uses) for kind, uses in kinds.items()}
+    loads |= {("flow", load.lane): load for load in _flow_loads(account, list(loads.values()))}
     found = []
-    for (station, lane), together in rows.group_by(["class", "lane"], maintain_order=True):
-        group = per_server(together, str(station), str(lane), servers)
-        settled = group.filter(pl.col("second") >= first)
-        each = settled.group_by("station").agg(pl.col("busy_ns").sum()).sort("station")
-        if each.is_empty():
-            continue
-        top = int(each["busy_ns"].arg_max() or 0)
-        node = int(each["station"][top])
-        peak_ns = int(group["busy_ns"].to_numpy().max())
-        found.append(
-            ClassLoad(
-                str(station),
-                str(lane),
-                _share_ppm(int(each["busy_ns"].sum()), after_ns * group["station"].n_unique()),
-                _share_ppm(int(each["busy_ns"][top]), after_ns),
-                _share_ppm(peak_ns, step_s * SECOND_NS),
-                node,
-                regions[node],
-                _by_region(each, regions, after_ns),
-            )
-        )
+    for (station, lane), load in loads.items():
+        own = loads.get((station, "consensus"))
+        if lane != LEADER or _shows_more(load.sustained_ppm, own.sustained_ppm if own else 0):
+            found.append(load)
     return _busiest_first(found)
+
+
+def _shows_more(leader_ppm: int, own_ppm: int) -> bool:
+    """Return whether the leader's resource is busy, and clearly busier than any validator's own."""
+    return leader_ppm >= min(max(PPM // 2, 1.2 * own_ppm), SATURATED_PPM) > own_ppm
+
+
+def _load(account: MachineAccount, uses: list[ResourceUse]) -> ClassLoad:
+    """Return the load of one kind of resource from its use at each validator."""
+    top, total_ppm = max(uses, key=lambda use: use.used_ppm), sum(use.used_ppm for use in uses)
+    peak_ppm, validators = account.peaks[top.station, top.lane]
+    by_region: dict[str, int] = {}
+    for use in sorted(uses, key=lambda use: use.used_ppm):
+        by_region[account.regions[use.node]] = use.sustained_ppm
+    shares = [total_ppm // validators, top.used_ppm, peak_ppm]
+    if top.lane == LEADER:
+        shares, by_region = [total_ppm, total_ppm, max(total_ppm, peak_ppm)], {}
+    mean, sustained, peak = shares if top.lane == WHOLE else (min(PPM, each) for each in shares)
+    where = top.node, account.regions[top.node], tuple(sorted(by_region.items()))
+    return ClassLoad(top.station, top.lane, mean, sustained, peak, *where)
+
+
+def _flow_loads(account: MachineAccount, loads: list[ClassLoad]) -> Iterator[ClassLoad]:
+    """Yield the loads of single flows, where `network.flow_limit` is tighter than their lane.
+
+    A validator is taken to send the same to each peer, so the busiest flow may be busier.
+    """
+    scenario, peers = account.scenario, max(1, len(account.regions) - 1)
+    paced = ("consensus", LEADER) if scenario.agents else ("consensus", LEADER, "batches")
+    for load in loads:
+        if load.station == "uplink" and load.lane in paced:
+            rate = account.servers.bits_per_s(load.station, load.lane, load.node)
+            if (factor := rate / (peers * scenario.network.flow_limit_bits_per_s)) > 1:
+                shares = load.mean_ppm, load.sustained_ppm, load.peak_ppm
+                mean, sustained, peak = (min(PPM, round(factor * share)) for share in shares)
+                yield ClassLoad("flow", load.lane, mean, sustained, peak, load.node, load.region)
 
 
 def per_server(rows: pl.DataFrame, station: str, lane: str, servers: Servers) -> pl.DataFrame:
@@ -186,43 +230,33 @@ def never_idle(
     of a job in milliseconds for each second. Consensus is left out, because it slows down instead
     of building a queue.
     """
-    regions, step_s = validator_regions(scenario), warm_up(scenario, scenario.duration_ns)[1]
-    table = run.table("stations", point=point, replicate=replicate)
-    for load in station_loads(run, scenario, point, replicate):
-        if load.lane == "consensus" or load.sustained_ppm < _NEVER_IDLE_PPM:
+    account = _account(run, scenario, point, replicate)
+    for load in machine_loads(account):
+        if not load.follows_load or load.sustained_ppm < _NEVER_IDLE_PPM:
             continue
-        kind = table.filter(pl.col("class") == load.station, pl.col("served") > 0, lane=load.lane)
-        rows = kind.select("second", "station", wait=pl.col("waited_ns") // pl.col("served"))
+        kind = account.tables("stations").filter(
+            pl.col("class") == load.station, pl.col("lane").cast(pl.String) == load.lane
+        )
+        wait = pl.col("waited_ns") // pl.col("served")
+        rows = kind.filter(pl.col("served") > 0).select("second", "station", wait=wait)
         waits = rows.sort("station", "second").collect()
+        if waits.is_empty():
+            continue  # The resource has no queue.
         means = waits.group_by("station", maintain_order=True).agg(pl.col("wait").mean())
         node = int(means["station"][means["wait"].arg_max() or 0])
         series = waits.filter(station=node)["wait"] // 1_000_000
-        name = replace(load, node=node, region=regions[node]).located
-        yield name, [wait for wait in series for _ in range(step_s)]
+        name = replace(load, node=node, region=account.regions[node]).located
+        yield name, [wait for wait in series for _ in range(account.step_s)]
 
 
-def _share_ppm(busy_ns: int, whole_ns: int) -> int:
-    """Return a utilisation, capped at 100 %: a service counts fully in the step where it began."""
-    return min(PPM, busy_ns * PPM // whole_ns)
-
-
-def _by_region(
-    each: pl.DataFrame, regions: Sequence[str], whole: int
-) -> tuple[tuple[str, int], ...]:
-    top: dict[str, int] = {}
-    for node, busy in each.select("station", "busy_ns").iter_rows():
-        share = _share_ppm(int(busy), whole)
-        top[regions[node]] = max(share, top.get(regions[node], 0))
-    return tuple(sorted(top.items()))
-
-
-def _block_loads(run: Run, scenario: Scenario, point: int, replicate: int) -> list[ClassLoad]:
-    """Return how full the blocks were that were proposed after the warm-up and committed."""
+def block_loads(account: MachineAccount, first: int | None = None) -> list[ClassLoad]:
+    """Return how full the committed blocks were, from the second `first` or the warm-up's end."""
+    scenario = account.scenario
     if scenario.agents is None and scenario.clients is None:
         return []
-    after_ns = warm_up(scenario, scenario.duration_ns)[0] * SECOND_NS
+    after_ns = (account.first if first is None else first) * SECOND_NS
     blocks = (
-        run.table("blocks", point=point, replicate=replicate)
+        account.tables("blocks")
         .filter(pl.col("status") == "committed", pl.col("proposed_ns") >= after_ns)
         .select("transactions", "batches")
         .collect()
@@ -248,28 +282,10 @@ def bottleneck(loads: Sequence[ClassLoad]) -> ClassLoad | None:
 
 
 def busiest_resource(run: Run, scenario: Scenario, result: ReplicateResult) -> ClassLoad | None:
-    """Return the busiest resource of a replicate, or None if the run does not record which it is.
+    """Return `RunLimits.busiest` of a replicate. `scenario` is the one of its point."""
+    from sim.analysis.diagnosis.limits import RunLimits
 
-    `scenario` is the one of the replicate's point. Older runs lack the stations of transaction
-    batches, which may have been busier than any other: they name a resource only if it is
-    saturated.
-    """
-    if not result.simulated_ns:
-        return None
-    lasted = replace(scenario, duration_ns=result.simulated_ns)
-    try:
-        loads = class_loads(run, lasted, result.point, result.replicate)
-    except RunError:
-        return None
-    blocks = bottleneck([load for load in loads if load.station == "block"])
-    busiest = bottleneck([load for load in loads if load.station != "block"])
-    # A slow link fills the blocks too, so full blocks count only while no station is busy.
-    is_idle = busiest is None or busiest.sustained_ppm < PPM // 2
-    if blocks is not None and blocks.sustained_ppm > SATURATED_PPM and is_idle:
-        return blocks
-    if scenario.agents is None or blocks is None or records_batches(loads):
-        return busiest
-    return busiest if busiest is not None and busiest.sustained_ppm >= SATURATED_PPM else None
+    return RunLimits.of(run, scenario, result).busiest
 
 
 def records_batches(loads: Sequence[ClassLoad]) -> bool:

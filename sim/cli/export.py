@@ -141,6 +141,15 @@ def export(
     ],
     scenario: ScenarioFile = "seven_nodes",
     overrides: Overrides = None,
+    run: Annotated[
+        Path | None,
+        typer.Option(
+            "--run",
+            metavar="RUN",
+            help="A run of the scenario, whose load the machines are checked against. Default: a "
+            "run of three simulated seconds, if that is quick.",
+        ),
+    ] = None,
 ) -> int:
     """Write plans that deploy a scenario's validators, with its alert rules and dashboards.
 
@@ -151,9 +160,12 @@ def export(
     """
     from sim.export.deploy import plans as deployment
     from sim.export.deploy.checks import CHECKS
+    from sim.export.deploy.measured import measured_use, pilot_limits, stored_limits
     from sim.live.deployed import only_simulated
+    from sim.record.runs import open_run
 
     loaded = load(scenario, overrides)
+    limits = None if run is None else stored_limits(loaded, open_run(run))
     try:
         whole = deployment.deployment(loaded)
         plans = deployment.write(loaded, to)
@@ -177,7 +189,8 @@ def export(
         shown = "all regions" if everywhere else ", ".join(reached) or "no region"
         sites.add_row(site.region, site.block, str(site.zones), str(site.validators), shown)
     screen.print(sites)
-    for label, texts in deployment.sizes(loaded).items():
+    used = measured_use(loaded, limits or pilot_limits(loaded))
+    for label, texts in (*deployment.sizes(loaded).items(), *used.items()):
         if texts:
             style = "yellow" if label == "warning" else None
             print_hanging(screen, label.ljust(10), "\n".join(texts), style)

@@ -61,6 +61,8 @@ _ACHIEVED = (
     *("commit_share", "delivery_share", "signing_weight", "_availability"),
 )
 """Suffixes of the metrics that a fault can only lower. A fault can only raise the others."""
+_UNSERVED = ("_waiting", "_pending", "_refused", "_refused_share", "_failed", "_dropped")
+"""Suffixes of the metrics that count requests which were not served."""
 _AT_THE_END = (
     *("_last", "_pending", "_open", "_unseen", "_unused", "_left", "_incomplete", "_since"),
     *("_waiting", "_held", "_expiring", "_weight", "_stranded"),
@@ -185,6 +187,11 @@ def judge(
             if why := _why_untested(check, line.outcome, metrics, coverage):
                 lines[index] = VerdictLine(line.expectation, NOT_TESTED, f"{line.found}, but {why}")
         lines += [VerdictLine(name, NOT_TESTED, why) for name, why in coverage.absent.items()]
+    if (since_ns := metrics.get("machine_overloaded_since_ns")) is not None:
+        why = f"a machine is overloaded from {DURATION.approximate(since_ns, 3)} on"
+        for index, (check, (words, outcome, found)) in enumerate(zip(checks, lines, strict=False)):
+            if outcome == "met" and _needs_speed(check):
+                lines[index] = VerdictLine(words, NOT_TESTED, f"{found}, but {why}")
     explanation = explanation or Explanation()
     for index, check in enumerate(checks):
         if isinstance(check, Safety | Liveness):
@@ -205,6 +212,20 @@ def _beside_fork(line: VerdictLine, remark: str) -> VerdictLine:
     """Add a remark to a line that reports conflicting commits."""
     reports_fork = line.expectation in ("safety held", "safety violated", "agreement holds")
     return line._replace(found=f"{line.found}; {remark}") if reports_fork else line
+
+
+def _needs_speed(check: Any) -> bool:
+    """Return whether a slower network could miss an expectation.
+
+    A run does not slow down for an overloaded machine, so it cannot show that these are met.
+    """
+    if isinstance(check, Safety | Level | Liveness):
+        return isinstance(check, Liveness)
+    at_least, at_most = bounds(check)
+    if check.metric.endswith(_ACHIEVED):
+        return at_least is not None
+    is_wait = isinstance(check, DurationCheck) and not check.metric.endswith("_since")
+    return at_most is not None and (is_wait or check.metric.endswith(_UNSERVED))
 
 
 def _explained(line: VerdictLine, explanation: Explanation, *, is_live: bool) -> VerdictLine:

@@ -543,6 +543,10 @@ METRICS: tuple[RunMetric, ...] = (
             "time of the last commit, if commits have stopped at the end but may resume",
             SharedFigure(lambda shared: shared.stalled_since_ns),
         ),
+        machine_overloaded_since_ns=(
+            "when a machine's link, cores, disk or connections were first asked for too much",
+            None,
+        ),
         signing_weight_ppm=(
             "most voting weight that can sign together at the end, or after a scheduled recovery",
             None,

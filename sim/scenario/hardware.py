@@ -6,9 +6,11 @@ from dataclasses import dataclass
 from functools import cache
 from itertools import zip_longest
 
+from sim.protocol.units import PPM
 from sim.scenario.roster import RosterEntry
 from sim.scenario.sections import Network
 from sim.scenario.validators import Validators
+from sim.world.agents.settings import Agents, EntryGateway
 from sim.world.cloud.machines import EVERYWHERE, Machine, machine_named, machine_types
 from sim.world.cloud.settings import entry_at
 
@@ -22,6 +24,8 @@ class Hardware:
     agent_workers: int
     machine: Machine | None = None
     """The machine type that the scenario names for the validator, if it names one."""
+    cores: int | None = None
+    """The cores that all its workers and servers share, if the scenario states them."""
 
 
 def hardware_of(network: Network, validators: Validators) -> tuple[Hardware, ...]:
@@ -43,8 +47,25 @@ def _hardware(
     bits_per_s, cores = (entry.bandwidth_bits_per_s, entry.cores) if entry else (None, None)
     if machine is not None:
         bits_per_s, cores = bits_per_s or machine.bandwidth_bits_per_s, cores or machine.cores
-    workers = _workers(validators, cores)
-    return Hardware(bits_per_s or network.bandwidth_bits_per_s, *workers, machine)
+    consensus, agents = _workers(validators, cores)
+    bits_per_s = bits_per_s or network.bandwidth_bits_per_s
+    if (factors := validators.hardware_factors) is not None:
+        bits_per_s = bits_per_s * factors.bandwidth_micro // PPM
+        consensus, agents = consensus * factors.consensus_workers, agents * factors.agent_workers
+        cores = cores and cores * factors.cores
+    return Hardware(bits_per_s, consensus, agents, machine, cores)
+
+
+def lane_bits_per_s(network: Network, agents: Agents | None, bits_per_s: int) -> dict[str, int]:
+    """Divide a link among the lanes `consensus`, `batches`, `agents` and `relay`."""
+    rest = bits_per_s * (PPM - network.consensus_share_ppm) // PPM
+    # The batches of clients have all that consensus leaves. Agents divide it once more.
+    batches = rest if agents is None else rest * network.dissemination_share_ppm // PPM
+    relay = 0
+    if agents is not None and isinstance(hop := agents.next_hop, EntryGateway):
+        relay = max(1, (rest - batches) * hop.link_share_ppm // PPM)
+    lanes = {"batches": batches, "agents": rest - batches - relay, "relay": relay}
+    return {"consensus": bits_per_s - rest, **lanes}
 
 
 def _workers(validators: Validators, cores: int | None) -> tuple[int, int]:

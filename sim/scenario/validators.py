@@ -92,6 +92,24 @@ class Workers:
     """Workers that verify agents' transactions, or those of clients with `clients.costs`."""
 
 
+@settings
+class HardwareFactors:
+    """Factors on the hardware of every validator, whichever setting states it.
+
+    `creto-sim capacity` uses them to confirm a bottleneck. Bills and exported plans keep the
+    machine types, and warn if those are smaller.
+    """
+
+    bandwidth_micro: Annotated[int, decimal("1", "1000")] = 1_000_000
+    """Factor on the bandwidth of its link."""
+    cores: Annotated[int, Count(1, 100)] = 1
+    """Factor on the cores of its machine. It does not change the number of workers."""
+    consensus_workers: Annotated[int, Count(1, 100)] = 1
+    """Factor on its workers for consensus."""
+    agent_workers: Annotated[int, Count(1, 100)] = 1
+    """Factor on its workers for transactions."""
+
+
 CpuTime: TypeAlias = Annotated[int, duration("0 s", "10 s")]
 
 
@@ -174,8 +192,13 @@ class Validators(TableFile):
     machine_types: MachineTable | None = None
     """A table of further machine types. Default: only the built-in types."""
     disk: Disk | None = None
-    """Size and retention of each validator's disk, for `creto-sim cost` and `creto-sim export`.
-    Default: a volume that holds the last `consensus.store_blocks` blocks."""
+    """Size, retention and speed of each validator's disk. Default: a volume that holds the last
+    `consensus.store_blocks` blocks, and that is fast enough."""
+    max_connections: Annotated[int, Count(1, 10**9)] | None = None
+    """The most connections that a validator's machine can hold: one for each other validator, and
+    one for each of its online agents. More overload it. Default: no limit."""
+    hardware_factors: HardwareFactors | None = None
+    """Factors on the bandwidth, cores and workers of every validator. Default: none."""
 
     @property
     def roster(self) -> Roster | None:

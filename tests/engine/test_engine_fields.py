@@ -53,7 +53,7 @@ NOT_THE_ENGINE_S: dict[str, tuple[str, ...]] = {
     "AuditTrail": ("retention_ns",),
     "DiskBackups": ("keep_ns",),
     "Recovery": ("survives", "lag"),
-    "Validators": ("file", "columns", "sheet", "decimal", "encoding", "unplaced", "disk"),
+    "Validators": ("file", "columns", "sheet", "decimal", "encoding", "unplaced"),
     "Sybils": ("name",),
     "Disk": ("size_bytes", "retention_ns", "payload"),
 }
@@ -232,7 +232,12 @@ def with_options() -> list[dict[str, Any]]:
         },
         {
             "duration": "1 s",
-            "validators": {"machine": "aws:m6i.4xlarge"},
+            "validators": {
+                "machine": "aws:m6i.4xlarge",
+                "hardware_factors": {},
+                "max_connections": 1_000,
+                "disk": {"write_per_second": "1 GB"},
+            },
             "network": None,
             "consensus": {"leader_reputation": {}, "state_sync": {}},
             "adversaries": [{"kind": "silent", "nodes": {"stake": "10 %", "identities": 2}}],

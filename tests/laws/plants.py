@@ -1,1 +1,1 @@
-PLANTS={}
+PLANTS = {}

@@ -15,6 +15,7 @@ from sim import open_run
 from sim.analysis.replicate import RunData
 from sim.analysis.utilisation import busiest_resource, class_loads
 from sim.cli.capacity import show
+from sim.engine.validators.servers import Servers
 from sim.plots import run as figures
 from sim.scenario.model import Scenario
 from sim.search.capacity.resources import relief
@@ -111,7 +112,7 @@ def test_the_batches_of_clients_are_not_taken_for_consensus(tmp_path: Path) -> N
     wider = relief(asked, busiest.station, busiest.lane)
     assert wider is not None
     assert (wider.before, wider.after) == ("10 Mbit/s", "20 Mbit/s")
-    assert wider.scenario.network.bandwidth_bits_per_s == 110_000_000
+    assert Servers(wider.scenario).hardware[0].bandwidth_bits_per_s == 110_000_000
 
 
 def test_a_run_without_the_stations_of_batches_names_no_bottleneck(

@@ -271,7 +271,7 @@ def test_relief_doubles_what_a_machine_type_provides() -> None:
     wider, faster = relief(typed, "uplink", "consensus"), relief(typed, "cpu", "consensus")
     assert (wider.before, wider.after) == ("3.125 Gbit/s", "6.25 Gbit/s")
     (hardware,) = set(hardware_of(faster.scenario.network, faster.scenario.validators))
-    assert hardware == Hardware(6_250_000_000, 8, 4)
+    assert hardware == Hardware(6_250_000_000, 8, 4, hardware.machine, 16)
     with pytest.raises(Unworkable, match="machine types"):
         capacity(typed, "bandwidth")
 
@@ -321,7 +321,7 @@ def test_relieving_a_link_doubles_one_lane_and_no_other(
     found = relief(slow, "downlink", lane)
     assert found is not None
     network = checked(found.scenario, lane).network
-    whole = network.bandwidth_bits_per_s / 1e6
+    whole = hardware_of(network, found.scenario.validators)[0].bandwidth_bits_per_s / 1e6
     consensus = whole * network.consensus_share_ppm / 1e6
     batches = (whole - consensus) * network.dissemination_share_ppm / 1e6
     assert (consensus, batches, whole - consensus - batches) == pytest.approx(expected_mbit, 1e-5)

@@ -13,11 +13,13 @@ import pytest
 import sim
 from sim.analysis.cost.prices import price_table
 from sim.cli.main import main
+from sim.engine.machine_use import MachineAccount
+from sim.record.closed import ClosedTables
 from sim.record.runs import RunError
 from sim.scenario.checks import CountCheck
 from sim.scenario.offered import offered
 from sim.search.plan import pauses, tolerance
-from sim.search.plan.loads import MEMORY, WHOLE_LINK, Work, busiest, limits_of
+from sim.search.plan.loads import MEMORY, Work, busiest, limits_of
 from sim.search.plan.request import request_of
 from sim.search.plan.runs import PlanCallbacks
 from sim.search.plan.sizing import Needs, offers
@@ -193,14 +195,16 @@ def test_a_machine_also_carries_its_agents_traffic_and_their_stored_messages():
     With half of the agents, a gateway stores 0.1 x 198,000 messages of 512 B for 300 s, halved.
     """
     job = sim.load_scenario("million_agents", ["validators.machine=aws:c6i.4xlarge"])
-    here = "aws:us-gov-west-1"
-    work = [
-        Work("uplink", "batches", 0, here, 0.5, 1, 1),
-        Work("egress", "agents", 0, here, 0, 1, 1, 2.5e9),
-        *(Work("ingress", "agents", node, here, 0, 1, 1) for node in (0, 1)),
-    ]
-    used = {limit.resource: limit.used for limit in busiest(list(limits_of(work, job)))}
-    assert used[WHOLE_LINK] == pytest.approx(0.5 * 0.2 + 0.4)
+    lanes = dict.fromkeys(("second", "node", "received_bytes", "from_users_bytes", "agents"), 0)
+    link = {"link_bytes": 781_250_000, "sent_bytes": 78_125_000, "to_users_bytes": 312_500_000}
+    ingress = {"second": 0, "class": "ingress", "lane": "agents", "busy_ns": 0, "served": 1}
+    frames = {
+        "machines": pl.DataFrame([lanes | link]),
+        "stations": pl.DataFrame([ingress | {"station": node} for node in (0, 1)]),
+    }
+    account = MachineAccount(job, ClosedTables(frames, {}), 10**9)
+    used = {limit.resource: limit.used for limit in busiest(list(limits_of(account, 0)))}
+    assert used["uplink (all traffic together)"] == pytest.approx(0.5 * 0.2 + 0.4)
     stored, records, waiting = 19_800 * 512 * 300 / 2, 7_552e6 / 150, 9_900 * 5_120 * 8
     assert used[MEMORY] == pytest.approx((stored + records + waiting) / 28 / 2**30, rel=0.02)
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import astuple, dataclass, replace
 from typing import TypeAlias
 
@@ -16,6 +16,7 @@ from sim.analysis.cost.disk import DiskUse, disk_use
 from sim.analysis.cost.lines import ITEMS, MONTH_S, TRAFFIC, Line
 from sim.analysis.cost.prices import COLUMNS, HOURS_PER_MONTH, Prices, price_table, unknown_names
 from sim.analysis.cost.usage import Usage, complete_replicates, measured
+from sim.analysis.diagnosis.limits import RunLimits
 from sim.analysis.formatting import plural, rounded
 from sim.analysis.frames import check_place
 from sim.analysis.results import results_of, stored_scenario
@@ -230,7 +231,7 @@ def priced(scenario: Scenario, usage: Usage, prices: PriceSource = None) -> Bill
         *_missing(lines),
         *_unused(table, scenario, lines),
         *(f"{text}." for text in sizing.shortfalls(scenario)),
-        *_too_busy(scenario, groups, usage),
+        *too_few_cores(scenario, groups, usage.busy_cores),
         *disk.warnings(),
     ]
     if usage.estimated:
@@ -272,22 +273,23 @@ def _unused(prices: Prices, scenario: Scenario, lines: Sequence[Line]) -> Iterat
         yield "The bill uses no row of your price table. Check its places and machine types."
 
 
-def _too_busy(scenario: Scenario, groups: Sequence[MachineGroup], usage: Usage) -> Iterator[str]:
+def too_few_cores(
+    scenario: Scenario, groups: Sequence[MachineGroup], busy_cores: Mapping[int, float]
+) -> list[str]:
     """Report the validator whose work exceeds the cores of its region's machines by the most."""
     regions, cores = scenario.validators.regions(), defaultdict[str, int](int)
     for group in groups:
         cores[group.region] = max(cores[group.region], group.machine.cores if group.machine else 0)
     over = [
         (busy / cores[regions[node]], node)
-        for node, busy in usage.busy_cores.items()
+        for node, busy in busy_cores.items()
         if node < len(regions) and 0 < cores[regions[node]] < busy
     ]
-    if over:
-        node = max(over)[1]
-        yield (
-            f"Validator {node} keeps {usage.busy_cores[node]:.1f} cores busy with consensus and "
-            f"its gateway, but its machine has {cores[regions[node]]}."
-        )
+    return [
+        f"Validator {node} keeps {busy_cores[node]:.1f} cores busy with consensus and its gateway, "
+        f"but its machine has {cores[regions[node]]}."
+        for _, node in sorted(over)[-1:]
+    ]
 
 
 def bill(
@@ -307,6 +309,8 @@ def bill(
     results = results_of(run).of_point(point)
     numbers = complete_replicates(run, point) if replicate is None else [replicate]
     verdicts = [results[n].verdict for n in numbers if n in results and results[n].verdict != "met"]
+    limits = (RunLimits.of(run, scenario, results[n]) for n in numbers if n in results)
+    overloads = [f"This deployment is overloaded: {e.overload}." for e in limits if e.overload]
     doubts = []
     if verdicts:
         doubts.append(
@@ -314,7 +318,7 @@ def bill(
         )
     if scenario.faults:
         doubts.append("The run has faults. The month is billed as if they recurred all the time.")
-    return replace(found, warnings=(*found.warnings, *doubts))
+    return replace(found, warnings=(*overloads[:1], *found.warnings, *doubts))
 
 
 def machines_usd(scenario: Scenario, prices: PriceSource = None) -> float | None:

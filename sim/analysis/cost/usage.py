@@ -11,8 +11,7 @@ import polars as pl
 
 from sim.analysis.replicate import RunData
 from sim.analysis.results import results_of
-from sim.analysis.utilisation import ON_CORES
-from sim.engine.asked_metrics import warm_up
+from sim.engine.machine_use import MachineAccount
 from sim.protocol.units import PPM, SECOND_NS
 from sim.record.runs import Run, RunError
 from sim.scenario.sizing import Growth
@@ -84,7 +83,8 @@ def _sums(rows: pl.LazyFrame, column: str, seconds: float, *keys: str) -> dict[A
 
 
 def _of_replicate(data: RunData) -> Usage:
-    first = warm_up(data.scenario, data.scenario.duration_ns)[0]
+    account = MachineAccount(data.scenario, data.table)
+    first = account.first
     seconds = data.scenario.duration_ns / SECOND_NS - first
     settled = pl.col("second") >= first
     traffic = data.table("traffic").filter(settled)
@@ -101,13 +101,12 @@ def _of_replicate(data: RunData) -> Usage:
     signatures = {}
     if data.has("signatures"):
         signatures = _sums(data.table("signatures").filter(settled), "asked", seconds, "region")
-    work = data.table("stations").filter(settled, pl.col("class").cast(pl.String).is_in(ON_CORES))
     return Usage(
         flows | lacking,
         transactions,
         Growth(count, size, payload),
         signatures,
-        _sums(work, "busy_ns", seconds * SECOND_NS, "station"),
+        {node: use.cores for node, use in account.machines().items()},
         tuple(dict.fromkeys(lane for lane, _, _ in lacking)),
     )
 

@@ -228,7 +228,7 @@ class FaultInjector:
         switch(self._throttled[node], left_ppm, on)
         left = min(self._throttled[node], default=PPM)
         for link in self.nodes[node].links:
-            link.set_rate(max(2, self._rates[node] * left // PPM))
+            link.set_rate(max(2, self._rates[node] * left // PPM), self.env.now)
         self._slow_gateway(node)
 
     def _slow_gateway(self, node: int) -> None:

@@ -103,6 +103,8 @@ class ChainRows:
         self._honest = honest
         self._ledger = ledger
         self._fixed = first if ledger is None else None
+        self.first_proposals: list[Callable[[Block, int], None]] = []
+        """Called with each block, and the time, when it is first proposed."""
         self.first_commits: list[Callable[[Block, int], None]] = []
         """Called with (block, now_ns) once a quorum has committed a block, parents first.
 
@@ -157,6 +159,8 @@ class ChainRows:
         if block.id not in self._blocks:
             self._blocks[block.id] = _BlockRecord(block, size_bytes, now_ns, len(self._regions))
             self._unsent.pop(block.id, None)
+            for listener in self.first_proposals:
+                listener(block, now_ns)
 
     def built(self, block: Block, now_ns: int, size_bytes: int) -> None:
         """Note a proposal that has not left its proposer, which may hold a quorum alone."""

@@ -1,24 +1,37 @@
-"""The number of servers of each validator's queues, which differs with the validator's cores."""
+"""The servers of each validator's queues and the bandwidth of its lanes, given its hardware."""
 
 from __future__ import annotations
 
 from sim.engine.validators.stations import servers_of
-from sim.scenario.hardware import hardware_of
+from sim.scenario.hardware import hardware_of, lane_bits_per_s
 from sim.scenario.model import Scenario
 from sim.scenario.sybils import with_newcomers
+
+WHOLE, LEADER = "whole", "leader"
+"""The lanes under which the whole parts of a machine, and the work of leaders, are listed."""
 
 
 class Servers:
     """Says how many jobs each station serves in parallel, to turn busy time into utilisation."""
 
     def __init__(self, scenario: Scenario) -> None:
-        self._common = servers_of(scenario)
+        self._scenario, self._common = scenario, servers_of(scenario)
         validators = with_newcomers(scenario.validators, scenario.adversaries)
-        self._hardware = hardware_of(scenario.network, validators)
+        self.hardware = hardware_of(scenario.network, validators)
 
     def at(self, station: str, lane: str, node: int) -> int:
-        """Return the servers of a validator's station of some class and lane."""
+        """Return the servers of a validator's station; 0 for cores that are not stated."""
         if station != "cpu":
             return self._common.get((station, lane), 1)
-        own = self._hardware[node]
-        return own.consensus_workers if lane == "consensus" else own.agent_workers
+        own = self.hardware[node]
+        if lane == WHOLE:
+            return own.cores or 0
+        return own.agent_workers if lane == "agents" else own.consensus_workers
+
+    def bits_per_s(self, station: str, lane: str, node: int) -> int:
+        """Return the bandwidth that is reserved for a lane of a validator's link."""
+        link = self.hardware[node].bandwidth_bits_per_s
+        if lane == WHOLE:
+            return link
+        name = "relay" if station.startswith("relay") else "consensus" if lane == LEADER else lane
+        return lane_bits_per_s(self._scenario.network, self._scenario.agents, link)[name]

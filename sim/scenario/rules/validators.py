@@ -43,7 +43,8 @@ def _enough_validators(validators: Validators) -> Iterator[Finding]:
     if amounts is not None and sum(amounts) != validators.count:
         message = f"places {sum(amounts)} validators, `count` is {validators.count}"
         yield ("validators", "placement"), message
-    if validators.process is not None and validators.workers.consensus != 1:
+    factor = validators.hardware_factors.consensus_workers if validators.hardware_factors else 1
+    if validators.process is not None and validators.workers.consensus * factor != 1:
         yield (
             ("validators", "process"),
             "models a single thread: add `workers: {consensus: 1}` beside it",

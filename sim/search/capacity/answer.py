@@ -13,9 +13,10 @@ from typing import TYPE_CHECKING
 import polars as pl
 
 from sim.analysis.card import Card, Displayed
+from sim.analysis.diagnosis.limits import lane_remark, unlimited_link
 from sim.analysis.formatting import amount, in_words, plural, time_text
 from sim.search.capacity.plot import draw
-from sim.search.capacity.resources import WHOLE, amount_text, grows
+from sim.search.capacity.resources import WHOLE, amount_text, grows, turned
 from sim.search.capacity.result import Relieved, SearchResult
 from sim.search.capacity.trials import MOST_MISSED, predicted_limit
 
@@ -59,10 +60,25 @@ class Capacity(Displayed, SearchResult):
         if self.bottleneck is not None and self.confirmed:
             relief = self._relief(self.reliefs[-1])
             cause = f"The bottleneck is the {self.bottleneck.description}, and {relief}"
+            cause += self._lane_remark()
         elif self.bottleneck is not None:
             busiest = self.bottleneck.description
             cause = f"No bottleneck was confirmed; the busiest resource is the {busiest}"
         return [f"{text}." for text in (limit, failure, cause) if text]
+
+    def _lane_remark(self) -> str:
+        assert self.bottleneck is not None
+        assert self.at_limit is not None
+        tried = turned(self.scenario, self.plan.of, self.at_limit.amount)
+        return lane_remark(self.bottleneck, self.at_limit.loads, tried)
+
+    def _unlimited(self) -> Iterator[tuple[str, str]]:
+        """Yield what the link between the clouds must carry at the limit, if it is unlimited."""
+        if (trial := self.at_limit) is not None:
+            rate = max((run.between_clouds_bits_per_s or 0 for run in trial.runs), default=0)
+            where = amount_text(self.plan.of, trial.amount)
+            if rate:
+                yield "unlimited", unlimited_link(self.scenario, rate, f" at {where}")
 
     def facts(self) -> list[tuple[str, str]]:
         """Return the findings as (label, text): the limit ("knee"), headroom, bottleneck, etc."""
@@ -74,7 +90,7 @@ class Capacity(Displayed, SearchResult):
             facts.append(("headroom", f"{more}{share} of the scenario's {own}"))
         if (failed := self.trial(edge.failed)) is not None:
             facts.append(("fails by", "; ".join(failed.missed[:MOST_MISSED])))
-        facts += self._bottleneck_facts()
+        facts += [*self._bottleneck_facts(), *self._unlimited()]
         if latencies := "; ".join(self._latencies()):
             facts.append(("block latency", latencies))
         if short := [t for t in self.trials if t.is_short(self.plan.duration_ns)]:

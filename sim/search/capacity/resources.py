@@ -17,12 +17,15 @@ from functools import reduce
 from operator import getitem
 from typing import Any, Literal, TypeAlias, get_args
 
+from sim.engine.validators.servers import LEADER, Servers
+from sim.engine.validators.servers import WHOLE as ALL_LANES
 from sim.protocol.units import PPM
 from sim.scenario.checks import UTILISATIONS, Check, CountCheck, Level, ShareCheck
-from sim.scenario.hardware import hardware_of
+from sim.scenario.hardware import lane_bits_per_s
 from sim.scenario.model import Scenario, validate
+from sim.scenario.validators import HardwareFactors
 from sim.search.capacity.resize import resized, why_fixed
-from sim.settings.fields import to_plain
+from sim.settings.fields import to_plain, yaml_key
 from sim.settings.load_tables import LoadTable
 from sim.settings.quantities import BANDWIDTH, DURATION
 from sim.world.agents.settings import ClosedLoop
@@ -50,7 +53,12 @@ TRAFFIC = (
 """Counts that grow in proportion to both the load and the simulated time."""
 PACED = ("blocks_committed", "epochs", "consensus_messages")
 """Counts that grow in proportion to the simulated time alone."""
-_LANES = {"consensus": "consensus", "batches": "transaction batches", "agents": "agents' messages"}
+_LANES = {
+    "consensus": "consensus",
+    "batches": "transaction batches",
+    "agents": "agents' messages",
+    ALL_LANES: "all traffic",
+}
 
 
 class Unworkable(ValueError):
@@ -229,7 +237,8 @@ def ceiling_ppm(scenario: Scenario, station: str, region: str) -> int:
         check.at_most_ppm
         for check in scenario.expect
         if isinstance(check, ShareCheck) and check.metric in UTILISATIONS and not check.label
-        if check.at_most_ppm is not None and check.region in (None, region) and station != "block"
+        if check.at_most_ppm is not None and check.region in (None, region)
+        if station not in ("block", "admission")
         if station in (UTILISATIONS[check.metric][1] or (station,))
     )
     return min(bounds, default=PPM)
@@ -243,86 +252,78 @@ class Relief:
     before: str
     after: str
     scenario: Scenario
-    obstacle: str = ""
-    """Why the doubled setting would not reach every validator, if it would not."""
 
 
-def relief(scenario: Scenario, station: str, lane: str) -> Relief | None:
-    """Double the capacity of one kind of queue for one traffic class; None if no setting can."""
-    if station in ("cpu", "uplink", "downlink", "relay_uplink", "relay_downlink"):
-        return _more_hardware(scenario, station, lane)
-    if lane == tunnels.LANE and scenario.clouds and (narrow := scenario.clouds.tunnels):
-        wide = replace(narrow, bandwidth_bits_per_s=2 * narrow.bandwidth_bits_per_s)
-        old, new = (BANDWIDTH.approximate(each.bandwidth_bits_per_s, 4) for each in (narrow, wide))
-        widened = replace(scenario, clouds=replace(scenario.clouds, tunnels=wide))
-        return Relief("clouds.tunnels.bandwidth", old, new, widened)
-    if station == "shared core" and (process := scenario.validators.process) and process.cores:
-        validators = replace(scenario.validators, process=replace(process, cores=2 * process.cores))
-        cores = str(process.cores), str(2 * process.cores)
-        return Relief("validators.process.cores", *cores, replace(scenario, validators=validators))
-    if station == "execution" and (clients := scenario.clients) and (costs := clients.costs):
-        count = costs.execution_workers
-        clients = replace(clients, costs=replace(costs, execution_workers=2 * count))
-        faster = replace(scenario, clients=clients)
-        return Relief("clients.costs.execution_workers", str(count), str(2 * count), faster)
-    if station == "block":
-        name = {"transactions": "max_block_transactions", "batches": "max_block_refs"}[lane]
-        count = getattr(scenario.consensus, name)
-        consensus = replace(scenario.consensus, **{name: 2 * count})
-        larger = replace(scenario, consensus=consensus)
-        return Relief(f"consensus.{name}", f"{count:,}", f"{2 * count:,}", larger)
-    if scenario.agents is None or station not in ("ingress", "egress", "shard", "relay"):
-        return None
-    part = {"shard": "directory", "relay": "next_hop"}.get(station, station)
-    held = getattr(scenario.agents, part)
-    doubled = replace(held, servers=2 * held.servers)
-    agents = replace(scenario.agents, **{part: doubled})
-    setting = f"agents.{part}.servers"
-    return Relief(
-        setting, str(held.servers), str(2 * held.servers), replace(scenario, agents=agents)
-    )
+def relief(scenario: Scenario, station: str, lane: str, node: int = 0) -> Relief | None:
+    """Double one kind of resource at every validator; None if no setting can.
 
-
-def _more_hardware(scenario: Scenario, station: str, lane: str) -> Relief:
-    """Double the workers or the bandwidth of one lane. Machine types give way to their figures."""
-    each = hardware_of(scenario.network, scenario.validators)
-    sizes = {(one.bandwidth_bits_per_s, one.consensus_workers, one.agent_workers) for one in each}
-    bits_per_s, consensus, agents = map(max, zip(*sizes, strict=True))
-    workers = replace(scenario.validators.workers, consensus=consensus, agents=agents)
-    validators = replace(scenario.validators, machine=None, workers=workers)
-    network = replace(scenario.network, bandwidth_bits_per_s=bits_per_s)
+    The relief states the amounts of validator `node`.
+    """
+    lane = "consensus" if lane == LEADER else lane
     if station == "cpu":
-        count = getattr(workers, lane)
-        validators = replace(validators, workers=replace(workers, **{lane: 2 * count}))
-        more = replace(scenario, validators=validators, network=network)
-        found = Relief(f"validators.workers.{lane}", str(count), str(2 * count), more)
-    else:
-        found = _wider_lane(replace(scenario, validators=validators, network=network), lane)
-    if has_own_hardware(scenario):
-        return replace(found, obstacle="`validators.file` sets the hardware, so it was not doubled")
-    alike = ", with the largest machine's hardware everywhere," * (len(sizes) > 1)
-    return replace(found, after=found.after + alike)
+        return _more_cores(scenario, lane, max(0, node))
+    if station in ("uplink", "downlink", "relay_uplink", "relay_downlink"):
+        return _wider_lane(scenario, lane, max(0, node))
+    stage = {"shard": "directory", "relay": "next_hop"}.get(station, station)
+    limit = "max_block_refs" if lane == "batches" else "max_block_transactions"
+    fields = {
+        **dict.fromkeys(("ingress", "egress", "shard", "relay"), f"agents.{stage}.servers"),
+        "admission": "agents.admission.rate_nhz",
+        "block": f"consensus.{limit}",
+        "connections": "validators.max_connections",
+        "disk": "validators.disk.write_per_second_bytes",
+        "execution": "clients.costs.execution_workers",
+        "flow": "network.flow_limit_bits_per_s",
+        "shared core": "validators.process.cores",
+    }
+    field = "clouds.tunnels.bandwidth_bits_per_s" if lane == tunnels.LANE else fields.get(station)
+    if field is None or (doubled := _doubled(scenario, field.split("."))) is None:
+        return None
+    keys = [yaml_key(name) for name in field.split(".")]
+    values = (reduce(getitem, keys, to_plain(each)) for each in (scenario, doubled))
+    before, after = (f"{value:,}" if isinstance(value, int) else value for value in values)
+    return Relief(".".join(keys), before, after, doubled)
 
 
-def _wider_lane(scenario: Scenario, lane: str) -> Relief:
-    """Double the bandwidth of one traffic class (lane), and keep that of the other classes.
+def _doubled(value: Any, path: list[str]) -> Any:
+    """Return settings with the number at a path of fields doubled; None if it is absent."""
+    if value is None or not path:
+        return value and 2 * value
+    inner = _doubled(getattr(value, path[0], None), path[1:])
+    return inner and replace(value, **{path[0]: inner})
+
+
+def _with_factors(scenario: Scenario, **factors: float) -> Scenario:
+    """Return a scenario with some of its `hardware_factors` multiplied."""
+    old = scenario.validators.hardware_factors or HardwareFactors()
+    new = replace(old, **{name: round(getattr(old, name) * by) for name, by in factors.items()})
+    return replace(scenario, validators=replace(scenario.validators, hardware_factors=new))
+
+
+def _more_cores(scenario: Scenario, lane: str, node: int) -> Relief:
+    """Double the cores of every machine, and its workers for one lane, if a lane is named."""
+    workers = {"consensus": {"consensus_workers": 2}, "agents": {"agent_workers": 2}}.get(lane, {})
+    count = Servers(scenario).at("cpu", lane, node)
+    setting = f"validators.workers.{lane}" if workers else "the number of cores"
+    return Relief(setting, str(count), str(2 * count), _with_factors(scenario, cores=2, **workers))
+
+
+def _wider_lane(scenario: Scenario, lane: str, node: int) -> Relief:
+    """Double the bandwidth of one traffic class (lane) on every link, and keep that of the others.
 
     Doubling the whole link would help all three classes, and not show which is the bottleneck.
     """
-    network = scenario.network
-    consensus = network.bandwidth_bits_per_s * network.consensus_share_ppm // PPM
-    rest = network.bandwidth_bits_per_s - consensus
-    # The batches of clients have all that consensus leaves. Agents divide it once more.
-    divided = scenario.agents is not None
-    batches = rest * network.dissemination_share_ppm // PPM if divided else rest
-    rates = {"consensus": consensus, "batches": batches, "agents": rest - batches}
-    before = rates[lane]
-    rates[lane] *= 2
+    network, servers = scenario.network, Servers(scenario)
+    link = servers.hardware[node].bandwidth_bits_per_s
+    rates = lane_bits_per_s(network, scenario.agents, link)
+    rates["agents"] += rates.pop("relay")
+    before = link if lane == ALL_LANES else rates[lane]
+    rates = {name: 2 * rate if lane in (name, ALL_LANES) else rate for name, rate in rates.items()}
     whole = sum(rates.values())
-    share_ppm = round(PPM * rates["consensus"] / whole)
-    wider = replace(network, bandwidth_bits_per_s=whole, consensus_share_ppm=share_ppm)
-    if divided:
+    wider = replace(network, consensus_share_ppm=round(PPM * rates["consensus"] / whole))
+    if scenario.agents is not None:
         share_ppm = round(PPM * rates["batches"] / (whole - rates["consensus"]))
         wider = replace(wider, dissemination_share_ppm=share_ppm)
     old, new = (BANDWIDTH.approximate(rate, 4) for rate in (before, 2 * before))
-    return Relief(f"bandwidth for {_LANES[lane]}", old, new, replace(scenario, network=wider))
+    made = _with_factors(replace(scenario, network=wider), bandwidth_micro=whole / link)
+    return Relief(f"bandwidth for {_LANES[lane]}", old, new, made)

@@ -15,6 +15,7 @@ from sim.analysis.utilisation import (
     ClassLoad,
     bottleneck,
 )
+from sim.engine.validators.servers import LEADER
 from sim.scenario.model import Scenario
 from sim.search.capacity import resources
 from sim.search.capacity.edge import Bracket
@@ -160,7 +161,7 @@ class SearchResult:
             if not trial.setting
             and trial.held
             and trial.amount <= (self.bracket.held or 0)
-            and all(load.sustained_ppm < FULL_PPM for load in trial.loads)
+            and all(load.sustained_ppm < FULL_PPM or load.lane == LEADER for load in trial.loads)
         ]
 
     @property

@@ -18,6 +18,7 @@ from sim.analysis.utilisation import (
     ClassLoad,
 )
 from sim.engine.untested import foreseen
+from sim.engine.validators.servers import LEADER
 from sim.monitor.verdict import NOT_TESTED
 from sim.protocol.units import PPM, SECOND_NS
 from sim.record.runs import Run
@@ -246,8 +247,6 @@ class _Search:
             return asked, ""
         relief = resources.relief(asked, relieve.station, relieve.lane)
         assert relief is not None
-        if relief.obstacle:
-            raise Unworkable(relief.obstacle)
         return resources.checked(
             relief.scenario, f"{relief.setting} {relief.after}"
         ), relief.setting
@@ -273,12 +272,10 @@ class _Search:
         if (run := self._run(short)).state != "complete":
             return None
         trial = trial_of(run, short, amount, setting, self.path)
+        if trial.is_overloaded:
+            return trial
         words = growing_backlog(run, short, calm=False)
-        full = [
-            load
-            for load in trial.loads
-            if load.sustained_ppm >= FULL_PPM and load.lane != "consensus"
-        ]
+        full = [e for e in trial.loads if e.sustained_ppm >= FULL_PPM and e.follows_load]
         if not words and full and demand > 1 + QUEUE_GROWTH:
             words = f"the {full[0].resource} of {full[0].where} is never idle, as predicted"
         if words:
@@ -291,7 +288,7 @@ class _Search:
         The longer runs decide only this, since the expectations are written for the trial's own
         length.
         """
-        calm = all(load.sustained_ppm < CALM * PPM for load in trial.loads)
+        calm = all(e.sustained_ppm < CALM * PPM or e.lane == LEADER for e in trial.loads)
         while True:
             last = asked.duration_ns >= max(_LONG_NS, 4 * self.plan.duration_ns)
             length = DURATION.format(asked.duration_ns)
@@ -317,7 +314,7 @@ class _Search:
         failing = resources.turned(self.scenario, self.plan.of, bracket.failed)
         settings: set[str] = set()
         for load in at_limit.loads:
-            relief = resources.relief(failing, load.station, load.lane)
+            relief = resources.relief(failing, load.station, load.lane, load.node)
             if relief is None or relief.setting in settings:
                 continue
             settings.add(relief.setting)

@@ -13,11 +13,11 @@ from pathlib import Path
 
 import polars as pl
 
-from sim.analysis.results import Results, results_of
+from sim.analysis.diagnosis.limits import RunLimits
+from sim.analysis.results import results_of
 from sim.analysis.stats.steady import NoSteadyState, steady_mean
 from sim.analysis.utilisation import (
     ClassLoad,
-    class_loads,
     never_idle,
 )
 from sim.record.folders import folder_name
@@ -36,6 +36,7 @@ from sim.study.runner import StudyProgress, WorkerPool, resume_study, run_study
 
 MOST_MISSED = 2
 """A sentence names at most this many missed expectations of a trial. The tables have them all."""
+_OVERLOADED = "an overloaded machine"
 
 
 class SearchInterrupted(KeyboardInterrupt):
@@ -66,6 +67,8 @@ class TrialRun:
     block_latency_p50_ns: int | None = None
     block_latency_p99_ns: int | None = None
     simulated_ns: int | None = None
+    between_clouds_bits_per_s: int | None = None
+    """The most traffic from one cloud provider to another, if nothing limits it."""
 
 
 LATENCIES = tuple(name for name in TrialRun.__dataclass_fields__ if name.endswith(("0_ns", "9_ns")))
@@ -92,6 +95,11 @@ class Trial:
     @property
     def held(self) -> bool:
         return self.verdict == "met"
+
+    @property
+    def is_overloaded(self) -> bool:
+        """Whether the trial failed because a machine was asked for more than it has."""
+        return any(words.startswith(_OVERLOADED) for words in self.missed)
 
     def is_short(self, planned_ns: int) -> bool:
         """Return True if a run that was shorter than planned has decided the trial."""
@@ -157,7 +165,7 @@ def predicted_limit(trial: Trial, scenario: Scenario) -> float | None:
     limits = (
         trial.amount * resources.ceiling_ppm(scenario, load.station, region) / used_ppm
         for load in trial.loads
-        if load.lane != "consensus"
+        if load.follows_load
         for region, used_ppm in load.by_region or (("", load.sustained_ppm),)
         if used_ppm
     )
@@ -171,6 +179,7 @@ def trial_of(run: Run, asked: Scenario, amount: int, setting: str, root: Path) -
     """
     results = results_of(run)
     stored = [results.by_place[place] for place in sorted(results.by_place)]
+    limits = [RunLimits.of(run, asked, each.result) for each in stored]
     missed = [
         f"{words}: {found}"
         for each in stored
@@ -189,18 +198,23 @@ def trial_of(run: Run, asked: Scenario, amount: int, setting: str, root: Path) -
             *_latency(run, r.replicate),
             **{name: r.metrics.get(name) for name in LATENCIES},
             simulated_ns=r.simulated_ns,
+            between_clouds_bits_per_s=round(own.account.between_clouds_bits_per_s()),
         )
-        for r in (each.result for each in stored)
+        for r, own in zip((each.result for each in stored), limits, strict=True)
     )
-    return Trial(
+    trial = Trial(
         setting,
         amount,
         run.verdict if whole else "inconclusive",
         tuple(dict.fromkeys(missed)),
         tuple(runs),
-        _loads(run, asked, results),
+        _loads(limits),
         run.path.relative_to(root).as_posix(),
     )
+    overload = next((own.overload for own in limits if own.overload), "")
+    if overload and whole and run.verdict != "violated":
+        return overruled(trial, "missed", overload.partition(";")[0], _OVERLOADED)
+    return trial
 
 
 def _latency(run: Run, replicate: int) -> tuple[int | None, int | None]:
@@ -216,15 +230,15 @@ def _latency(run: Run, replicate: int) -> tuple[int | None, int | None]:
     return round(mean.estimate), round(mean.half_width)
 
 
-def _loads(run: Run, asked: Scenario, results: Results) -> tuple[ClassLoad, ...]:
+def _loads(limits: list[RunLimits]) -> tuple[ClassLoad, ...]:
     """Return the utilisation of each kind of resource over all replicates, the busiest first.
 
     The mean and sustained utilisations are averaged, and the peak is the highest of any replicate.
     The other fields come from the replicate with the highest sustained utilisation.
     """
     by_class: dict[tuple[str, str], list[ClassLoad]] = {}
-    for point, number in sorted(results.by_place):
-        for load in class_loads(run, asked, point, number):
+    for own in limits:
+        for load in own.loads:
             by_class.setdefault((load.station, load.lane), []).append(load)
     found = []
     for loads in by_class.values():
@@ -279,8 +293,8 @@ def growing_backlog(run: Run, scenario: Scenario, *, calm: bool) -> str | None:
     return growing_queue(run, scenario) or ("" if is_clear else None)
 
 
-def overruled(trial: Trial, verdict: str, found: str) -> Trial:
-    """Return the trial with another verdict, because of what was `found` about its backlog."""
+def overruled(trial: Trial, verdict: str, found: str, what: str = "a growing backlog") -> Trial:
+    """Return the trial with another verdict, because of something that was `found` in it."""
     runs = tuple(replace(each, verdict=verdict) for each in trial.runs)
-    missed = (f"a growing backlog: {found}", *trial.missed)
+    missed = (f"{what}: {found}", *trial.missed)
     return replace(trial, verdict=verdict, missed=missed, runs=runs)

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 import polars as pl
 
 from sim.analysis.card import Card, Displayed, TextTable
+from sim.analysis.diagnosis.limits import unlimited_link
 from sim.analysis.formatting import amount, join, rounded
 from sim.analysis.frames import csv_text
 from sim.plots.curve import Line, Mark, plot_curves
@@ -93,6 +94,14 @@ def cautions(label: str, scenario: Scenario, points: Sequence[Point]) -> Iterato
     elif (needed_s := min(latencies) * WARM_UP_PARTS / 1000) * 1e9 > scenario.duration_ns:
         advice = f"set `duration` to at least {rounded(1.5 * needed_s + 1, 1)} s"
         yield f"{label}: the warm-up is shorter than the latency; {advice}."
+    if overloaded := next((each for each in points if each.overload), None):
+        yield (
+            f"{label}: at {significant(overloaded.offered)}/s, {overloaded.overload}. Such points "
+            "count as saturated, and their throughput is scaled down to what the machine can do."
+        )
+    knee = knee_of(points)
+    if knee and (rate := max(each.between_clouds_bits_per_s for each in knee.samples)):
+        yield f"{label}: {unlimited_link(scenario, rate, ' at the knee')}"
     if scenario.clients is not None and scenario.clients.costs is None:
         advice = "add `clients.costs`, or use `creto-sim fit`"
         yield f"{label}: transactions cost no CPU time, so the knee is too high; {advice}."
@@ -205,15 +214,15 @@ def _name(series: Series) -> str:
 def _knee_text(points: Sequence[Point]) -> str:
     peak = max(points, key=lambda point: point.committed)
     most = f"{significant(peak.committed)}/s"
+    if points[0].overload:
+        return "A machine is overloaded at every load."
     if (knee := knee_of(points)) is None or (latency := knee.latency_ms()) is None:
         return f"No knee up to {most}." if peak.committed else "Nothing was committed."
     text = f"Knee at {significant(knee.committed)}/s and {milliseconds(latency.estimate)}"
-    text += f"; at most {most}."
-    limit = points[-1].busiest
-    use = f"{limit.busiest} ({100 * limit.utilisation:.0f} %)"
-    if limit.utilisation < 0.7:
-        return f"{text} No resource is saturated at the highest load; the busiest is the {use}."
-    return f"{text} The limit is the {use}."
+    limit = points[-1].busiest.limit
+    cause = ", so the cause is unknown" if limit.startswith("no resource") else ""
+    words = f" At the highest load, {limit.replace(';', f'{cause};', 1)}." if limit else ""
+    return f"{text}; at most {most}.{words}"
 
 
 def _paired(measured: Sequence[Series], curves: Mapping[str, Scenario]) -> dict[Series, int]:

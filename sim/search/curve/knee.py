@@ -85,9 +85,15 @@ class Point:
 
     @property
     def power(self) -> float:
-        """The committed transactions per second, divided by their latency."""
-        latency = self.latency_ms()
-        return 0.0 if latency is None else self.committed / max(latency.estimate, 1e-6)
+        """The committed transactions per second, divided by their latency; 0 if that is unknown."""
+        if self.overload or (latency := self.latency_ms()) is None:
+            return 0.0
+        return self.committed / max(latency.estimate, 1e-6)
+
+    @property
+    def overload(self) -> str:
+        """Which machine was overloaded, if one was. The simulated latency is then too low."""
+        return next((each.overload for each in self.samples if each.overload), "")
 
     @property
     def busiest(self) -> Sample:
@@ -105,7 +111,7 @@ def saturated(points: Sequence[Point]) -> list[bool]:
     for point in points:
         share, latency = point.served, point.latency_ms()
         is_slow = latency is None or latency.estimate > 1.2 * least_ms
-        found.append(share < (0.9 if is_slow else 0.8) * best)
+        found.append(bool(point.overload) or share < (0.9 if is_slow else 0.8) * best)
         best = max(best, share)
         least_ms = min(least_ms, latency.estimate) if latency else least_ms
     return found
@@ -131,8 +137,11 @@ def next_loads(points: Sequence[Point], wanted: int) -> list[float]:
     # The load per committed transaction is above 1 if some clients are never served.
     served = max(point.served for point in points)
     full = peak / served
-    if served < 0.9 and loads[0] > _SHAPE[0] * peak and (lower := fresh([_IDLE * peak], 1.5)):
+    lacks_idle = behind[0] or (served < 0.9 and loads[0] > _SHAPE[0] * peak)
+    if lacks_idle and (lower := fresh([_IDLE * peak], 1.5)):
         return lower
+    if behind[0]:
+        return []  # A machine is overloaded however few transactions there are.
     if not any(behind):
         limit = loads[-1] / max(points[-1].busiest.utilisation, 0.01)
         if higher := fresh([_OVERLOAD * max(limit, loads[-1])], _FINEST):

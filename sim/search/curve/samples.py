@@ -9,12 +9,11 @@ from typing import Literal, TypeAlias
 import numpy as np
 import polars as pl
 
+from sim.analysis.diagnosis.limits import RunLimits
 from sim.analysis.formatting import rounded
-from sim.analysis.utilisation import resource_name
+from sim.engine.machine_use import MachineAccount
 from sim.engine.probe import Probe
-from sim.engine.validators.servers import Servers
-from sim.protocol.types import Block
-from sim.protocol.units import SECOND_NS
+from sim.protocol.units import PPM, SECOND_NS
 from sim.record.histogram import bucket_edges, quantile_ns
 from sim.record.outcomes import Tables
 from sim.scenario.model import Scenario
@@ -44,6 +43,12 @@ class Sample:
     utilisation: float
     violated: list[str]
     """The invariants that the run broke."""
+    limit: str = ""
+    """What limits the run, or that no resource is saturated, in words."""
+    overload: str = ""
+    """Which machine was asked for more than it has, if one was."""
+    between_clouds_bits_per_s: float = 0.0
+    """The most traffic from one cloud provider to another, if nothing limits it."""
 
 
 def significant(value: float, digits: int = 3) -> str:
@@ -79,14 +84,7 @@ def simulate(scenario: Scenario, replicate: int) -> Sample:
     """Run one replicate in memory, and return what it carried after the warm-up."""
     seconds = scenario.duration_ns // SECOND_NS
     first = max(1, seconds // WARM_UP_PARTS)
-    probe, limits, fills = Probe(scenario, replicate), scenario.consensus, list[float]()
-
-    def note(block: Block, now_ns: int) -> None:
-        if now_ns >= first * SECOND_NS:
-            count = sum([ref.tx_count for ref in block.payload]) / limits.max_block_transactions
-            fills.append(max(count, len(block.payload) / limits.max_block_refs))
-
-    probe.world.chain_rows.first_commits.append(note)
+    probe = Probe(scenario, replicate)
     violated = [each.monitor for each in probe.run().end()]
 
     def settled(table: str) -> pl.LazyFrame:
@@ -96,11 +94,21 @@ def simulate(scenario: Scenario, replicate: int) -> Sample:
     rates = [
         _rate(traffic.filter(outcome=each), first, seconds) for each in ("offered", "delivered")
     ]
-    share, busiest = _busiest(settled, scenario, seconds - first)
-    # A slow link or CPU fills the blocks too, so full blocks count only while no station is busy.
-    if fills and share < min(0.5, fmean(fills)):
-        share, busiest = fmean(fills), "space in blocks"
-    return Sample(rates[0], rates[1], _latencies_ms(settled), busiest, share, violated)
+    limits = RunLimits(MachineAccount(scenario, probe.tables), first, seconds)
+    busiest = limits.busiest
+    share = 0.0 if busiest is None else busiest.sustained_ppm / PPM
+    return Sample(
+        offered=rates[0],
+        # The run does not slow down for an overloaded machine, which can only do all that it has.
+        committed=rates[1] / max(1.0, share),
+        latency_ms=_latencies_ms(settled),
+        busiest="" if busiest is None else busiest.resource,
+        utilisation=share,
+        violated=violated,
+        limit=limits.summary,
+        overload=limits.overload,
+        between_clouds_bits_per_s=limits.account.between_clouds_bits_per_s(first),
+    )
 
 
 def _rate(rows: pl.DataFrame, first: int, seconds: int) -> float:
@@ -121,15 +129,3 @@ def _latencies_ms(settled: Tables) -> dict[str, float]:
     shares = {"p50": 500_000, "p99": 990_000}
     found = {name: (quantile_ns(counts, ppm) or 0) / _MS for name, ppm in shares.items()}
     return {"mean": mean_ns / _MS} | found
-
-
-def _busiest(settled: Tables, scenario: Scenario, seconds: int) -> tuple[float, str]:
-    """Return the utilisation and the name of the busiest station of any validator."""
-    servers = Servers(scenario)
-    sums = settled("stations").group_by("class", "lane", "station").agg(pl.sum("busy_ns"))
-    shares = (
-        (busy_ns / servers.at(kind, lane, node) / seconds / SECOND_NS, resource_name(kind, lane))
-        for kind, lane, node, busy_ns in sums.collect().iter_rows()
-    )
-    share, name = max(shares, default=(0.0, ""))
-    return min(1.0, share), name

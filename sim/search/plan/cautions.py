@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from sim.analysis.diagnosis.limits import unlimited_link
 from sim.analysis.formatting import time_text
 from sim.scenario.model import Scenario
 from sim.scenario.offered import online_share
@@ -12,6 +13,7 @@ from sim.search.plan import pauses, tolerance
 from sim.search.plan.records import DemandPlan, Evidence, Option, PlanRequest
 from sim.search.plan.search import scenarios_for
 from sim.search.plan.variants import STAGES, agents_of, deployed, unreachable_share
+from sim.world.cloud.machines import Disk
 from sim.world.network.regions import known_regions
 
 _FEATURES = {
@@ -41,7 +43,7 @@ def cautions(scenario: Scenario, request: PlanRequest, plan: DemandPlan) -> Iter
         yield from _of_agents(made, losses)
     else:
         yield "The plan does not provide for the loss of a zone, region or provider."
-    yield from _not_simulated(made, best)
+    yield from _unlimited(made, best)
     changed = {key for key, _, _ in plan.changes}
     changed -= set() if best.deployment.relays else {"agents.transaction_relays"}
     if needed := dict.fromkeys(words for key, words in _FEATURES.items() if key in changed):
@@ -102,16 +104,27 @@ def _may_leave_government(scenario: Scenario) -> bool:
     return bool(homes) and not government >= set(targets)
 
 
-def _not_simulated(made: Scenario, best: Option) -> Iterator[str]:
-    """Name the needs that grow with the agents, and that neither a run nor the bill covers."""
-    agents, needs = agents_of(made), []
+def _unlimited(made: Scenario, best: Option) -> Iterator[str]:
+    """Name the needs that grow with the agents, and that neither a run limits nor the bill covers.
+
+    The plans of earlier releases did not measure them, and get estimates.
+    """
+    agents, validators, needs = agents_of(made), made.validators, []
     share = max(test.gateway_share for test in best.evidence)
-    if (connected := share * agents.count * online_share(agents)) >= _MANY_CONNECTIONS:
+
+    def most(name: str, estimate: float) -> float:
+        return max(test.metrics.get(name, estimate) for test in best.evidence)
+
+    if rate := most("between_clouds_bits_per_s", 0):
+        yield unlimited_link(made, rate)
+    connected = most("connections", share * agents.count * online_share(agents))
+    if connected >= _MANY_CONNECTIONS and not validators.max_connections:
         needs.append(f"the busiest gateway serves {float(f'{connected:.2g}'):,.0f} agents at once")
-    if (written := expected_growth(made).bytes_per_s) >= _FAST_WRITES_PER_S:
+    written = most("written_bytes_per_s", expected_growth(made).bytes_per_s)
+    if written >= _FAST_WRITES_PER_S and not (validators.disk or Disk()).write_per_second_bytes:
         needs.append(f"each validator writes {float(f'{written / 1e6:.2g}'):,.0f} MB per second")
     if needs:
         yield (
-            f"With the headroom, {' and '.join(needs)}. Connections and the speed of disks are "
-            "neither simulated nor billed, so test them on a real machine."
+            f"With the headroom, {' and '.join(needs)}. The scenario does not limit that, and the "
+            "bill does not cover it, so test it on a real machine."
         )

@@ -13,6 +13,7 @@ import polars as pl
 
 from sim.analysis.formatting import in_words
 from sim.analysis.results import results_of
+from sim.engine.machine_use import MachineAccount
 from sim.monitor.verdict import NOT_TESTED, judge
 from sim.protocol.units import SECOND_NS
 from sim.record.asked import asked_metric
@@ -25,7 +26,15 @@ from sim.scenario.model import Point, Scenario
 from sim.search.capacity.resources import checked
 from sim.search.capacity.trend import growth
 from sim.search.capacity.trials import found_before, stored_or_run
-from sim.search.plan.loads import Work, busiest, gateway_share, limits_of, work_of
+from sim.search.plan.loads import (
+    Work,
+    busiest,
+    gateway_share,
+    limits_of,
+    needs_of,
+    scaled_up,
+    work_of,
+)
 from sim.search.plan.records import FULL, Evidence, Limit, Stage, Survive
 from sim.search.plan.variants import (
     agents_of,
@@ -140,11 +149,13 @@ class Bench:
         results, scenario = results_of(run), point.scenario
         scale = agents_of(whole).count / agents_of(scenario).count
         first = settled_second(scenario, blank.lost)
+        unthinned = replace(whole, record=scenario.record)
         limits, missed, works, metrics = list[Limit](), list[str](), [], dict[str, int]()
         for number, result in results.of_point(point.index).items():
             tables = partial(run.table, point=point.index, replicate=number)
-            works.append(work_of(tables, scenario, scale, first))
-            limits += limits_of(works[-1], whole)
+            account = MachineAccount(unthinned, scaled_up(tables, scale), scenario.duration_ns)
+            works.append(work_of(account, first))
+            limits += limits_of(account, first)
             lines, values = list(results.by_place[point.index, number].lines), result.metrics
             if blank.lost:
                 values = {**values, **_measured_from(first, tables, settled)}
@@ -156,8 +167,9 @@ class Bench:
             passing = ("met", NOT_TESTED) if blank.lost else ("met",)
             missed += [f"{words}: {found}" for words, how, found in lines if how not in passing]
             missed += _unserved(tables, unreachable_share(scenario, blank.lost))
-            for name in SHOWN:
-                if (value := values.get(name)) is not None:
+            kept = {name: values.get(name) for name in SHOWN} | needs_of(account, first)
+            for name, value in kept.items():
+                if value is not None:
                     metrics[name] = max(int(value), metrics.get(name, 0))
         top = busiest(limits)
         full = [overloaded(limit) for limit in top if limit.used > FULL]

@@ -14,7 +14,7 @@ from itertools import product
 from math import ceil, inf
 
 from sim.analysis.cost.prices import HOURS_PER_MONTH, Prices, candidates
-from sim.analysis.utilisation import ON_CORES
+from sim.engine.machine_use import ON_CORES
 from sim.protocol.units import PPM, SECOND_NS
 from sim.scenario.checks import CountCheck
 from sim.scenario.estimate import view_s
@@ -157,9 +157,7 @@ class Needs:
             provider = provider_of(each.region)
             if (stage := STAGES.get(each.station)) is not None:
                 self._servers[stage] = max(self._servers[stage], each.busy / each.ceiling)
-            if each.station == "egress":
-                bits = max(self._access_bits[provider], each.access_bits_per_s)
-                self._access_bits[provider] = bits
+            self._access_bits[provider] = max(self._access_bits[provider], each.access_bits_per_s)
             if each.station in LINKS and each.lane != "consensus":
                 bits = each.busy * _AMPLE_BITS_PER_S * _AMPLE_LANES[each.lane] / each.ceiling
                 self._bits[provider, each.lane] = max(self._bits[provider, each.lane], bits)

@@ -119,7 +119,7 @@ class MachineTable(TableFile):
 
 @settings
 class Disk:
-    """What each validator keeps on disk. It sizes volumes and bills, and changes no run."""
+    """What each validator keeps on disk, which sizes volumes and bills, and how fast it writes."""
 
     size_bytes: Annotated[int, size("1 GiB", "10000000 GiB")] | None = None
     """Size of each validator's volume. Default: the machine's local disk if it has one, or else
@@ -130,6 +130,9 @@ class Disk:
     payload: Annotated[bool, Flag()] = True
     """Whether the transaction batches of a block are kept as long as the block. With `false`, they
     are kept only for the last `consensus.store_blocks` blocks."""
+    write_per_second_bytes: Annotated[int, size("1 kB", "1000 GB")] | None = None
+    """How much the disk can write per second. Each validator writes all committed blocks with their
+    transactions, and more than this overloads it. Default: no limit."""
 
 
 def machine_types(table: MachineTable | None = None) -> Mapping[str, Machine]:

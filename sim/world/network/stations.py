@@ -289,6 +289,8 @@ class AccessLink:
         self.consensus_share_ppm = consensus_share_ppm
         self.lanes = lanes
         self.flow_bits_per_s = flow_bits_per_s
+        self._rate_since_ns = self._earlier_bytes = 0
+        """When the rate was last set, and how much the link could have carried until then."""
         flow_bits_per_s = self._binding_limit(bits_per_s)
         reserve, rest = self._split(bits_per_s)
         if lanes == "isolated":
@@ -300,9 +302,14 @@ class AccessLink:
         consensus.sibling, agents.sibling = agents, consensus
         self.consensus, self.agents = consensus, agents
 
-    def set_rate(self, bits_per_s: int) -> None:
+    def capacity_bytes(self, now_ns: int) -> int:
+        """Return how much the link could have carried from the start of the run until `now_ns`."""
+        return self._earlier_bytes + (now_ns - self._rate_since_ns) * self.bits_per_s // (8 * NS)
+
+    def set_rate(self, bits_per_s: int, now_ns: int = 0) -> None:
         """Change the link's rate, to start or end a throttle. Both lanes keep their shares."""
         rates = self._split(bits_per_s)
+        self._earlier_bytes, self._rate_since_ns = self.capacity_bytes(now_ns), now_ns
         self.bits_per_s = bits_per_s
         for lane, rate in zip((self.consensus, self.agents), rates, strict=True):
             lane.set_rate(rate)

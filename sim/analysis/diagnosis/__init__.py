@@ -1,0 +1,1 @@
+"""Say what limits a run, and why it stalled, halted or forked."""

@@ -1,0 +1,223 @@
+"""Say what limits a run, which resources were full when, and what machine the run needs.
+
+Every command that names a bottleneck quotes this module. It reads the account of
+`sim.engine.machine_use`, and names no limit where the account shows none.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import cached_property, partial
+
+from sim.analysis.formatting import DIGITS, plural, rounded, time_text
+from sim.analysis.utilisation import (
+    SATURATED_PPM,
+    ClassLoad,
+    block_loads,
+    machine_loads,
+    records_batches,
+    resource_name,
+)
+from sim.engine.machine_use import MachineAccount, MachineUse
+from sim.engine.validators.servers import LEADER, WHOLE, Servers
+from sim.protocol.units import PPM, SECOND_NS
+from sim.record.runs import ReplicateResult, Run, RunError
+from sim.scenario.model import Scenario
+from sim.settings.quantities import BANDWIDTH, SHARE, SIZE
+
+_ROOM_PPM = 800_000
+"""A link has room for a larger lane if less than this share of it is in use."""
+_CLOUDS = {"aws": "AWS", "az": "Azure", "gcp": "Google Cloud"}
+
+
+class RunLimits:
+    """The limits of one replicate, between the second `first` and the second before `end`.
+
+    By default that is the run after its warm-up.
+    """
+
+    def __init__(
+        self, account: MachineAccount, first: int | None = None, end: int | None = None
+    ) -> None:
+        self.account, self._first, self._end = account, first, end
+
+    @classmethod
+    def of(cls, run: Run, scenario: Scenario, result: ReplicateResult) -> RunLimits:
+        """Return the limits of a stored replicate. `scenario` is the one of its point."""
+        tables = partial(run.table, point=result.point, replicate=result.replicate)
+        return cls(MachineAccount(scenario, tables, result.simulated_ns))
+
+    @cached_property
+    def _is_readable(self) -> bool:
+        """Whether the replicate has simulated anything, and its tables are there."""
+        try:
+            _ = self.account.rows, self.account.tables("blocks"), self.account.tables("traffic")
+        except RunError:
+            return False
+        return self.account.ended_ns > 0
+
+    @cached_property
+    def loads(self) -> list[ClassLoad]:
+        """The load of every kind of resource, space in blocks included, the busiest first."""
+        if not self._is_readable:
+            return []
+        found = machine_loads(self.account, self._first, self._end)
+        found += block_loads(self.account, self._first)
+        return sorted(found, key=lambda load: -load.sustained_ppm)
+
+    @cached_property
+    def busiest(self) -> ClassLoad | None:
+        """The resource that is nearest to its limit, or None if the run does not record which.
+
+        Older runs lack the stations of transaction batches, which may have been busier than any
+        other: they name a resource only if it is saturated.
+        """
+        blocks = next((load for load in self.loads if load.station == "block"), None)
+        busiest = next((load for load in self.loads if load.station != "block"), None)
+        # A slow link fills the blocks too, so full blocks count only while no station is busy.
+        if self._has_full_blocks and (busiest is None or busiest.sustained_ppm < PPM // 2):
+            return blocks
+        if self.account.scenario.agents is None or blocks is None or records_batches(self.loads):
+            return busiest
+        return busiest if busiest is not None and busiest.sustained_ppm >= SATURATED_PPM else None
+
+    @property
+    def _has_full_blocks(self) -> bool:
+        return any(e.station == "block" and e.sustained_ppm > SATURATED_PPM for e in self.loads)
+
+    @property
+    def limit(self) -> ClassLoad | None:
+        """The resource that limits the run, or None if none is full.
+
+        If the blocks are full, that is also a resource which takes most of the time between them.
+        """
+        busiest = self.busiest
+        is_full = busiest is not None and busiest.sustained_ppm >= SATURATED_PPM
+        return busiest if is_full or self._has_full_blocks else None
+
+    @property
+    def summary(self) -> str:
+        """A clause that says what limits the run; empty if the run does not record that."""
+        if (busiest := self.busiest) is None:
+            return ""
+        if self.limit is None:
+            return f"no resource is saturated; the busiest is the {busiest.description}"
+        text = f"the limit is the {self.described(busiest)}"
+        if busiest.sustained_ppm < SATURATED_PPM:
+            return f"blocks are full, and {text}"
+        return text
+
+    def described(self, load: ClassLoad) -> str:
+        """Describe one of the `loads`, with its lane's share if that and not the link limits it."""
+        return load.description + lane_remark(load, self.loads, self.account.scenario)
+
+    def full_between(self, from_ns: int, to_ns: int) -> list[ClassLoad]:
+        """Return the kinds of resource that were saturated in a period, the busiest first.
+
+        The tables count whole seconds. Those inside the period are used, or, if there is none,
+        those that it touches.
+        """
+        first, end = -(-from_ns // SECOND_NS), to_ns // SECOND_NS
+        if end <= first:
+            first, end = from_ns // SECOND_NS, -(-to_ns // SECOND_NS)
+        loads = machine_loads(self.account, first, end) if self._is_readable else []
+        return [load for load in loads if load.sustained_ppm >= SATURATED_PPM]
+
+    def series(self, most: int) -> list[tuple[str, list[float]]]:
+        """Return the name and the utilisation in each recorded step of the busiest resources.
+
+        A step lasts `account.step_s` seconds, and has the value of the validator that is busiest
+        in it.
+        """
+        loads = machine_loads(self.account, 0) if self._is_readable else []
+        loads = [load for load in loads if load.station != "flow"]
+        found = []
+        for load in sorted(loads, key=lambda load: -load.peak_ppm - load.sustained_ppm)[:most]:
+            shares = self.account.series(load.station, load.lane)
+            found.append((load.resource, shares if load.lane == WHOLE else _capped(shares)))
+        return found
+
+    @cached_property
+    def overload(self) -> str:
+        """A clause about the first machine that was asked for more than it has; empty if none."""
+        if not self._is_readable or not (overloads := self.account.overloads):
+            return ""
+        first, regions = overloads[0], self.account.regions
+        owner = f"validator {first.node} ({regions[first.node]})"
+        others = len(dict.fromkeys(each.node for each in overloads)) - 1
+        more = f", and {plural(others, 'other machine')} {'are' if others > 1 else 'is'} over too"
+        if first.station == "disk":
+            owner, others = "every validator", 0
+        return (
+            f"from {time_text(first.from_ns)} to {time_text(first.to_ns)}, "
+            f"{SHARE.approximate(first.used_ppm, DIGITS)} of the "
+            f"{resource_name(first.station, WHOLE)} of {owner} is needed{more if others else ''}; "
+            "the run does not slow down for that, so its results are too good"
+        )
+
+    @cached_property
+    def unlimited(self) -> list[str]:
+        """A sentence for each thing that the run relies on, and that the scenario does not limit.
+
+        `needs` has the cores, the disk and the connections of a machine.
+        """
+        if not self._is_readable:
+            return []
+        rate = self.account.between_clouds_bits_per_s(self._first)
+        return [unlimited_link(self.account.scenario, rate)] if rate else []
+
+    @cached_property
+    def needed(self) -> MachineUse | None:
+        """The most that any validator uses of each part of its machine; None if not recorded."""
+        uses = self.account.machines(self._first).values() if self._is_readable else ()
+        if not any(use.sent_bits_per_s for use in uses):
+            return None
+        return MachineUse._make(map(max, zip(*uses, strict=True)))
+
+    @property
+    def needs(self) -> str:
+        """The least that a machine must sustain to be any validator; empty if not recorded."""
+        if (use := self.needed) is None:
+            return ""
+        sent, received = (BANDWIDTH.approximate(round(rate), DIGITS) for rate in use[:2])
+        written = SIZE.approximate(round(use.written_bytes_per_s), DIGITS)
+        leads = any(load.name == f"uplink, {LEADER}" for load in self.loads)
+        return (
+            f"{sent} out{' (more as leader)' if leads else ''}, {received} in, "
+            f"{rounded(use.cores, 2)} busy cores, "
+            f"{written} per second to disk, {plural(use.connections, 'connection')}"
+        )
+
+
+def _capped(shares: list[float]) -> list[float]:
+    """Cap utilisations at 100 %: a service counts fully in the step in which it began."""
+    return [min(1.0, share) for share in shares]
+
+
+def lane_remark(load: ClassLoad, loads: Sequence[ClassLoad], scenario: Scenario) -> str:
+    """Return a clause that names a lane's share, if the lane is busy and its link has room."""
+    way = load.station.removeprefix("relay_")
+    link = next((each for each in loads if (each.station, each.lane) == (way, WHOLE)), None)
+    if way not in ("uplink", "downlink") or link is None or load.lane == WHOLE:
+        return ""
+    servers = Servers(scenario)
+    lane, whole = (servers.bits_per_s(load.station, x, load.node) for x in (load.lane, WHOLE))
+    is_divided = scenario.agents is not None and load.lane not in ("consensus", LEADER)
+    can_borrow = scenario.network.lanes == "shared"
+    if link.sustained_ppm >= _ROOM_PPM or (can_borrow and not is_divided):
+        return ""
+    keys = [] if can_borrow else ["`network.consensus_share`"]
+    keys += ["`network.dissemination_share`"] if is_divided else []
+    share = SHARE.approximate(lane * PPM // whole, 2)
+    return f"; that lane has only {share} of a link that has room, as set by {' and '.join(keys)}"
+
+
+def unlimited_link(scenario: Scenario, bits_per_s: float, when: str = "") -> str:
+    """Return the sentence that says what the unlimited link between the clouds must carry."""
+    places = (region.partition(":") for region in scenario.validators.regions())
+    *others, last = dict.fromkeys(_CLOUDS.get(name, name) for name, colon, _ in places if colon)
+    return (
+        f"The link between {', '.join(others)} and {last} is assumed to be unlimited, and must "
+        f"carry {BANDWIDTH.approximate(round(bits_per_s), DIGITS)} one way{when}; "
+        "`clouds.tunnels` limits it."
+    )

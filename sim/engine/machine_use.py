@@ -1,0 +1,308 @@
+"""The one account of what each validator's machine uses, read from the tables of a replicate.
+
+A resource is a station (a queue with its servers) in one lane, or a whole part of a machine: its
+link in one direction, all its cores, its disk or its connections. Work queues at stations, so they
+never do more than they can. Nothing queues at the whole parts, which can therefore be asked for
+more than they have. The machine is then overloaded, and the run's later results are too good.
+`sim/docs/model/machines.md` describes the account.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import suppress
+from functools import cached_property
+from typing import NamedTuple
+
+import numpy as np
+import polars as pl
+
+from sim.engine.genesis import validator_regions
+from sim.engine.validators.servers import LEADER, WHOLE, Servers
+from sim.protocol.units import PPM, SECOND_NS
+from sim.record.outcomes import Tables
+from sim.record.runs import NotRecorded
+from sim.record.tables import table_of
+from sim.scenario.model import Scenario
+
+WARM_UP_SHARE = 0.2
+"""Share of a run that is left out: caches fill, queues settle (Law, "Simulation Modeling and
+Analysis", 5th ed., section 9.5.1, replication and deletion)."""
+ON_CORES = ("cpu", "execution", "ingress", "egress", "shard", "relay")
+"""The stations whose servers are the machine's processor cores."""
+_PATIENCE_NS = {"disk": SECOND_NS, "connections": 0}
+_USUAL_PATIENCE_NS = SECOND_NS // 10
+"""A machine is overloaded once a part of it has fallen this far behind. Buffers absorb a shorter
+burst, and a disk's cache a longer one (assumptions)."""
+_KEYS = ("class", "lane", "station")
+
+
+def warm_up(scenario: Scenario, ended_ns: int) -> tuple[int, int]:
+    """Return the first second after the warm-up, and the seconds that a row of a table covers."""
+    seconds = -(-ended_ns // SECOND_NS)
+    step_s = max(1, min(scenario.record.step_s, seconds))
+    return int(seconds * WARM_UP_SHARE) // step_s * step_s, step_s
+
+
+class ResourceUse(NamedTuple):
+    """What one resource of one validator did in a period."""
+
+    station: str
+    lane: str
+    node: int
+    busy: float
+    """The mean number of its servers that were busy."""
+    used_ppm: int
+    """Its busy time as a share of the time that its servers had."""
+    jobs_per_s: float
+
+    @property
+    def sustained_ppm(self) -> int:
+        """Its mean utilisation. Only that of a whole part of a machine can exceed 100 %.
+
+        A station's busy time can too, because a service counts fully in the step where it began.
+        """
+        return self.used_ppm if self.lane == WHOLE else min(PPM, self.used_ppm)
+
+
+class MachineUse(NamedTuple):
+    """What one validator used in a period: the means, and the most connections at one time."""
+
+    sent_bits_per_s: float
+    received_bits_per_s: float
+    users_bits_per_s: float
+    """The part of the busier direction that is traffic with its own agents or clients."""
+    cores: float
+    written_bytes_per_s: float
+    connections: int
+
+
+class MachineOverload(NamedTuple):
+    """A period in which a whole part of a machine was asked for more than it has."""
+
+    station: str
+    node: int
+    from_ns: int
+    to_ns: int
+    used_ppm: int
+    """The mean utilisation in that period."""
+
+
+class MachineAccount:
+    """The use of every resource of a replicate that ran until `ended_ns`.
+
+    A period is given by its first second and the second after its last. By default it is the run
+    after the warm-up.
+    """
+
+    def __init__(self, scenario: Scenario, tables: Tables, ended_ns: int | None = None) -> None:
+        self.scenario, self.tables = scenario, tables
+        self.ended_ns = scenario.duration_ns if ended_ns is None else ended_ns
+        self.first, self.step_s = warm_up(scenario, self.ended_ns)
+        self.regions, self.servers = validator_regions(scenario), Servers(scenario)
+
+    def seconds(self, first: int | None = None, end: int | None = None) -> tuple[pl.Expr, int]:
+        """Return the filter for the rows of a period, widened to whole steps, and its length."""
+        step, first = self.step_s, self.first if first is None else first
+        first -= first % step
+        end_ns = self.ended_ns if end is None else -(-end // step) * step * SECOND_NS
+        end_ns = min(end_ns, self.ended_ns)
+        inside = pl.col("second").is_between(first, (end_ns - 1) // SECOND_NS)
+        return inside, max(0, end_ns - first * SECOND_NS)
+
+    def _table(self, name: str) -> pl.LazyFrame:
+        """Return a table, without rows if the run's level of detail or its version lacks it."""
+        with suppress(NotRecorded):
+            return self.tables(name)
+        return pl.LazyFrame(schema=table_of(name).schema)
+
+    @property
+    def _span_ns(self) -> pl.Expr:
+        """The time that a row covers. The last one may be a part of a step."""
+        rest_ns = self.ended_ns - pl.col("second") * SECOND_NS
+        return pl.min_horizontal(rest_ns, self.step_s * SECOND_NS)
+
+    @cached_property
+    def _machines(self) -> pl.LazyFrame:
+        """The bytes in both directions of each link, and the connections, by step and validator."""
+        return (
+            self._table("machines")
+            .filter(pl.col("link_bytes") > 0)
+            .select(
+                *("second", "link_bytes", "to_users_bytes", "from_users_bytes"),
+                station="node",
+                uplink=pl.col("sent_bytes") + pl.col("to_users_bytes"),
+                downlink=pl.col("received_bytes") + pl.col("from_users_bytes"),
+                connections=pl.col("agents") + len(self.regions) - 1,
+            )
+        )
+
+    @cached_property
+    def _written(self) -> pl.LazyFrame:
+        """The bytes of committed blocks and their transactions, which every validator writes."""
+        clients, step = self.scenario.clients, self.step_s
+        size = pl.col("size_bytes")
+        if clients is None or clients.batches is not None:
+            size += pl.col("payload_bytes")  # Otherwise the proposals hold the transactions.
+        second = (pl.col("committed_ns") - 1).clip(0) // (step * SECOND_NS) * step
+        blocks = self.tables("blocks").filter(status="committed")
+        return blocks.group_by(second=second).agg(written=size.sum())
+
+    @cached_property
+    def _stations(self) -> pl.LazyFrame:
+        words = pl.col("class", "lane").cast(pl.String)
+        return self.tables("stations").select("second", words, "station", "busy_ns", "served")
+
+    @cached_property
+    def _cores(self) -> pl.LazyFrame:
+        on_cores = self._stations.filter(pl.col("class").is_in(ON_CORES))
+        return on_cores.group_by("second", "station").agg(pl.col("busy_ns").sum())
+
+    def _whole_parts(self) -> Iterator[pl.LazyFrame]:
+        """Yield the rows of the links, and of the other parts that the scenario limits."""
+        validators, capacity = self.scenario.validators, pl.col("link_bytes")
+        for way in ("uplink", "downlink"):
+            yield _rows(self._machines, way, WHOLE, pl.col(way) / capacity * self._span_ns)
+        if limited := [node for node, own in enumerate(self.servers.hardware) if own.cores]:
+            cores = self._cores.filter(pl.col("station").is_in(limited))
+            yield _rows(cores, "cpu", WHOLE, pl.col("busy_ns"))
+        if most := validators.disk and validators.disk.write_per_second_bytes:
+            disks = self._written.with_columns(station=0)
+            yield _rows(disks, "disk", WHOLE, pl.col("written") / most * SECOND_NS)
+        if most := validators.max_connections:
+            share = pl.col("connections") / most
+            yield _rows(self._machines, "connections", WHOLE, share * self._span_ns)
+
+    @cached_property
+    def rows(self) -> pl.LazyFrame:
+        """The busy time of every resource in every step, with the columns of `stations`."""
+        leaders = self._table("leaders").rename({"node": "station"})
+        parts = [self._stations, *self._whole_parts()]
+        parts.append(_rows(leaders, pl.col("class"), LEADER, pl.col("busy_ns")))
+        if (process := self.scenario.validators.process) and process.cores:
+            # A shared core is named after the first validator on it.
+            cpus = self._stations.filter(pl.col("class") == "cpu", lane="consensus")
+            by_core = cpus.group_by("second", pl.col("station") % process.cores)
+            cores = by_core.agg(pl.col("busy_ns").sum())
+            parts.append(_rows(cores, "shared core", "consensus", pl.col("busy_ns")))
+        if self.scenario.agents is not None:
+            admitted = self._stations.filter(pl.col("class") == "ingress")
+            each_ns = SECOND_NS**2 / self.scenario.agents.admission.rate_nhz
+            parts.append(_rows(admitted, "admission", "agents", pl.col("served") * each_ns))
+        # An interrupted run may have rows of the second in which it stopped.
+        return pl.concat(parts).filter(self._span_ns > 0)
+
+    def uses(self, first: int | None = None, end: int | None = None) -> list[ResourceUse]:
+        """Return the use of each resource that did anything in a period."""
+        inside, span_ns = self.seconds(first, end)
+        sums = self.rows.filter(inside).group_by(_KEYS).agg(pl.sum("busy_ns", "served"))
+        found = []
+        for station, lane, node, busy_ns, served in sums.sort(_KEYS).collect().iter_rows():
+            used_ppm = busy_ns * PPM // (self.servers.at(station, lane, node) * span_ns)
+            rates = busy_ns / span_ns, used_ppm, served * SECOND_NS / span_ns
+            found.append(ResourceUse(station, lane, node, *rates))
+        return found
+
+    @cached_property
+    def peaks(self) -> dict[tuple[str, str], tuple[int, int]]:
+        """For each kind of resource, over the whole run: its highest utilisation in one step, in
+        millionths, and the number of validators at which it did anything."""
+        tops = self.rows.group_by(_KEYS).agg(pl.max("busy_ns")).collect()
+        found: dict[tuple[str, str], tuple[int, int]] = {}
+        for station, lane, node, busy_ns in tops.iter_rows():
+            ppm = busy_ns * PPM // (self.servers.at(station, lane, node) * self.step_s * SECOND_NS)
+            most_ppm, validators = found.get((station, lane), (0, 0))
+            found[station, lane] = max(ppm, most_ppm), validators + 1
+        return found
+
+    def series(self, station: str, lane: str, node: int | None = None) -> list[float]:
+        """Return a resource's utilisation in each step, at one validator or else at the busiest.
+
+        Validators lead in turn, so the utilisation of the leader's resource is their sum.
+        """
+        rows = self.rows.filter(pl.col("class") == station, lane=lane)
+        rows = rows if node is None else rows.filter(station=node)
+        busy = rows.select("second", "station", pl.col("busy_ns") / self._span_ns).collect()
+        servers = np.array([self.servers.at(station, lane, n) for n in range(len(self.regions))])
+        shares = busy["busy_ns"].to_numpy() / servers[busy["station"].to_numpy()]
+        found = np.zeros(-(-self.ended_ns // (self.step_s * SECOND_NS)))
+        merge = np.add if lane == LEADER else np.maximum
+        merge.at(found, busy["second"].to_numpy() // self.step_s, shares)
+        return list(found.tolist())
+
+    def machines(self, first: int | None = None) -> dict[int, MachineUse]:
+        """Return what each validator used. A run of an earlier release has no bytes on links."""
+        inside, span_ns = self.seconds(first)
+        per_s = SECOND_NS / max(1, span_ns)
+        users = pl.max_horizontal(pl.sum("to_users_bytes", "from_users_bytes"))
+        by_node = self._machines.filter(inside).group_by("station")
+        links = by_node.agg(pl.sum("uplink", "downlink"), users, pl.max("connections")).collect()
+        counts = {node: rest for node, *rest in links.iter_rows()}
+        busy = self._cores.filter(inside).group_by("station").agg(pl.sum("busy_ns")).collect()
+        cores = dict(busy.iter_rows())
+        written = self._written.filter(inside).select(pl.sum("written")).collect().item()
+        found = {}
+        for node in range(len(self.regions)):
+            *sizes, connections = counts.get(node, (0, 0, 0, 0))
+            sent, received, of_users = (8 * size * per_s for size in sizes)
+            busy_cores = cores.get(node, 0) * per_s / SECOND_NS
+            others = busy_cores, written * per_s, connections
+            found[node] = MachineUse(sent, received, of_users, *others)
+        return found
+
+    def between_clouds_bits_per_s(self, first: int | None = None) -> float:
+        """Return the most traffic from one cloud provider to another, if nothing limits it."""
+        clouds, (inside, span_ns) = self.scenario.clouds, self.seconds(first)
+        providers = {region.partition(":")[0] for region in self.regions if ":" in region}
+        if len(providers) < 2 or not span_ns or (clouds is not None and clouds.tunnels):
+            return 0.0
+        ends = pl.col("source_region", "destination_region").cast(pl.String).str.extract("^(.*):")
+        sent = self.tables("traffic").filter(inside, pl.col("lane") != "agents", outcome="offered")
+        sums = sent.group_by(ends).agg(pl.sum("bytes")).drop_nulls().collect()
+        most = max((size for source, to, size in sums.iter_rows() if source != to), default=0)
+        return float(8 * most * SECOND_NS / span_ns)
+
+    @cached_property
+    def overloads(self) -> list[MachineOverload]:
+        """The first overload of each part of each machine, the earliest and worst first."""
+        parts = pl.concat(self._whole_parts())
+        # Only a part whose work exceeds one server's in some step can ever fall behind.
+        peaks = parts.group_by("class", "station").agg((pl.col("busy_ns") / self._span_ns).max())
+        found = []
+        for station, node, peak in peaks.collect(engine="streaming").iter_rows():
+            if peak > self.servers.at(station, WHOLE, node):
+                found += self._overload(station, node)
+        return sorted(found, key=lambda each: (each.from_ns, -each.used_ppm, each))
+
+    def _overload(self, station: str, node: int) -> list[MachineOverload]:
+        """Follow the work that a part would have to queue, and return its first overload, if any.
+
+        A part that is asked for more than it has on average is overloaded however little it lags.
+        """
+        used, step_ns = self.series(station, WHOLE, node), self.step_s * SECOND_NS
+        edges = np.minimum(np.arange(len(used) + 1) * step_ns, self.ended_ns)
+        lag_ns = np.concatenate(([0], np.cumsum((np.array(used) - 1) * np.diff(edges))))
+        behind_ns = lag_ns - np.minimum.accumulate(lag_ns)
+        is_lasting = lag_ns[-1] > lag_ns[self.first // self.step_s]
+        patience_ns = 0 if is_lasting else _PATIENCE_NS.get(station, _USUAL_PATIENCE_NS)
+        if not len(late := np.flatnonzero(behind_ns > patience_ns)):
+            return []
+        calm = np.flatnonzero(behind_ns == 0)
+        begin, over = calm[calm < late[0]][-1], min(calm[calm > late[0]], default=len(edges))
+        worst = begin + int(behind_ns[begin:over].argmax())
+        from_ns, to_ns = int(edges[begin]), int(edges[worst])
+        used_ppm = round(PPM * (1 + behind_ns[worst] / (to_ns - from_ns)))
+        return [MachineOverload(station, node, from_ns, to_ns, used_ppm)]
+
+
+def _rows(rows: pl.LazyFrame, station: str | pl.Expr, lane: str, busy_ns: pl.Expr) -> pl.LazyFrame:
+    """Return some work, which has the columns `second` and `station`, as rows of the account."""
+    name = pl.lit(station) if isinstance(station, str) else station.cast(pl.String)
+    return rows.select(
+        "second",
+        name.alias("class"),
+        pl.lit(lane).alias("lane"),
+        pl.col("station").cast(pl.Int64),
+        busy_ns=busy_ns.cast(pl.Int64),
+        served=pl.lit(0, pl.Int64),
+    )

@@ -1,0 +1,51 @@
+"""Compare the machines of deployment plans with what a run of their scenario used."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from sim.analysis.cost.bill import too_few_cores
+from sim.analysis.diagnosis.limits import RunLimits
+from sim.analysis.results import shown_replicate, stored_scenario
+from sim.engine.machine_use import MachineAccount
+from sim.engine.probe import Probe
+from sim.protocol.units import SECOND_NS
+from sim.record.runs import Run, RunError
+from sim.scenario import sizing
+from sim.scenario.estimate import estimate
+from sim.scenario.model import Scenario
+
+_PILOT_NS, _MOST_CPU_S = 3 * SECOND_NS, 3.0
+"""A pilot simulates this time, and only if it is estimated to take no more than this."""
+
+
+def pilot_limits(scenario: Scenario) -> RunLimits | None:
+    """Return the limits of a short run without faults and attacks; None if it would take long."""
+    calm = replace(scenario, faults=(), adversaries=(), monitors=None, sweep=None, expect=())
+    pilot = replace(calm, duration_ns=min(scenario.duration_ns, _PILOT_NS))
+    cost = estimate(pilot)
+    if cost.cpu_s - cost.avoidable_s > _MOST_CPU_S:
+        return None
+    return RunLimits(MachineAccount(pilot, Probe(pilot).run().tables))
+
+
+def stored_limits(scenario: Scenario, run: Run) -> RunLimits:
+    """Return the limits of a stored run. Raises RunError unless it simulated the same network."""
+    if (stored := shown_replicate(run)) is None:
+        raise RunError(f"{run.path}: the run {run.standing}, and has no result")
+    simulated = stored_scenario(run).points()[stored.result.point].scenario
+    if simulated.validators.regions() != scenario.validators.regions():
+        raise RunError(f"{run.path}: this run has other validators than the scenario")
+    return RunLimits.of(run, simulated, stored.result)
+
+
+def measured_use(scenario: Scenario, limits: RunLimits | None) -> dict[str, list[str]]:
+    """Return sentences on what the busiest validator used, and on machines that are too small."""
+    if limits is None or not limits.needs:
+        advice = "Run the scenario, and name its folder with --run, to check the machines' load."
+        return {"in use": [f"Not measured. {advice}"]}
+    cores = {node: use.cores for node, use in limits.account.machines().items()}
+    overloaded = [f"Overloaded: {limits.overload}."] if limits.overload else []
+    small = overloaded or too_few_cores(scenario, sizing.fleet(scenario), cores)
+    used = f"In a run, the busiest validators used {limits.needs}."
+    return {"in use": [used, *limits.unlimited], "warning": small}

@@ -181,7 +181,7 @@ def machine_loads(
 
 def _shows_more(leader_ppm: int, own_ppm: int) -> bool:
     """Return whether the leader's resource is busy, and clearly busier than any validator's own."""
-    return leader_ppm >= min(max(PPM // 2, 1.2 * own_ppm), SATURATED_PPM) > own_ppm
+    return leader_ppm >= min(max(PPM // 10, 1.2 * own_ppm), SATURATED_PPM) > own_ppm
 
 
 def _load(account: MachineAccount, uses: list[ResourceUse]) -> ClassLoad:

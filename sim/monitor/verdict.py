@@ -58,7 +58,7 @@ monitors notice every conflict."""
 
 _ACHIEVED = (
     *("_committed", "_delivered", "_served", "_success", "epochs"),
-    *("commit_share", "delivery_share", "signing_weight", "_availability"),
+    *("commit_share", "delivery_share", "signing_weight", "_availability", "served_in_time"),
 )
 """Suffixes of the metrics that a fault can only lower. A fault can only raise the others."""
 _UNSERVED = ("_waiting", "_pending", "_refused", "_refused_share", "_failed", "_dropped")
@@ -188,7 +188,8 @@ def judge(
                 lines[index] = VerdictLine(line.expectation, NOT_TESTED, f"{line.found}, but {why}")
         lines += [VerdictLine(name, NOT_TESTED, why) for name, why in coverage.absent.items()]
     if (since_ns := metrics.get("machine_overloaded_since_ns")) is not None:
-        why = f"a machine is overloaded from {DURATION.approximate(since_ns, 3)} on"
+        began = DURATION.approximate(since_ns, 3) if since_ns else "the start"
+        why = f"a machine is overloaded from {began} on"
         for index, (check, (words, outcome, found)) in enumerate(zip(checks, lines, strict=False)):
             if outcome == "met" and _needs_speed(check):
                 lines[index] = VerdictLine(words, NOT_TESTED, f"{found}, but {why}")

@@ -1,7 +1,8 @@
 """Aggregate rows per `record.step` instead of per second, on their way to the recorder.
 
 Alert rules see each second before this stage, and the counts from which backlogs and ages follow
-are kept per second in the table `flows`. No metric, alert or verdict therefore depends on the step.
+are kept per second in the table `flows`. Only utilisations and the overload of machines therefore
+depend on the step.
 """
 
 from __future__ import annotations

@@ -40,8 +40,9 @@ class Record:
     """A time window that is recorded in more detail. Default: the whole run has the same detail."""
     step_ns: Annotated[int, duration("1 s", "1 h")] | None = None
     """Whole seconds over which each row of traffic, latencies and stations (queues with servers) is
-    summed, to keep long runs small. Metrics, alerts and the verdict stay the same, but peaks of
-    load are averaged over a step. Default: 1 s."""
+    summed, to keep long runs small. Peaks of load are averaged over a step, so a machine's overload
+    must show in the mean of one. Otherwise metrics, alerts and the verdict stay the same. Default:
+    1 s."""
 
     @property
     def step_s(self) -> int:

@@ -145,13 +145,14 @@ class RunLimits:
         first, regions = overloads[0], self.account.regions
         owner = f"validator {first.node} ({regions[first.node]})"
         others = len(dict.fromkeys(each.node for each in overloads)) - 1
-        more = f", and {plural(others, 'other machine')} {'are' if others > 1 else 'is'} over too"
+        began = time_text(first.from_ns) if first.from_ns else "the start"
         if first.station == "disk":
-            owner, others = "every validator", 0
+            owner = "every validator"
+        more = f", as one of {others + 1:,} overloaded machines"
         return (
-            f"from {time_text(first.from_ns)} to {time_text(first.to_ns)}, "
-            f"{SHARE.approximate(first.used_ppm, DIGITS)} of the "
-            f"{resource_name(first.station, WHOLE)} of {owner} is needed{more if others else ''}; "
+            f"from {began} to {time_text(first.to_ns)}, {owner} needs "
+            f"{SHARE.approximate(first.used_ppm, DIGITS)} of its "
+            f"{resource_name(first.station, WHOLE)}{more if others else ''}; "
             "the run does not slow down for that, so its results are too good"
         )
 

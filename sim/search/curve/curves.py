@@ -99,12 +99,18 @@ def cautions(label: str, scenario: Scenario, points: Sequence[Point]) -> Iterato
             f"{label}: at {significant(overloaded.offered)}/s, {overloaded.overload}. Such points "
             "count as saturated, and their throughput is scaled down to what the machine can do."
         )
-    knee = knee_of(points)
-    if knee and (rate := max(each.between_clouds_bits_per_s for each in knee.samples)):
-        yield f"{label}: {unlimited_link(scenario, rate, ' at the knee')}"
     if scenario.clients is not None and scenario.clients.costs is None:
         advice = "add `clients.costs`, or use `creto-sim fit`"
         yield f"{label}: transactions cost no CPU time, so the knee is too high; {advice}."
+
+
+def _unlimited(traces: Sequence[Trace]) -> list[str]:
+    """Return a note on the most traffic between clouds at any knee, if nothing limits it."""
+    knees = ((knee, each.scenario) for each in traces if (knee := knee_of(each.points)))
+    rates = ((one.between_clouds_bits_per_s, made) for knee, made in knees for one in knee.samples)
+    rate, scenario = max(rates, key=lambda each: each[0], default=(0, traces[0].scenario))
+    where = " at the knee" if len(traces) == 1 else " at the most demanding knee"
+    return [unlimited_link(scenario, rate, where)] if rate else []
 
 
 @dataclass(frozen=True, repr=False)
@@ -295,6 +301,7 @@ def make_curves(
         for each in traces
         if is_knee_coarse(each.points)
     ]
+    notes += _unlimited(traces)
     notes += dict.fromkeys(note for each in measured for note in each.notes)
     notes += [
         f"{_name(each) or 'The table'} has the {STATISTICS[each.statistic]} latency, but the "

@@ -152,7 +152,10 @@ def test_batches_of_clients_are_recorded(tmp_path):
     clients = {"rate": "1000 /s", "size": "500 B", "batches": {"size": "10 kB"}}
     run = ran(tmp_path, duration="2 s", clients=clients)
     assert run.verdict == "met"
-    assert total(run, "bytes", lane="batches") == pytest.approx(2_000 * 500 * 3, rel=0.05)
+    for outcome in ("offered", "delivered"):
+        copies = total(run, "bytes", lane="batches", outcome=outcome)
+        assert copies == pytest.approx(2_000 * 500 * 3, rel=0.05)
+    # Each copy passes one uplink and one downlink.
     assert total(run, "served", table="stations", lane="batches") == pytest.approx(
         total(run, "messages", lane="batches"), abs=12
     )
@@ -164,7 +167,7 @@ def test_overloaded_uplinks_record_no_more_batches_of_clients_than_they_carry(tm
     run = ran(tmp_path, duration="4 s", clients=clients, network=network)
     assert run.frame("violations").is_empty()
     # Four lanes of 1 MB/s for four seconds; the clients ask for 60 MB.
-    assert 0.98 * 16e6 < total(run, "bytes", lane="batches") <= 16e6
+    assert 0.98 * 16e6 < total(run, "bytes", lane="batches", outcome="offered") <= 16e6
 
 
 @pytest.mark.parametrize(

@@ -16,6 +16,7 @@ from simpy.events import URGENT
 from sim.engine.clouds.services import CloudServices
 from sim.engine.faults.on_plane import PlaneFaults
 from sim.engine.loop import Loop
+from sim.engine.validators.clients import ClientPayload
 from sim.engine.validators.driver import Driver
 from sim.engine.validators.impairment import Machine
 from sim.engine.validators.node import Node
@@ -200,6 +201,8 @@ class FaultInjector:
         victim.cpu.clear(now)
         victim.links[0].consensus.clear(now)
         victim.links[1].consensus.clear(now)
+        if isinstance(self._driver.payload, ClientPayload):
+            self._driver.payload.crashed(victim)
         if self._plane is not None:
             self._plane.apply(NodeDown(node), now)
 

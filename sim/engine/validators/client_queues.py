@@ -8,10 +8,10 @@ the commit all validators execute the block, and then the client has its answer.
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import NamedTuple
 
 from sim.engine.resolved import ResolvedScenario
 from sim.engine.row_stream import RowStream
+from sim.engine.validators.client_copies import Batch
 from sim.engine.validators.client_work import Intake, Stage, TransactionCosts
 from sim.engine.validators.clients import BLOCKS_AHEAD, ClientPayload
 from sim.engine.validators.stations import EXECUTION, StationRows, StationSums
@@ -28,14 +28,6 @@ _PARTS = 16
 """The number of parts of a batch whose latencies are counted separately."""
 _BATCHES_PER_BLOCK = 16
 """A full block has at least this many batches, so that whole batches fill it well."""
-
-
-class Batch(NamedTuple):
-    """Consecutive transactions of one gateway that are not committed yet."""
-
-    ref: PayloadRef
-    held_ns: list[int]
-    """The time from which each validator holds the batch, and has checked it."""
 
 
 class QueuedPayload(ClientPayload):
@@ -77,10 +69,12 @@ class QueuedPayload(ClientPayload):
         intake.update(now_ns, (self._submitted(now_ns) + count - 1 - validator) // count)
         return intake
 
-    def _cut(self, gateway: int, end: int) -> PayloadRef:
-        """Return a gateway's next batch, which ends before its transaction `end`."""
+    def _cut(self, gateway: int, end: int, now_ns: int) -> Batch:
+        """Close a gateway's next batch, which ends before its transaction `end`."""
         first, self._closed[gateway] = self._closed[gateway], end
-        return PayloadRef(gateway, first, end - 1, (end - first) * self._clients.size_bytes)
+        ref = PayloadRef(gateway, first, end - 1, (end - first) * self._clients.size_bytes)
+        batch = self._open[gateway][first] = Batch(ref, len(self._nodes), now_ns)
+        return batch
 
     def _check(self, validator: int, transactions: int, now_ns: int) -> int:
         """Have a validator check other gateways' transactions, and return when it is done."""
@@ -100,10 +94,15 @@ class QueuedPayload(ClientPayload):
         ready = now_ns
         for ref in refs:
             if batch := self._batch_of(ref):
-                ready = max(ready, batch.held_ns[validator])
+                held_ns = batch.held_ns[validator]
+                ready = max(ready, held_ns if held_ns < NEVER else self._await(batch, validator))
             elif not (0 <= ref.gateway < len(self._ended) and ref.last < self._ended[ref.gateway]):
                 return NEVER
         return ready
+
+    def _await(self, batch: Batch, validator: int) -> int:
+        """Return the earliest time at which a validator may hold a batch that it lacks."""
+        return NEVER
 
     def submitted_ns(self, ref: PayloadRef) -> int:
         skipped = self._intakes[ref.gateway].skipped((ref.first + ref.last) // 2)
@@ -155,8 +154,8 @@ class QueuedPayload(ClientPayload):
 class InlinePayload(QueuedPayload):
     """Transactions that travel inside the blocks.
 
-    A proposer takes all that has been accepted so far: by any gateway in a chain, and by itself in
-    a DAG. The other validators check the transactions when the block reaches them.
+    A proposer takes all that has been accepted so far: in a chain by the gateways that it can hear,
+    and in a DAG by itself. The other validators check the transactions when the block reaches them.
     """
 
     def __init__(self, clients: Clients, resolved: ResolvedScenario, rows: RowStream) -> None:
@@ -169,18 +168,12 @@ class InlinePayload(QueuedPayload):
 
     def new_refs(self, validator: int, now_ns: int) -> tuple[PayloadRef, ...]:
         refs: list[PayloadRef] = []
-        for gateway in range(len(self._nodes)) if self._chained else (validator,):
+        for gateway, until_ns in self._heard(validator, now_ns):
             intake, batches = self._intake(gateway, now_ns), self._open[gateway]
-            if not self._nodes[gateway].up:
-                # As without costs, the leader of a chain learns of these transactions anyway.
-                intake.accepted = intake.queued
             end = min(intake.accepted, self._ended[gateway] + self._ahead)
             while self._closed[gateway] < end and len(batches) < self._room:
-                ref = self._cut(gateway, min(end, self._closed[gateway] + self._most))
-                held_ns = [NEVER] * len(self._nodes)
-                held_ns[gateway] = now_ns
-                batches[ref.first] = Batch(ref, held_ns)
-            refs += [batch.ref for batch in batches.values()]
+                self._cut(gateway, min(end, self._closed[gateway] + self._most), now_ns)
+            refs += [batch.ref for batch in batches.values() if batch.held_ns[gateway] <= until_ns]
         return tuple(refs)
 
     def _receive(self, validator: int, batches: list[Batch], now_ns: int) -> None:

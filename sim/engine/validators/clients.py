@@ -1,8 +1,8 @@
 """Simple clients as the validators' source of transactions: an even stream, without agents.
 
 Transaction i is submitted when the integral of the rate reaches i + 1. Batches are assigned to the
-validators in turn, and any leader may propose any full batch. The path of a transaction to the
-leader is not modelled.
+validators in turn, their gateways. The leader of a chain proposes the full batches of the gateways
+that it can hear. Their way to the leader takes no bytes, and only the time that link rules add.
 """
 
 from __future__ import annotations
@@ -10,6 +10,7 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections import Counter
 from collections.abc import Sequence
+from typing import TYPE_CHECKING
 
 from sim.engine.row_stream import RowStream
 from sim.protocol.types import Block, PayloadRef
@@ -18,8 +19,14 @@ from sim.scenario.protocols import Clients
 from sim.scenario.sections import Consensus
 from sim.settings.load_tables import NS_NHZ
 from sim.world.agents.kinds import NEVER
+from sim.world.chance import mix
 from sim.world.latency_buckets import bucket_of
+from sim.world.network.links import added_ns, stopped
 from sim.world.recent import Recent
+
+if TYPE_CHECKING:
+    from sim.engine.validators.node import Node
+    from sim.engine.validators.transport import Transport
 
 _MADE_KEPT = 512
 _BATCH_NS = 1_000_000
@@ -59,6 +66,33 @@ class ClientPayload:
         """The transactions of the current second, by region and outcome."""
         self._made = Recent(_MADE_KEPT)
         """The payloads that are known to consist of real batches. All voters ask the same."""
+        self._transport: Transport | None = None
+        """The simulated network; None in a real process, whose leader hears every gateway."""
+        self._key = 0
+
+    def connect(self, transport: Transport, key: int) -> None:
+        """Make the transactions cross a simulated network. `key` seeds their random draws."""
+        self._transport, self._key = transport, key
+
+    def crashed(self, node: Node) -> None:
+        """Drop the transactions that a validator is sending or receiving when it crashes."""
+
+    def _heard(self, proposer: int, now_ns: int) -> list[tuple[int, int]]:
+        """Return the gateways whose transactions reach a proposer, and up to which time they do."""
+        transport = self._transport
+        if not self._chained:
+            return [(proposer, now_ns)]
+        if transport is None:
+            return [(gateway, now_ns) for gateway in range(len(self._regions))]
+        heard, links = [], transport.links
+        for node in transport.nodes:
+            verdict = None
+            if not links.idle and node.id != proposer:
+                bits = mix(self._key, node.id << 32 | proposer, now_ns)
+                verdict = links.judge(node.id, proposer, now_ns, bits)
+            if node.up and not stopped(verdict):
+                heard.append((node.id, max(0, now_ns - added_ns(verdict))))
+        return heard
 
     def _submitted(self, now_ns: int) -> int:
         return self._profile.integral(now_ns) // NS_NHZ
@@ -100,9 +134,10 @@ class ClientPayload:
 
     def new_refs(self, validator: int, now_ns: int) -> tuple[PayloadRef, ...]:
         limits, refs = self._limits, []
-        first, size, begun = self._round(now_ns)
-        for gateway in range(len(self._ended)) if self._chained else (validator,):
+        present = self._round(now_ns)
+        for gateway, until_ns in self._heard(validator, now_ns):
             number = self._ended[gateway]
+            first, size, begun = present if until_ns == now_ns else self._round(until_ns)
             full = first + size * (begun // size > gateway)
             fit = limits.max_block_transactions // self._batch_at(number)[1]
             ahead = BLOCKS_AHEAD * min(limits.max_block_refs, fit)

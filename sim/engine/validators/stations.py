@@ -70,6 +70,7 @@ def stations_of(nodes: list[Node]) -> list[StationSums]:
             StationSums("cpu", "consensus", node.id, node.cpu, node.cpu.workers),
             # Only batches of clients use this lane: the agent model has its own.
             StationSums("uplink", "batches", node.id, node.links[0].agents, 1),
+            StationSums("downlink", "batches", node.id, node.links[1].agents, 1),
         )
     ]
 

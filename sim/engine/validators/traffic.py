@@ -54,14 +54,26 @@ class ConsensusTraffic:
     second.
     """
 
-    __slots__ = ("_closed", "_flows", "_lost", "_names", "_other", "_rows", "delivered", "regions")
+    __slots__ = (
+        "_batches",
+        "_closed",
+        "_flows",
+        "_lost",
+        "_names",
+        "_other",
+        "_rows",
+        "delivered",
+        "regions",
+    )
 
     def __init__(self, rows: RowStream, regions: tuple[str, ...]) -> None:
         self._rows = rows
         self._names = regions
         self.regions = len(regions)
         self._flows: dict[type, Flow] = {}
-        self._lost: dict[tuple[str, type, int], list[int]] = {}
+        self._batches: list[Flow] = []
+        self._lost: dict[tuple[str, str, str, int], list[int]] = {}
+        """Messages and bytes by lane, kind, reason and pair of regions."""
         self._other: dict[tuple[str, str, int], list[int]] = {}
         self.delivered = 0
         self._closed = (0, 0)
@@ -85,9 +97,21 @@ class ConsensusTraffic:
             )
         return found
 
+    def batch_flow(self, kind: str) -> Flow:
+        """Return new counters for one kind of copies of clients' batches."""
+        self._batches.append(Flow(kind, self.regions * self.regions))
+        return self._batches[-1]
+
     def lost(self, reason: str, message: Message, pair: int, size_bytes: int) -> None:
         """Count one message that was lost."""
-        cell = self._lost.setdefault((reason, type(message), pair), [0, 0])
+        self._count_lost(("consensus", self.flow(message).name, reason, pair), size_bytes)
+
+    def lost_batch(self, reason: str, flow: Flow, pair: int, size_bytes: int) -> None:
+        """Count one copy of a batch that was lost."""
+        self._count_lost(("batches", flow.name, reason, pair), size_bytes)
+
+    def _count_lost(self, key: tuple[str, str, str, int], size_bytes: int) -> None:
+        cell = self._lost.setdefault(key, [0, 0])
         cell[0] += 1
         cell[1] += size_bytes
 
@@ -102,25 +126,27 @@ class ConsensusTraffic:
         second, names, regions = (now_ns - 1) // SECOND_NS, self._names, self.regions
         rows: list[tuple[object, ...]] = []
 
-        def add(kind: str, pair: int, outcome: str, reason: str, count: int, size: int) -> None:
-            source, target = names[pair // regions], names[pair % regions]
-            rows.append((second, "consensus", kind, source, target, outcome, reason, count, size))
+        def add(lane: str, kind: str, pair: int, *values: object) -> None:
+            rows.append(
+                (second, lane, kind, names[pair // regions], names[pair % regions], *values)
+            )
 
         self._closed = self.offered()
-        for flow in self._flows.values():
+        flows = list(self._flows.values())
+        self.delivered += sum([counts.delivered for flow in flows for _, counts in flow.busy])
+        for flow in flows + self._batches:
+            lane, kind = "batches" if flow in self._batches else "consensus", flow.name
             for pair, counts in sorted(flow.busy):
                 if counts.offered:
-                    add(flow.name, pair, "offered", "", counts.offered, counts.offered_bytes)
+                    add(lane, kind, pair, "offered", "", counts.offered, counts.offered_bytes)
                 if counts.delivered:
-                    add(flow.name, pair, "delivered", "", counts.delivered, counts.delivered_bytes)
-                self.delivered += counts.delivered
+                    add(lane, kind, pair, "delivered", "", counts.delivered, counts.delivered_bytes)
                 flow.pairs[pair] = None
             flow.busy.clear()
-        for (reason, kind, pair), (count, size) in self._lost.items():
-            add(kind_of(kind), pair, "dropped", reason, count, size)
+        for (lane, kind, reason, pair), (count, size) in self._lost.items():
+            add(lane, kind, pair, "dropped", reason, count, size)
         self._lost.clear()
-        for (lane, name, pair), (count, size) in self._other.items():
-            ends = names[pair // regions], names[pair % regions]
-            rows.append((second, lane, name, *ends, "offered", "", count, size))
+        for (lane, kind, pair), (count, size) in self._other.items():
+            add(lane, kind, pair, "offered", "", count, size)
         self._other.clear()
         self._rows.append_rows("traffic", table_of("traffic").names, rows)

@@ -501,12 +501,23 @@ class Transport:
         copy_ns = np.array([node.uplink.service_ns(size) for node in self.nodes], np.int64)
         flow_ns = 0 if limit is None else serialisation_ns(size, limit)
         hops = mesh.hops_ns(self.tables, self._regions, number, copy_ns, flow_ns)
+        now = self.queue.now_ns
+        ruled = mesh.ruled_ns(self.links, self._regions, number, now) if self._ruled else None
+        if ruled is not None:
+            hops += ruled
         delays = mesh.arrivals_ns(source.id, hops, [node.up for node in self.nodes])
         draws = self._draws[source.id]
         for to, delay in enumerate(delays):
             if to != source.id and delay < UNREACHED:
                 self.multiplied_bytes += size
-                self._launch(source, sent, to, ready_ns, delay, draws.bits(to, source.sequence))
+                bits = draws.bits(to, source.sequence)
+                self._launch(source, sent, to, ready_ns, delay, bits, direct=False)
+            elif to != source.id and ruled is not None:
+                self.multiplied_bytes += size
+                target = self.nodes[to]
+                pair = source.region * self._region_count + target.region
+                sent.flow.offer(pair, size)
+                self._lose(self._new_copy(source, target, pair, sent, ready_ns), "link_rule")
 
     def fan_out(self, source: Node, sent: Transmission, targets: list[int], ready_ns: int) -> None:
         """Send one copy to each of `targets`, one after the other on the uplink."""
@@ -534,9 +545,19 @@ class Transport:
             self._launch(source, sent, to, ends[place], delays[place], bits[place])
 
     def _launch(
-        self, source: Node, sent: Transmission, to: int, departed: int, delay: int, bits: int
+        self,
+        source: Node,
+        sent: Transmission,
+        to: int,
+        departed: int,
+        delay: int,
+        bits: int,
+        direct: bool = True,
     ) -> None:
-        """Schedule a message's arrival for the earliest time at which its last bit can arrive."""
+        """Schedule a message's arrival for the earliest time at which its last bit can arrive.
+
+        A message that is not `direct` has passed the link rules hop by hop already.
+        """
         target = self.nodes[to]
         size = sent.size_bytes
         pair = source.region * self._region_count + target.region
@@ -545,7 +566,8 @@ class Transport:
             delay += self.retransmission(source.region, target.region, size, delay, bits)
         if self.cross_tunnel is not None:
             delay += self.cross_tunnel(source.region, target.region, size, departed)
-        verdict = self.links.judge(source.id, to, self.queue.now_ns, bits) if self._ruled else None
+        ruled = self._ruled and direct
+        verdict = self.links.judge(source.id, to, self.queue.now_ns, bits) if ruled else None
         arrives = departed + delay + target.downlink.service_ns(size)
         if verdict is not None:
             if verdict.dropped:

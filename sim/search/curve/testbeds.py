@@ -12,7 +12,6 @@ from sim.engine.genesis import validator_regions
 from sim.protocol.units import SECOND_NS
 from sim.scenario.load import from_values
 from sim.scenario.model import Scenario
-from sim.scenario.protocols import is_chained
 from sim.search.capacity.resize import resized, why_fixed
 from sim.search.capacity.resources import Unworkable
 from sim.search.curve.knee import knee_of
@@ -88,9 +87,7 @@ class Testbed:
 
     def load(self, row: Measurement) -> float:
         """Return the total rate at which the clients of running validators offer a row's load."""
-        clients, count = self.scenario.clients, self.scenario.validators.count
-        if is_chained(self.scenario.protocol) and not (clients and clients.batches):
-            return row.offered  # Any leader proposes the transactions of a crashed validator.
+        count = self.scenario.validators.count
         return row.offered * count / (count - self.series.crashed)
 
     def trace(self, costs: Mapping[str, int], replicates: int, *, to_knee: bool = True) -> Trace:

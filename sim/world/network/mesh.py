@@ -13,6 +13,7 @@ import numpy as np
 
 from sim.world.chance import I64, begin_array, mix, proceed_array
 from sim.world.network.dissemination import gossip_peers
+from sim.world.network.links import PPB, LinkRule, LinkRules, added_ns, stopped
 from sim.world.network.tables import NetworkTables
 
 UNREACHED = 1 << 61
@@ -32,6 +33,9 @@ class PeerGraph:
         self._pauses_ns = pauses_ns
         hops = np.arange(len(self._to))
         self._draws = [begin_array(mix(key, use, 1), hops) for use in range(1 + len(pauses_ns))]
+        self._rule_draws = begin_array(mix(key, 0, 2), hops)
+        self._judged: tuple[list[LinkRule], list[int], I64] | None = None
+        """The last rules that needed no draws, the nodes' regions then, and their effect."""
 
     def hops_ns(
         self, tables: NetworkTables, regions: I64, message: int, copy_ns: I64, flow_ns: int
@@ -47,6 +51,24 @@ class PeerGraph:
         for bits, most_ns in zip(pauses, self._pauses_ns, strict=True):
             taken += (bits >> np.uint64(64 - _PAUSE_BITS)).astype(np.int64) * most_ns >> _PAUSE_BITS
         return taken
+
+    def ruled_ns(self, links: LinkRules, regions: I64, message: int, now_ns: int) -> I64 | None:
+        """Return the delay that link rules add to a message on each edge; None if none is in force.
+
+        It is UNREACHED where they drop or corrupt the message, since nobody relays it then.
+        """
+        rules, sites = links.in_force(now_ns), regions.tolist()
+        if not rules:
+            return None
+        if self._judged is not None and self._judged[:2] == (rules, sites):
+            return self._judged[2]
+        draws = proceed_array(self._rule_draws, message).tolist()
+        edges = zip(self._from.tolist(), self._to.tolist(), draws, strict=True)
+        verdicts = [links.judge(source, target, now_ns, bits) for source, target, bits in edges]
+        added = np.array([UNREACHED if stopped(v) else added_ns(v) for v in verdicts], np.int64)
+        if all(rule.probability_ppb == PPB and not rule.jitter_ns for rule in rules):
+            self._judged = rules, sites, added
+        return added
 
     def arrivals_ns(self, origin: int, hops_ns: I64, up: Sequence[bool]) -> list[int]:
         """Return the time of the fastest path to each node through nodes that are up, or

@@ -14,7 +14,7 @@ from collections import deque
 from typing import Final
 
 SEGMENT_BYTES: Final = 1460
-_TIMEOUT_MARGIN_NS: Final = 200_000_000
+TIMEOUT_MARGIN_NS: Final = 200_000_000
 """The retransmission timeout is the round-trip time plus this margin."""
 
 
@@ -35,7 +35,7 @@ class Connection:
         """
         at, flights = max(now_ns, self._sent_ns), self._flights
         self._acknowledge(at)
-        if halvings := (at - self._sent_ns) // (round_trip_ns + _TIMEOUT_MARGIN_NS):
+        if halvings := (at - self._sent_ns) // (round_trip_ns + TIMEOUT_MARGIN_NS):
             self._window, self._used = max(self._least, self._window >> halvings), 0
         left = size_bytes
         while left:

@@ -57,10 +57,7 @@ def headlines(run: Run, scenario: Scenario, result: ReplicateResult) -> list[tup
 
 def study_headlines(run: Run, scenario: Scenario) -> list[tuple[str, str]]:
     """Return (label, text) for each trouble that some replicates of a study had."""
-    points = scenario.points()
-    return study_troubles(
-        run, lambda result: busiest_resource(run, points[result.point].scenario, result)
-    )
+    return study_troubles(run, scenario)
 
 
 def counted(count: int, offered: int) -> str:

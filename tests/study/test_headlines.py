@@ -63,7 +63,7 @@ def test_an_overload_names_the_station_that_fills_up(tmp_path: Path) -> None:
     done = on_disk(tmp_path, duration="12 s", agents=agents, network={"bandwidth": "40 Mbit/s"})
     found = lines(done)
     assert found["overloaded"].startswith("from ")
-    assert "nearest to its limit: " in found["overloaded"]
+    assert "wait; the limit is the uplink for transaction batches" in found["overloaded"]
     assert "link for transaction batches of validator" in found["busiest"]
     metrics = done.metrics()
     assert isinstance(metrics["commit_latency_p99_ns"], AtLeast)
@@ -95,7 +95,7 @@ def test_what_an_earlier_release_called_a_halt_is_shown_as_a_stall(tmp_path: Pat
     figures = {"halted_since_ns": 3 * SECOND, "messages_offered": 9, "messages_pending": 4}
     result = ReplicateResult(0, 0, "complete", "met", 8 * SECOND, {}, figures)
     found = dict(headlines(small_run(tmp_path, []), scenario(tmp_path), result))
-    assert found["stalled"] == "since 3 s: no commit in the last 5 s"
+    assert found["stalled"] == "since 3 s: no commit in the last 5 s; cause unknown"
     assert "halted" not in found
     assert found["messages"].endswith("waiting or held for offline agents at the end: 4")
 

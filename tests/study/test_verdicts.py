@@ -171,7 +171,7 @@ def test_an_overload_of_messages_is_said(tmp_path: Path) -> None:
     said = lines(done)
     assert done.metric("delivery_share_ppm") < 500_000
     assert re.search(r"delivered, latency .* p99 > .*\nof \d+ offered", said["messages"])
-    assert "messages wait; nearest to its limit: ingress servers of validator" in said["overloaded"]
+    assert "messages wait; the limit is the ingress servers of validator" in said["overloaded"]
 
 
 def test_two_offences_burn_what_the_ledger_says(tmp_path: Path) -> None:

@@ -33,9 +33,9 @@ def read(viewer) -> tuple[str, dict]:
 def test_an_outage_beyond_the_quorum_is_explained(run_of) -> None:
     text, data = read(run_of("outage").view())
     assert "halted since" in text
-    assert "3 validators with 42.9 % of the weight are down since 1 s (region outage)" in text
-    assert "all of aws:us-gov-east-1" in text
-    assert "Only 57.1 % can sign together, and a certificate needs 67 %" in text
+    assert "From 1 s on, 3 validators with 42.9 % of the weight were down" in text
+    assert "(region outage, faults.0): all of aws:us-gov-east-1" in text
+    assert "could collect only 57.1 % in time, and a certificate needs 67 %" in text
     assert data["weight"]["signing"][0] == 100
     assert data["weight"]["signing"][-1] == pytest.approx(400 / 7, abs=0.05)
     assert data["outcomes"][data["views"]["outcome"][-1]] == "never ended"
@@ -43,14 +43,14 @@ def test_an_outage_beyond_the_quorum_is_explained(run_of) -> None:
 
 def test_an_isolated_region_is_cut_off_and_not_down(run_of) -> None:
     text, data = read(run_of("isolation").view())
-    assert "are cut off from the largest group since 1 s (region outage)" in text
+    assert "were cut off from the largest group (region outage, faults.0)" in text
     assert [data["state_names"][int(row[-1])] for row in data["states"]].count("cut off") == 3
 
 
 def test_a_partition_that_heals_is_explained(run_of) -> None:
     text, data = read(run_of("partition").view())
     assert re.search(r"No commit from \S+ m?s to 3", text)
-    assert "(partition): 2 in aws:us-gov-west-1, 1 in aws:us-gov-east-1" in text
+    assert "(partition, faults.0): 2 in aws:us-gov-west-1, 1 in aws:us-gov-east-1" in text
     step = data["steps"].index(1.0)
     assert data["weight"]["second"][step] == pytest.approx(300 / 7, abs=0.05)
     assert (data["weight"]["signing"][-1], data["weight"]["second"][-1]) == (100, 0)
@@ -59,12 +59,12 @@ def test_a_partition_that_heals_is_explained(run_of) -> None:
 def test_a_raised_quorum_with_silent_attackers_is_explained(run_of) -> None:
     run = run_of("silence")
     text, data = read(run.view())
-    assert "has risen from 67 % to 82 %" in text
-    assert "Without the attackers 80 % can sign; a certificate needs 82 %" in text
-    assert "The attackers are silent" in text
+    assert "had risen from 67 % to 82 %" in text
+    assert "could collect only 80 % in time, and a certificate needs 82 %" in text
+    assert "3 validators with 20 % of the weight were silent" in text
     assert data["weight"]["attackers"][0] == 25
     measured = run.results[0].metrics["signing_weight_ppm"] / 1e4
-    assert data["weight"]["honest"][-1] == pytest.approx(measured, abs=1e-3)
+    assert data["weight"]["voting"][-1] == pytest.approx(measured, abs=1e-3)
 
 
 def test_newcomers_have_weight_once_they_are_members(run_of) -> None:
@@ -78,7 +78,7 @@ def test_newcomers_have_weight_once_they_are_members(run_of) -> None:
 def test_the_attackers_stake_and_the_newcomers_are_stated(run_of) -> None:
     text = read(run_of("newcomers").view())[0]
     assert "5 validators and 8 candidates" in text
-    assert "They hold 30 % of the bonded stake" in text
+    assert "They held 30 % of the bonded stake" in text
 
 
 def test_validators_are_not_shown_committing_after_the_halt(run_of) -> None:
@@ -107,23 +107,24 @@ def test_a_quorum_that_is_lost_after_the_last_commit_is_dated(run_of) -> None:
 def test_conflicting_certificates_without_a_fork_are_explained(run_of) -> None:
     text = read(run_of("certified").view())[0]
     assert "Two different blocks were certified in one view. No honest validators" in text
-    assert "overlap in only 34 %, and the attackers hold 42.9 %" in text
-    assert "are attacking from the start (twins)" in text
+    assert "Two quorums of 67 % need to overlap in only 34 %" in text
+    assert "with 42.9 % of the weight signed on both sides (twins, adversaries.0)" in text
     assert "neither forked" not in text
     assert "violated Expected: safety held. Found: certificate uniqueness broken" in text
 
 
-def test_each_absence_has_its_own_cause(run_of) -> None:
-    text = read(run_of("both").view(start="3.5 s"))[0]
-    assert "are down (region outage)" in text
-    assert "is cut off from the largest group (partition)" in text
-    assert "Only 42.9 % can sign" in text
+def test_a_fault_that_adds_to_a_halt_is_drawn_but_not_blamed(run_of) -> None:
+    text, data = read(run_of("both").view(start="3.5 s"))
+    assert "were down (region outage, faults.0)" in text
+    assert "partition" not in text
+    assert data["state_names"][int(data["states"][0][-1])] == "cut off"
+    assert data["weight"]["signing"][-1] == pytest.approx(300 / 7, abs=0.05)
 
 
 def test_a_chain_that_never_starts(run_of) -> None:
     text = read(run_of("stillborn").view())[0]
-    assert "No commit at all 4 validators with 100 % of the weight are down" in text
-    assert "Only 0 % can sign" in text
+    assert "No commit at all From the start, 4 validators with 100 % of the weight" in text
+    assert "could collect only 0 %" in text
 
 
 def test_viewing_runs_none_of_a_scenarios_code(tmp_path: Path, monkeypatch) -> None:
@@ -137,8 +138,9 @@ def test_viewing_runs_none_of_a_scenarios_code(tmp_path: Path, monkeypatch) -> N
 def test_a_fork_has_two_branches_and_two_quorums(run_of) -> None:
     run = run_of("fork")
     text, data = read(run.view())
-    assert "Both sides reach the quorum of 67 %: they can sign with 75 % and 75 %" in text
-    assert "overlap in only 34 %, and the attackers hold 50 %" in text
+    assert "2 validators with 50 % of the weight signed on both sides" in text
+    assert "overlap in only 34 %" in text
+    assert data["weight"]["signing"][-1] == data["weight"]["second"][-1] == 75
     broken = run.table("violations").filter(monitor="agreement").collect()
     assert data["fork"] == pytest.approx(broken["time_ns"][0] / 1e9, abs=1e-6)
     assert {0, 1} <= set(data["blocks"]["branch"])
@@ -160,8 +162,8 @@ def test_every_branch_is_joined_to_its_parent(run_of, name: str, start: str | No
 def test_only_validators_that_are_corrupted_at_the_time_count_as_attacking(run_of) -> None:
     run = run_of("corruption")
     text, data = read(run.view())
-    assert "1 validator with 14.3 % of the weight is attacking" in text
-    assert min(data["weight"]["honest"]) > 50
+    assert re.search(r"alidator \d with 14.3 % of the weight was silent", text)
+    assert min(data["weight"]["voting"]) > 50
     weight_ppm = run.summary["replicates"][0]["metrics"]["attacker_weight_ppm"]
     assert weight_ppm == pytest.approx(1e6 / 7, rel=0.02)
 
@@ -178,7 +180,7 @@ def test_views_without_a_proposal_name_their_scheduled_leader(run_of) -> None:
 def test_protocols_written_as_rules(run_of, kind: str) -> None:
     run = run_of("outage", f"protocol: {{kind: {kind}}}")
     text, data = read(run.view())
-    assert "Only 57.1 % can sign together, and a certificate needs 71.4 %" in text
+    assert "only 57.1 % in time, and a certificate needs 71.4 %" in text
     committed = run.table("blocks").filter(status="committed").collect().height
     assert data["views"]["status"].count("committed") == committed > 0
     assert min(data["certificates"]["share"]) >= 71.4
@@ -201,7 +203,7 @@ def test_a_long_run_is_merged_and_loses_no_view(run_of, monkeypatch, tmp_path: P
         monkeypatch.setattr(*limit)
     text, data = read(run.view(tmp_path / "short.html"))
     assert "the others are merged" in text
-    assert "Only 57.1 % can sign together" in text
+    assert "could collect only 57.1 %" in text
     assert len(data["views"]["count"]) < 16 < sum(data["views"]["count"])
     assert sum(data["views"]["count"]) == len(whole["views"]["count"])
     assert len(data["blocks"]["height"]) < 16

@@ -1,1 +1,10 @@
-"""Say what limits a run, and why it stalled, halted or forked."""
+"""The one place that says why a run stalled, halted or forked, and what limits it.
+
+It reads what the run recorded, and executes no code that a scenario names. The terminal, cards,
+reports and the viewer quote its sentences. `sim/docs/model/diagnosis.md` describes the method.
+"""
+
+from sim.analysis.diagnosis.incidents import Diagnosis, diagnose
+from sim.analysis.diagnosis.wording import Cause, Incident
+
+__all__ = ["Cause", "Diagnosis", "Incident", "diagnose"]

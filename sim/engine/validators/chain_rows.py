@@ -12,6 +12,7 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from sim.engine.row_stream import RowStream
+from sim.engine.validators.pauses import PauseRows
 from sim.engine.validators.rejoins import Rejoins
 from sim.monitor.base import handlers_of, remember
 from sim.protocol.effects import (
@@ -44,6 +45,10 @@ _SETTLED_AFTER = 64
 """A block this many heights below the highest commit is written and then forgotten."""
 _EPOCHS_KEPT = 64
 """More epochs than the kept blocks can span, since an epoch has at least three blocks."""
+_PASSED_KEPT = 256
+"""The number of rows of passed-over blocks that are held back, in case a fork commits them late."""
+_RIVALS_KEPT = 4
+"""That number while all honest validators keep up. Rivals may settle before the winner does."""
 _ONCE_KEPT = 16_384
 """The number of observations that are remembered, so that repeats do not make further rows."""
 
@@ -92,10 +97,12 @@ class ChainRows:
         ledger: Ledger | None,
         first: EpochParameters,
         sizes: Sizes,
+        pauses: PauseRows,
         *,
         chained: bool = True,
     ) -> None:
         self.sizes = sizes
+        self.pauses = pauses
         self._chained = chained
         self._rows = rows
         self._row = rows.append_row
@@ -113,6 +120,11 @@ class ChainRows:
         self._blocks: dict[BlockId, _BlockRecord] = {}
         self._unsent: dict[BlockId, _BlockRecord] = {}
         """Blocks that have not left their proposers. They get a row only if they are certified."""
+        self._passed: dict[BlockId, dict[str, Any]] = {}
+        """The rows of uncommitted blocks that the chain has left far behind."""
+        self._certified_late: dict[BlockId, int] = {}
+        self._has_stragglers = False
+        """Whether an honest validator lacks the last settled block, and may commit a rival."""
         self._epochs: dict[int, EpochParameters] = {}
         self._once = Recent(_ONCE_KEPT)
         self._rounds: dict[ViewChanged, _Entered] = {}
@@ -227,6 +239,8 @@ class ChainRows:
         record = self._record_of(qc.block)
         if record is not None and record.certified_ns < 0:
             record.certified_ns = now_ns
+        elif record is None and qc.block in self._passed:
+            self._certified_late.setdefault(qc.block, now_ns)
         if self._new("qc", qc.epoch, qc.view, qc.block):
             signers = qc.signers.bit_count()
             self._certificate("quorum", node, now_ns, qc, qc.block.hex(), signers, seen.weight)
@@ -264,7 +278,11 @@ class ChainRows:
             has_weight = pinned is None or pinned.weights.weights[node] > 0
             self.rejoins.committed(node, now_ns, seen.block, has_weight=has_weight)
         record = self._blocks.get(seen.block) or self._record_of(seen.block)
-        if record is None or record.holders[node]:
+        if record is None:
+            if seen.block in self._passed and self._honest >> node & 1:
+                self._committed_late(seen.block, now_ns)
+            return
+        if record.holders[node]:
             return
         record.holders[node] = True
         if record.committed_ns < 0 and self._honest >> node & 1:
@@ -279,10 +297,18 @@ class ChainRows:
         if record.weight >= epoch.quorum and record.committed_ns >= 0:
             self._quorum_committed(record, now_ns)
 
+    def _committed_late(self, block: BlockId, now_ns: int) -> None:
+        """Write a block that an honest validator commits against a chain that is far ahead."""
+        row = self._passed.pop(block)
+        certified_ns = self._certified_late.pop(block, row["certified_ns"])
+        row |= {"status": "orphaned", "certified_ns": certified_ns, "committed_ns": now_ns}
+        self._row("blocks", **row)
+
     def _first_committed(self, record: _BlockRecord, now_ns: int) -> None:
         """Note a block that an honest validator is the first to commit."""
         block = record.block
         record.committed_ns = self.last_commit_ns = now_ns
+        self.pauses.committed(now_ns)
         if record.height > self.height:
             self.height, self.tip = record.height, block.id
         else:
@@ -317,9 +343,25 @@ class ChainRows:
         ]
         for key in settled:
             record = self._blocks.pop(key)
-            self._write(record, self._status(record))
+            row = self._block_row(record, self._status(record))
             if record.committed_ns >= 0:
+                self._row("blocks", **row)
                 self._settled = max(self._settled, record.block.height)
+                self._has_stragglers = record.held_by(self._honest) < self._honest.bit_count()
+            else:
+                # A block that is proposed again after it was passed over gets a row each time.
+                if key in self._passed:
+                    self._row("blocks", **self._passed.pop(key))
+                self._passed[key] = row
+        if self._passed:
+            self._write_passed(_PASSED_KEPT if self._has_stragglers else _RIVALS_KEPT)
+
+    def _write_passed(self, kept: int) -> None:
+        """Write the oldest rows of passed-over blocks, until at most `kept` are left."""
+        while len(self._passed) > kept:
+            key = next(iter(self._passed))
+            self._certified_late.pop(key, None)
+            self._row("blocks", **self._passed.pop(key))
 
     def _history(self) -> set[BlockId]:
         """Return the unwritten committed blocks that are on the surviving branch.
@@ -348,30 +390,30 @@ class ChainRows:
             return "tail"
         return "orphaned" if block.height <= self.height and self._chained else "pending"
 
-    def _write(self, record: _BlockRecord, status: str) -> None:
+    def _block_row(self, record: _BlockRecord, status: str) -> dict[str, Any]:
         block = record.block
-        self._row(
-            "blocks",
-            height=record.height if self._chained or record.committed_ns >= 0 else self.height + 1,
-            block=block.id.hex(),
-            parent=block.parent.hex(),
-            epoch=block.epoch,
-            view=block.view,
-            proposer=block.proposer,
-            justify_view=block.justify.view,
-            status=status,
-            proposed_ns=record.proposed_ns,
-            certified_ns=record.certified_ns,
-            committed_ns=record.committed_ns,
-            quorum_committed_ns=record.quorum_ns,
-            transactions=_transactions(block),
-            batches=len(block.payload),
-            payload_bytes=sum(ref.size_bytes for ref in block.payload),
-            size_bytes=record.size_bytes,
-            operations=len(block.operations),
-            late_votes=len(block.attendance),
-            evidence=len(block.evidence),
-        )
+        has_height = self._chained or record.committed_ns >= 0
+        return {
+            "height": record.height if has_height else self.height + 1,
+            "block": block.id.hex(),
+            "parent": block.parent.hex(),
+            "epoch": block.epoch,
+            "view": block.view,
+            "proposer": block.proposer,
+            "justify_view": block.justify.view,
+            "status": status,
+            "proposed_ns": record.proposed_ns,
+            "certified_ns": record.certified_ns,
+            "committed_ns": record.committed_ns,
+            "quorum_committed_ns": record.quorum_ns,
+            "transactions": _transactions(block),
+            "batches": len(block.payload),
+            "payload_bytes": sum(ref.size_bytes for ref in block.payload),
+            "size_bytes": record.size_bytes,
+            "operations": len(block.operations),
+            "late_votes": len(block.attendance),
+            "evidence": len(block.evidence),
+        }
 
     # -- epochs and levels --------------------------------------------------------------------
 
@@ -575,6 +617,7 @@ class ChainRows:
     def close_second(self, now_ns: int) -> None:
         """Write the commits, views and rejections of the second that ends at `now_ns`."""
         self._closed_ns = now_ns
+        self.pauses.close_second(now_ns)
         second = (now_ns - 1) // SECOND_NS
         written: dict[str, Sequence[Any]] = {
             "commits": self._commits,
@@ -592,8 +635,11 @@ class ChainRows:
         history = self._history() if self._split and self._chained else None
         for key, record in self._blocks.items():
             undone = history is not None and record.committed_ns >= 0 and key not in history
-            self._write(record, "orphaned" if undone else self._status(record))
+            status = "orphaned" if undone else self._status(record)
+            self._row("blocks", **self._block_row(record, status))
         self._blocks.clear()
+        self._write_passed(0)
+        self.pauses.finish(self._closed_ns)
         self.rejoins.finish(self._closed_ns)
         self._end()
 

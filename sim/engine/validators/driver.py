@@ -15,6 +15,7 @@ from sim.attacks.base import Alarm, Corrupted, Delayed
 from sim.engine.loop import Loop
 from sim.engine.validators.chain_rows import ChainRows
 from sim.engine.validators.node import ArmedTimer, Node
+from sim.engine.validators.pauses import EVERYONE
 from sim.engine.validators.transmission import Transmission
 from sim.engine.validators.transport import MessageReceiver, Transport
 from sim.monitor.monitors import Monitors
@@ -47,6 +48,7 @@ from sim.protocol.messages import (
     Message,
     Proposal,
     is_statement,
+    proposed_block,
     wire_size_bytes,
 )
 from sim.protocol.types import Block
@@ -82,6 +84,8 @@ class Driver(MessageReceiver):
         self._monitors = monitors
         self._chain_rows = chain_rows
         self._absent = chain_rows.rejoins.absent
+        self._pauses = chain_rows.pauses
+        self._sent = chain_rows.pauses.sent
         self.transport: Transport
         self._actions: dict[type, Callable[[Node, Any], None]] = {
             Broadcast: self._broadcast,
@@ -195,6 +199,9 @@ class Driver(MessageReceiver):
 
     def _hold_back(self, node: Node, held: Delayed) -> None:
         effect = held.effect
+        if isinstance(effect, (Send, Broadcast)):
+            what = "held vote" if proposed_block(effect.message) is None else "held proposal"
+            self._pauses.held(node.id, what, held.delay_ns, self.queue.now_ns)
         if isinstance(effect, (Send, Broadcast)) and type(effect.message) is Proposal:
             block = effect.message.block
             if block.proposer == node.id:
@@ -256,6 +263,7 @@ class Driver(MessageReceiver):
 
     def _send(self, node: Node, effect: Send) -> None:
         to, message = effect.to, effect.message
+        self._sent.append((node.id, type(message), to))
         ready = self.queue.now_ns
         if self.signatures.needs_signature(node.id, message):
             message, ready = self._signed(node, message)
@@ -271,11 +279,14 @@ class Driver(MessageReceiver):
 
     def _broadcast(self, node: Node, effect: Broadcast) -> None:
         message, ready = effect.message, self.queue.now_ns
+        self._sent.append((node.id, type(message), EVERYONE))
         if self.signatures.needs_signature(node.id, message):
             message, ready = self._signed(node, message)
         size = self._size(message)
         self._proposed(node, message, size)
         self.transport.broadcast(node, message, size, ready)
+        if not is_statement(message):
+            self._pauses.waited(node.id, "uplink", node.uplink.backlog_ns(ready))
 
     def is_trusted(self, sender: int, message: Message) -> bool:
         """Return whether the signatures of a message count as valid without a check."""
@@ -324,6 +335,8 @@ class Driver(MessageReceiver):
             self._chain_rows.rejoins.signed(node.id, self.queue.now_ns, message)
         signed, ready = self.signatures.sign(node.id, message), self.transport.sign(node)
         self._last_signed = (message, signed, ready)
+        if ready - self.queue.now_ns > self._pauses.shortest_wait_ns:
+            self._pauses.waited(node.id, "cpu", ready - self.queue.now_ns)
         return signed, ready
 
     def _set_timer(self, node: Node, effect: SetTimer) -> None:
@@ -365,6 +378,7 @@ class Driver(MessageReceiver):
             self._schedule_timer(node, timer_id, due)
             return
         del node.timers[purpose]
+        self._pauses.timer_expired(node, self.queue.now_ns)
         self.handle(node, TimerFired(timer_id))
 
     def _request_payload(self, node: Node, effect: RequestPayload) -> None:
@@ -376,7 +390,9 @@ class Driver(MessageReceiver):
         ready = self.payload.ready_ns(node.id, effect.refs, now)
         if ready <= now:
             self._answers.append((node, PayloadReady(effect.refs, effect.request_id)))
-        elif ready < NEVER:
+            return
+        self._pauses.waited(node.id, "transactions", ready - now)
+        if ready < NEVER:
             self._later(node, ready, self._request_payload_again, effect)
 
     def _request_payload_again(self, node: Node, effect: RequestPayload) -> None:

@@ -32,13 +32,13 @@ function drawEvents() {
 
 /** Return labels for the wide periods that lack a quorum, where the lines may be too close to read. */
 function shortfalls() {
-  const lines = [weight.signing, weight.honest, weight.quorum];
+  const lines = [weight.signing, weight.voting, weight.quorum];
   const changes = indices(steps).filter(i => lines.some(values => values[i] !== values[i - 1]));
   const labels = changes.flatMap((i, k) => {
     const from = Math.max(steps[i], shown.range[0]),
       to = Math.min(steps[changes[k + 1]] ?? Infinity, shown.range[1]);
-    const share = weight.signing[i] < weight.quorum[i] ? weight.signing[i] : weight.honest[i];
-    const who = share < weight.signing[i] ? " without attackers" : "";
+    const share = weight.signing[i] < weight.quorum[i] ? weight.signing[i] : weight.voting[i];
+    const who = share < weight.signing[i] ? " voting" : "";
     const text = `${percent(share)}${who} &lt; quorum ${percent(weight.quorum[i])}`;
     const fits = share < weight.quorum[i] && pixels(to - from) > 6.5 * text.length;
     return fits ? [{ x: (from + to) / 2, y: share > 15 ? share - 7 : share + 7, text }] : [];
@@ -75,11 +75,12 @@ function drawWeight() {
     );
   };
   const hasAttackers = weight.attackers.some(Boolean);
+  const hasSilent = weight.voting.some((share, i) => share < weight.signing[i]);
   return draw(
     "weight",
     [
-      stepped("up and connected", hasAttackers ? "sky" : "blue", weight.signing, { width: 3 }),
-      stepped("without active attackers", "blue", weight.honest, { width: 3 }, hasAttackers),
+      stepped("up and connected", hasSilent ? "sky" : "blue", weight.signing, { width: 3 }),
+      stepped("without silent validators", "blue", weight.voting, { width: 3 }, hasSilent),
       stepped(
         "next largest group",
         "amber",
@@ -93,16 +94,30 @@ function drawWeight() {
       stepped("quorum", "ink", weight.quorum, { dash: "dash", width: 1.5 }),
       lacking("short of the quorum", "red", weight.signing, i => isShort(weight.signing, i)),
       lacking(
-        "needs the attackers",
+        "short of votes",
         "purple",
-        weight.honest,
-        i => isShort(weight.honest, i) && !isShort(weight.signing, i),
+        weight.voting,
+        i => isShort(weight.voting, i) && !isShort(weight.signing, i),
       ),
       shortfalls(),
     ],
     220,
     { range: [-2, 104], ticksuffix: " %", dtick: 20 },
   );
+}
+
+/** Draw curves whose values hold between their `edges`. A chart without curves is hidden. */
+function drawCurves(id, curves, yaxis) {
+  find(`#${id}`).hidden = !curves.length;
+  const traces = curves.map(({ name, edges, values }, i) =>
+    line(name, KIND_COLOURS[i], edges, [...values, values.at(-1)], { shape: "hv" }),
+  );
+  return curves.length && draw(id, traces, 120, yaxis);
+}
+
+function drawResources() {
+  const highest = Math.max(100, ...data.resources.flatMap(curve => curve.values));
+  return drawCurves("resources", data.resources, { range: [-3, 1.05 * highest], ticksuffix: " %" });
 }
 
 function drawViews() {
@@ -326,6 +341,8 @@ async function drawAll() {
   await Promise.all([
     data.lanes.length && drawEvents(),
     drawWeight(),
+    drawResources(),
+    drawCurves("waiting", data.waiting, { rangemode: "tozero", separatethousands: true }),
     drawViews(),
     drawTree(),
     drawValidators(),

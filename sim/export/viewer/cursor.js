@@ -46,8 +46,8 @@ function factsAt(time) {
     ["quorum", percent(weight.quorum[step])],
     ["connected", percent(weight.signing[step])],
   ];
-  if (weight.honest[step] < weight.signing[step])
-    facts.push(["not attacking", percent(weight.honest[step])]);
+  if (weight.voting[step] < weight.signing[step])
+    facts.push(["voting", percent(weight.voting[step])]);
   if (weight.second[step]) facts.push(["next group", percent(weight.second[step])]);
   if (weight.attackers[step]) facts.push(["attackers", percent(weight.attackers[step])]);
   const counts = data.state_names.map((name, state) => [
@@ -61,6 +61,15 @@ function factsAt(time) {
       .map(pair => pair.join(" "))
       .join(", "),
   ]);
+  const valuesOf = (curves, text) =>
+    curves.flatMap(({ name, edges, values }) => {
+      const value = values[lastUpTo(edges, time)];
+      return value ? [[value, text(name, value)]] : [];
+    });
+  const busy = valuesOf(data.resources, (name, value) => `${name}, ${percent(value)}`);
+  if (busy.length) facts.push(["busiest", busy.sort((a, b) => b[0] - a[0])[0][1]]);
+  const waiting = valuesOf(data.waiting, (name, value) => `${number(value)} ${name}`);
+  if (waiting.length) facts.push(["waiting", waiting.map(each => each[1]).join(", ")]);
   if (view >= 0) facts.push(["in", viewName(view)], ...viewFacts(view));
   const active = data.lanes.filter(lane =>
     lane.spans.some(([from, to]) => from <= time && time <= to),

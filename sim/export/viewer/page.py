@@ -15,13 +15,14 @@ import numpy as np
 from jinja2 import Environment, PackageLoader, StrictUndefined
 
 from sim.analysis.card import title_of
+from sim.analysis.diagnosis import Diagnosis, Incident, diagnose
+from sim.analysis.diagnosis.incidents import MOST_PAUSES
 from sim.analysis.events import EventLane, lanes, merged
 from sim.analysis.formatting import in_words, join, plural, time_text
 from sim.analysis.replicate import RunData
 from sim.analysis.results import is_single, settings_text, shown_replicate
-from sim.analysis.troubles import troubles
-from sim.export.viewer import chain
-from sim.export.viewer.causes import findings, stalls_of
+from sim.analysis.troubles import honest_outcomes, troubles_of
+from sim.export.viewer import chain, load
 from sim.export.viewer.messages import messages_of
 from sim.export.viewer.source import Source, seconds
 from sim.export.viewer.standing import MOST_CELLS, STATES, Standing, standing_of
@@ -121,29 +122,29 @@ def _place(run: Run, point: int | None, replicate: int | None) -> tuple[int, int
 def content(source: Source) -> dict[str, Any]:
     """Return the content of the page, by the names that its template uses."""
     data = source.data
+    diagnosis = diagnose(data.run, data.point, data.replicate)
     stored = read_result(data.run.folder(data.point, data.replicate))
-    if stored is None:
-        raise RunError(
-            f"{data.run.path.name}: replicate {data.replicate} of point {data.point} has not "
-            f"ended, the run {data.run.standing}"
-        )
-    trouble = list(troubles(data.run, data.scenario, stored.result, None, None))
-    has_stopped = any(label in ("halted", "stalled") for label, _ in trouble)
-    stalls, events = stalls_of(source, has_stopped), _lanes(source)
-    moments = [*filter(None, [source.fork_ns]), *(stall.from_ns for stall in reversed(stalls))]
+    assert stored is not None, "`diagnose` refuses a replicate that has not ended"
+    found, events = diagnosis.between(source.from_ns, source.to_ns), _lanes(source)
+    stalls = [each for each in found if each.to_ns > each.from_ns]
+    moments = [each.from_ns for each in found]
     moments += [
         *(round(lane["spans"][0][0] * 1e9) for lane in events[:_FIRST_EVENTS]),
         source.to_ns,
     ]
-    standing = standing_of(source, [*moments, *((s.from_ns + s.to_ns) // 2 for s in stalls)])
+    kept = [*moments, *(time_ns for each in stalls for time_ns in (each.at_ns, each.to_ns))]
+    standing = standing_of(source, diagnosis.course, found, kept)
     blocks = chain.blocks_of(source)
-    views = chain.views_of(source, blocks, has_stopped)
-    found = findings(source, standing, stalls, views)
+    views = chain.views_of(source, blocks, diagnosis.stop is not None)
+    outcomes, whose = honest_outcomes(data.run, stored.result)
+    cursor_ns = found[0].at_ns if found else (source.from_ns + source.to_ns) // 2
     count = len(standing.regions)
     plotted = {
         "window": [seconds(source.from_ns), seconds(source.to_ns)],
-        "cursor": seconds(found[0].at_ns if found else (source.from_ns + source.to_ns) // 2),
+        "cursor": seconds(min(max(cursor_ns, source.from_ns), source.to_ns)),
         "stalls": [[seconds(stall.from_ns), seconds(stall.to_ns)] for stall in stalls],
+        "resources": load.resources(source, diagnosis.limits),
+        "waiting": load.waiting(source, outcomes),
         "fork": None if source.fork_ns is None else seconds(source.fork_ns),
         "lanes": events,
         **_standing(standing),
@@ -160,11 +161,38 @@ def content(source: Source) -> dict[str, Any]:
     }
     return {
         **_heading(source, stored, standing),
-        "troubles": trouble,
-        "findings": [(each.title, seconds(each.at_ns), each.text) for each in found],
-        "notes": list(source.notes),
+        "troubles": [(label, _plain(text)) for label, text in troubles_of(diagnosis)],
+        "findings": _findings(found),
+        "limit": _plain(diagnosis.limits.summary),
+        "whose": whose.rstrip(","),
+        "notes": _notes(source, diagnosis),
         "data": plotted,
     }
+
+
+def _findings(incidents: list[Incident]) -> list[tuple[str, float, str]]:
+    """Return the title, the time and the text of each incident, without repeating sentences."""
+    found, said = [], set[str]()
+    for each in incidents:
+        is_alike = bool(each.causes) and each.sentences[0] in said
+        new = [text for text in each.sentences if not is_alike or text not in said]
+        text = " ".join(["As above.", *new] if is_alike else new)
+        found.append((each.title, seconds(each.at_ns), _plain(text)))
+        said = set(each.sentences)
+    return found
+
+
+def _plain(text: str) -> str:
+    return text.replace("`", "")
+
+
+def _notes(source: Source, diagnosis: Diagnosis) -> list[str]:
+    """Return the sentences about what the page leaves out."""
+    for name in {**source.damaged, **diagnosis.recorded.damaged}:
+        source.note(f"The table {name} is missing or damaged, so the page is incomplete.")
+    if (pauses := len(diagnosis.pauses(source.from_ns, source.to_ns))) > MOST_PAUSES:
+        source.note(f"Of {pauses:,} pauses, the {MOST_PAUSES} longest are explained.")
+    return list(source.notes)
 
 
 def _heading(source: Source, stored: StoredResult, standing: Standing) -> dict[str, Any]:
@@ -223,7 +251,7 @@ def _lane_name(lane: EventLane, every: list[EventLane]) -> str:
 
 def _standing(standing: Standing) -> dict[str, Any]:
     """Return the steps of time, with the weights in per cent and a digit for each state."""
-    shares = {name: getattr(standing, name) for name in ("quorum", "signing", "honest", "second")}
+    shares = {name: getattr(standing, name) for name in ("quorum", "signing", "voting", "second")}
     shares["attackers"] = standing.weights[:, standing.attackers].sum(axis=1)
     return {
         "steps": [seconds(time_ns) for time_ns in standing.starts_ns],

@@ -1,72 +1,30 @@
-"""The replicate and the time window that a viewer shows, with tolerant access to its tables."""
+"""The replicate and the time window that a viewer shows, and the units in which it stores them."""
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
-from functools import cached_property
 from typing import Any
 
-import numpy as np
 import polars as pl
 
+from sim.analysis.diagnosis.recorded import Recorded
 from sim.analysis.replicate import RunData
 from sim.protocol.units import SECOND_NS
-from sim.record.runs import NotRecorded, RunError
-from sim.record.tables import table_of
 
 
-@dataclass(frozen=True, eq=False)
-class Source:
+class Source(Recorded):
     """A time window of one replicate.
 
     `notes` collects sentences about what the page leaves out, as the keys of a dictionary.
     """
 
-    data: RunData
-    from_ns: int
-    to_ns: int
-    notes: dict[str, None] = field(default_factory=dict)
-
-    def table(self, name: str) -> pl.LazyFrame:
-        """Return the rows of a table. It is empty if it was not recorded, or is damaged."""
-        try:
-            return self.data.table(name)
-        except RunError as error:
-            if not isinstance(error, NotRecorded):
-                self.note(f"The table {name} is missing or damaged, so the page is incomplete.")
-            return pl.LazyFrame(schema=table_of(name).schema)
+    def __init__(self, data: RunData, from_ns: int, to_ns: int) -> None:
+        super().__init__(data)
+        self.from_ns, self.to_ns = from_ns, to_ns
+        self.notes: dict[str, None] = {}
 
     def note(self, sentence: str) -> None:
         """Add a sentence to the notes of the page."""
         self.notes[sentence] = None
-
-    @property
-    def end_ns(self) -> int:
-        """When the replicate ended, which may be after the window."""
-        return self.data.scenario.duration_ns
-
-    @cached_property
-    def epochs(self) -> pl.DataFrame:
-        """The epochs in the order in which they began."""
-        return self.table("epochs").sort("started_ns", "epoch").collect()
-
-    @cached_property
-    def committed(self) -> pl.DataFrame:
-        """The blocks that an honest validator committed, on any branch, in the order of time."""
-        rows = self.table("blocks").filter(pl.col("committed_ns") >= 0)
-        return rows.select("committed_ns", "height", "status").sort("committed_ns").collect()
-
-    @cached_property
-    def usual_gap_ns(self) -> float:
-        """The median time between commits, or 0 if there were too few."""
-        gaps = np.diff(np.unique(self.committed["committed_ns"].to_numpy()))
-        return float(np.median(gaps)) if len(gaps) > 2 else 0.0
-
-    @cached_property
-    def fork_ns(self) -> int | None:
-        """When a second block was first committed at some height; None if that never happened."""
-        rivals = self.committed.filter(~pl.col("height").is_first_distinct())
-        return min(rivals["committed_ns"], default=None)
 
 
 def seconds(time_ns: int) -> float:

@@ -2,23 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import NamedTuple
 
 import numpy as np
-import polars as pl
 from numpy.typing import NDArray
+from scipy.sparse.csgraph import connected_components
 
-from sim.analysis.message_trace import DOWN_KINDS, liars
+from sim.analysis.diagnosis import Incident
+from sim.analysis.diagnosis.course import Course, Mask, Spell
+from sim.analysis.diagnosis.obstacles import UNABLE
+from sim.analysis.message_trace import liars
 from sim.analysis.stats.intervals import F64
-from sim.engine.attacks.sybils import with_numbered_attackers
-from sim.engine.genesis import Census, census_of, validator_regions
-from sim.export.viewer.links import Links, Mask, recorded_injections
 from sim.export.viewer.source import Source
-from sim.faults.base import Injection
-from sim.faults.kinds import Outage
-from sim.world.chance import Chance
 
 STATES = ("up", "impaired", "attacking", "cut off", "cannot sign", "down", "no voting weight")
 """A validator that is in several states is shown in the last of them."""
@@ -27,17 +23,6 @@ MOST_CELLS = 300_000
 """The limit on validators times steps of time, which bounds the size of the page."""
 MOST_STEPS = 2_000
 _GOLDEN_RATIO = (1 + 5**0.5) / 2
-_UNSIGNED_KINDS = ("kms_outage", "full_disk")
-
-
-class Spell(NamedTuple):
-    """A period in which a fault or an attack of some kind keeps one validator in a state."""
-
-    node: int
-    from_ns: int
-    to_ns: int
-    state: int
-    kind: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,93 +34,85 @@ class Standing:
 
     Attributes:
         signing: The largest weight of validators that are up and can reach one another.
-        honest: That weight without the validators that are attacking.
+        voting: That weight without the validators that the diagnosis of a stall found silent.
         second: The weight of the second largest such group, or 0 if there is only one.
         attackers: Whether each validator attacks at any time in the run.
     """
 
     regions: Sequence[str]
-    spells: Sequence[Spell]
     starts_ns: NDArray[np.int64]
     states: NDArray[np.int64]
     weights: F64
     quorum: F64
     signing: F64
-    honest: F64
+    voting: F64
     second: F64
     attackers: Mask
 
-    def step_at(self, time_ns: int) -> int:
-        """Return the step that contains a time."""
-        return max(0, int(np.searchsorted(self.starts_ns, time_ns, side="right")) - 1)
 
-
-def standing_of(source: Source, moments_ns: Sequence[int]) -> Standing:
+def standing_of(
+    source: Source, course: Course, incidents: Sequence[Incident], moments_ns: Sequence[int]
+) -> Standing:
     """Return the validators' states. If steps must be left out, those at `moments_ns` stay."""
-    chance = Chance(source.data.scenario.seed, source.data.replicate)
-    scenario = with_numbered_attackers(source.data.scenario, chance)
-    census = census_of(scenario, chance)
-    census.regions = validator_regions(scenario)
-    injections = recorded_injections(source, scenario, census)
-    links, spells = Links(scenario, census, injections), list(_spells(source, injections))
-    spells += [Spell(node, 0, source.end_ns, ATTACKING, "lockstep") for node in liars(scenario)]
-    starts = _starts(source, links, len(census.regions), moments_ns)
-    weights, quorum = _weights(source, census, starts)
+    starts = _starts(source, course, moments_ns)
+    weights, quorum = course.weights(starts)
     states = np.zeros(weights.shape, np.int64)
-    attackers = np.zeros(len(census.regions), np.bool_)
-    for spell in sorted(spells, key=lambda each: each.state):
+    for spell in sorted(course.spells, key=_state_in):
         first, last = np.searchsorted(starts, (spell.from_ns, spell.to_ns))
-        states[first:last, spell.node] = spell.state
-        attackers[spell.node] |= spell.state == ATTACKING
-    signing, honest, second = np.zeros((3, len(starts)))
+        states[first:last, list(spell.nodes)] = _state_in(spell)
+    lying = liars(course.scenario)
+    states[:, lying] = np.maximum(states[:, lying], ATTACKING)
+    attackers = np.zeros(course.size, np.bool_)
+    attackers[[*lying, *(n for spell in course.spells if spell.is_attack for n in spell.nodes)]] = (
+        True
+    )
+    silent = np.zeros(weights.shape, np.bool_)
+    for each in incidents:
+        first, last = np.searchsorted(starts, (each.from_ns, each.to_ns))
+        silent[first:last, list(each.silent)] = True
+    signing, voting, second = np.zeros((3, len(starts)))
     for step, (row, weight) in enumerate(zip(states, weights, strict=True)):
         is_honest = row < ATTACKING
-        sides = links.sides(int(starts[step]), is_honest, row == ATTACKING)
+        sides = _sides(course, int(starts[step]), is_honest, row == ATTACKING)
         sides.sort(key=lambda side: -weight[side].sum())
-        signing[step], honest[step] = weight[sides[0]].sum(), weight[sides[0] & is_honest].sum()
+        votes = sides[0] & ~(silent[step] & (row != UP))
+        signing[step], voting[step] = weight[sides[0]].sum(), weight[votes].sum()
         second[step] = weight[sides[1]].sum() if len(sides) > 1 else 0.0
         row[is_honest & ~sides[0]] = CUT_OFF
     states[weights == 0] = NO_WEIGHT
-    regions = [site.partition("/")[0] for site in census.regions]
     return Standing(
-        regions, spells, starts, states, weights, quorum, signing, honest, second, attackers
+        course.regions, starts, states, weights, quorum, signing, voting, second, attackers
     )
 
 
-def _spells(source: Source, injections: Sequence[Injection]) -> Iterator[Spell]:
-    """Yield the periods of the recorded faults and attacks. Partitions are left to `Links`."""
-    isolations = {
-        (each.kind, each.target, each.at_ns)
-        for each in injections
-        if isinstance(each.fault, Outage) and each.fault.cut_off
-    }
-    promotions = source.table("recovery").filter(step="promoted").select("node", "time_ns")
-    promoted = promotions.collect().rows()
-    rows = source.table("faults").filter(pl.col("node") >= 0, pl.col("kind") != "partition")
-    begun, ended = (
-        pl.col("time_ns").filter(pl.col("event") == e).sort().alias(e) for e in ("begin", "end")
-    )
-    keys = ("source", "index", "kind", "target", "node")
-    grouped = rows.group_by(keys).agg(begun, ended).sort(keys).collect()
-    for origin, _, kind, target, node, begins, ends in grouped.iter_rows():
-        state = ATTACKING if origin == "adversary" else _state_in(kind, target)
-        for from_ns, to_ns in zip(begins, [*ends, *[source.end_ns] * len(begins)], strict=False):
-            if (kind, target, from_ns) in isolations:
-                continue
-            # A validator whose standby is promoted runs again, although its outage goes on.
-            back = [at for who, at in promoted if who == node and at > from_ns and state == DOWN]
-            yield Spell(node, from_ns, min([to_ns, *back]), state, kind)
+def _state_in(spell: Spell) -> int:
+    if spell.is_attack:
+        return ATTACKING
+    return DOWN if spell.is_down else UNSIGNED if spell.kind in UNABLE else IMPAIRED
 
 
-def _state_in(kind: str, target: str) -> int:
-    if kind in DOWN_KINDS or (kind, target) == ("rollout", "restart"):
-        return DOWN
-    return UNSIGNED if kind in _UNSIGNED_KINDS else IMPAIRED
+def _sides(course: Course, now_ns: int, honest: Mask, attacking: Mask) -> list[Mask]:
+    """Return the groups of validators that can exchange messages, directly or by relays.
+
+    A link that loses only some messages counts as open. An attacker joins no groups together, but
+    belongs to each group that it has a link with.
+    """
+    effects = course.links(now_ns).values()
+    if not effects or not honest.any():
+        return [honest | attacking]
+    is_open = np.logical_and.reduce([effect.passes > 0 for effect in effects])
+    nodes = np.flatnonzero(honest)
+    count, labels = connected_components(is_open[np.ix_(nodes, nodes)], connection="strong")
+    found = []
+    for label in range(count):
+        inside = nodes[labels == label]
+        side = attacking & is_open[inside].any(axis=0) & is_open[:, inside].any(axis=1)
+        side[inside] = True
+        found.append(side)
+    return found
 
 
-def _starts(
-    source: Source, links: Links, validators: int, moments_ns: Sequence[int]
-) -> NDArray[np.int64]:
+def _starts(source: Source, course: Course, moments_ns: Sequence[int]) -> NDArray[np.int64]:
     """Return the times at which a state or a weight changes, or a sample if there are too many."""
 
     def inside(*times_ns: int) -> NDArray[np.int64]:
@@ -149,29 +126,13 @@ def _starts(
         places = (np.arange(most - 1) * _GOLDEN_RATIO % 1 * len(times_ns)).astype(np.int64)
         return times_ns[[*places, -1]]
 
-    recorded = [source.table(n).select("time_ns") for n in ("faults", "recovery", "levels")]
-    events = inside(*pl.concat(recorded).unique().collect()["time_ns"], *links.changes_ns())
+    levels = source.table("levels").select("time_ns").collect()["time_ns"]
+    events = inside(*levels, *course.changes_ns())
     epochs = inside(*source.epochs["started_ns"])
-    most = max(20, min(MOST_STEPS, MOST_CELLS // validators) // 2)
+    most = max(20, min(MOST_STEPS, MOST_CELLS // course.size) // 2)
     if max(len(events), len(epochs)) > most:
         source.note(
             "States and weights change too often to show each change, so they are sampled. "
             "A shorter window (--from and --to) shows all of them."
         )
     return inside(source.from_ns, *moments_ns, *sample(events, most), *sample(epochs, most))
-
-
-def _weights(source: Source, census: Census, starts_ns: NDArray[np.int64]) -> tuple[F64, F64]:
-    """Return each validator's share of the weight and the quorum's share, in each step."""
-    weights = np.zeros((len(starts_ns), len(census.regions)))
-    weights[:, : len(census.weights)] = np.array(census.weights, np.float64) / sum(census.weights)
-    if source.epochs.is_empty():
-        return weights, np.full(len(starts_ns), np.nan)
-    places = np.searchsorted(source.epochs["started_ns"].to_numpy(), starts_ns, side="right") - 1
-    epochs = source.epochs[places.clip(0)]
-    # Only the main protocol records accounts. Other protocols keep their weights from genesis.
-    accounts = source.table("validators").filter(pl.col("epoch").is_in(epochs["epoch"].to_list()))
-    by_epoch = accounts.sort("validator").group_by("epoch").agg("weight").collect()
-    for epoch, recorded in by_epoch.iter_rows():
-        weights[epochs["epoch"].to_numpy() == epoch] = np.array(recorded) / float(sum(recorded))
-    return weights, (epochs["quorum"] / epochs["total_weight"]).to_numpy()

@@ -1,0 +1,229 @@
+"""The course of a replicate's faults, attacks, link rules and weights over time.
+
+A run records when each fault and attack began and ended, and on which validators, but not the links
+that it affected. This module resolves the scenario again to find them. It only says what was in
+force; whether that mattered is decided elsewhere.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from functools import cached_property
+from typing import Any, NamedTuple, TypeAlias
+
+import numpy as np
+import polars as pl
+from numpy.typing import NDArray
+
+from sim.analysis.diagnosis.recorded import Recorded
+from sim.analysis.diagnosis.wording import Cause
+from sim.analysis.message_trace import DOWN_KINDS
+from sim.analysis.stats.intervals import F64
+from sim.engine.attacks.sybils import with_numbered_attackers
+from sim.engine.faults.resolve import fault_injections, fault_key, link_rules
+from sim.engine.genesis import census_of, validator_regions
+from sim.faults.base import Injection
+from sim.faults.kinds import Incidents, LinkFault, Outage, Partition
+from sim.record.outcomes import few
+from sim.scenario.geography import network_tables
+from sim.world.chance import Chance
+from sim.world.network.links import DUPLICATE, FOREVER_NS, PPB, LinkRule, NodeGroup
+
+Mask: TypeAlias = NDArray[np.bool_]
+_SECTIONS = {"fault": "faults", "adversary": "adversaries"}
+
+
+class Spell(NamedTuple):
+    """A period in which a fault or an attack was in force on some validators, or on none.
+
+    `kind` is the recorded kind, which for a table of incidents or a rollout says what it did.
+    """
+
+    cause: Cause
+    kind: str
+    nodes: tuple[int, ...]
+    from_ns: int
+    to_ns: int
+
+    @property
+    def span_ns(self) -> tuple[int, int]:
+        return self.from_ns, self.to_ns
+
+    @property
+    def is_attack(self) -> bool:
+        return self.cause.section == "adversaries"
+
+    @property
+    def is_down(self) -> bool:
+        return self.kind in DOWN_KINDS
+
+
+class LinkEffect(NamedTuple):
+    """What the rules of one cause do to messages, by sender and receiver, and in which period."""
+
+    passes: F64
+    delay_ns: F64
+    span_ns: tuple[int, int]
+
+
+class Course:
+    """What was in force in a replicate at each time."""
+
+    def __init__(self, recorded: Recorded) -> None:
+        self.recorded = recorded
+        chance = Chance(recorded.scenario.seed, recorded.data.replicate)
+        self.scenario = with_numbered_attackers(recorded.scenario, chance)
+        self._census = census_of(self.scenario, chance)
+        self._census.regions = validator_regions(self.scenario)
+        self.regions = [site.partition("/")[0] for site in self._census.regions]
+        self.size = len(self.regions)
+        self._faults = few(recorded.table("faults"))
+        self._injections = list(self._on_links())
+        self.spells = sorted(self._spells(), key=lambda spell: (spell.from_ns, spell))
+        self.rules = [each for each in self._rules() if each[1].verdict != DUPLICATE]
+        self._spans = [
+            np.array([[each.from_ns, each.to_ns] for each in self.spells]).reshape(-1, 2),
+            np.array([[rule.start_ns, rule.end_ns] for _, rule in self.rules]).reshape(-1, 2),
+        ]
+        self._members: dict[NodeGroup, Mask] = {}
+
+    def settings(self, cause: Cause) -> Any:
+        """Return the entry of the scenario that a fault or an attack comes from."""
+        return getattr(self.scenario, cause.section)[cause.index]
+
+    def spells_between(self, from_ns: int, to_ns: int) -> list[Spell]:
+        """Return the spells that were in force at some time of a period, its ends included."""
+        starts, ends = self._spans[0].T
+        return [self.spells[i] for i in np.flatnonzero((starts <= to_ns) & (from_ns < ends))]
+
+    def rules_at(self, time_ns: int) -> list[tuple[Cause, LinkRule]]:
+        """Return the link rules in force. Twins cut links only while they are active."""
+        starts, ends = self._spans[1].T
+        due = (self.rules[i] for i in np.flatnonzero((starts <= time_ns) & (time_ns < ends)))
+        active = {spell.cause for spell in self.spells_between(time_ns, time_ns)}
+        return [
+            (cause, rule)
+            for cause, rule in due
+            if rule.holds(time_ns) and (cause.section != "adversaries" or cause in active)
+        ]
+
+    def changes_ns(self) -> NDArray[np.int64]:
+        """Return the times at which a fault, an attack or a link rule begins or ends, in order."""
+        times = [self._faults["time_ns"].to_numpy(), *(spans.ravel() for spans in self._spans)]
+        return np.unique(np.concatenate([each.astype(np.int64) for each in times]))
+
+    def links(self, time_ns: int) -> dict[Cause, LinkEffect]:
+        """Return what each cause does to the links at some time.
+
+        A message that is delayed only by chance, and by more than half a timer, counts as lost.
+        """
+        found: dict[Cause, LinkEffect] = {}
+        unshielded = np.ones((self.size, self.size))
+        for cause, rule in self.rules_at(time_ns):
+            matches = np.outer(self._mask(rule.sources), self._mask(rule.destinations))
+            matches = matches | matches.T if rule.both_ways else matches
+            np.fill_diagonal(matches, False)
+            applies = matches * (rule.probability_ppb / PPB)
+            if rule.shields:
+                applies, unshielded = applies * unshielded, unshielded * (1 - applies)
+            span_ns = (rule.start_ns, rule.end_ns)
+            none = LinkEffect(np.ones(matches.shape), np.zeros(matches.shape), span_ns)
+            passes, delays, span_ns = found.get(cause, none)
+            delay_ns = rule.delay_ns + rule.jitter_ns / 2
+            is_late = rule.probability_ppb < PPB and 2 * delay_ns > self.recorded.timer_ns
+            if delay_ns and not is_late:
+                delays = delays + applies * delay_ns
+            else:
+                passes = passes * (1 - applies)
+            found[cause] = LinkEffect(passes, delays, span_ns)
+        return found
+
+    @cached_property
+    def delays_ns(self) -> F64:
+        """The median delay of the network itself, by sender and receiver."""
+        names = list(dict.fromkeys(self.regions))
+        places = [names.index(region) for region in self.regions]
+        medians = network_tables(self.scenario.network, names).median_ns
+        delays: F64 = medians[np.ix_(places, places)].astype(np.float64)
+        np.fill_diagonal(delays, 0)
+        return delays
+
+    def weights(self, times_ns: Sequence[int] | NDArray[np.int64]) -> tuple[F64, F64]:
+        """Return each validator's share of the weight and the quorum's share, at each time."""
+        genesis, known = self._census.weights, self.recorded.epochs
+        weights = np.zeros((len(times_ns), self.size))
+        weights[:, : len(genesis)] = np.array(genesis, np.float64) / sum(genesis)
+        if known.is_empty():
+            return weights, np.full(len(times_ns), np.nan)
+        places = np.searchsorted(known["started_ns"].to_numpy(), times_ns, side="right") - 1
+        epochs = known[places.clip(0)]
+        # Only the main protocol records accounts. Other protocols keep their weights from genesis.
+        wanted = pl.col("epoch").is_in(epochs["epoch"].to_list())
+        accounts = few(self.recorded.table("validators").filter(wanted)).sort("validator")
+        for epoch, own in accounts.group_by("epoch").agg("weight").iter_rows():
+            weights[epochs["epoch"].to_numpy() == epoch] = np.array(own) / float(sum(own))
+        return weights, (epochs["quorum"] / epochs["total_weight"]).to_numpy()
+
+    def _mask(self, group: NodeGroup) -> Mask:
+        if group not in self._members:
+            self._members[group] = np.array(group.members(self._census.regions))
+        return self._members[group]
+
+    def _on_links(self) -> Iterator[Injection]:
+        """Yield the recorded occurrences of the faults that may affect links."""
+        begun = self._faults.filter(source="fault", event="begin")
+        recorded = set(begun.select("index", "time_ns").iter_rows())
+        for index, fault in enumerate(self.scenario.faults):
+            # Each is resolved alone, under the name of its random draws, so that no other one runs.
+            if isinstance(fault, LinkFault | Partition | Outage):
+                name = fault_key(self.scenario, index).removeprefix("fault/")
+                alone = replace(self.scenario, faults=(replace(fault, name=name),), agents=None)
+            elif isinstance(fault, Incidents):
+                alone = replace(self.scenario, faults=(fault,), agents=None)
+            else:
+                continue
+            for each in fault_injections(alone, self._census):
+                if (index, each.at_ns) in recorded:
+                    yield replace(each, index=index)
+
+    def _rules(self) -> Iterator[tuple[Cause, LinkRule]]:
+        stated = enumerate(self.scenario.network.rules)
+        for rule in link_rules(self.scenario, self._census, ()):
+            if rule.cause == "firewall":
+                yield Cause("setting", -1, "clouds.allow"), rule
+            elif rule.shields:
+                index, entry = next(stated)
+                yield Cause("network.rules", index, entry.kind), rule
+            else:
+                yield Cause("adversaries", int(rule.cause.partition("/")[2]), "twins"), rule
+        for each in self._injections:
+            cause = Cause("faults", each.index, self.scenario.faults[each.index].kind)
+            yield from ((cause, rule) for rule in each.fault.link_rules(each))
+
+    def _spells(self) -> Iterator[Spell]:
+        """Yield the recorded periods of faults and attacks, except those that only affect links."""
+        on_links = {(e.index, e.target, e.at_ns) for e in self._injections if e.fault.link_rules(e)}
+        promotions = self.recorded.table("recovery").filter(step="promoted")
+        promoted = few(promotions.select("node", "time_ns")).rows()
+        begun, ended = (
+            pl.col("time_ns").filter(pl.col("event") == e).sort().alias(e) for e in ("begin", "end")
+        )
+        rows = self._faults.filter(pl.col("kind") != "partition")
+        grouped = rows.group_by("source", "index", "kind", "target", "node").agg(begun, ended)
+        together: dict[Spell, list[int]] = {}
+        for source, index, kind, target, node, begins, ends in grouped.iter_rows():
+            section = _SECTIONS[source]
+            cause = Cause(section, index, getattr(self.scenario, section)[index].kind)
+            does = {"restart": "crash", "bad_version": "slow_node"}.get(target, kind)
+            does = does if kind == "rollout" else kind
+            for from_ns, to_ns in zip(begins, [*ends, *[FOREVER_NS] * len(begins)], strict=False):
+                if source == "fault" and (index, target, from_ns) in on_links:
+                    continue
+                # A validator whose standby is promoted runs again, although its outage goes on.
+                back = [at for who, at in promoted if who == node and at > from_ns]
+                until_ns = min([to_ns, *back]) if does in DOWN_KINDS else to_ns
+                nodes = together.setdefault(Spell(cause, does, (), from_ns, until_ns), [])
+                nodes.extend([node] if node >= 0 else [])
+        for spell, nodes in together.items():
+            yield spell._replace(nodes=tuple(sorted(nodes)))

@@ -1,0 +1,250 @@
+"""Find the fork and the stalls of a replicate, and have each of them explained.
+
+Most runs have no incident, so the modules that explain one are imported only when it is needed.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from functools import cached_property
+from typing import TYPE_CHECKING, Literal
+
+import numpy as np
+
+from sim.analysis.diagnosis.limits import RunLimits
+from sim.analysis.diagnosis.recorded import Recorded
+from sim.analysis.diagnosis.wording import UNKNOWN, Incident, instant_text, sentence
+from sim.analysis.formatting import DIGITS, plural, time_text
+from sim.analysis.replicate import RunData
+from sim.engine.validators.pauses import PAUSE_TIMERS
+from sim.protocol.adaptive_quorum import LEVELS
+from sim.protocol.units import PPM
+from sim.record.runs import ReplicateResult, Run, RunError, read_result
+from sim.scenario.model import Scenario
+from sim.settings.quantities import SHARE
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from sim.analysis.diagnosis.course import Course
+
+MOST_PAUSES = 3
+"""The number of pauses that are explained."""
+_PAUSE_GAPS = 5
+"""A pause also lasts longer than this many usual intervals between commits."""
+
+
+def diagnose(run: Run, point: int = 0, replicate: int = 0) -> Diagnosis:
+    """Return why a replicate stalled, halted or forked, and what limits it.
+
+    Raises RunError if the run has no such replicate, or if that has not ended.
+    """
+    data = RunData.of(run, point, replicate)
+    stored = read_result(run.folder(point, replicate))
+    if stored is None:
+        raise RunError(
+            f"{run.path.name}: replicate {replicate} of point {point} has not ended, the run "
+            f"{run.standing}"
+        )
+    return Diagnosis(run, data.scenario, stored.result)
+
+
+def stop_of(metrics: Mapping[str, int | None]) -> tuple[Literal["halt", "stall"], int | None]:
+    """Return how a chain has stopped and the time of its last commit, or None if commits go on."""
+    halted_ns = metrics.get("halted_since_ns")
+    if "stalled_since_ns" not in metrics:
+        # Earlier releases inferred `halted_since_ns` from gaps, which only show a stall.
+        return "stall", halted_ns
+    return ("stall", metrics["stalled_since_ns"]) if halted_ns is None else ("halt", halted_ns)
+
+
+class Diagnosis:
+    """The incidents and the limits of one replicate. Each is worked out when it is first read.
+
+    `scenario` is the scenario of the replicate's point.
+    """
+
+    def __init__(self, run: Run, scenario: Scenario, result: ReplicateResult) -> None:
+        self.run, self.scenario, self.result = run, scenario, result
+        lasted = replace(scenario, duration_ns=result.simulated_ns or scenario.duration_ns)
+        self.recorded = Recorded(RunData(run, lasted, result.point, result.replicate))
+
+    def __repr__(self) -> str:
+        summaries = [each.summary for each in self.incidents]
+        return "\n".join(summaries or ["The chain neither forked nor stalled."])
+
+    @cached_property
+    def limits(self) -> RunLimits:
+        """What limits the replicate."""
+        return RunLimits.of(self.run, self.scenario, self.result)
+
+    @cached_property
+    def course(self) -> Course:
+        """The faults, attacks, link rules and weights over time."""
+        from sim.analysis.diagnosis.course import Course
+
+        return Course(self.recorded)
+
+    @cached_property
+    def incidents(self) -> list[Incident]:
+        """The fork, the final halt or stall and the longest pauses, the most serious first."""
+        return self.between(0, self.recorded.end_ns)
+
+    def between(self, from_ns: int, to_ns: int) -> list[Incident]:
+        """Return the incidents that overlap a period, the most serious first."""
+        ended = [self._stall("pause", *each) for each in self.pauses(from_ns, to_ns)[:MOST_PAUSES]]
+        found = filter(None, [self.fork or self._conflict, self.stop, *ended])
+        return [each for each in found if each.from_ns <= to_ns and each.to_ns >= from_ns]
+
+    def pauses(self, from_ns: int, to_ns: int) -> list[tuple[int, int]]:
+        """Return the start and end of each pause that overlaps a period, the longest first."""
+        recorded = self.recorded
+        times = np.concatenate(([0], recorded.committed["committed_ns"].to_numpy()))
+        if (stopped_ns := stop_of(self.result.metrics)[1]) is not None:
+            times = times[times <= stopped_ns]
+        gaps = np.diff(times)
+        least_ns = max(PAUSE_TIMERS * recorded.timer_ns, _PAUSE_GAPS * recorded.usual_gap_ns)
+        long = np.flatnonzero((gaps > least_ns) & (times[1:] > from_ns) & (times[:-1] < to_ns))
+        longest = long[np.argsort(-gaps[long], kind="stable")]
+        return [(int(times[i]), int(times[i + 1])) for i in longest]
+
+    @cached_property
+    def fork(self) -> Incident | None:
+        """The first conflicting commits of honest validators, if there were any."""
+        recorded = self.recorded
+        if (at_ns := recorded.fork_ns) is None:
+            return None
+        lost = recorded.committed.filter(status="orphaned")
+        proof = recorded.violations.get("agreement", (0, {}))[1]
+        height = min(lost["height"], default=proof.get("height"))
+        opening = "Honest validators committed different blocks"
+        opening += "" if height is None else f" from height {height:,} on"
+        if lost.height:
+            opening += f"; the losing side committed {plural(lost.height, 'block')}"
+        rivals = recorded.committed.filter(height=height or -1)["proposed_ns"]
+        parted_ns = min(at_ns, max(rivals, default=at_ns))
+        return self._two_quorums("fork", parted_ns, at_ns, f"{opening}.")
+
+    @property
+    def _conflict(self) -> Incident | None:
+        """The first pair of certificates for one view, which breaks safety without a fork."""
+        if "certificate_uniqueness" not in self.recorded.violations:
+            return None
+        at_ns = self.recorded.violations["certificate_uniqueness"][0]
+        opening = (
+            "Two different blocks were certified in one view. No honest validators had committed "
+            "conflicting blocks by the end."
+        )
+        return self._two_quorums("conflict", at_ns, at_ns, opening)
+
+    def _two_quorums(
+        self, kind: Literal["fork", "conflict"], parted_ns: int, at_ns: int, opening: str
+    ) -> Incident:
+        from sim.analysis.diagnosis.forks import ForkReasons
+
+        reasons, when = ForkReasons(self.course, parted_ns, at_ns), instant_text(at_ns)
+        reason = reasons.reason or UNKNOWN
+        title, what = "Fork", "honest validators committed conflicting blocks"
+        if kind == "conflict":
+            title, what = "Conflicting certificates", "two blocks were certified in one view"
+        return Incident(
+            *(kind, at_ns, at_ns, at_ns),
+            title=f"{title} at {when}",
+            reason=reason,
+            brief=f"at {when}: {what}; {_because(reason)}",
+            summary=sentence(f"{what} at {when}: {reason}"),
+            sentences=(opening, *_unknown(reason), *reasons.sentences()),
+            causes=reasons.causes,
+        )
+
+    @cached_property
+    def stop(self) -> Incident | None:
+        """The halt or the stall in which the run ended, if it ended in one."""
+        kind, since_ns = stop_of(self.result.metrics)
+        return None if since_ns is None else self._stall(kind, since_ns, self.recorded.end_ns)
+
+    def _stall(self, kind: Literal["halt", "stall", "pause"], from_ns: int, to_ns: int) -> Incident:
+        from sim.analysis.diagnosis.blame import StallCauses
+        from sim.analysis.diagnosis.stalls import reason_of, sentences_of
+
+        found = StallCauses(
+            *(self.course, from_ns, to_ns),
+            has_halted=kind == "halt",
+            full_between=lambda start_ns, end_ns: self.limits.full_between(start_ns, end_ns),
+        )
+        reason, causes, sentences = reason_of(found), found.causes, tuple(sentences_of(found))
+        if kind != "pause" and (fork := self._fork_that_stopped(bool(causes))):
+            reason = "honest validators stopped for good when they saw the conflicting commits"
+            sentences = (sentence(reason), *(sentences if causes else ()))
+            causes = tuple(dict.fromkeys([*fork.causes, *causes]))
+        reason = reason or UNKNOWN
+        began, ended = instant_text(from_ns), instant_text(to_ns)
+        if kind == "pause":
+            title, when = f"No commit from {began} to {ended}", f"from {began} to {ended}"
+            what, outlook = (
+                f"the chain paused {when}",
+                f"no commit for {time_text(to_ns - from_ns)}",
+            )
+        else:
+            title = f"No commit after {began}" if from_ns else "No commit at all"
+            when = f"since {began}" if from_ns else "from the start"
+            what = f"the chain {kind}ed " + (
+                f"after its last commit at {began}" if from_ns else when
+            )
+            outlook = self._outlook(kind, from_ns)
+        return Incident(
+            *(kind, from_ns, to_ns, found.situation.at_ns),
+            title=title,
+            reason=reason,
+            brief=f"{when}: {outlook}; {_because(reason)}",
+            summary=sentence(f"{what}: {reason}"),
+            sentences=(*_unknown(reason), *sentences),
+            causes=causes,
+            silent=found.silent,
+        )
+
+    def _fork_that_stopped(self, has_other_cause: bool) -> Incident | None:
+        """Return the fork, if validators saw it and were set to stop at that."""
+        if self.fork is None or self.scenario.consensus.on_safety_violation != "halt":
+            return None
+        seen = self.recorded.table("forks").filter(kind="finality").head(1).collect().height
+        is_halted = stop_of(self.result.metrics)[0] == "halt"
+        return self.fork if seen or (is_halted and not has_other_cause) else None
+
+    def _outlook(self, kind: str, since_ns: int) -> str:
+        """Return how the weight that can sign compares with the quorum, and what follows."""
+        signing, quorum = (
+            self.result.metrics.get(f"{n}_weight_ppm") for n in ("signing", "quorum")
+        )
+        waited = f"no commit in the last {time_text(self.recorded.end_ns - since_ns)}"
+        if signing is None or quorum is None:
+            return waited
+        if kind == "stall" and signing >= quorum:
+            return f"{waited}, which may pass"
+        is_close = SHARE.approximate(signing, DIGITS) == SHARE.approximate(quorum, DIGITS)
+        able, needed = (SHARE.approximate(v, 6 if is_close else DIGITS) for v in (signing, quorum))
+        lack = f"only {able} of the weight can still sign together, and the quorum is {needed}"
+        if kind == "stall":
+            return f"{waited}; {lack}, but the run ended too soon to tell whether that is final"
+        return f"{lack}; nothing scheduled can change that{_remedy(self.scenario, signing)}"
+
+
+def _because(reason: str) -> str:
+    return reason if reason == UNKNOWN else f"cause: {reason}"
+
+
+def _unknown(reason: str) -> list[str]:
+    return [sentence(UNKNOWN)] if reason == UNKNOWN else []
+
+
+def _remedy(scenario: Scenario, signing_ppm: int) -> str:
+    """Name, in parentheses, the setting that may have caused a halt; empty if there is none."""
+    numerator, denominator = LEVELS[0]
+    raised = scenario.protocol.kind == "creto" and signing_ppm * denominator >= numerator * PPM
+    if raised and scenario.quorum.adaptive is not False:
+        guard = "" if scenario.quorum.liveness_guard else " and `quorum.liveness_guard`"
+        return f" (the lowest level would suffice: see `quorum.adaptive`{guard})"
+    recovery = None if scenario.clouds is None else scenario.clouds.recovery
+    if recovery is not None and recovery.standby != "none" and not recovery.sites:
+        return " (a run promotes a standby only at the sites of `clouds.recovery.sites`)"
+    return ""

@@ -1,0 +1,313 @@
+"""Find the obstacles to consensus at one time of a stall, and the cause that accounts for each.
+
+An obstacle needs evidence: a recorded crash, a link rule in force, votes that were not sent, or a
+measured wait. It is put down to a fault or an attack only if that can have this effect and was in
+force on those validators. An attack that merely was active is no obstacle.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterator, Sequence
+from functools import cached_property
+
+import numpy as np
+
+from sim.analysis.diagnosis.conduct import Conduct
+from sim.analysis.diagnosis.course import Course, LinkEffect, Mask, Spell
+from sim.analysis.diagnosis.quorums import Obstacle
+from sim.analysis.diagnosis.wording import Cause, shares_text, validators_text
+from sim.analysis.formatting import plural, time_text
+from sim.analysis.stats.intervals import F64
+from sim.protocol.units import PPM
+from sim.settings.own import is_own
+
+ANY = "any"
+"""Stands for the kinds that may do anything: users' own classes, and arbitrary messages."""
+UNABLE = {"kms_outage": "could not sign", "full_disk": "could not write to disk"}
+"""The faults under which a validator runs but signs nothing, with their words."""
+_SILENT = ("silent", "sleeper", "level_then_silence", "adaptive_corruption")
+_MAY_WITHHOLD = ("withhold", "selective_send", "censor", "failing_disk", "clock_skew", ANY)
+_SPOIL_VIEWS = (
+    *("withhold", "selective_send", "equivocate", "sleeper", "hide_certificate", "forking"),
+    *("forge_certificate", "flood_blocks", "twins", "failing_disk", ANY),
+)
+_FLOODS = ("invalid_signature_flood", "flood_blocks", "timeout_spam", ANY)
+_MORE_LOAD = ("agent_spam", "overload_burst")
+_WAITS = {
+    "cpu": ("waited up to {} for the CPU", ("slow_node", ANY)),
+    "uplink": ("waited up to {} for the uplink", ("throttle", ANY)),
+    "downlink": ("waited up to {} for the downlink", ("throttle", ANY)),
+    "held vote": ("voted up to {} late", ("slow_disk", "kms_throttle", "lazy_vote", ANY)),
+    "held proposal": (
+        "proposed up to {} late",
+        ("slow_disk", "kms_throttle", "delay_proposals", ANY),
+    ),
+    "transactions": ("waited {} for the transactions of a block", ()),
+}
+"""For each wait in the table `pauses`: its words, and the kinds on a validator that cause it."""
+_MISSING = 0.75
+"""A validator withholds messages if it sends less than this share of what the others send."""
+_SLIGHT = 20
+"""A fault that adds less than the view timer divided by this number explains no wait."""
+
+
+def kind_of_spell(spell: Spell) -> str:
+    """Return the kind of a spell, or `ANY` if its effects are not known beforehand."""
+    return ANY if is_own(spell.cause.kind) or spell.kind == "any_message" else spell.kind
+
+
+class Situation:
+    """One time of a stall that began at `from_ns`, with the evidence of its period.
+
+    `failed` holds the leaders that had no block certified in the stall. `full` returns the causes
+    that stand for the resources that were full. `has_halted` says that the run has shown the
+    declared silence of attackers to be final.
+    """
+
+    def __init__(
+        self,
+        course: Course,
+        conduct: Conduct,
+        weights: F64,
+        *,
+        quorum: float,
+        from_ns: int,
+        at_ns: int,
+        failed: Collection[int],
+        full: Callable[[], list[Cause]],
+        has_halted: bool,
+    ) -> None:
+        self._course, self.conduct = course, conduct
+        self.weights, self.quorum = weights, quorum
+        self._from_ns, self.at_ns = from_ns, at_ns
+        self._failed, self._full, self._has_halted = failed, full, has_halted
+        self._timer_ns = course.recorded.timer_ns
+        self._spells = _joined(course.spells_between(at_ns, at_ns))
+        # Queues outlast the fault that filled them.
+        last_ns = max(at_ns, conduct.to_ns - 1)
+        self._recent = _joined(course.spells_between(from_ns - self._timer_ns, last_ns))
+
+    @cached_property
+    def obstacles(self) -> list[Obstacle]:
+        """The obstacles of all causes."""
+        found = [each for spell in self._spells if spell.nodes for each in self._of_spell(spell)]
+        found += [self._on_links(*each) for each in self._course.links(self.at_ns).items()]
+        return found + [each for what in _WAITS for each in self._waits(what)]
+
+    @cached_property
+    def _unsuspected(self) -> Mask:
+        """The validators with weight that nothing keeps from signing."""
+        kinds = (*UNABLE, *_SILENT, *_MAY_WITHHOLD, *_FLOODS)
+        struck = [s for s in self._spells if s.is_down or kind_of_spell(s) in kinds]
+        return (self.weights > 0) & ~self._mask([n for spell in struck for n in spell.nodes])
+
+    @cached_property
+    def _taking_part(self) -> F64:
+        """The share of its signed messages that each validator sent; 1 where that is unknown."""
+        conduct, consensus = self.conduct, self._course.scenario.consensus
+        if (shares := conduct.taking_part(self._unsuspected)) is not None:
+            return shares
+        # With nobody to compare with, only a silence that outlasts every timer is evidence.
+        is_long = conduct.to_ns - conduct.from_ns > consensus.longest_timer_ns
+        if conduct.is_recorded and is_long and not self._unsuspected.any():
+            return (conduct.copies("signed") > 0).astype(np.float64)
+        return np.ones(len(self.weights))
+
+    def _mask(self, nodes: Sequence[int]) -> Mask:
+        mask = np.zeros(len(self.weights), np.bool_)
+        mask[list(nodes)] = True
+        return mask
+
+    def _who(self, nodes: Sequence[int]) -> str:
+        return validators_text(nodes, self.weights[list(nodes)].sum())
+
+    def _absent(self, spell: Spell, nodes: Sequence[int], words: str) -> Iterator[Obstacle]:
+        """Yield the obstacle of validators that neither propose nor vote."""
+        if members := tuple(node for node in nodes if self.weights[node]):
+            present = ~self._mask(members)
+            clause = f"{self._who(members)} {words.format('were' if members[1:] else 'was')}"
+            yield Obstacle(
+                *(spell.cause, clause, members, spell.span_ns),
+                arrives=np.outer(present, present).astype(np.float64),
+                is_silence=not spell.is_down,
+            )
+
+    def _of_spell(self, spell: Spell) -> Iterator[Obstacle]:
+        kind, settings = kind_of_spell(spell), self._course.settings(spell.cause)
+        if spell.is_down:
+            yield from self._absent(spell, spell.nodes, "{} down")
+        elif kind in UNABLE:
+            yield from self._absent(spell, spell.nodes, UNABLE[kind])
+        elif kind in _SILENT and getattr(settings, "then", "silent") == "silent":
+            yield from self._absent(spell, self._silent(spell), "{} silent")
+        else:
+            if kind in _MAY_WITHHOLD:
+                yield from self._withheld(spell)
+            if kind in _SPOIL_VIEWS:
+                yield from self._spoilt(spell)
+            if kind == "clock_skew":
+                yield from self._skewed(spell)
+            if kind == "timeout_spam":
+                yield from self._gave_up(spell)
+
+    def _silent(self, spell: Spell) -> list[int]:
+        """Return the members of a silencing attack, without those that only raise the quorum."""
+        if spell.kind != "level_then_silence" or self._has_halted:
+            return list(spell.nodes)
+        return [node for node in spell.nodes if self._taking_part[node] < _MISSING]
+
+    def _withheld(self, spell: Spell) -> Iterator[Obstacle]:
+        settings, shares = self._course.settings(spell.cause), self._taking_part
+        if spell.kind == "withhold" and settings.what == ("proposals",):
+            return
+        if spell.kind == "censor" and not settings.refuse_votes:
+            return
+        # A clock cannot keep back some of the messages, but it can keep its timer from expiring.
+        limit = 0.01 if spell.kind == "clock_skew" else _MISSING
+        if spell.kind == "withhold":
+            is_total = "votes" in settings.what and settings.victims is None
+        else:
+            is_total = spell.kind == "failing_disk" and settings.share_ppm == PPM
+        if is_total:
+            shares = np.zeros(len(shares))
+        if nodes := tuple(n for n in spell.nodes if shares[n] < limit and self.weights[n]):
+            what = "votes" if is_total else "votes or timeouts"
+            sent = shares[list(nodes)].mean()
+            words = f"sent only {shares_text(sent)[0]} of the {what}" if sent else f"sent no {what}"
+            yield Obstacle(
+                *(spell.cause, f"{self._who(nodes)} {words}", nodes, spell.span_ns),
+                arrives=np.where(self._mask(nodes), shares, 1.0),
+                is_silence=not sent,
+            )
+
+    def _spoilt(self, spell: Spell) -> Iterator[Obstacle]:
+        """Yield the obstacle of leaders whose views failed while something tampered with them."""
+        settings = self._course.settings(spell.cause)
+        if spell.kind == "withhold" and "proposals" not in settings.what:
+            return
+        # A fork of the chain discards others' blocks, and each twin leads only its own side.
+        is_certain = spell.kind in ("forking", "twins")
+        if nodes := tuple(n for n in spell.nodes if is_certain or n in self._failed):
+            words = "proposed rival blocks" if is_certain else "had no proposal certified"
+            words = "withheld proposals" if spell.kind == "withhold" else words
+            leads = (~self._mask(nodes)).astype(np.float64)[:, None]
+            yield Obstacle(spell.cause, f"{self._who(nodes)} {words}", nodes, arrives=leads)
+
+    def _skewed(self, spell: Spell) -> Iterator[Obstacle]:
+        """Yield the obstacle of a fast clock, which gives up early, or a slow one, which leads
+        late."""
+        settings, mask = self._course.settings(spell.cause), self._mask(spell.nodes)
+        rate = settings.rate_micro / PPM
+        pacing_ns = self._course.scenario.consensus.min_block_interval_ns
+        if rate > 1:
+            left_ns = int(self._timer_ns / rate)
+            words = f"gave up each view after {time_text(left_ns)}"
+            delay_ns = mask * float(self._timer_ns - left_ns)
+        else:
+            has_jumped = pacing_ns > 0 and spell.from_ns >= self._from_ns - self._timer_ns
+            late_ns = pacing_ns * (1 / rate - 1) + (settings.behind_ns if has_jumped else 0)
+            words, delay_ns = "proposed by a late clock", (mask * late_ns)[:, None]
+        clause = f"{self._who(spell.nodes)} {words}"
+        yield Obstacle(spell.cause, clause, spell.nodes, spell.span_ns, delay_ns=delay_ns)
+
+    def _gave_up(self, spell: Spell) -> Iterator[Obstacle]:
+        """Yield the obstacle of early timeouts, if they weigh enough to make the others join."""
+        sent = self.conduct.copies("signed")
+        nodes = tuple(node for node in spell.nodes if sent[node])
+        if self.weights[list(nodes)].sum() > 1 - self.quorum:
+            clause = f"{self._who(nodes)} made the others give up views early"
+            yield Obstacle(spell.cause, clause, nodes, spell.span_ns, arrives=0.0)
+
+    def _on_links(self, cause: Cause, effect: LinkEffect) -> Obstacle:
+        passes, delays, span_ns = effect
+        arrives, lossy, size = passes * passes.T, passes < 1, len(self.weights)
+        changed = lossy if lossy.any() else delays > 0
+        links = f"{changed.sum():,} of the {plural(size * (size - 1), 'link')}"
+        nodes: tuple[int, ...] = ()
+        if not lossy.any():
+            clause = f"{links} delayed messages by {time_text(int(delays.max()))}"
+        elif passes[lossy].any():
+            lost = shares_text(1 - passes[lossy].mean())[0]
+            fate = "delayed" if cause.kind in ("delay", "link_delay", "link_reordering") else "lost"
+            clause = f"{links} {fate} {lost} of their messages"
+        else:
+            # Only a group that is cut off as a whole is named by its validators.
+            best = arrives[np.argmax(np.where(arrives.all(axis=1), 0, arrives @ self.weights))]
+            nodes = tuple(np.flatnonzero((best == 0) & (self.weights > 0)).tolist())
+            way = "" if (lossy == lossy.T).all() else " in one direction"
+            clause = f"{links} were cut"
+            if nodes:
+                was = "were" if nodes[1:] else "was"
+                clause = f"{self._who(nodes)} {was} cut off{way} from the largest group"
+        return Obstacle(cause, clause, nodes, span_ns, arrives, delays + delays.T)
+
+    def _waits(self, what: str) -> Iterator[Obstacle]:
+        """Yield the measured waits of one kind, divided among their causes."""
+        waits = self.conduct.value("waited", what)
+        if what == "uplink":
+            # A message holds its place in the uplink while it is being signed.
+            waits = (waits - self.conduct.value("waited", "cpu")).clip(min=0)
+        by_cause: dict[Cause, list[int]] = {}
+        for node in np.flatnonzero(waits * self.weights).tolist():
+            for cause in self._causes_of_wait(what, node):
+                by_cause.setdefault(cause, []).append(node)
+        for cause, nodes in by_cause.items():
+            own, longest_ns = waits * self._mask(nodes), int(waits[nodes].max())
+            is_endless = longest_ns > self._course.recorded.end_ns and what == "transactions"
+            words = _WAITS[what][0].format("in vain" if is_endless else time_text(longest_ns))
+            delay_ns = own[:, None] if what == "held proposal" else own
+            if what in ("cpu", "uplink", "downlink"):
+                delay_ns = np.maximum(own, own[:, None])
+            yield Obstacle(cause, f"{self._who(nodes)} {words}", tuple(nodes), delay_ns=delay_ns)
+
+    def _causes_of_wait(self, what: str, node: int) -> list[Cause]:
+        """Return the faults and attacks that account for a wait, or else the full resource."""
+        if what == "transactions":
+            return self._causes_of_missing_transactions
+        kinds = _WAITS[what][1]
+        own = [s for s in self._recent if node in s.nodes and kind_of_spell(s) in kinds]
+        found = [spell.cause for spell in own if self._is_strong(spell)]
+        if what.startswith("held"):
+            has_service = self._course.scenario.clouds is not None and not found
+            return [Cause("setting", -1, "clouds.keys")] if has_service else found
+        found += self._floods
+        # A slight fault counts only if the chain stopped when it began.
+        slight = [s.cause for s in own if s.from_ns > max(0, self._from_ns - 2 * self._timer_ns)]
+        return list(dict.fromkeys(found or slight)) or [Cause("resource", -1, what)]
+
+    @cached_property
+    def _floods(self) -> list[Cause]:
+        """The attacks whose validators sent far more messages than the others."""
+        flooding = (spell for spell in self._recent if kind_of_spell(spell) in _FLOODS)
+        return [s.cause for s in flooding if self.conduct.floods(s.nodes, self._unsuspected)]
+
+    @cached_property
+    def _causes_of_missing_transactions(self) -> list[Cause]:
+        recent, full = self._recent, self._full()
+        slowing = ("throttle", "withhold_batches", *(_MORE_LOAD if full else ()))
+        found = [spell.cause for spell in recent if spell.kind in slowing]
+        strong = [s.cause for s in recent if s.cause in found and self._is_strong(s)]
+        return strong or full
+
+    def _is_strong(self, spell: Spell) -> bool:
+        """Return whether a fault or an attack is severe enough to explain a wait by itself."""
+        settings = self._course.settings(spell.cause)
+        if spell.kind == "throttle":
+            return bool(settings.bandwidth_left_ppm <= PPM // 2)
+        if spell.kind == "slow_node":
+            return bool(getattr(settings, "factor_micro", 2 * PPM) >= 2 * PPM)
+        if getattr(settings, "quota_nhz", None):
+            return True
+        stated = (getattr(settings, key, None) for key in ("write_ns", "delay_ns", "amount_ns"))
+        return all(each * _SLIGHT >= self._timer_ns for each in stated if each is not None)
+
+
+def _joined(spells: Sequence[Spell]) -> list[Spell]:
+    """Return one spell for each cause and kind, with all its validators and its latest start."""
+    found: dict[tuple[Cause, str], Spell] = {}
+    for spell in spells:
+        known = found.get((spell.cause, spell.kind), spell)
+        found[spell.cause, spell.kind] = spell._replace(
+            nodes=tuple(sorted({*known.nodes, *spell.nodes}))
+        )
+    return list(found.values())

@@ -1,0 +1,71 @@
+"""The tables of one replicate, read so that a missing or damaged one is only an empty one."""
+
+from __future__ import annotations
+
+import json
+from functools import cached_property
+from typing import Any
+
+import numpy as np
+import polars as pl
+
+from sim.analysis.replicate import RunData
+from sim.record.outcomes import few
+from sim.record.runs import NotRecorded, RunError
+from sim.record.tables import table_of
+
+
+class Recorded:
+    """One replicate. `damaged` collects the tables that it should have, but that cannot be read."""
+
+    def __init__(self, data: RunData) -> None:
+        self.data = data
+        self.scenario = data.scenario
+        self.end_ns = data.scenario.duration_ns
+        self.timer_ns = data.scenario.consensus.timer_base_ns
+        self.damaged: dict[str, None] = {}
+
+    def table(self, name: str) -> pl.LazyFrame:
+        """Return the rows of a table. It is empty if it was not recorded, or is damaged."""
+        try:
+            return self.data.table(name)
+        except RunError as error:
+            if not isinstance(error, NotRecorded):
+                self.damaged[name] = None
+            return pl.LazyFrame(schema=table_of(name).schema)
+
+    @cached_property
+    def epochs(self) -> pl.DataFrame:
+        """The epochs in the order in which they began."""
+        return few(self.table("epochs").sort("started_ns", "epoch"))
+
+    @cached_property
+    def committed(self) -> pl.DataFrame:
+        """The blocks that an honest validator committed, on any branch, in the order of time."""
+        rows = self.table("blocks").filter(pl.col("committed_ns") >= 0)
+        return few(rows.select("committed_ns", "proposed_ns", "height", "status")).sort(
+            "committed_ns"
+        )
+
+    @cached_property
+    def usual_gap_ns(self) -> float:
+        """The median time between commits, or 0 if there were too few."""
+        gaps = np.diff(np.unique(self.committed["committed_ns"].to_numpy()))
+        return float(np.median(gaps)) if len(gaps) > 2 else 0.0
+
+    @cached_property
+    def violations(self) -> dict[str, tuple[int, dict[str, Any]]]:
+        """The time and the proof of the first violation of each invariant."""
+        rows = few(self.table("violations").select("monitor", "time_ns", "proof"))
+        ordered = rows.sort("time_ns", descending=True).iter_rows()
+        return {monitor: (time_ns, json.loads(proof)) for monitor, time_ns, proof in ordered}
+
+    @property
+    def fork_ns(self) -> int | None:
+        """When honest validators first committed conflicting blocks; None if they never did."""
+        if "agreement" in self.violations:
+            return self.violations["agreement"][0]
+        if "violations" not in self.damaged:
+            return None
+        rivals = self.committed.filter(~pl.col("height").is_first_distinct())
+        return min(rivals["committed_ns"], default=None)

@@ -24,6 +24,13 @@ _USERS_OWN = frozenset(
 """The reasons for which a request is dropped because an agent is unregistered or offline."""
 
 
+class Blame(NamedTuple):
+    """The sums of the table `blame` for one group of requests."""
+
+    held_too_long: int = 0
+    wrongly_refused: int = 0
+
+
 class Timeliness(NamedTuple):
     """How many requests of one group were judged, and how many of them were served in time."""
 
@@ -34,27 +41,29 @@ class Timeliness(NamedTuple):
     """Whether requests count as late that have not reached their deadline yet."""
 
 
-def timeliness(requests: RequestCounts, served: Mapping[int, int], deadline_ns: int) -> Timeliness:
+def timeliness(
+    requests: RequestCounts, served: Mapping[int, int], blame: Blame, deadline_ns: int
+) -> Timeliness:
     """Judge a group's requests. `served` maps latency buckets to the number of served requests.
 
     A waiting request fares like the served ones that had waited as long (a Kaplan-Meier estimate),
     so it is late if it has waited longer than all of them.
     """
-    served = _without_slowest(served, requests.released)
-    waiting, left = max(0, requests.count("waiting")), sum(served.values())
+    in_time = {b: served[b] for b in sorted(served) if bucket_edges(b)[1] <= deadline_ns}
+    waiting = max(0, requests.count("waiting"))
+    left = max(sum(in_time.values()), sum(served.values()) - blame.held_too_long)
     admitted = left + waiting
     # Ages are estimates. Without a margin, the oldest request of a healthy run could seem stuck.
-    margin_ns = quantile_ns(served, PPM // 2) or 0
-    buckets = [bucket for bucket in sorted(served) if bucket_edges(bucket)[1] <= deadline_ns]
-    ages_ns = [min(bucket_edges(bucket)[1] + margin_ns, deadline_ns) for bucket in buckets]
+    margin_ns = quantile_ns(in_time, PPM // 2) or 0
+    ages_ns = [min(bucket_edges(bucket)[1] + margin_ns, deadline_ns) for bucket in in_time]
     *older, overdue = _waiting_longer(requests, [*ages_ns, deadline_ns])
     late = 1.0
-    for bucket, still_waiting in zip(buckets, older, strict=True):
-        late *= 1 - served[bucket] / (left + still_waiting)
-        left -= served[bucket]
+    for count, still_waiting in zip(in_time.values(), older, strict=True):
+        late *= 1 - count / (left + still_waiting)
+        left -= count
     lost = sum(int(n.sum()) for reason, n in requests.dropped.items() if reason not in _USERS_OWN)
     is_open = not overdue and bool(older[-1] if older else waiting)
-    return Timeliness(admitted + lost, admitted * (1 - late), is_open)
+    return Timeliness(admitted + lost + blame.wrongly_refused, admitted * (1 - late), is_open)
 
 
 def in_time_ppm(groups: Iterable[Timeliness]) -> int | None:
@@ -64,16 +73,6 @@ def in_time_ppm(groups: Iterable[Timeliness]) -> int | None:
         return None
     share_ppm = round(in_time * PPM / judged)
     return AtLeast(share_ppm) if is_lower_bound else share_ppm
-
-
-def _without_slowest(served: Mapping[int, int], count: int) -> dict[int, int]:
-    """Return a histogram of latencies without its `count` longest ones."""
-    kept = {}
-    for bucket in sorted(served, reverse=True):
-        if served[bucket] > count:
-            kept[bucket] = served[bucket] - count
-        count = max(0, count - served[bucket])
-    return kept
 
 
 def _waiting_longer(requests: RequestCounts, ages_ns: list[int]) -> list[int]:

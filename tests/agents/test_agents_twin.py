@@ -62,6 +62,8 @@ MUST_OCCUR = (
     "copied_anew",
     "lied",
     "flood_served",
+    "held_too_long",
+    "wrongly_refused",
     "relayed",
     "relay_full",
     "entered_elsewhere",

@@ -109,6 +109,7 @@ def plane_parameters(
         registration_bytes=registration_bytes(agents),
         admission=agents.admission,
         capabilities=agents.capabilities,
+        deadline_ns=scenario.deadline_ns,
         metered=network.lanes == "shared",
         sample_ppm=_sample_ppm(scenario.record),
         assaults=assaults,

@@ -51,6 +51,7 @@ def record_rows(rows: Drained, recorder: Sink, *, record_bytes: int, batches: bo
         ("machines", _of_machines(rows.copy_links)),
         ("attack_traffic", rows.attack_traffic),
         ("attack_latency", rows.attack_latency),
+        ("blame", rows.blame),
     ]
     if batches:
         tables.append(("batches", sent))

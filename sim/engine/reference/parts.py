@@ -347,6 +347,7 @@ class Ledgers:
     availability: list[tuple[int, ...]] = field(default_factory=list)
     machines: dict[tuple[int, int], list[int]] = field(default_factory=_machine_sums)
     copy_links: dict[tuple[int, int], list[int]] = field(default_factory=_machine_sums)
+    blame: dict[tuple[int, int, int], list[int]] = field(default_factory=dict)
     attack_traffic: dict[tuple[int, ...], list[int]] = field(default_factory=dict)
     attack_latency: Counter[tuple[int, ...]] = field(default_factory=Counter)
 
@@ -382,6 +383,12 @@ class Ledgers:
         if scaled(mix(self.sample_key, m.ident), PPM) < self.parameters.sample_ppm:
             row = (m.ident, m.kind, m.source, m.target, m.source_region, m.target_region)
             self.samples.append((*row, m.created_ns, now_ns, outcome, m.attempt + 1, m.size))
+
+    def count_blame(self, m: Message, now_ns: int, column: int) -> None:
+        """Count a request in one of `tables.BLAME_SUMS`, unless an attack sent it."""
+        if not m.is_flooded:
+            self.blame.setdefault((second_of(now_ns), m.kind, m.source_region), [0, 0])[column] += 1
+            self.note(tables.BLAME_SUMS[column])
 
     def machine(self, now_ns: int, node: int, column: int, amount: int) -> None:
         """Add to one of a node's `tables.MACHINE_SUMS`."""
@@ -510,7 +517,7 @@ class Ledgers:
         del self.availability[: len(served)]
         rows += [counted(self.moved), taken(self.copies), queues, served]
         rows += [taken(self.machines), taken(self.copy_links)]
-        rows += [taken(self.attack_traffic), counted(self.attack_latency)]
+        rows += [taken(self.attack_traffic), counted(self.attack_latency), taken(self.blame)]
         return Drained(*map(_columns, tables.COLUMNS, rows))
 
 

@@ -293,8 +293,21 @@ class Reference:
 
     def finish(self, m: Message, outcome: int) -> None:
         self.ledgers.finish(m, self.env.now, outcome)
+        if outcome != kinds.DELIVERED and not m.is_flooded:
+            self._blame(m, outcome)
         if m.over is not None:
             m.over.succeed()
+
+    def _blame(self, m: Message, reason: int) -> None:
+        """Judge whether the network is at fault for an honest request that is dropped."""
+        if reason in (kinds.NOT_REGISTERED, kinds.UNKNOWN_TARGET):
+            agent = m.source if reason == kinds.NOT_REGISTERED else m.target
+            is_denied = reason == kinds.UNKNOWN_TARGET and self._registered(agent)
+            step_began_ns = (self.env.now - 1) // GRID_NS * GRID_NS
+            if is_denied or self.registry.wronged_ns.get(agent, kinds.NEVER) <= step_began_ns:
+                self.ledgers.count_blame(m, self.env.now, tables.WRONGLY_REFUSED)
+        elif m.kind in kinds.WRITING and reason not in kinds.FINAL_REASONS:
+            self.registry.wronged_ns.setdefault(m.source, self.env.now)
 
     def _attempt(self, m: Message) -> Steps:
         second = self.people.secondary if m.attempt % 2 else self.people.home

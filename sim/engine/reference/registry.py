@@ -79,6 +79,8 @@ class RegistryReference:
         self.neighbours = Neighbours(self.p, plane.links.median)
         self.records = [RecordVersions() for _ in range(self.p.agents if self.p.recorded else 0)]
         self.moving: dict[int, None] = {}
+        self.wronged_ns: dict[int, int] = {}
+        """When agents lost or failed to get a registration through the network's fault."""
         self.written: list[Write] = []
         self.confirming: list[tuple[int, simpy.Event]] = []
         self.arriving: list[tuple[Message, int, simpy.Event]] = []
@@ -330,6 +332,7 @@ class RegistryReference:
         else:
             lease = self.d.lease_ns
             people.lease_until_ns[agent] = write.time_ns + lease if lease else NEVER
+            self.wronged_ns.pop(agent, None)
         if query.fails_over:
             region = self.p.node_region[query.gateway]
             people.home[agent] = query.gateway
@@ -427,6 +430,7 @@ class RegistryReference:
             shard = self.shard_of(agent)
             if left.get(shard) == []:
                 if self.env.now < int(people.lease_until_ns[agent]):
+                    self.wronged_ns.setdefault(agent, self.env.now)
                     self.plane.ledgers.registry(
                         self.env.now, self.hosts[shard][0], tables.LOST_WRITE
                     )
@@ -470,6 +474,8 @@ class RegistryReference:
         self.plane.ledgers.registry(self.env.now, record.coordinator, tables.LOST_WRITE)
         record.coordinator, record.missed = EVERYONE, 0
         lease, home, second = record.before
+        if lease < int(people.lease_until_ns[agent]):
+            self.wronged_ns.setdefault(agent, self.env.now)
         people.lease_until_ns[agent] = lease
         people.home[agent], people.secondary[agent] = home, second
 

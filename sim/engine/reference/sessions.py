@@ -14,7 +14,7 @@ from sim.world.agents.changes import Disconnect
 from sim.world.agents.draws import scaled
 from sim.world.agents.kinds import GRID_NS
 from sim.world.agents.population import session_tables
-from sim.world.agents.tables import RELEASED
+from sim.world.agents.tables import HELD_TOO_LONG, RELEASED
 from sim.world.chance import mix
 
 if TYPE_CHECKING:
@@ -61,6 +61,8 @@ class SessionsReference:
                 event.fail(Lost(kinds.EXPIRED))
             else:
                 self.plane.ledgers.count(stored, now, RELEASED)
+                if now + self.p.store.release_delay_ns - stored.created_ns > self.p.deadline_ns:
+                    self.plane.ledgers.count_blame(stored, now, HELD_TOO_LONG)
                 event.succeed()
         sessions = self.p.sessions
         if sessions and sessions.renew_within_ns:

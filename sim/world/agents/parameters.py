@@ -17,7 +17,7 @@ from numpy.typing import NDArray
 from sim.protocol.units import PPM
 from sim.settings.load_tables import LoadTable
 from sim.world.agents.directory_settings import RECORD_BYTES, Directory
-from sim.world.agents.kinds import GRID_NS
+from sim.world.agents.kinds import GRID_NS, NEVER
 from sim.world.agents.settings import (
     AccessClass,
     Admission,
@@ -265,6 +265,8 @@ class PlaneParameters:
     gateway."""
     sample_ppm: int = 0
     """Share of messages whose exact times are kept as rows."""
+    deadline_ns: int = NEVER
+    """The age beyond which a message that leaves the offline store counts as held too long."""
     metered: bool = False
     """Whether link usage is recorded per time step, so that traffic classes can lend bandwidth."""
     assaults: tuple[Assault, ...] = ()

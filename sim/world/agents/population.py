@@ -42,10 +42,14 @@ AGENT_ROW = np.dtype(
         ("toggles", np.int32),
         ("sequence", np.int32),
         ("capability", np.uint16),
+        ("wronged", np.int32),
     ],
     align=True,
 )
-"""The attributes of an agent that few messages need, with the most frequently used ones first."""
+"""The attributes of an agent that few messages need, with the most frequently used ones first.
+
+`wronged` says since when the agent is wronged, or is 0; see `kernels.blame`.
+"""
 
 CONTACT_ROW = line_dtype(
     ("home", np.uint16),

@@ -100,10 +100,16 @@ COPY_LINKS = MACHINES
 ATTACK_TRAFFIC, ATTACK_LATENCY = TRAFFIC, LATENCY
 """The part of `TRAFFIC` and `LATENCY` that comes from the requests of floods."""
 
+BLAME_SUMS = ("held_too_long", "wrongly_refused")
+HELD_TOO_LONG, WRONGLY_REFUSED = range(len(BLAME_SUMS))
+BLAME = ("second", "kind", "source_region", *BLAME_SUMS)
+"""Honest requests that the offline store released after their deadline, and those that were refused
+for lack of a registration through the network's fault."""
+
 COLUMNS = (
     *(TRAFFIC, LATENCY, STATION, SAMPLES, LOOKUPS, LOOKUP_LATENCY, REGISTRY, BATCHES),
     *(RECORDS, COPIES, COPY_STATIONS, AVAILABILITY, MACHINES, COPY_LINKS),
-    *(ATTACK_TRAFFIC, ATTACK_LATENCY),
+    *(ATTACK_TRAFFIC, ATTACK_LATENCY, BLAME),
 )
 """The columns of each table in the order of `Drained`, under the names that the recorder uses."""
 
@@ -130,6 +136,7 @@ class Drained(NamedTuple):
     copy_links: dict[str, I64]
     attack_traffic: dict[str, I64]
     attack_latency: dict[str, I64]
+    blame: dict[str, I64]
 
 
 class Counters(NamedTuple):

@@ -77,6 +77,7 @@ class TrafficRows:
         rows["registry"] = taken(counts.registry, second)
         rows["batches"] = taken(counts.batches, second)
         rows["machines"] = taken(counts.machines, second, range(len(tables.MACHINE_SUMS)))
+        rows["blame"] = taken(counts.blame, second, range(len(tables.BLAME_SUMS)))
         rows["records"] = taken(counts.records, second)
         rows["lookups"] = taken(
             counts.lookups if self._dht else _by_flow(counts.asked, regions), second

@@ -14,6 +14,7 @@ import numpy as np
 
 from sim.protocol.units import PPM
 from sim.world.agents import kinds, state
+from sim.world.agents.kernels.blame import blame_drop
 from sim.world.agents.kinds import GRID_NS, ID_INDEX_BITS
 from sim.world.agents.tables import BUCKETS
 from sim.world.kernels.events import AHEAD, SLOT, TIME_SHIFT, schedule
@@ -178,6 +179,8 @@ def drop(plane: Any, slot: int, t: int, reason: int) -> None:
     """Count a message as dropped, and free its row."""
     message = plane.messages.row[slot]
     count_message(plane, message, state.DROPPED_COLUMN + reason)
+    if not is_flooded(plane, message.ident):
+        blame_drop(plane, message, t, reason)
     ended(plane, message, t, reason)
     give_back(plane.messages, slot)
 

@@ -10,6 +10,7 @@ from typing import Any
 import numpy as np
 
 from sim.world.agents import state
+from sim.world.agents.kernels.blame import wrong
 from sim.world.agents.kernels.requests import doubt_lease, fails_over, leased_at
 from sim.world.agents.kernels.ways import count_unqueued, link_delay
 from sim.world.agents.kinds import GRID_NS, NEVER, PPB, RE_HOME
@@ -233,6 +234,7 @@ def publish_pass(plane: Any, boundary_ns: int) -> None:
             plane.counts.registry[question.gateway, RE_HOMED, 0] += 1
         else:
             agent.lease_until_ns = t + constants.lease_ns if constants.lease_ns > 0 else NEVER
+            agent.wronged = 0
         if fails_over(question.ident, question.kind):
             plane.registry.moved_ns[0] = boundary_ns
             left, region = contact.home, plane.links.region[question.gateway]
@@ -269,6 +271,8 @@ def roll_back(plane: Any, key: int, now_ns: int) -> None:
     record, contact = plane.registry.records[key], plane.contacts[key]
     record.coordinator = state.EVERYONE
     record.missed = 0
+    if record.before_lease_ns < plane.people[key].lease_until_ns:
+        wrong(plane.people[key], now_ns)
     plane.people[key].lease_until_ns = record.before_lease_ns
     doubt_lease(contact)
     plane.registry.moved_ns[0] = now_ns
@@ -346,6 +350,7 @@ def lose_record(plane: Any, key: int, node: int, now_ns: int) -> None:
     agent = plane.people[key]
     if agent.lease_until_ns > now_ns:
         plane.counts.registry[node, LOST_WRITE, 0] += 1
+        wrong(agent, now_ns)
     agent.lease_until_ns = 0
     doubt_lease(plane.contacts[key])
     if plane.constants[0].recorded:

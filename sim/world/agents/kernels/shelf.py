@@ -9,9 +9,10 @@ from __future__ import annotations
 from typing import Any
 
 from sim.world.agents import kinds, state
-from sim.world.agents.kernels.outcomes import count_message, drop
+from sim.world.agents.kernels.outcomes import count_message, drop, is_flooded
 from sim.world.agents.kernels.requests import lose, new_message
 from sim.world.agents.kinds import GRID_NS, ID_INDEX_BITS, MESSAGE
+from sim.world.agents.tables import HELD_TOO_LONG
 from sim.world.kernels.events import AHEAD, ask_ahead, copy_entry, schedule
 from sim.world.kernels.shared import compiled, holds_gil, inlined, inner, prefetch
 from sim.world.kernels.slots import give_back
@@ -66,8 +67,11 @@ def release(plane: Any, index: int, t: int) -> None:
         if expired:
             lose(plane, slot, t, kinds.EXPIRED)
         else:
-            count_message(plane, plane.messages.row[slot], state.RELEASED_COLUMN)
-            due = t + constants.release_delay_ns
+            message, due = plane.messages.row[slot], t + constants.release_delay_ns
+            count_message(plane, message, state.RELEASED_COLUMN)
+            is_late = due - message.created_ns > constants.deadline_ns
+            if is_late and not is_flooded(plane, message.ident):
+                plane.counts.blame[MESSAGE, message.source_region, HELD_TOO_LONG] += 1
             schedule(plane.pending, state.EGRESS, due, slot, kept.station, 0)
 
 

@@ -1,0 +1,39 @@
+"""Tell whose fault a refusal or a long latency is, where its reason alone would mislead.
+
+An agent is *wronged* from the time step after the registry lost its record, or after its
+registration or renewal failed, until a registration or a renewal of it takes effect.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from sim.world.agents import kinds
+from sim.world.agents.kinds import GRID_NS
+from sim.world.agents.tables import WRONGLY_REFUSED
+from sim.world.kernels.shared import inlined, inner
+
+
+@inlined
+def step_mark(t: int) -> int:
+    """Return a positive number that is equal for all times of one time step, and grows with it."""
+    return (t + GRID_NS - 1) // GRID_NS + 1
+
+
+@inlined
+def wrong(agent: Any, t: int) -> None:
+    """Note in an agent's row that the network has cost it its registration at `t`."""
+    if agent.wronged == 0:
+        agent.wronged = step_mark(t)
+
+
+@inner
+def blame_drop(plane: Any, message: Any, t: int, reason: int) -> None:
+    """Judge an honest request that is dropped at `t`."""
+    if reason == kinds.UNKNOWN_TARGET or reason == kinds.NOT_REGISTERED:
+        is_of_target = reason == kinds.UNKNOWN_TARGET
+        agent = plane.people[message.target if is_of_target else message.source]
+        if 0 < agent.wronged < step_mark(t) or (is_of_target and t < agent.lease_until_ns):
+            plane.counts.blame[message.kind, message.source_region, WRONGLY_REFUSED] += 1
+    elif message.kind >= kinds.REGISTRATION and not plane.final_reason[reason]:
+        wrong(plane.people[message.source], t)

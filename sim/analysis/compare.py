@@ -18,6 +18,7 @@ from sim.analysis.formatting import amount, interval, percent, plural, rounded
 from sim.analysis.frames import shown_value, with_settings
 from sim.analysis.results import (
     Settings,
+    honest_first,
     metric_of,
     plain_name,
     readable_scenario,
@@ -27,7 +28,8 @@ from sim.analysis.results import (
 )
 from sim.analysis.stats.intervals import Interval, paired_interval
 from sim.record.runs import Run, RunError
-from sim.record.summary import METRICS, RunMetric
+from sim.record.summary import RunMetric
+from sim.scenario.checks import HONEST
 from sim.scenario.model import Scenario
 from sim.scenario.sweep import value_text
 from sim.settings.fields import to_plain
@@ -218,6 +220,9 @@ def compare(
 ) -> Comparison:
     """Compare all metrics, or the named ones, at every point that both runs have.
 
+    The metrics of honest users come first. Unless they are named, those that start with `honest_`
+    are left out if no attack sent requests, because they then repeat the plain ones.
+
     Raises RunError if the seeds differ, if no point has a partner, or if no replicate is complete
     on both sides.
     """
@@ -227,8 +232,10 @@ def compare(
             f"seeds {seeds[0]} and {seeds[1]}: the replicates use different random numbers, so "
             "they cannot be paired; run both scenarios with the same seed"
         )
-    chosen = [metric_of(name) for name in metrics] or list(METRICS)
     ours, theirs = results_of(left), results_of(right)
+    is_flooded = ours.has_attack_traffic or theirs.has_attack_traffic
+    distinct = [each for each in honest_first() if is_flooded or not each.name.startswith(HONEST)]
+    chosen = [metric_of(name) for name in metrics] or distinct
     partners = {settings: point for point, settings in enumerate(right.settings)}
     shared = [(p, partners[s], s) for p, s in enumerate(left.settings) if s in partners]
     if not shared:
@@ -284,6 +291,12 @@ def _caveats(left: Run, right: Run) -> Iterator[str]:
         yield (
             f"A and B were made by different versions of creto-sim ({a}; {b}), which alone can "
             "explain differences; run both with one version"
+        )
+    sides = zip("AB", (left, right), strict=True)
+    if flooded := [side for side, run in sides if results_of(run).has_attack_traffic]:
+        yield (
+            f"attacks sent requests in {' and '.join(flooded)}; only `served_in_time` and the "
+            f"metrics that start with `{HONEST}` leave those out"
         )
     for state in ("halted", "stalled"):
         a_stops, b_stops = (_stops(run, state) for run in (left, right))

@@ -15,6 +15,7 @@ import polars as pl
 
 from sim.analysis.results import (
     SHOWN_UNITS,
+    honest_first,
     metric_of,
     overview,
     plain_name,
@@ -150,15 +151,16 @@ def _typed(path: str, texts: Sequence[str]) -> list[pl.Series]:
 def runs_frame(run: Run, metrics: Sequence[str] = ()) -> pl.DataFrame:
     """Return one row for each replicate: its settings, state, verdict and metrics.
 
-    `metrics` names the metrics to include; by default there are all. Metrics are null where there
-    was nothing to measure, and in replicates that are not complete. The column `lower_bounds` names
-    the metrics of a row whose true value may be larger, because the run ended during a wait.
+    `metrics` names the metrics to include; by default there are all, and those of honest users come
+    first if attacks sent requests. Metrics are null where there was nothing to measure, and in
+    replicates that are not complete. The column `lower_bounds` names the metrics of a row whose
+    true value may be larger, because the run ended during a wait.
     """
     results = results_of(run)
     names = [metric_of(name).name for name in metrics]
     if not names:
         measured = (name for each in results.by_place.values() for name in each.result.metrics)
-        names = [metric.name for metric in METRICS]
+        names = [each.name for each in (honest_first() if results.has_attack_traffic else METRICS)]
         names += sorted(filter(described, set(measured) - set(names)))
     states = dict.fromkeys(results.damaged, "incomplete")
     with suppress(RunError):

@@ -11,9 +11,10 @@ from functools import cached_property
 from sim.analysis.stats.intervals import Interval, mean_interval, measured
 from sim.monitor.verdict import OUTCOMES
 from sim.record.asked import described
+from sim.record.outcomes import FLOODS, GROUPS
 from sim.record.runs import ReplicateResult, Run, RunError, StoredResult, read_result
 from sim.record.summary import METRICS, RunMetric
-from sim.scenario.checks import MetricCheck, summary_name
+from sim.scenario.checks import HONEST, MetricCheck, summary_name
 from sim.scenario.load import load_scenario
 from sim.scenario.model import Scenario
 from sim.scenario.rules.rulebook import hint
@@ -24,6 +25,8 @@ Settings = tuple[tuple[str, str], ...]
 
 HEADLINES = ("blocks_committed", "block_latency_p50_ns", "commit_latency_p50_ns")
 """The metrics that are shown if neither the user nor the scenario names any."""
+_FLOOD_HEADLINES = ("served_in_time_ppm", "honest_commit_latency_p50_ns", "blocks_committed")
+"""The same for a scenario in which attacks send requests."""
 SHOWN_UNITS = {"ns": ("s", 1e9), "ppm": ("percent", 1e4)}
 """For a stored unit: the unit that frames use instead, and how many stored units it has."""
 
@@ -53,6 +56,15 @@ class Results:
             for number, result in self.of_point(point).items()
         }
 
+    @property
+    def has_attack_traffic(self) -> bool:
+        """True if attacks sent requests in some replicate, and it counts those apart."""
+        return any(
+            metrics.get(f"{HONEST}{group}_offered") not in (None, metrics.get(f"{group}_offered"))
+            for metrics in (stored.result.metrics for stored in self.by_place.values())
+            for group in GROUPS
+        )
+
     def mark(self, point: int, metric: str) -> str:
         """Return `> ` if a point's mean is a lower bound, `not recorded` if it is missing."""
         found = [result.metrics for result in self.of_point(point).values()]
@@ -81,6 +93,12 @@ class PointRow:
     verdicts: Mapping[str, int]
     means: Mapping[str, Interval | None]
     unmeasured: Mapping[str, int]
+
+
+def honest_first() -> list[RunMetric]:
+    """Return all metrics, led by those that describe what honest users get."""
+    leads = (HONEST, "served_in_time", *(f"{group}_served_in_time" for group in GROUPS))
+    return sorted(METRICS, key=lambda metric: not metric.name.startswith(leads))
 
 
 def plain_name(metric: RunMetric) -> str:
@@ -139,7 +157,8 @@ def metrics_asked(scenario: Scenario) -> list[str]:
     """Return the metrics that a scenario names in `until` and `expect`, or else `HEADLINES`."""
     named = [] if scenario.until is None else [scenario.until.summary_name]
     named += [summary_name(check) for check in scenario.expect if isinstance(check, MetricCheck)]
-    return list(dict.fromkeys(named)) or list(HEADLINES)
+    is_flooded = any(attack.kind in FLOODS for attack in scenario.adversaries)
+    return list(dict.fromkeys(named)) or list(_FLOOD_HEADLINES if is_flooded else HEADLINES)
 
 
 def stored_results(run: Run) -> list[StoredResult]:

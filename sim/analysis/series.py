@@ -1,6 +1,7 @@
 """The data of a replicate's plots, as frames in real units.
 
-Each function returns an empty frame if the replicate has no such data.
+Each function returns an empty frame if the replicate has no such data. Figures of requests are
+those of honest users, and the requests that attacks sent have columns or rows of their own.
 """
 
 from __future__ import annotations
@@ -19,10 +20,13 @@ from sim.analysis.stats.intervals import F64
 from sim.analysis.utilisation import per_server, station_loads
 from sim.engine.validators.servers import Servers
 from sim.protocol.units import SECOND_NS
-from sim.record.runs import RunError, read_result
-from sim.record.unfinished import flows
+from sim.record.outcomes import Outcomes, Tables, has_attack_traffic, honest_tables
+from sim.record.runs import NotRecorded, RunError, read_result
 from sim.settings.quantities import AtLeast
+from sim.world.chance import I64
 
+OF_ATTACKERS = " of attackers"
+"""The ending of a kind of request that attacks sent."""
 _LANE_NAMES = {"batches": "transaction batches", "gateways": "messages, directory"}
 REGISTRY_EVENTS = {
     "read": "reads",
@@ -44,24 +48,53 @@ def _stacked(frames: Iterable[pl.DataFrame]) -> pl.DataFrame:
     return pl.concat([pl.DataFrame(), *frames], how="diagonal")
 
 
-def throughput(data: RunData) -> pl.DataFrame:
-    """Return messages delivered and transactions committed per second, for each time step.
+def whose_requests(data: RunData) -> str:
+    """Return the words by which a title says whose requests it shows; empty if all are honest."""
+    try:
+        return ", honest users" if has_attack_traffic(data.table) else ""
+    except NotRecorded:
+        return ", attackers included"
 
-    `lowest_per_s` is the rate in the worst second of the step.
+
+def _honest(data: RunData) -> Tables:
+    """Return the honest users' tables, or everybody's if the run does not tell them apart."""
+    try:
+        return honest_tables(data.table)
+    except NotRecorded:
+        return data.table
+
+
+def throughput(data: RunData) -> pl.DataFrame:
+    """Return honest messages delivered and transactions committed per second, for each time step.
+
+    `lowest_per_s` is the rate in the worst second of the step. If attacks sent requests,
+    `offered_per_s` is the rate that honest users offered, and `attack_per_s` the rate at which the
+    attackers' requests were served.
     """
     if not data.has("traffic"):
         return pl.DataFrame()
-    rows = flows(data.table).filter(outcome="delivered").collect()
-    lengths = np.diff(np.append(np.arange(data.seconds), data.edges[-1]))
+    honest = Outcomes(_honest(data))
+    everybody = Outcomes(data.table) if data.has("attack_traffic") else None
+    starts, lengths = data.edges[:-1].astype(int), np.diff(data.edges)
+    seconds_s = np.diff(np.append(np.arange(data.seconds), data.edges[-1]))
+
+    def per_second(counts: I64) -> F64:
+        return np.asarray(np.bincount(np.arange(len(counts)), counts, data.seconds))
+
+    def rates(counts: I64) -> F64:
+        return np.asarray(np.add.reduceat(per_second(counts), starts) / lengths)
+
     frames = []
     for kind in ("message", "transaction"):
-        chosen = rows.filter(kind=kind)
-        if chosen.height:
-            counts = chosen["messages"].to_numpy()
-            each = np.bincount(chosen["second"].to_numpy(), counts, data.seconds) / lengths
-            lowest = np.minimum.reduceat(each, data.edges[:-1].astype(int))
-            rates = data.by_second(chosen, "messages")
-            frames.append(_steps(data, kind=kind, per_s=rates, lowest_per_s=lowest))
+        requests = honest.of(kind)
+        served = requests.entered["served"]
+        lowest = np.minimum.reduceat(per_second(served) / seconds_s, starts)
+        columns = {"per_s": rates(served), "lowest_per_s": lowest}
+        if everybody is not None:
+            columns["offered_per_s"] = rates(requests.offered)
+            columns["attack_per_s"] = rates(everybody.of(kind).entered["served"]) - rates(served)
+        if any(column.any() for column in columns.values()):
+            frames.append(_steps(data, kind=kind, **columns))
     return _stacked(frames)
 
 
@@ -97,13 +130,17 @@ def latency_distribution(data: RunData) -> pl.DataFrame:
     """Return the cumulative distribution of latency for each kind of message.
 
     `latency_s` is the upper limit of a bucket, `count` the messages in it, and `within_percent` the
-    share of the messages of that kind which took no longer.
+    share of the messages of that kind which took no longer. The attackers' requests come last,
+    under kinds such as `transaction of attackers`.
     """
     if not data.has("latency"):
         return pl.DataFrame()
     count = pl.col("count")
-    sums = data.table("latency").group_by("kind", "bucket").agg(count.sum())
-    rows = sums.collect(engine="streaming").sort("kind", "bucket")
+    parts = [_honest(data)("latency")]
+    if data.has("attack_latency"):
+        parts.append(data.table("attack_latency").with_columns(pl.col("kind") + OF_ATTACKERS))
+    sums = (part.group_by("kind", "bucket").agg(count.sum()) for part in parts)
+    rows = pl.concat(each.collect(engine="streaming").sort("kind", "bucket") for each in sums)
     return rows.select(
         "kind",
         latency_s=bucket_limit_ns(rows["bucket"]) / SECOND_NS,
@@ -124,13 +161,13 @@ def has_open_waits(data: RunData) -> bool:
 @lru_cache(maxsize=1)
 def _pair_latencies(data: RunData) -> pl.DataFrame:
     """Return the latency buckets of direct messages, summed over time. Two plots share them."""
-    rows = data.table("latency").filter(kind="message")
+    rows = _honest(data)("latency").filter(kind="message")
     by_bucket = rows.group_by("source_region", "destination_region", "bucket")
     return by_bucket.agg(pl.col("count").sum()).collect(engine="streaming")
 
 
 def pair_quantiles(data: RunData, percent: int) -> pl.DataFrame:
-    """Return a quantile of the latency of direct messages for each pair of regions.
+    """Return a quantile of the latency of honest direct messages for each pair of regions.
 
     The quantile is the upper limit of its bucket, and so at most 3.2 % too high.
     """
@@ -241,8 +278,17 @@ def bit_rates(data: RunData) -> pl.DataFrame:
         .otherwise(lane.replace(_LANE_NAMES))
     )
     scope = pl.when(lane == "agents").then(pl.lit("requests")).otherwise(pl.lit("validators"))
-    offered = data.table("traffic").filter(pl.col("bytes") > 0, outcome="offered")
-    rows = offered.group_by("second", scope=scope, name=name).agg(pl.col("bytes").sum()).collect()
+    parts = [(_honest(data)("traffic"), scope, name)]
+    if data.has("attack_traffic"):
+        parts.append((data.table("attack_traffic"), pl.lit("requests"), kind + OF_ATTACKERS))
+    rows = pl.concat(
+        table.filter(pl.col("bytes") > 0, outcome="offered")
+        .select("second", "bytes", scope=its_scope, name=its_name)
+        .group_by("second", "scope", "name")
+        .sum()
+        .collect()
+        for table, its_scope, its_name in parts
+    )
     return _stacked(
         _steps(data, scope=key[0], name=key[1], bit_per_s=8 * data.by_second(part, "bytes"))
         for key, part in rows.sort("scope", "name").group_by("scope", "name", maintain_order=True)

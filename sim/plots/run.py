@@ -17,7 +17,7 @@ from sim.analysis import series
 from sim.analysis.formatting import compact, thousands
 from sim.analysis.replicate import RunData
 from sim.analysis.stats.intervals import F64
-from sim.plots.over_time import figure_over_time
+from sim.plots.over_time import EVENT_COLOURS, figure_over_time
 from sim.plots.style import COLOURS, INK, draw_heat_map, legend_beside, literal, new_figure, style
 
 if TYPE_CHECKING:
@@ -43,28 +43,41 @@ _MOST_DOTS = 2_000
 _CELL_UNITS = ((10, "s", 1, ".1f"), (1, "s", 1, ".2f"), (0, "ms", 1e-3, ".0f"))
 """From so many seconds on: the unit, its size and a format. A cell has room for three digits."""
 _SCOPES = {"validators": "Traffic between validators", "requests": "Requests of agents and clients"}
+_ATTACK = EVENT_COLOURS["attack"]
 _SERVED = {"message": "Messages delivered", "transaction": "Transactions committed"}
 
 
 @style()
 def throughput(data: RunData, ax: Axes | None = None) -> Figure | None:
-    """Draw the messages delivered and the transactions committed per second."""
+    """Draw the messages delivered and the transactions committed per second, attackers' apart."""
     rows = series.throughput(data)
     if rows.is_empty():
         return None
-    kinds = rows.partition_by("kind")
+    kinds, whose = rows.partition_by("kind"), series.whose_requests(data)
     figure, axes = figure_over_time(data, len(kinds), ax)
     for axis, part in zip(axes, kinds, strict=True):
         kind, rates = part["kind"][0], part["per_s"].to_numpy()
         colour, lowest = KIND_COLOURS[kind], part["lowest_per_s"].to_numpy()
-        axis.stairs(rates, data.edges, baseline=None, color=colour, lw=1.4)
+        axis.stairs(rates, data.edges, baseline=None, color=colour, lw=1.4, label="served")
         if data.step_s > 1:
             axis.stairs(rates, data.edges, baseline=lowest, fill=True, color=colour, alpha=0.25)
-        axis.set(ylim=(0, rates.max() * 1.1 + 1), ylabel="per second", title=_SERVED[kind])
+        top = _draw_demand(axis, data.edges, part) if "attack_per_s" in part else rates.max() * 1.1
+        axis.set(ylim=(0, top + 1), ylabel="per second", title=_SERVED[kind] + whose)
         axis.yaxis.set_major_formatter(thousands)
     means = f"; means of {data.step_s:,} s, shaded down to the worst second"
     data.time_axis(axes[-1], means if data.step_s > 1 else "")
     return figure
+
+
+def _draw_demand(axis: Axes, edges: F64, rows: pl.DataFrame) -> float:
+    """Add what honest users offered and attackers got; return a top that leaves room for a key."""
+    lines = (("offered_per_s", "offered", INK, ":"), ("attack_per_s", "attackers", _ATTACK, "--"))
+    for column, label, colour, dashes in lines:
+        if rows[column].sum():
+            rates = rows[column].to_numpy()
+            axis.stairs(rates, edges, baseline=None, color=colour, lw=1, ls=dashes, label=label)
+    axis.legend(loc="upper right", ncols=3, fontsize=6, borderpad=0.1)
+    return 1.5 * float(rows.select("per_s", "offered_per_s", "attack_per_s").to_numpy().max())
 
 
 @style()
@@ -139,10 +152,13 @@ def latency(data: RunData, ax: Axes | None = None) -> Figure | None:
     rows = rows.with_columns(pl.col("kind").str.replace_all("_", " "), ms=pl.col("latency_s") * 1e3)
     figure, (axis,) = new_figure(data.caption, ax=ax)
     kinds = rows.partition_by("kind")
-    for part, colour in zip(kinds, _colours(part["kind"][0] for part in kinds), strict=True):
-        label = f"{part['kind'][0]} ({compact(int(part['count'].sum()))})"
+    names = [part["kind"][0].removesuffix(series.OF_ATTACKERS) for part in kinds]
+    for part, name, colour in zip(kinds, names, _colours(names), strict=True):
+        is_attack = name != part["kind"][0]
+        label = f"{name} of\nattackers" if is_attack else name
+        label += f" ({compact(int(part['count'].sum()))})"
         x, y = [part["ms"][0], *part["ms"]], [0, *part["within_percent"]]
-        axis.step(x, y, where="post", color=colour, label=label)
+        axis.step(x, y, where="post", color=colour, ls="--" if is_attack else "-", label=label)
     # The axis covers each kind from its 0.1th to its 99.99th percentile.
     within = pl.col("within_percent")
     ends = rows.filter(within > 0.1, within.shift(fill_value=0).over("kind") < 99.99)["ms"]
@@ -282,4 +298,6 @@ def _region_pairs(data: RunData, ax: Axes | None, percent: int, title: str) -> F
     axis.set_xticks(range(len(regions)), names, rotation=90, fontsize=6)
     axis.set_yticks(range(len(regions)), names, fontsize=6)
     axis.set(xlabel="receiver's region", ylabel="sender's region", title=f"{title} ({unit})")
+    if whose := series.whose_requests(data):
+        axis.set_title(f"{title} ({unit}),\n{whose.removeprefix(', ')}")
     return figure

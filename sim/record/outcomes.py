@@ -42,7 +42,7 @@ _OVER_A_LIMIT = frozenset(
 """Reasons for a refusal that mean too much load."""
 _REFUSED = _OVER_A_LIMIT | {"not_registered", "unknown_target", "store_full"}
 _EXPIRED = frozenset(("expired", "requester_offline"))
-_FLOODS = ("agent_spam", "registration_flood")
+FLOODS = ("agent_spam", "registration_flood")
 """The attacks that send requests of their own."""
 _WITH_ATTACKS = ("traffic", "flows", "latency")
 """The tables of requests. A table `attack_NAME` holds the attackers' part of each."""
@@ -86,7 +86,7 @@ def has_attack_traffic(tables: Tables) -> bool:
     if _has_rows(tables, "attack_traffic"):
         return True
     # A version that counts them apart also records `machines` for every run with agents.
-    if _has_rows(tables, "machines") or not _has_rows(tables, "faults", kind=_FLOODS):
+    if _has_rows(tables, "machines") or not _has_rows(tables, "faults", kind=FLOODS):
         return False
     raise NotRecorded(
         "the attackers' requests were not recorded apart: an earlier version made this run; "

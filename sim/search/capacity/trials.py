@@ -258,7 +258,7 @@ def backlog_growths(run: Run, *, calm: bool) -> Iterator[tuple[str, float | None
     """Yield each kind of agent request with the `growth` of its backlog, for every replicate."""
     for point, number in run.replicates():
         tables = partial(run.table, point=point, replicate=number)
-        outcomes = Outcomes(tables)
+        outcomes = Outcomes(tables, honest=True)
         kinds = tables("traffic").filter(lane="agents", outcome="offered").select("kind").unique()
         for kind in sorted(kinds.collect()["kind"]):
             requests = outcomes.of(kind)

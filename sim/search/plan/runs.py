@@ -211,7 +211,7 @@ def _unserved(tables: Tables, unreachable: float) -> Iterator[str]:
 
     No deployment can deliver the share of the messages whose receivers are `unreachable`.
     """
-    outcomes = Outcomes(tables)
+    outcomes = Outcomes(tables, honest=True)
     for group, kinds in GROUPS.items():
         requests = outcomes.of(*kinds)
         last = slice(len(requests.offered) * 3 // 4, None)

@@ -317,7 +317,7 @@ def _means(runs: Sequence[Mapping[str, int | None]], is_loaded: bool) -> Measure
         return fmean(run.get(name) or 0 for run in runs)
 
     def latency_ns(quantile: str) -> int | None:
-        name = f"{'commit' if is_loaded else 'block'}_latency_{quantile}_ns"
+        name = f"{'honest_commit' if is_loaded else 'block'}_latency_{quantile}_ns"
         times = [time for run in runs if (time := run.get(name)) is not None]
         if not times or not mean("blocks_committed"):
             return None
@@ -326,7 +326,7 @@ def _means(runs: Sequence[Mapping[str, int | None]], is_loaded: bool) -> Measure
 
     return Measured(
         blocks=mean("blocks_committed"),
-        transactions=mean("transactions_served") if is_loaded else None,
+        transactions=mean("honest_transactions_served") if is_loaded else None,
         latency_p50_ns=latency_ns("p50"),
         latency_p99_ns=latency_ns("p99"),
         has_halted=any(run.get("halted_since_ns") is not None for run in runs),

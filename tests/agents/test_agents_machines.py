@@ -99,7 +99,7 @@ def test_agents_count_at_the_first_of_their_gateways_that_is_up() -> None:
 
 def test_agents_count_at_the_gateways_to_which_they_failed_over() -> None:
     crashes = (MS, changes.NodeDown(0)), (MS, changes.NodeDown(1))
-    prompt = s.Failover(detection_ns=300 * MS, jitter_ns=0)
+    prompt = s.Failover(detection_ns=300 * MS, jitter_ns=0, timeout_ns=200 * MS)
     found = drained(SECOND, *crashes, traffic=(), shards=(2,), failover=prompt)
     connected = by_node(found.machines, "agents", 0)
     assert connected[2] + connected[3] == sum(connected) == 40

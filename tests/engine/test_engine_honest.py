@@ -138,7 +138,7 @@ def test_an_earlier_run_with_spam_has_no_honest_figures(calm: Ran, spammed: Ran)
     assert requests.count("served") == calm.metric("transactions_served")
 
 
-CLIENTS = {"rate": "200 /s", "batch": 5}
+CLIENTS = {"rate": "200 /s"}
 HALT = {"kind": "crash", "nodes": {"ids": [0, 1]}, "at": "2 s"}
 
 
@@ -159,18 +159,22 @@ def test_a_wait_that_has_not_reached_the_deadline_cannot_be_judged(tmp_path: Pat
 
 
 def test_a_region_has_its_own_share_under_the_stated_deadline(tmp_path: Path) -> None:
-    """Within a region a message takes less than the 40 ms that one between the regions does."""
+    """The eastern agents' only gateway is down, so they retry in the west after the deadline."""
     local = {"destinations": {"kind": "uniform", "locality": "100 %"}}
     agents = AGENTS | {"placement": [WEST, EAST], "workload": {"messages": flow("2 /s") | local}}
     expect = [
         {"metric": "served_in_time", "region": each, "at_least": "1 %"} for each in (WEST, EAST)
     ]
+    agents |= {"retries": {"timeout": "300 ms"}, "access": [{"delay": "5 ms", "loss": "0 %"}]}
+    agents["directory"] = {"shards": 1}
     sections = {"agents": agents, "duration": "2 s", "expect": expect}
-    done = on_disk(tmp_path, **sections, request_deadline="150 ms")
+    sections["validators"] = {"placement": {WEST: 3, EAST: 1}}
+    sections["faults"] = [{"kind": "crash", "nodes": {"ids": [3]}, "at": "1 ms"}]
+    done = on_disk(tmp_path, **sections, request_deadline="200 ms")
     west, east = (done.metric(f"served_in_time_in_{region}_ppm") for region in (WEST, EAST))
     assert metric_of(f"served_in_time_in_{WEST}").name == f"served_in_time_in_{WEST}_ppm"
     assert west == PPM
-    assert east < PPM
+    assert east == 0
     with pytest.raises(ScenarioErrors, match="needs rows per second"):
         scenario(tmp_path, **sections, record={"step": "2 s"})
 
@@ -183,6 +187,7 @@ def test_the_deadline_is_five_seconds_and_absent_from_a_scenario_without_it(tmp_
 
 MESSAGES = AGENTS | {"workload": {"messages": flow("3 /s")}}
 LAPSING = MESSAGES | {
+    "workload": {"messages": flow("3 /s"), "registrations": flow("0.01 /s")},
     "directory": {"registered": "70 %"},
     "sessions": {
         "kind": "weibull",

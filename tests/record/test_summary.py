@@ -250,6 +250,10 @@ def test_every_metric_counts_what_it_says(tmp_path: Path, detail: str) -> None:
         standing=Standing(750_000, 670_000, None),
     )
     assert {metrics.pop(name) for name in OPTIONAL} == {None}
+    # No row is an attacker's. The shares served in time have tests of their own.
+    honest = {name: metrics.pop(name) for name in list(metrics) if name.startswith("honest_")}
+    assert honest == {name: EXPECTED[name.removeprefix("honest_")] for name in honest}
+    assert None not in [metrics.pop(name) for name in list(metrics) if "served_in_time" in name]
     assert metrics == EXPECTED
     assert epoch_levels(run.table) == (0, 2, 1)
     assert run.table("blocks").filter(status="committed").collect().height == 3

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from sim.engine.build import Replicate
-from sim.engine.halts import core_of
 from sim.engine.validators.lockstep import LockstepCore
+from sim.engine.validators.node import core_of
 from sim.monitor.base import Violation
 from sim.monitor.progress import Liveness
 from sim.monitor.stall import explain_stall

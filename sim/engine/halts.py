@@ -14,13 +14,11 @@ from dataclasses import replace
 from typing import cast
 
 from sim.attacks.triggers import ByProbability, ByReputation, ByViews, Trigger
-from sim.engine.attacks.attach import AttackedCore, TimedAttack
+from sim.engine.attacks.attach import TimedAttack
 from sim.engine.build import Replicate
 from sim.engine.faults.resolve import fault_injections
 from sim.engine.faults.rollouts import RolloutState
-from sim.engine.validators.impairment import Machine
-from sim.engine.validators.lockstep import LockstepCore
-from sim.engine.validators.node import Core, Node
+from sim.engine.validators.node import Node, core_of
 from sim.faults.machine import Disk
 from sim.protocol.hosting.replica import Replica
 from sim.protocol.types import EpochParameters
@@ -178,14 +176,6 @@ def _movable(world: Replicate, down: set[int], struck_later: set[int]) -> Iterat
         site_stands = any(home == site and node not in down for node, home in enumerate(homes))
         if (has_moved or may_be_lost) and (site_stands or any(node.up for node in members)):
             yield from (node.id for node in members)
-
-
-def core_of(node: Node) -> Core:
-    """Return a validator's protocol state machine, whatever the engine has wrapped it in."""
-    core = node.validator
-    while isinstance(core, AttackedCore | Machine | LockstepCore):
-        core = core.core
-    return core
 
 
 def _saw_conflict(node: Node) -> bool:

@@ -233,7 +233,12 @@ class StallCauses:
         return self._with_quorum(self.phases)
 
     def _with_quorum(self, phases: Sequence[_Phase]) -> list[Blame]:
-        """Return the causes of phases in which a quorum could have signed."""
+        """Return the causes of phases in which a quorum could have signed.
+
+        Without the table `pauses`, nothing shows which leaders failed, or which votes were late.
+        """
+        if not self.conduct.is_recorded:
+            return []
         leaders = self._failed_leaders(phases, 1)
         if self._explains_views(leaders):
             return leaders

@@ -91,7 +91,7 @@ def _consequence(stall: StallCauses, blame: Blame) -> Iterator[str]:
     if blame.leaders and stall.conduct.copies("led").any():
         who = listed(map(str, blame.leaders), _LEADERS_NAMED)
         yield (
-            f"Views timed out in which validator{'s' if blame.leaders[1:] else ''} {who} had to "
+            f"Views failed in which validator{'s' if blame.leaders[1:] else ''} {who} had to "
             "propose or to collect the votes."
         )
     elif blame.leaders:

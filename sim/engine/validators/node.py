@@ -109,3 +109,11 @@ class Node:
     def take_over(self, attacked: CoreUnderAttack) -> None:
         """Replace the validator's state machine by one that is wrapped in attacks."""
         self.attacked = self.validator = attacked
+
+
+def core_of(node: Node) -> Any:
+    """Return a validator's protocol state machine, whatever the engine has wrapped it in."""
+    core: Any = node.validator
+    while hasattr(core, "core"):
+        core = core.core
+    return core

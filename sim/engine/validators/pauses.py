@@ -12,7 +12,7 @@ from heapq import heappush, heappushpop
 from typing import Any, Final
 
 from sim.engine.row_stream import RowStream
-from sim.engine.validators.node import Node
+from sim.engine.validators.node import Node, core_of
 from sim.monitor.base import kind_of
 from sim.protocol.baselines.hotstuff import HotStuff
 from sim.protocol.baselines.tendermint import Tendermint
@@ -77,12 +77,12 @@ class PauseRows:
         if 2 * (now_ns - self._commit_ns) < self._timer_ns:
             return
         self._note_queues(node, now_ns)
-        core: Any = node.validator
-        while hasattr(core, "core"):
-            core = core.core
+        self._note_leaders(core_of(node), node.id)
+
+    def _note_leaders(self, core: Any, observer: int) -> None:
         leaders = _leaders(core) if (core.epoch, core.view) > self._newest_view else []
         # A proposer's own timer may only pace its block.
-        if leaders and leaders[0] != node.id:
+        if leaders and leaders[0] != observer:
             self._newest_view = (core.epoch, core.view)
             for role, leader in zip(("proposer", "collector"), leaders, strict=False):
                 key = (leader, "led", role)
@@ -116,6 +116,9 @@ class PauseRows:
         """Write the rows of the wait that the end of the run interrupts, if it is unusual."""
         gap_ns = now_ns - self._commit_ns
         if gap_ns > self._timer_ns or gap_ns * max(1, self._gaps) > _OPEN_GAPS * self._commit_ns:
+            cores = [core_of(node) for node in self._nodes if node.up]
+            if cores:
+                self._note_leaders(max(cores, key=lambda core: (core.epoch, core.view)), -1)
             self._write(now_ns)
 
     def _disturbed(self, row: Mapping[str, Any]) -> None:

@@ -73,9 +73,16 @@ class ForkReasons:
         """Return the causes that cut links as the branches parted, unless twins did it too."""
         times = (from_ns, (from_ns + self._at_ns) // 2)
         links = (each for time_ns in times for each in self._course.links(time_ns).items())
-        cuts = list(dict.fromkeys(cause for cause, effect in links if not effect.passes.all()))
+        cuts = list(dict.fromkeys(cause for cause, each in links if self._divides(each.passes)))
         needs_none = any(cause.section == "adversaries" for cause in cuts)
         return [] if needs_none or any(s.kind == "long_range" for s in self._doubled) else cuts
+
+    def _divides(self, passes: F64) -> bool:
+        """Return whether links separate two validators that could each still gather a quorum."""
+        is_open = (passes * passes.T) > 0.5
+        is_open[:, self._nodes([spell.cause for spell in self._doubled])] = True
+        able = is_open @ self._weights >= self._quorum - ROUNDING
+        return not is_open[np.ix_(able, able)].all()
 
     def _clauses(self) -> list[str]:
         found = []

@@ -14,7 +14,7 @@ import numpy as np
 
 from sim.analysis.diagnosis.conduct import Conduct
 from sim.analysis.diagnosis.course import Course, LinkEffect, Mask, Spell
-from sim.analysis.diagnosis.quorums import Obstacle
+from sim.analysis.diagnosis.quorums import ROUNDING, Obstacle
 from sim.analysis.diagnosis.wording import Cause, shares_text, validators_text
 from sim.analysis.formatting import plural, time_text
 from sim.analysis.stats.intervals import F64
@@ -47,6 +47,8 @@ _WAITS = {
 """For each wait in the table `pauses`: its words, and the kinds on a validator that cause it."""
 _MISSING = 0.75
 """A validator withholds messages if it sends less than this share of what the others send."""
+_SLOWER = 1.1
+"""A link or a CPU that is slowed by less than this factor explains no wait."""
 _SLIGHT = 20
 """A fault that adds less than the view timer divided by this number explains no wait."""
 
@@ -91,8 +93,23 @@ class Situation:
     def obstacles(self) -> list[Obstacle]:
         """The obstacles of all causes."""
         found = [each for spell in self._spells if spell.nodes for each in self._of_spell(spell)]
-        found += [self._on_links(*each) for each in self._course.links(self.at_ns).items()]
-        return found + [each for what in _WAITS for each in self._waits(what)]
+        found += [self._on_links(*each) for each in self._links.items()]
+        found += [each for what in _WAITS for each in self._waits(what)]
+        return [each for each in found if each.matters(self._timer_ns)]
+
+    @cached_property
+    def _links(self) -> dict[Cause, LinkEffect]:
+        return self._course.links(self.at_ns)
+
+    @cached_property
+    def _excused(self) -> Mask:
+        """The validators whose missing messages show nothing, since they are down or cut off."""
+        absent = [s for s in self._spells if s.is_down or s.kind in (*UNABLE, "silent")]
+        excused = self._mask([node for spell in absent for node in spell.nodes])
+        if self._links:
+            is_open = np.logical_and.reduce([each.passes > 0 for each in self._links.values()])
+            excused |= self.weights @ is_open < self.quorum - ROUNDING
+        return excused
 
     @cached_property
     def _unsuspected(self) -> Mask:
@@ -106,7 +123,7 @@ class Situation:
         """The share of its signed messages that each validator sent; 1 where that is unknown."""
         conduct, consensus = self.conduct, self._course.scenario.consensus
         if (shares := conduct.taking_part(self._unsuspected)) is not None:
-            return shares
+            return np.where(self._excused, 1.0, shares)
         # With nobody to compare with, only a silence that outlasts every timer is evidence.
         is_long = conduct.to_ns - conduct.from_ns > consensus.longest_timer_ns
         if conduct.is_recorded and is_long and not self._unsuspected.any():
@@ -162,8 +179,11 @@ class Situation:
             return
         if spell.kind == "censor" and not settings.refuse_votes:
             return
-        # A clock cannot keep back some of the messages, but it can keep its timer from expiring.
-        limit = 0.01 if spell.kind == "clock_skew" else _MISSING
+        limit = _MISSING
+        if spell.kind == "clock_skew":
+            # A clock keeps back no messages, but a late one keeps its timer from expiring.
+            is_late = settings.behind_ns >= self._timer_ns or 2 * settings.rate_micro <= PPM
+            limit = ROUNDING if is_late else 0
         if spell.kind == "withhold":
             is_total = "votes" in settings.what and settings.victims is None
         else:
@@ -187,7 +207,8 @@ class Situation:
             return
         # A fork of the chain discards others' blocks, and each twin leads only its own side.
         is_certain = spell.kind in ("forking", "twins")
-        if nodes := tuple(n for n in spell.nodes if is_certain or n in self._failed):
+        failed = (node for node in spell.nodes if node in self._failed and not self._excused[node])
+        if nodes := spell.nodes if is_certain else tuple(failed):
             words = "proposed rival blocks" if is_certain else "had no proposal certified"
             words = "withheld proposals" if spell.kind == "withhold" else words
             leads = (~self._mask(nodes)).astype(np.float64)[:, None]
@@ -272,7 +293,8 @@ class Situation:
             return [Cause("setting", -1, "clouds.keys")] if has_service else found
         found += self._floods
         # A slight fault counts only if the chain stopped when it began.
-        slight = [s.cause for s in own if s.from_ns > max(0, self._from_ns - 2 * self._timer_ns)]
+        onset_ns = max(0, self._from_ns - 2 * self._timer_ns)
+        slight = [s.cause for s in own if s.from_ns > onset_ns and self._is_strong(s, _SLOWER)]
         return list(dict.fromkeys(found or slight)) or [Cause("resource", -1, what)]
 
     @cached_property
@@ -289,13 +311,16 @@ class Situation:
         strong = [s.cause for s in recent if s.cause in found and self._is_strong(s)]
         return strong or full
 
-    def _is_strong(self, spell: Spell) -> bool:
-        """Return whether a fault or an attack is severe enough to explain a wait by itself."""
+    def _is_strong(self, spell: Spell, factor: float = 2) -> bool:
+        """Return whether a fault or an attack is severe enough to explain a wait by itself.
+
+        A link or a CPU must have become slower by `factor`.
+        """
         settings = self._course.settings(spell.cause)
         if spell.kind == "throttle":
-            return bool(settings.bandwidth_left_ppm <= PPM // 2)
+            return bool(settings.bandwidth_left_ppm * factor <= PPM)
         if spell.kind == "slow_node":
-            return bool(getattr(settings, "factor_micro", 2 * PPM) >= 2 * PPM)
+            return bool(getattr(settings, "factor_micro", 2 * PPM) >= factor * PPM)
         if getattr(settings, "quota_nhz", None):
             return True
         stated = (getattr(settings, key, None) for key in ("write_ns", "delay_ns", "amount_ns"))

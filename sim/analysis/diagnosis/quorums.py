@@ -17,6 +17,8 @@ from sim.analysis.diagnosis.wording import Cause
 from sim.analysis.stats.intervals import F64
 
 ROUNDING = 1e-9
+_TRACE = 0.001
+_LATE = 0.02
 _PerLink: TypeAlias = F64 | float
 
 
@@ -37,6 +39,10 @@ class Obstacle:
     arrives: _PerLink = 1.0
     delay_ns: _PerLink = 0.0
     is_silence: bool = False
+
+    def matters(self, timer_ns: int) -> bool:
+        """Return whether it loses more than a trace of the votes, or takes up some of the timer."""
+        return bool(np.min(self.arrives) < 1 - _TRACE or np.max(self.delay_ns) > _LATE * timer_ns)
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -61,9 +67,13 @@ class RoundTrips:
         for each in self.obstacles:
             if each.cause in causes:
                 arrives, delay_ns = arrives * each.arrives, delay_ns + each.delay_ns
-        in_time = arrives ** (self.strain**2) * (delay_ns * self.strain <= self.timer_ns)
         size = len(self.weights)
-        reached: F64 = np.broadcast_to(in_time, (size, size)) @ self.weights
+        in_time = arrives ** (self.strain**2) * (delay_ns * self.strain <= self.timer_ns)
+        chances = np.broadcast_to(in_time, (size, size))
+        possible = (chances > 0) @ self.weights
+        # A leader that expects to lose less than half a vote usually gets all of them.
+        is_lossy = ((chances > 0) - chances).sum(axis=1) >= 0.5
+        reached: F64 = np.where(is_lossy, chances @ self.weights, possible)
         return reached * (self.weights > 0)
 
     def stops(self, causes: Collection[Cause], leaders: Sequence[int] | None = None) -> bool:

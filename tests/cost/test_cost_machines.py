@@ -60,7 +60,9 @@ def test_a_machine_gives_the_run_of_its_bandwidth_and_cores(tmp_path: Path) -> N
     stated = scenario(agents | network, workers={"consensus": 1, "agents": 1})
     same = sim.run(stated, out=tmp_path)
     assert named.digest == same.digest
-    assert station_loads(named, named.scenario) == station_loads(same, stated)
+    # Only a machine type says how many cores there are in all.
+    loads = [load for load in station_loads(named, named.scenario) if load.name != "cpu, whole"]
+    assert loads == station_loads(same, stated)
 
 
 def test_unknown_types_and_places_are_reported_at_their_keys(tmp_path: Path) -> None:

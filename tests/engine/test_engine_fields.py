@@ -457,6 +457,7 @@ def scenario_field_counts(kind: type[Any], module: str) -> bool:
     elif kind.__name__ in (
         "Validators",
         "Workers",
+        "HardwareFactors",
         "Candidates",
         "Sybils",
         "StateSync",

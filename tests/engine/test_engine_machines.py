@@ -7,10 +7,11 @@ from typing import Any
 
 import polars as pl
 import pytest
+from typer.testing import CliRunner
 
 import sim
 from sim.analysis.diagnosis.limits import RunLimits
-from sim.cli.main import main
+from sim.cli.main import app
 from sim.engine.machine_use import MachineAccount
 from sim.engine.probe import Probe
 from sim.engine.validators.servers import Servers
@@ -86,13 +87,15 @@ def test_the_same_traffic_fits_a_larger_machine() -> None:
     assert probe.metrics["utilisation_ppm"] == pytest.approx(1_344_000 / 4, rel=0.1)
 
 
-def test_cost_and_export_warn_of_an_overloaded_machine(overloaded, tmp_path: Path, capsys) -> None:
+def test_cost_and_export_warn_of_an_overloaded_machine(overloaded, tmp_path: Path) -> None:
     assert sim.cost(overloaded).warnings[0].startswith("This deployment is overloaded: from the")
     scenario = str(overloaded.path / "scenario.yaml")
     for number, more in enumerate(([], ["--run", str(overloaded.path)])):
-        assert main(["export", scenario, "--to", str(tmp_path / str(number)), *more]) == 0
-        assert "Overloaded: from the start" in " ".join(capsys.readouterr().out.split())
-    assert main(["export", "--to", str(tmp_path / "other"), "--run", str(overloaded.path)]) == 2
+        done = CliRunner().invoke(app, ["export", scenario, "--to", f"{tmp_path}/{number}", *more])
+        assert done.exit_code == 0
+        assert "Overloaded: from the start" in " ".join(done.output.split())
+    other = ["export", "--to", f"{tmp_path}/other", "--run", str(overloaded.path)]
+    assert CliRunner().invoke(app, other).exit_code == 2
 
 
 def test_an_overloaded_gateway_has_no_headroom(tmp_path: Path) -> None:
@@ -213,7 +216,8 @@ def test_an_unlimited_link_between_clouds_is_named_with_its_rate(tmp_path: Path)
     assert limits.account.between_clouds_bits_per_s() == pytest.approx(40.96e6, rel=0.03)
     (sentence,) = limits.unlimited
     assert sentence.startswith("The link between AWS and Azure is assumed to be unlimited")
-    assert not limits_of(clients("pbft", clouds, "clouds.tunnels={}", **sections)).unlimited
+    assert "clouds.tunnels" in limits_of(gateways(clouds)).unlimited[0]
+    assert not limits_of(gateways(clouds, "clouds.tunnels={}")).unlimited
     assert not limits_of(clients("pbft", **sections)).unlimited
     found = sim.capacity(scenario, precision=100, out=tmp_path, workers=0, progress=False)
     assert "assumed to be unlimited" in dict(sim.open_capacity(found.path).facts())["unlimited"]
@@ -230,3 +234,17 @@ def test_a_relief_doubles_each_machines_own_lane() -> None:
         for lane, factor in (("agents", 2), ("batches", 1), ("consensus", 1)):
             before = old.bits_per_s("uplink", lane, node)
             assert new.bits_per_s("uplink", lane, node) == pytest.approx(factor * before, rel=1e-5)
+
+
+def test_a_resource_that_fills_up_late_or_briefly_is_named() -> None:
+    """The executor is asked for 250 % of its time, from the first commit on."""
+    costs = {"rate": "2500 /s", "costs": {"verify": "0 s", "execute": "1 ms"}}
+    late = limits_of(clients("pbft", "consensus.min_block_interval=500 ms", clients=costs))
+    assert late.summary.startswith("from 1 s on, the limit is the CPU for executing transactions")
+    throttle = {"kind": "throttle", "nodes": {"ids": [3]}, "bandwidth_left": "3 %"}
+    brief = limits_of(
+        clients("pbft", duration="8 s", faults=[throttle | {"at": "3 s", "until": "5 s"}])
+    )
+    assert brief.limit is None
+    assert "the busiest is the downlink for consensus of validator 3" in brief.summary
+    assert "and it is full from 3 s to " in brief.summary

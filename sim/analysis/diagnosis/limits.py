@@ -9,6 +9,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from functools import cached_property, partial
 
+import numpy as np
+
 from sim.analysis.formatting import DIGITS, plural, rounded, time_text
 from sim.analysis.utilisation import (
     SATURATED_PPM,
@@ -85,27 +87,58 @@ class RunLimits:
     def _has_full_blocks(self) -> bool:
         return any(e.station == "block" and e.sustained_ppm > SATURATED_PPM for e in self.loads)
 
+    @cached_property
+    def _longest_full(self) -> tuple[ClassLoad, int, int] | None:
+        """The resource that was saturated for the most steps in a row, and from when to when."""
+        spells, step_s = [], self.account.step_s
+        for load in self.loads:
+            if load.peak_ppm >= SATURATED_PPM and load.station not in ("block", "flow"):
+                used = np.array(self.account.series(load.station, load.lane))
+                is_full = used * PPM >= SATURATED_PPM
+                edges = np.flatnonzero(np.diff(is_full, prepend=False, append=False)) * step_s
+                spells += [(load.name, int(a), int(b)) for a, b in edges.reshape(-1, 2)]
+        if not spells:
+            return None
+        name, first, end = max(spells, key=lambda spell: spell[2] - spell[1])
+        then = (load for load in machine_loads(self.account, first, end) if load.name == name)
+        from_ns, to_ns = first * SECOND_NS, min(end * SECOND_NS, self.account.ended_ns)
+        return next(((load, from_ns, to_ns) for load in then), None)
+
     @property
     def limit(self) -> ClassLoad | None:
         """The resource that limits the run, or None if none is full.
 
         If the blocks are full, that is also a resource which takes most of the time between them.
+        So is one that fills up only after the warm-up, and stays full for the second half.
         """
         busiest = self.busiest
-        is_full = busiest is not None and busiest.sustained_ppm >= SATURATED_PPM
-        return busiest if is_full or self._has_full_blocks else None
+        if self._has_full_blocks or (busiest and busiest.sustained_ppm >= SATURATED_PPM):
+            return busiest
+        if busiest is None or self._longest_full is None:
+            return None
+        load, from_ns, to_ns = self._longest_full
+        is_lasting = to_ns == self.account.ended_ns >= 2 * from_ns
+        return load if is_lasting and load.sustained_ppm >= SATURATED_PPM else None
 
     @property
     def summary(self) -> str:
         """A clause that says what limits the run; empty if the run does not record that."""
         if (busiest := self.busiest) is None:
             return ""
-        if self.limit is None:
+        if (limit := self.limit) is busiest:
+            full = "" if busiest.sustained_ppm >= SATURATED_PPM else "blocks are full, and "
+            return f"{full}the limit is the {self.described(busiest)}"
+        if self._longest_full is None:
             return f"no resource is saturated; the busiest is the {busiest.description}"
-        text = f"the limit is the {self.described(busiest)}"
-        if busiest.sustained_ppm < SATURATED_PPM:
-            return f"blocks are full, and {text}"
-        return text
+        load, from_ns, to_ns = self._longest_full
+        if limit is not None:
+            return f"from {_moment(from_ns)} on, the limit is the {self.described(limit)}"
+        where = load.located if load.sustained_ppm >= SATURATED_PPM else load.resource
+        which = "it" if where == busiest.located else f"the {where}"
+        return (
+            f"no resource is saturated throughout; the busiest is the {busiest.description}, and "
+            f"{which} is full from {_moment(from_ns)} to {time_text(to_ns)}"
+        )
 
     def described(self, load: ClassLoad) -> str:
         """Describe one of the `loads`, with its lane's share if that and not the link limits it."""
@@ -145,12 +178,11 @@ class RunLimits:
         first, regions = overloads[0], self.account.regions
         owner = f"validator {first.node} ({regions[first.node]})"
         others = len(dict.fromkeys(each.node for each in overloads)) - 1
-        began = time_text(first.from_ns) if first.from_ns else "the start"
         if first.station == "disk":
             owner = "every validator"
         more = f", as one of {others + 1:,} overloaded machines"
         return (
-            f"from {began} to {time_text(first.to_ns)}, {owner} needs "
+            f"from {_moment(first.from_ns)} to {time_text(first.to_ns)}, {owner} needs "
             f"{SHARE.approximate(first.used_ppm, DIGITS)} of its "
             f"{resource_name(first.station, WHOLE)}{more if others else ''}; "
             "the run does not slow down for that, so its results are too good"
@@ -190,6 +222,10 @@ class RunLimits:
         )
 
 
+def _moment(time_ns: int) -> str:
+    return time_text(time_ns) if time_ns else "the start"
+
+
 def _capped(shares: list[float]) -> list[float]:
     """Cap utilisations at 100 %: a service counts fully in the step in which it began."""
     return [min(1.0, share) for share in shares]
@@ -217,8 +253,10 @@ def unlimited_link(scenario: Scenario, bits_per_s: float, when: str = "") -> str
     """Return the sentence that says what the unlimited link between the clouds must carry."""
     places = (region.partition(":") for region in scenario.validators.regions())
     *others, last = dict.fromkeys(_CLOUDS.get(name, name) for name, colon, _ in places if colon)
+    rate = BANDWIDTH.approximate(round(bits_per_s), DIGITS)
+    # Only the main protocol can have tunnels.
+    remedy = "; `clouds.tunnels` limits it" if scenario.protocol.kind == "creto" else ""
     return (
         f"The link between {', '.join(others)} and {last} is assumed to be unlimited, and must "
-        f"carry {BANDWIDTH.approximate(round(bits_per_s), DIGITS)} one way{when}; "
-        "`clouds.tunnels` limits it."
+        f"carry {rate} one way{when}{remedy}."
     )

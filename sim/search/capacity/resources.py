@@ -14,7 +14,7 @@ from __future__ import annotations
 import dataclasses
 from dataclasses import dataclass, is_dataclass, replace
 from functools import reduce
-from operator import getitem
+from operator import attrgetter, getitem
 from typing import Any, Literal, TypeAlias, get_args
 
 from sim.engine.validators.servers import LEADER, Servers
@@ -27,7 +27,7 @@ from sim.scenario.validators import HardwareFactors
 from sim.search.capacity.resize import resized, why_fixed
 from sim.settings.fields import to_plain, yaml_key
 from sim.settings.load_tables import LoadTable
-from sim.settings.quantities import BANDWIDTH, DURATION
+from sim.settings.quantities import BANDWIDTH, DURATION, RATE, SIZE
 from sim.world.agents.settings import ClosedLoop
 from sim.world.cloud import tunnels
 
@@ -53,6 +53,7 @@ TRAFFIC = (
 """Counts that grow in proportion to both the load and the simulated time."""
 PACED = ("blocks_committed", "epochs", "consensus_messages")
 """Counts that grow in proportion to the simulated time alone."""
+_DIMENSIONS = {"_bits_per_s": BANDWIDTH, "_bytes": SIZE, "_nhz": RATE}
 _LANES = {
     "consensus": "consensus",
     "batches": "transaction batches",
@@ -280,8 +281,9 @@ def relief(scenario: Scenario, station: str, lane: str, node: int = 0) -> Relief
     if field is None or (doubled := _doubled(scenario, field.split("."))) is None:
         return None
     keys = [yaml_key(name) for name in field.split(".")]
-    values = (reduce(getitem, keys, to_plain(each)) for each in (scenario, doubled))
-    before, after = (f"{value:,}" if isinstance(value, int) else value for value in values)
+    dimension = next((each for end, each in _DIMENSIONS.items() if field.endswith(end)), None)
+    values = (attrgetter(field)(each) for each in (scenario, doubled))
+    before, after = (dimension.approximate(v, 4) if dimension else f"{v:,}" for v in values)
     return Relief(".".join(keys), before, after, doubled)
 
 

@@ -226,9 +226,9 @@ def _knee_text(points: Sequence[Point]) -> str:
         return f"No knee up to {most}." if peak.committed else "Nothing was committed."
     text = f"Knee at {significant(knee.committed)}/s and {milliseconds(latency.estimate)}"
     limit = points[-1].busiest.limit
-    cause = ", so the cause is unknown" if limit.startswith("no resource") else ""
-    words = f" At the highest load, {limit.replace(';', f'{cause};', 1)}." if limit else ""
-    return f"{text}; at most {most}.{words}"
+    if limit.startswith("no resource"):
+        limit = f"the cause is unknown, since at the highest load {limit}"
+    return f"{text}; at most {most}." + (f" {limit[0].upper()}{limit[1:]}." if limit else "")
 
 
 def _paired(measured: Sequence[Series], curves: Mapping[str, Scenario]) -> dict[Series, int]:

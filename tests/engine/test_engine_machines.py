@@ -248,3 +248,9 @@ def test_a_resource_that_fills_up_late_or_briefly_is_named() -> None:
     assert brief.limit is None
     assert "the busiest is the downlink for consensus of validator 3" in brief.summary
     assert "and it is full from 3 s to " in brief.summary
+
+
+def test_a_mesh_loads_the_uplinks_with_what_it_delivers() -> None:
+    mesh = clients("pbft", "consensus.dissemination={kind: mesh, fanout: 3}", duration="1 s")
+    sums = Probe(mesh).run().tables("machines").sum().collect()
+    assert sums["sent_bytes"].item() == pytest.approx(sums["received_bytes"].item(), rel=0.1)

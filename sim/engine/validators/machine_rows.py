@@ -64,20 +64,27 @@ class MachineRows:
             for n in nodes
         ]
         self._capacity_bytes, self._submitted_bytes = [0] * len(nodes), [0] * len(nodes)
-        self._closed_ns = 0
+        self._closed_ns = self._flooded_bytes = 0
         self.leaders = LeaderRows(rows, nodes)
 
-    def close_second(self, now_ns: int) -> None:
-        """Write the second that ends with `now_ns`."""
+    def close_second(self, now_ns: int, flooded_bytes: int = 0) -> None:
+        """Write the second that ends with `now_ns`.
+
+        `flooded_bytes` is what a mesh of peers has carried so far. Its single hops are not
+        simulated, so the validators that are up get equal shares of it.
+        """
         second, span_ns = (now_ns - 1) // SECOND_NS, now_ns - self._closed_ns
         self.leaders.close_second(now_ns)
         if not span_ns:
             return
         capacities = [node.links[0].capacity_bytes(now_ns) for node in self._nodes]
         submitted = self._submitted(now_ns) if self._submitted else self._submitted_bytes
-        rows = []
+        relays = [node.up for node in self._nodes]
+        relayed = (flooded_bytes - self._flooded_bytes) // max(1, sum(relays))
+        rows, self._flooded_bytes = [], flooded_bytes
         for node, directions in enumerate(self._meters):
             sent, received = (sum(m.take_bytes(now_ns, span_ns) for m in way) for way in directions)
+            sent += relayed if relays[node] else 0
             capacity = capacities[node] - self._capacity_bytes[node]
             from_clients = submitted[node] - self._submitted_bytes[node]
             rows.append((second, node, capacity, sent, received, 0, from_clients, 0))

@@ -153,7 +153,7 @@ def test_a_crash_loses_the_copies_that_had_not_left(tmp_path: Path) -> None:
 
 
 def test_a_backlog_follows_the_end_of_a_throttle(tmp_path: Path) -> None:
-    # At 0.1 % the lanes have 0.5 Mbit/s for 1.2. At that rate, the backlog would last another 1.4 s.
+    # The lanes have 0.5 Mbit/s for a load of 1.2. At that rate the backlog would last 1.4 s more.
     slow = {"kind": "throttle", "nodes": {"ids": [3]}, "bandwidth_left": "0.1 %"}
     slow |= {"at": "0 s", "until": "1 s"}
     run = ran(tmp_path, **batched(faults=[slow]))

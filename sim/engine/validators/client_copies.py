@@ -12,6 +12,7 @@ from collections import deque
 from collections.abc import Callable
 from typing import Final
 
+from sim.engine.event_queue import QueuedEvent
 from sim.engine.validators.node import Node
 from sim.engine.validators.traffic import Flow
 from sim.engine.validators.transport import Transport
@@ -33,10 +34,9 @@ _POLL_NS: Final = 10_000_000
 class Batch:
     """Consecutive transactions of one gateway, and which validators hold them."""
 
-    __slots__ = ("answers_ns", "due_ns", "filled_ns", "held_ns", "key", "ref")
-
     def __init__(self, ref: PayloadRef, validators: int, now_ns: int) -> None:
         self.ref = ref
+        self.gateway, self.transactions, self.size_bytes = ref.gateway, ref.tx_count, ref.size_bytes
         self.held_ns = [NEVER] * validators
         """The time from which each validator holds the batch, and has checked it."""
         self.held_ns[ref.gateway] = now_ns
@@ -53,8 +53,8 @@ class Batch:
 class _Route:
     """One direction between two validators."""
 
-    def __init__(self, source: Node, target: Node) -> None:
-        self.source, self.target = source, target
+    def __init__(self, copies: BatchCopies, source: Node, target: Node) -> None:
+        self.copies, self.source, self.target = copies, source, target
         self.owed: deque[tuple[Batch, Flow]] = deque()
         self.unanswered: list[Batch] = []
         """The batches from `target` that `source` has not been able to acknowledge yet."""
@@ -65,16 +65,25 @@ class _Route:
         self.mended_ns = self.arrives_ns = 0
 
 
-class _Copy:
+class _Copy(QueuedEvent):
+    """A batch on a route. It is scheduled for the earliest arrival of its last bit."""
+
     __slots__ = ("batch", "bits", "flow", "is_intact", "left_ns", "lives", "pair", "route")
 
     def __init__(
         self, route: _Route, batch: Batch, flow: Flow, pair: int, left_ns: int, bits: int
     ) -> None:
-        self.route, self.batch, self.flow = route, batch, flow
-        self.pair, self.left_ns, self.bits = pair, left_ns, bits
+        self.route = route
+        self.batch = batch
+        self.flow = flow
+        self.pair = pair
+        self.left_ns = left_ns
+        self.bits = bits
         self.lives = route.source.life, route.target.life
         self.is_intact = True
+
+    def run(self) -> None:
+        self.route.copies.cross(self)
 
 
 class BatchCopies:
@@ -96,7 +105,7 @@ class BatchCopies:
         self._first, self._resent, self._pulled = map(
             transport.traffic.batch_flow, ("transaction_batch", "resent_batch", "pulled_batch")
         )
-        self._routes = [[_Route(one, other) for other in self._nodes] for one in self._nodes]
+        self._routes = [[_Route(self, one, to) for to in self._nodes] for one in self._nodes]
         self._turns: list[deque[_Route]] = [deque() for _ in self._nodes]
         """For each sender, the routes that take turns on its busy uplink."""
         self._inboxes: list[deque[tuple[_Copy, int]]] = [deque() for _ in self._nodes]
@@ -108,7 +117,7 @@ class BatchCopies:
 
     def spread(self, batch: Batch) -> None:
         """Send a new batch from its gateway to all other validators."""
-        me, first = batch.ref.gateway, self._first
+        me, first = batch.gateway, self._first
         batch.key = begin(mix(self._key, me), batch.ref.first)
         routes, turns, lane = self._routes[me], self._turns[me], self._nodes[me].links[0].agents
         full_ns = self._queue.now_ns + _WINDOW_NS
@@ -148,7 +157,7 @@ class BatchCopies:
     def _send(self, route: _Route, batch: Batch, flow: Flow) -> None:
         """Put a copy on its sender's uplink. It does not overtake an earlier one of its route."""
         source, target, transport = route.source, route.target, self._transport
-        now, size, to = self._queue.now_ns, batch.ref.size_bytes, target.id
+        now, size, to = self._queue.now_ns, batch.size_bytes, target.id
         here, there, lane = source.region, target.region, source.links[0].agents
         pair = here * transport.traffic.regions + there
         left_ns = lane.send(now, size, to)
@@ -156,11 +165,12 @@ class BatchCopies:
             flow.offer(pair, size)
         else:
             self._leaving.append((lane.free_ns, flow, pair, size))
-        if tcp := self._tcp:
-            if route.connection is None:
-                route.connection = Connection(tcp.initial_window, nagle=tcp.nagle)
+        if route.connection is None and (tcp := self._tcp):
+            route.connection = Connection(tcp.initial_window, nagle=tcp.nagle)
+        if route.connection is not None:
             trip_ns = 2 * self._medians_ns[here][there]
-            left_ns = max(left_ns, route.connection.send(now, size, trip_ns, batch.filled_ns))
+            if (let_ns := route.connection.send(now, size, trip_ns, batch.filled_ns)) > left_ns:
+                left_ns = let_ns
         bits = proceed(batch.key, to) if flow is self._first else mix(batch.key, to, now)
         delay_ns = self._tables.delay_ns(here, there, bits)
         if self._is_lossy:
@@ -168,10 +178,12 @@ class BatchCopies:
         if transport.cross_tunnel is not None:
             delay_ns += transport.cross_tunnel(here, there, size, left_ns)
         arrives_ns = left_ns + delay_ns + target.links[1].agents.service_ns(size)
-        batch.due_ns[to] = route.arrives_ns = arrives_ns = max(arrives_ns, route.arrives_ns)
-        self._queue.at(arrives_ns, self._cross, _Copy(route, batch, flow, pair, left_ns, bits))
+        if arrives_ns > route.arrives_ns:
+            route.arrives_ns = arrives_ns
+        batch.due_ns[to] = route.arrives_ns
+        self._queue.schedule(route.arrives_ns, _Copy(route, batch, flow, pair, left_ns, bits))
 
-    def _cross(self, copy: _Copy) -> None:
+    def cross(self, copy: _Copy) -> None:
         """Decide the fate of a copy by the state of its sender and its link when it left."""
         source, to, life = copy.route.source, copy.route.target.id, copy.lives[0]
         if life != source.life and self._crashes_ns[source.id][life] < copy.left_ns:
@@ -212,7 +224,7 @@ class BatchCopies:
         """Pass a copy through its receiver's downlink."""
         target, now = copy.route.target, self._queue.now_ns
         if copy.lives[1] == target.life:
-            done_ns = target.links[1].agents.receive(now, copy.batch.ref.size_bytes)
+            done_ns = target.links[1].agents.receive(now, copy.batch.size_bytes)
             if done_ns > now:
                 copy.batch.due_ns[target.id] = done_ns
                 self._queue.at(done_ns, self._store, copy)
@@ -225,13 +237,12 @@ class BatchCopies:
         if copy.lives[1] != copy.route.target.life or not copy.is_intact:
             self._lose(copy, "receiver_down" if copy.is_intact else "link_rule")
             return
-        gateway, first, last, size = batch.ref
-        copy.flow.deliver(copy.pair, size)
+        copy.flow.deliver(copy.pair, batch.size_bytes)
         batch.due_ns.pop(to, None)
         if batch.held_ns[to] == NEVER:
-            batch.held_ns[to] = self._check(to, last - first + 1, self._queue.now_ns)
+            batch.held_ns[to] = self._check(to, batch.transactions, self._queue.now_ns)
             if batch.answers_ns is not None:
-                back = self._routes[to][gateway]
+                back = self._routes[to][batch.gateway]
                 back.unanswered.append(batch)
                 if len(back.unanswered) == 1:
                     self._acknowledge(back)
@@ -269,7 +280,7 @@ class BatchCopies:
     def _lose(self, copy: _Copy, reason: str) -> None:
         """Record a lost copy. A gateway owes it again, whereas a pull has to be repeated."""
         route, batch = copy.route, copy.batch
-        self._transport.traffic.lost_batch(reason, copy.flow, copy.pair, batch.ref.size_bytes)
+        self._transport.traffic.lost_batch(reason, copy.flow, copy.pair, batch.size_bytes)
         batch.due_ns.pop(route.target.id, None)
         if copy.flow is not self._pulled:
             route.owed.appendleft((batch, self._resent))
@@ -295,7 +306,7 @@ class BatchCopies:
 
         It pulls the batch from another holder if its gateway cannot deliver it.
         """
-        now, route = self._queue.now_ns, self._routes[batch.ref.gateway][validator]
+        now, route = self._queue.now_ns, self._routes[batch.gateway][validator]
         if batch.due_ns.get(validator, -1) < now and (route.is_broken or not route.source.up):
             self._pull(batch, route.target)
         due_ns = batch.due_ns.get(validator, NEVER)

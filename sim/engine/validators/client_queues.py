@@ -94,8 +94,10 @@ class QueuedPayload(ClientPayload):
         ready = now_ns
         for ref in refs:
             if batch := self._batch_of(ref):
-                held_ns = batch.held_ns[validator]
-                ready = max(ready, held_ns if held_ns < NEVER else self._await(batch, validator))
+                if (held_ns := batch.held_ns[validator]) > ready:
+                    ready = (
+                        held_ns if held_ns < NEVER else max(ready, self._await(batch, validator))
+                    )
             elif not (0 <= ref.gateway < len(self._ended) and ref.last < self._ended[ref.gateway]):
                 return NEVER
         return ready

@@ -33,17 +33,20 @@ class Connection:
 
         `filled_ns` is the time by which later messages will have filled its last segment.
         """
-        at, flights = max(now_ns, self._sent_ns), self._flights
+        # Every copy of a batch passes here, so conditions stand in for the slower `min` and `max`.
+        at, flights = now_ns if now_ns > self._sent_ns else self._sent_ns, self._flights
         self._acknowledge(at)
         if halvings := (at - self._sent_ns) // (round_trip_ns + TIMEOUT_MARGIN_NS):
             self._window, self._used = max(self._least, self._window >> halvings), 0
         left = size_bytes
         while left:
-            part = min(left, self._window - self._flying)
-            if part > 0:
+            room = self._window - self._flying
+            if room > 0:
+                part = left if left < room else room
                 flights.append((at + round_trip_ns, part))
                 self._flying += part
-                self._used = max(self._used, self._flying)
+                if self._flying > self._used:
+                    self._used = self._flying
                 left -= part
             else:
                 at = flights[0][0]
@@ -55,7 +58,8 @@ class Connection:
         while self._flights and self._flights[0][0] <= now_ns:
             _, part = self._flights.popleft()
             self._flying -= part
-            self._window = max(self._window, min(self._window + part, 2 * self._used))
+            if self._window < 2 * self._used:
+                self._window = min(self._window + part, 2 * self._used)
 
     def _tail_ns(self, now_ns: int, round_trip_ns: int, filled_ns: int) -> int:
         """Return when a partial segment leaves under Nagle's algorithm."""

@@ -17,6 +17,7 @@ from typing import IO, Any
 
 from sim.engine.faults.resolve import fault_injections, link_rules
 from sim.engine.resolved import ResolvedScenario
+from sim.engine.validators.clients import ClientPayload
 from sim.engine.validators.peer_limits import limits_of
 from sim.engine.validators.processes import CopyDraws
 from sim.engine.validators.transport import repair_ns
@@ -78,7 +79,13 @@ class ProcessNode(LiveNode):
         injections = fault_injections(resolved.scenario, resolved.census)
         rules = link_rules(resolved.scenario, resolved.census, injections)
         self._rules = LinkRules(rules, resolved.regions)
+        self._downtimes = downtimes(resolved)
+        if isinstance(process.payload, ClientPayload):
+            process.payload.obey(self._rules, self._is_up, resolved.chance.key("clients/batches"))
         self._booked_ns = 0
+
+    def _is_up(self, node: int, now_ns: int) -> bool:
+        return not any(from_ns <= now_ns < until_ns for from_ns, until_ns in self._downtimes[node])
 
     def _clock_ns(self) -> int:
         """Return this thread's CPU time, less what has been charged to measured steps."""

@@ -189,7 +189,7 @@ class Tcp:
 @settings
 class ClientBatches:
     """Each validator sends its clients' transactions to all others in batches, using the agents'
-    share of its uplink. Blocks refer to batches, and a validator votes for a block once it has
+    share of the links. Blocks refer to batches, and a validator votes for a block once it has
     them."""
 
     size_bytes: Annotated[int, size("1 B", "1 GiB")]
@@ -198,8 +198,8 @@ class ClientBatches:
     """Time after which a batch is closed even if it is not full. Default: only full batches are
     closed."""
     acknowledged: Annotated[bool, Flag()] = False
-    """Whether a validator proposes one of its own batches only after more than two thirds of the
-    validators, or all that are up, have acknowledged it."""
+    """Whether a validator proposes one of its own batches only after validators with more than two
+    thirds of the weight, or all that are up, have acknowledged it."""
     tcp: Tcp | None = None
     """A model of TCP that delays batches at their sender. Default: only the bandwidth delays
     them."""
@@ -247,8 +247,8 @@ class Clients:
     size_bytes: Annotated[int, size("1 B", "1 MiB")] = 512
     """Size of one transaction."""
     batches: ClientBatches | None = None
-    """How transactions are disseminated ahead of the blocks. Default: every proposer knows them at
-    once, and they travel inside the blocks."""
+    """How transactions are disseminated ahead of the blocks. Default: every leader that can hear
+    their validator knows them at once, and they travel inside the blocks."""
     costs: ClientCosts | None = None
     """The CPU time of a transaction. `{}` selects measured values. Default: a transaction costs
     only the time to send it."""

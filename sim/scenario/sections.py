@@ -119,7 +119,7 @@ class Gossip:
 @settings
 class Mesh:
     """Every broadcast, votes too, floods a fixed random graph of peers. Only the first copy to
-    reach a validator is simulated and counted. Link rules act between origin and receiver."""
+    reach a validator is simulated and counted. Link rules act on each hop."""
 
     kind: Literal["mesh"]
     fanout: Annotated[int, Count(2, 1_000)]

@@ -9,7 +9,8 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from functools import partial
 from typing import TYPE_CHECKING
 
 from sim.engine.row_stream import RowStream
@@ -21,7 +22,7 @@ from sim.settings.load_tables import NS_NHZ
 from sim.world.agents.kinds import NEVER
 from sim.world.chance import mix
 from sim.world.latency_buckets import bucket_of
-from sim.world.network.links import added_ns, stopped
+from sim.world.network.links import LinkRules, added_ns, stopped
 from sim.world.recent import Recent
 
 if TYPE_CHECKING:
@@ -33,6 +34,10 @@ _BATCH_NS = 1_000_000
 """A batch holds the transactions that are submitted in this time, but at least one."""
 BLOCKS_AHEAD = 8
 """A leader is offered enough uncommitted batches to fill this many blocks."""
+
+
+def _is_running(nodes: list[Node], validator: int, now_ns: int) -> bool:
+    return nodes[validator].up
 
 
 class ClientPayload:
@@ -66,32 +71,36 @@ class ClientPayload:
         """The transactions of the current second, by region and outcome."""
         self._made = Recent(_MADE_KEPT)
         """The payloads that are known to consist of real batches. All voters ask the same."""
-        self._transport: Transport | None = None
-        """The simulated network; None in a real process, whose leader hears every gateway."""
-        self._key = 0
+        self._faults: tuple[LinkRules, Callable[[int, int], bool], int] | None = None
+        """The arguments of `obey`; None if every leader hears every gateway."""
+
+    def obey(self, links: LinkRules, is_up: Callable[[int, int], bool], key: int) -> None:
+        """Keep from a leader the transactions that link rules or crashes hold back.
+
+        `is_up` says whether a validator runs at a time. `key` seeds the draws of the rules.
+        """
+        self._faults = links, is_up, key
 
     def connect(self, transport: Transport, key: int) -> None:
         """Make the transactions cross a simulated network. `key` seeds their random draws."""
-        self._transport, self._key = transport, key
+        self.obey(transport.links, partial(_is_running, transport.nodes), key)
 
     def crashed(self, node: Node) -> None:
         """Drop the transactions that a validator is sending or receiving when it crashes."""
 
     def _heard(self, proposer: int, now_ns: int) -> list[tuple[int, int]]:
         """Return the gateways whose transactions reach a proposer, and up to which time they do."""
-        transport = self._transport
-        if not self._chained:
-            return [(proposer, now_ns)]
-        if transport is None:
-            return [(gateway, now_ns) for gateway in range(len(self._regions))]
-        heard, links = [], transport.links
-        for node in transport.nodes:
+        gateways = range(len(self._regions)) if self._chained else (proposer,)
+        if self._faults is None:
+            return [(gateway, now_ns) for gateway in gateways]
+        heard, (links, is_up, key) = [], self._faults
+        for gateway in gateways:
             verdict = None
-            if not links.idle and node.id != proposer:
-                bits = mix(self._key, node.id << 32 | proposer, now_ns)
-                verdict = links.judge(node.id, proposer, now_ns, bits)
-            if node.up and not stopped(verdict):
-                heard.append((node.id, max(0, now_ns - added_ns(verdict))))
+            if not links.idle and gateway != proposer:
+                bits = mix(key, gateway << 32 | proposer, now_ns)
+                verdict = links.judge(gateway, proposer, now_ns, bits)
+            if is_up(gateway, now_ns) and not stopped(verdict):
+                heard.append((gateway, max(0, now_ns - added_ns(verdict))))
         return heard
 
     def _submitted(self, now_ns: int) -> int:

@@ -52,12 +52,12 @@ def availability_text(run: Run, result: ReplicateResult) -> str:
     outage = f"up to {cut_off:,} cut off"
     if not has_stranded(metrics):
         outage += (
-            f", 99 % of them served again after {time_text(metrics['agent_recovery_time_ns'])}"
+            f", 99 % of them had one again after {time_text(metrics['agent_recovery_time_ns'])}"
         )
     if moves := metrics["agents_failed_over"]:
         outage += f"; {moves:,} failed over"
     lines = [
-        f"availability {_percent(metrics['agent_availability_ppm'] or 0)}, {lost} lost",
+        f"{_percent(metrics['agent_availability_ppm'] or 0)} had a running gateway, {lost} lost",
         outage,
     ]
     regions: dict[str, Availability] = {}

@@ -1,18 +1,23 @@
-"""The sentences that open a report: what happened, why, and what limits the network."""
+"""The sentences that open every summary: what happened, why, and what limits the network.
+
+Causes and limits are quoted from `sim.analysis.diagnosis`.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 from contextlib import suppress
 
-from sim.analysis.formatting import in_words, plural, rate_text, time_text
+from sim.analysis.diagnosis.wording import UNKNOWN, Incident, instant_text
+from sim.analysis.formatting import in_words, join, plural, time_text
+from sim.analysis.headlines import Headlines
+from sim.analysis.requests import in_time_shares, share_text
 from sim.analysis.results import readable_scenario, settings_text, shown_replicate, stored_results
-from sim.analysis.troubles import outcomes_of, troubles
-from sim.analysis.utilisation import SATURATED_PPM, ClassLoad, busiest_resource
 from sim.monitor.verdict import OUTCOMES
 from sim.record.runs import Run, RunError, StoredResult
 
-_NAMED_EVENTS = 3
+_FAR_BELOW_PPM = 100_000
+"""A group of requests is named if its share served in time is this far below that of all."""
 _VERDICTS = {
     "met": "met all expectations",
     "missed": "missed an expectation",
@@ -27,16 +32,25 @@ def answer(run: Run) -> list[str]:
     stored, scenario = shown_replicate(run), readable_scenario(run)
     if stored is None or scenario is None:
         return []
-    result = stored.result
-    scenario = scenario.points()[result.point].scenario
-    busiest = busiest_resource(run, scenario, result)
-    found = dict(troubles(run, scenario, result, outcomes_of(run, result), busiest))
-    happened = _happened(stored, found) + _events(run, stored)
-    if punished := result.metrics.get("offenders_punished"):
-        happened += f", and {plural(punished, 'validator')} {'were' if punished > 1 else 'was'}"
-        happened += " punished"
+    scenario = scenario.points()[stored.result.point].scenario
+    return answer_of(Headlines(run, scenario, stored.result), stored)
+
+
+def answer_of(lines: Headlines, stored: StoredResult) -> list[str]:
+    """Return the answer of a run or a study, from the replicate that is shown."""
+    run, found = lines.run, dict(lines.troubles)
+    happened = _happened(lines) + _events(run, stored)
+    if punished := stored.result.metrics.get("offenders_punished"):
+        happened += (
+            f"; {plural(punished, 'validator')} {'were' if punished > 1 else 'was'} punished"
+        )
     why = _why_collected(stored) if run.is_collected else _why(stored, found)
-    limit = _limit(found, busiest)
+    worst = next(iter(lines.diagnosis.incidents), None)
+    if worst is not None and worst.kind == "pause":
+        why += f"{', but' if stored.result.verdict == 'met' and not found else ';'} "
+        why += _pause(worst)
+    is_grave = worst is not None and worst.kind != "pause"
+    limit = _cause(worst) if worst and is_grave else lines.diagnosis.limits.summary
     if len(run.settings) == 1 and run.manifest["replicates"] == 1:
         sentences = [happened, why, limit]
     else:
@@ -44,42 +58,63 @@ def answer(run: Run) -> list[str]:
     return [f"{text[0].upper()}{text[1:]}.".replace("`", "") for text in sentences if text]
 
 
-def _happened(stored: StoredResult, found: Mapping[str, str]) -> str:
-    """Return the worst thing that happened to the chain, or else what it committed."""
-    result, when = stored.result, {label: text.partition(": ")[0] for label, text in found.items()}
-    if "forked" in found:
-        return f"honest validators committed conflicting blocks {when['forked']}"
-    for state in ("halted", "stalled"):
-        if state in found:
-            # The time is that of the last commit, which may precede the cause.
-            return f"the chain {state} {when[state].replace('since', 'after its last commit at')}"
-    lasted_ns = result.simulated_ns
-    text = f"the chain committed {plural(result.metrics.get('blocks_committed') or 0, 'block')}"
-    if transactions := result.metrics.get("transactions_committed"):
-        rate = rate_text(transactions, lasted_ns).replace("/s", " per second")
-        text += f" with {plural(transactions, 'transaction')} ({rate})"
-    text += f" in {time_text(lasted_ns)}"
+def _happened(lines: Headlines) -> str:
+    """Return the worst thing that happened, how honest users fared, and what was committed."""
+    result, found, users = lines.result, dict(lines.troubles), _users(lines)
+    worst = next(iter(lines.diagnosis.incidents), None)
+    if worst is not None and worst.kind != "pause":
+        what = worst.summary.partition(": ")[0]
+        return join(what[0].lower() + what[1:], users, by=", and ")
+    blocks = plural(result.metrics.get("blocks_committed") or 0, "block")
+    chain = f"the chain committed {blocks} in {time_text(result.simulated_ns)}"
+    text = join(users, chain, by=", and ")
     if "stranded" in found:
         agents = plural(result.metrics["agents_stranded"] or 0, "agent")
-        return f"the network left {agents} without a gateway, although {text}"
-    return f"the network was overloaded, although {text}" if "overloaded" in found else text
+        return f"the network left {agents} without a gateway: {text}"
+    if "overloaded" in found and lines.diagnosis.limits.overload:
+        return f"a machine was overloaded, so these figures are too good: {text}"
+    return f"the network was overloaded: {text}" if "overloaded" in found else text
+
+
+def _users(lines: Headlines) -> str:
+    """Return the share of honest requests served in time, and that of a group far below it."""
+    metrics = lines.result.metrics
+    if (share_ppm := metrics.get("served_in_time_ppm")) is None:
+        return ""
+    within = time_text(lines.scenario.deadline_ns)
+    text = f"honest users had {share_text(share_ppm)} of their requests served within {within}"
+    shares = in_time_shares(metrics)
+    group = min(shares, key=shares.__getitem__)
+    is_far_below = shares[group] < share_ppm - _FAR_BELOW_PPM
+    return f"{text} ({group}: {share_text(shares[group])})" if is_far_below else text
+
+
+def _pause(pause: Incident) -> str:
+    text = f"the chain paused for {time_text(pause.to_ns - pause.from_ns)}"
+    text += f" from {instant_text(pause.from_ns)} on" if pause.from_ns else " at the start"
+    return f"{text} ({UNKNOWN})" if pause.reason == UNKNOWN else f"{text}: {pause.reason}"
+
+
+def _cause(incident: Incident) -> str:
+    cause = "unknown" if incident.reason == UNKNOWN else f"that {incident.reason}"
+    return f"the cause of the {incident.kind} is {cause}"
 
 
 def _events(run: Run, stored: StoredResult) -> str:
-    """Name the kinds of attacks and faults that really began in a replicate."""
-    rows: list[tuple[str, str]] = []
+    """Name the attacks and faults that really began in a replicate, or count them if many."""
+    rows: list[tuple[str, str, int]] = []
     with suppress(RunError):
         table = run.table("faults", point=stored.result.point, replicate=stored.result.replicate)
-        begun = table.filter(event="begin").sort("time_ns").select("source", "kind")
+        begun = table.filter(event="begin").sort("time_ns").select("source", "kind", "index")
         rows = begun.unique(maintain_order=True).collect().rows()
     parts = []
     for noun in ("attack", "fault"):
-        kinds = [k.replace("_", " ") for s, k in rows if (s == "fault") == (noun == "fault")]
-        if kinds:
-            more = f" and {len(kinds) - _NAMED_EVENTS} more" if len(kinds) > _NAMED_EVENTS else ""
-            names = ", ".join(f"“{kind}”" for kind in kinds[:_NAMED_EVENTS])
-            parts.append(f"the {noun}{'s' * (len(kinds) > 1)} {names}{more}")
-    return f", in a run with {' and '.join(parts)}" if parts else ""
+        kinds = [k.replace("_", " ") for s, k, _ in rows if (s == "fault") == (noun == "fault")]
+        if len(kinds) > 1:
+            parts.append(plural(len(kinds), noun))
+        elif kinds:
+            parts.append(f"the {noun} “{kinds[0]}”")
+    return f", under {' and '.join(parts)}" if parts else ""
 
 
 def _why(stored: StoredResult, found: Mapping[str, str]) -> str:
@@ -87,7 +122,7 @@ def _why(stored: StoredResult, found: Mapping[str, str]) -> str:
     verdict = stored.result.verdict
     lines = [(what, seen) for what, outcome, seen in stored.lines if outcome == verdict]
     if verdict == "met" and found:
-        return "the scenario allows for this, and all its expectations were met"
+        return "no expectation of the scenario rules this out, so all were met"
     if verdict == "met" or not lines:
         return f"the run {_VERDICTS[verdict]}"
     what, seen = in_words(lines[0][0]), lines[0][1].partition(": ")[0]
@@ -105,25 +140,6 @@ def _why_collected(stored: StoredResult) -> str:
     if verdict != "met":
         seen = " and ".join(text for _, outcome, text in stored.lines if outcome == verdict)
     return f"these are the records of real validators: {seen}; expectations were not judged"
-
-
-def _limit(found: Mapping[str, str], busiest: ClassLoad | None) -> str:
-    """Describe why the chain stopped, who is stranded, or the resource nearest to its limit."""
-    if "forked" in found:
-        return ""
-    for state in ("halted", "stalled"):
-        # A stall whose text states no weights has no known cause.
-        if "of the weight" in (cause := found.get(state, "").partition(": ")[2]):
-            return cause
-    if "stranded" in found:
-        return found["stranded"].replace(": ", ", ", 1)
-    if "overloaded" in found:
-        return found["overloaded"].replace("\n", " ")
-    if busiest is None:
-        return ""
-    if busiest.sustained_ppm >= SATURATED_PPM:
-        return f"a resource was saturated, the {busiest.description}"
-    return f"no resource was saturated; the busiest was the {busiest.description}"
 
 
 def _tally(run: Run) -> str:

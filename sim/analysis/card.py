@@ -5,12 +5,14 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 from html import escape
+from textwrap import wrap
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from sim.scenario.model import Scenario
 
 _BADGES = {"met": "#00795a", "missed": "#9a6700", "violated": "#c0392b"}
+_ANSWER_COLUMNS = 98
 _WARNING = "#d55e00"
 _CELL = "padding:2px 14px 2px 0;vertical-align:top;border:0;white-space:pre-line"
 
@@ -53,13 +55,14 @@ class TextTable:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Card:
-    """A title with a verdict, labelled lines, a table and a footer. All fields are plain text.
+    """A title with a verdict, an answer, labelled lines, a table and a footer, in plain text.
 
     `warnings` and `lines` are (label, text) pairs; warnings come first and stand out.
     """
 
     title: str
     verdict: str = ""
+    answer: str = ""
     warnings: Sequence[tuple[str, str]] = ()
     lines: Sequence[tuple[str, str]] = ()
     table: TextTable | None = None
@@ -71,8 +74,9 @@ class Card:
         width = max((len(label) for label, _ in pairs), default=0) + 2
         lines = [label.ljust(width) + t.replace("\n", "\n" + " " * width) for label, t in pairs]
         body = [*lines, *(self.table.text() if self.table else ()), *filter(None, [self.footer])]
+        answer = wrap(self.answer, _ANSWER_COLUMNS, break_on_hyphens=False)
         head = f"{self.title}: {self.verdict}" if self.verdict else self.title
-        return "\n".join([head, *body]).replace("\n", "\n  ")
+        return "\n".join([head, *answer, *body]).replace("\n", "\n  ")
 
     def html(self) -> str:
         """Return the card as HTML that takes the colours of the page around it."""
@@ -86,12 +90,14 @@ class Card:
             for pairs, look in ((self.warnings, f";color:{_WARNING}"), (self.lines, ""))
             for label, text in pairs
         ]
+        answer = f'<div style="max-width:85ch;margin-top:6px">{escape(self.answer)}</div>'
         # The two classes keep MathJax from reading dollar signs in users' text as formulas.
         return (
             '<div class="tex2jax_ignore mathjax_ignore" style="display:inline-block;'
             f"border:1px solid #8885;border-left:4px solid {colour};border-radius:5px;"
             'padding:8px 12px;max-width:95%;overflow-x:auto">'
             f"<div><b>{escape(self.title)}</b>{badge if self.verdict else ''}</div>"
+            f"{answer if self.answer else ''}"
             f"{_table(rows)}{self.table.html() if self.table else ''}{_note(self.footer)}</div>"
         )
 

@@ -5,10 +5,12 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 
+from sim.analysis.answer import answer
 from sim.analysis.card import Card, TextTable, title_of
 from sim.analysis.directory import directory_lines
+from sim.analysis.expectations import verdict_lines
 from sim.analysis.formatting import join, percent, plural, quantity, time_text
-from sim.analysis.headlines import headlines, study_headlines
+from sim.analysis.headlines import headlines
 from sim.analysis.results import (
     HEADLINES,
     PointRow,
@@ -23,7 +25,7 @@ from sim.analysis.results import (
 )
 from sim.analysis.stats.sensitivity import sobol_of
 from sim.analysis.sweep_axes import MOST_METRICS
-from sim.analysis.troubles import TROUBLES
+from sim.analysis.troubles import TROUBLES, study_troubles
 from sim.monitor.verdict import tally
 from sim.record.runs import Run, RunError, read_result
 from sim.scenario.sweep import Sobol
@@ -154,7 +156,7 @@ def sobol_table(run: Run, metrics: Sequence[str], confidence: float) -> TextTabl
 
 
 def result_card(run: Run, verdict: str) -> Card:
-    """Return the summary of a run or a study: what went wrong, the main metrics, the evidence."""
+    """Return the summary of a run or a study: its answer, troubles, figures and evidence."""
     scenario, warnings = readable_scenario(run), []
     if run.state != "complete":
         remedy = "; sim.resume_study(result.path) finishes it" if run.state in ENDINGS else ""
@@ -169,7 +171,7 @@ def result_card(run: Run, verdict: str) -> Card:
         size = [time_text(each["simulated_ns"]) + " simulated" for each in _first_row(run)]
     else:
         with suppress(RunError):
-            warnings += study_headlines(run, scenario) if scenario is not None else []
+            warnings += study_troubles(run, scenario) if scenario is not None else []
         table = sobol_table(run, (), 0.95) or point_table(
             run, (), 0.95, _CARD_POINTS, default_metrics
         )
@@ -178,6 +180,7 @@ def result_card(run: Run, verdict: str) -> Card:
     return Card(
         title=str(run.manifest["scenario"]["name"]) if scenario is None else title_of(scenario),
         verdict=verdict,
+        answer=" ".join(answer(run)),
         warnings=warnings,
         lines=lines,
         table=table,
@@ -193,9 +196,7 @@ def _first_row(run: Run) -> list[dict[str, int]]:
 
 def _evidence(run: Run) -> list[tuple[str, str]]:
     """Return (outcome, text) for the lines of a run's verdict, the worst first."""
-    with suppress(RunError):
-        lines = [line.partition(": ")[::2] for line in run.summary.get("evidence", ())]
-        rest = len(lines) - _CARD_EVIDENCE
-        more = [("", f"{plural(rest, 'more line')} in verdict.lines")] if rest > 0 else []
-        return [*lines[:_CARD_EVIDENCE], *more]
-    return []
+    lines = [(line.outcome, f"{line.expectation}: {line.found}") for line in verdict_lines(run)]
+    rest = len(lines) - _CARD_EVIDENCE
+    more = [("", f"{plural(rest, 'more line')} in verdict.lines")] if rest > 0 else []
+    return [*lines[:_CARD_EVIDENCE], *more]

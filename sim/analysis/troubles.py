@@ -53,13 +53,6 @@ def honest_outcomes(run: Run, result: ReplicateResult) -> tuple[Outcomes | None,
         return outcomes, "" if outcomes is None else ", the attackers' included,"
 
 
-def troubles(
-    run: Run, scenario: Scenario, result: ReplicateResult, *_: object
-) -> Iterator[tuple[str, str]]:
-    """Yield (label, text) for each trouble of a replicate, given the scenario of its point."""
-    return troubles_of(Diagnosis(run, scenario, result))
-
-
 def troubles_of(diagnosis: Diagnosis) -> Iterator[tuple[str, str]]:
     """Yield (label, text) for each trouble of a diagnosed replicate."""
     for incident in filter(None, (diagnosis.fork, diagnosis.stop)):

@@ -24,12 +24,15 @@ if TYPE_CHECKING:
     import polars as pl
 
     from sim.engine.run import RunOutcome
-    from sim.record.runs import ReplicateResult, Run
+    from sim.monitor.verdict import VerdictLine
+    from sim.record.runs import Run
     from sim.scenario.model import Scenario
 
 app = typer.Typer()
 ROWS = 40
 """The most points that a printed table shows."""
+_FEW_LINES = 3
+_THE_REST = "`creto-sim show` on the folder below has the rest"
 TROUBLE_STYLES = {
     "forked": "red",
     "halted": "red",
@@ -41,19 +44,36 @@ Csv = Annotated[bool, typer.Option("--csv", help="Print the data as CSV instead.
 Json = Annotated[bool, typer.Option("--json", help="Print the data as JSON instead.")]
 
 
-def print_headlines(screen: Console, run: Run, scenario: Scenario, result: ReplicateResult) -> None:
-    """Print what went wrong in a replicate, then its throughput, outcomes and latency."""
-    from sim.analysis.headlines import headlines
+def print_glance(screen: Console, outcome: RunOutcome, scenario: Scenario | None) -> None:
+    """Print the answer of a run or study that has just ended, its troubles and its main figures."""
+    from sim.analysis.answer import answer, answer_of
+    from sim.analysis.headlines import Headlines
+    from sim.analysis.results import is_single, shown_replicate
+    from sim.record.runs import open_run
 
-    _print_labelled(screen, headlines(run, scenario, result))
+    if scenario is None or not any(result.tables for result in outcome.results):
+        return
+    run = open_run(outcome.path)
+    if is_single(run) and (stored := shown_replicate(run)) is not None:
+        lines = Headlines(run, scenario.points()[0].scenario, stored.result)
+        _print_answer(screen, answer_of(lines, stored))
+        _print_labelled(screen, lines.at_a_glance())
+    else:
+        _print_answer(screen, answer(run))
+        print_study_troubles(screen, run, scenario)
+
+
+def _print_answer(screen: Console, sentences: Sequence[str]) -> None:
+    if sentences:
+        print_hanging(screen, "", " ".join(sentences), "bold")
 
 
 def print_study_troubles(screen: Console, run: Run, scenario: Scenario | None) -> None:
     """Print in how many runs of a study the chain forked, halted, stalled or was overloaded."""
-    from sim.analysis.headlines import study_headlines
+    from sim.analysis.troubles import study_troubles
 
     if scenario is not None:
-        _print_labelled(screen, study_headlines(run, scenario))
+        _print_labelled(screen, study_troubles(run, scenario))
 
 
 def _print_labelled(screen: Console, lines: Sequence[tuple[str, str]]) -> None:
@@ -62,28 +82,29 @@ def _print_labelled(screen: Console, lines: Sequence[tuple[str, str]]) -> None:
 
 
 def print_verdict(screen: Console, outcome: RunOutcome) -> None:
-    """Print the verdict, its lines, and the time and memory that the run took."""
+    """Print each expectation that was not met, a count of the others, and the verdict.
+
+    The last line has the time and memory that the run took, and its digest.
+    """
+    from sim.analysis.expectations import with_remarks
     from sim.analysis.overview import ENDINGS
     from sim.monitor.verdict import tally
 
-    verdict = outcome.verdict
-    shown = list(verdict.lines)
+    verdict, is_one = outcome.verdict, len(outcome.results) == 1
+    lines = with_remarks(verdict.lines, outcome.results[0].metrics) if is_one else verdict.lines
+    # The few lines of a small study say how many runs met it, which no count replaces.
+    is_small_study = len(outcome.results) > 1 and len(lines) <= _FEW_LINES
+    shown = [line for line in lines if is_small_study or not line.is_plainly_met]
+    met = len(lines) - len(shown)
     if verdict.points and len(shown) > ROWS:
         shown = [line for line in shown if line.outcome == verdict.outcome][:ROWS]
-    if screen.is_terminal:
-        texts = (Column(head, ratio=1, overflow="fold") for head in ("expected", "found"))
-        lines = table(Column("", no_wrap=True), *texts)
-        for line in shown:
-            mark = Text(line.outcome, style=COLOURS.get(line.outcome, ""))
-            lines.add_row(mark, line.expectation, line.found)
-        screen.print(lines)
-    else:
-        for line in shown:
-            screen.out(str(line))
-    if left := len(verdict.lines) - len(shown):
+    _print_lines(screen, shown, wrapped=screen.is_terminal)
+    if left := len(lines) - met - len(shown):
         screen.out(f"{plural(left, 'more line')} in summary.json", style="dim")
     if verdict.points:
         screen.out(f"points: {tally([each.outcome for each in verdict.points])}; the worst decides")
+    count = f"met: {plural(met, 'other expectation' if shown else 'expectation')}"
+    screen.out(join(count if met and not verdict.points else "", _THE_REST, by="; "))
     ending = "" if outcome.state == "complete" else f" (the run {ENDINGS[outcome.state]})"
     screen.out(f"verdict: {verdict.outcome}{ending}", style=f"bold {COLOURS[verdict.outcome]}")
     peak_bytes = max((result.peak_memory_bytes for result in outcome.results), default=0)
@@ -95,6 +116,16 @@ def print_verdict(screen: Console, outcome: RunOutcome) -> None:
         by=", ",
     )
     screen.out(taken, style="dim")
+
+
+def _print_lines(screen: Console, lines: Sequence[VerdictLine], *, wrapped: bool) -> None:
+    """Print lines of a verdict, wrapped to the screen or whole for programs that read them."""
+    for line in lines:
+        if wrapped:
+            text = f"{line.expectation}: {line.found}"
+            print_hanging(screen, f"{line.outcome}: ", text, COLOURS.get(line.outcome))
+        else:
+            screen.out(str(line))
 
 
 def supervision_line(supervision: Mapping[str, int]) -> str:
@@ -136,9 +167,10 @@ def show(
 ) -> None:
     """Print the results of a run, a study or a capacity search, or a scenario with its defaults.
 
-    Results are means over the replicates of each point, with confidence intervals. --csv and --json
-    print one row for each replicate instead, with its settings and metrics; times are in seconds
-    and shares in per cent. A scenario is printed with its `extends` and overrides resolved.
+    A run has its answer, all its figures and every expectation. A study has means over the
+    replicates of each point, with confidence intervals. --csv and --json print one row for each
+    replicate instead, with its settings and metrics; times are in seconds and shares in per cent. A
+    scenario is printed with its `extends` and overrides resolved.
     """
     _check_format(csv, json)
     if table_ is not None and not (csv or json):
@@ -194,18 +226,19 @@ def _print_frame(frame: pl.DataFrame, csv: bool) -> None:
 
 def _show_run(run: Run, metrics: Sequence[str], confidence: float) -> None:
     from sim.analysis.answer import answer
+    from sim.analysis.expectations import verdict_lines
     from sim.analysis.overview import (
         checkpoint_count,
         first_directory_lines,
         first_headlines,
+        left_out,
         sobol_table,
     )
     from sim.analysis.results import is_single, readable_scenario
 
     screen = console()
     screen.out(f"{run.path}: {run.state}, {run.verdict}")
-    if sentences := answer(run):
-        print_hanging(screen, "", " ".join(sentences), "bold")
+    _print_answer(screen, answer(run))
     if "error" in run.manifest:
         screen.out(run.manifest["error"])
     if saved := checkpoint_count(run):
@@ -216,9 +249,16 @@ def _show_run(run: Run, metrics: Sequence[str], confidence: float) -> None:
         if not is_single(run):
             screen.out("replicate 0:", style="dim")
         _print_labelled(screen, lines)
-    print_points(screen, run, metrics, confidence)
     for line in first_directory_lines(run) if len(run.settings) == 1 else ():
         print_hanging(screen, "", line)
+    expectations = verdict_lines(run)
+    shown = expectations[:ROWS] if len(run.settings) > 1 else expectations
+    _print_lines(screen, shown, wrapped=True)
+    if left := len(expectations) - len(shown):
+        screen.out(f"{plural(left, 'more line')} in summary.json", style="dim")
+    # The table of a single run would only repeat the values of its expectations.
+    if metrics or not is_single(run) or run.state != "complete" or left_out(run):
+        print_points(screen, run, metrics, confidence)
     if (indices := sobol_table(run, metrics, confidence)) is not None:
         _print_table(screen, indices, len(indices.heads))
 

@@ -23,9 +23,8 @@ from sim.cli.exit_codes import (
     with_exit_code,
 )
 from sim.cli.results import (
-    print_headlines,
+    print_glance,
     print_points,
-    print_study_troubles,
     print_verdict,
     supervision_line,
 )
@@ -67,7 +66,7 @@ def run(
     ] = False,
     quiet: options.Quiet = False,
 ) -> int:
-    """Run a scenario and print its verdict.
+    """Run a scenario, and print its answer and its verdict. `creto-sim show` prints the rest.
 
     The first and the last line of the output are the path of the run. Ctrl-C and SIGTERM save a
     checkpoint within two simulated seconds and leave the run marked as interrupted; a second Ctrl-C
@@ -105,10 +104,10 @@ def run(
         outcome, code = _until_stopped(lambda: simulate(loaded, out, **recorded))
         _print_quietly(outcome)
         return code
-    with run_progress(screen) as status:
+    with run_progress(screen, sparse=True) as status:
         recorded |= {"progress": status, "phase": status.phase, "started": introduce}
         outcome, code = _until_stopped(lambda: simulate(loaded, out, **recorded))
-    _print_first_replicate(screen, outcome, loaded)
+    print_glance(screen, outcome, loaded)
     print_verdict(screen, outcome)
     _print_end(screen, outcome, loaded)
     return code
@@ -206,10 +205,7 @@ def _supervise(
         screen.out(outcome.path)
         return USAGE
     scenario = readable_scenario(run)
-    if is_single(run):
-        _print_first_replicate(screen, outcome, scenario)
-    else:
-        print_study_troubles(screen, run, scenario)
+    print_glance(screen, outcome, scenario)
     print_verdict(screen, outcome)
     if not is_single(run):
         screen.out(supervision_line(run.summary["supervision"]), style="dim")
@@ -221,7 +217,10 @@ def _supervise(
 
 
 def print_banner(screen: Console, scenario: Scenario) -> None:
-    """Print what is about to run, in a box; without a terminal, as plain lines."""
+    """Print what is about to run, in a box; without a terminal, as plain lines.
+
+    The box has the scenario's question without the explanations that follow it.
+    """
     from sim.engine.untested import foreseen
     from sim.scenario.data_notes import data_notes
     from sim.scenario.warnings import warnings_of
@@ -233,19 +232,12 @@ def print_banner(screen: Console, scenario: Scenario) -> None:
         for line in (f"{scenario.title}: {size_of(scenario)}", *notes, *warnings):
             screen.out(line)
         return
-    body = [Text(scenario.question), Text(), Text(size_of(scenario), style="dim")]
+    question, mark, _ = scenario.question.partition("? ")
+    body = [Text(question + mark.rstrip()), Text(size_of(scenario), style="dim")]
     body += [Text(note, style="dim") for note in notes]
     body += [Text(warning, style="yellow") for warning in warnings]
     title = Text(scenario.title, style="bold")
     screen.print(Panel(Group(*body), title=title, title_align="left", box=ROUNDED, padding=(0, 1)))
-
-
-def _print_first_replicate(screen: Console, outcome: RunOutcome, scenario: Scenario | None) -> None:
-    """Print the headlines of a single run, complete or not, if it has tables."""
-    from sim.record.runs import open_run
-
-    if scenario is not None and outcome.results and outcome.results[0].tables:
-        print_headlines(screen, open_run(outcome.path), scenario, outcome.results[0])
 
 
 def _resume_hint(path: Path, words: Sequence[str]) -> str:

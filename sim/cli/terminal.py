@@ -30,7 +30,7 @@ WIDEST = 110
 """The widest output. Longer lines are hard to read, however wide the terminal is."""
 COLOURS = {"met": "green", "missed": "yellow", "violated": "red", "inconclusive": "magenta"}
 COLOURS["not tested"] = "cyan"
-_BEFORE_UNIT = re.compile(r"(?<=\d) (?=%|(?:[num]?s|min|h)\b)")
+_BEFORE_UNIT = re.compile(r"(?<=\d) (?=%|(?:[num]?s|min|h|[kMGT]?(?:B|bit))\b)")
 
 
 class _TextConsole(Console):
@@ -61,7 +61,9 @@ def print_hanging(screen: Console, label: str, text: str, style: str | None = No
     # A no-break space keeps a number on one line with its unit.
     glued = _BEFORE_UNIT.sub("\N{NO-BREAK SPACE}", text).splitlines()
     lines = [
-        part.replace("\N{NO-BREAK SPACE}", " ") for line in glued for part in wrap(line, width)
+        part.replace("\N{NO-BREAK SPACE}", " ")
+        for line in glued
+        for part in wrap(line, width, break_on_hyphens=False)
     ]
     screen.out(label + f"\n{' ' * len(label)}".join(lines), style=style)
 

@@ -107,6 +107,12 @@ class VerdictLine(NamedTuple):
     def __str__(self) -> str:
         return f"{self.outcome}: {self.expectation}: {self.found}"
 
+    @property
+    def is_plainly_met(self) -> bool:
+        """Whether it is met, without a remark that some part of the scenario went untested."""
+        has_remark = any(words in self.found for words in (NOT_TESTED, "never applied"))
+        return self.outcome == "met" and not has_remark
+
 
 @dataclass(frozen=True, slots=True)
 class Verdict:

@@ -26,6 +26,8 @@ if TYPE_CHECKING:
 
 PLAIN_EVERY_S = 5.0
 """Wall-clock time between two plain progress lines, seconds."""
+_SPARSE_GROWTH, _SPARSE_LONGEST_S = 3, 600.0
+"""Sparse progress lines come after ever longer waits, to leave the screen to the result."""
 _FRAMES_PER_S = 10
 _WAITING = "waiting for workers"
 _HELD_S = 0.5
@@ -76,15 +78,19 @@ class Pace:
 
 @contextmanager
 def live_line(
-    screen: Console, line: Callable[[], str], below: Callable[[], RenderableType] = Text
+    screen: Console,
+    line: Callable[[], str],
+    below: Callable[[], RenderableType] = Text,
+    *,
+    sparse: bool = False,
 ) -> Iterator[Callable[[str], None]]:
     """Display `line()` while the context lasts; yield a function that prints one more plain line.
 
     A terminal redraws it ten times per second, with `below()` under it. Elsewhere it is printed
-    every few seconds.
+    every few seconds or, if `sparse`, after ever longer waits.
     """
     if not screen.is_terminal or screen.is_dumb_terminal:
-        with _plain_lines(screen, line) as print_line:
+        with _plain_lines(screen, line, sparse) as print_line:
             yield print_line
         return
     from rich.live import Live
@@ -105,7 +111,9 @@ def live_line(
 
 
 @contextmanager
-def _plain_lines(screen: Console, line: Callable[[], str]) -> Iterator[Callable[[str], None]]:
+def _plain_lines(
+    screen: Console, line: Callable[[], str], sparse: bool
+) -> Iterator[Callable[[str], None]]:
     """Print `line()` whenever nothing was printed for `PLAIN_EVERY_S`; yield a print function.
 
     This serves pipes, files, and terminals that cannot move the cursor.
@@ -119,9 +127,12 @@ def _plain_lines(screen: Console, line: Callable[[], str]) -> Iterator[Callable[
         screen.out(text)
 
     def repeat() -> None:
-        while not ended.wait(max(0.0, last_s + PLAIN_EVERY_S - time.monotonic())):
-            if time.monotonic() - last_s >= PLAIN_EVERY_S:
+        growth = _SPARSE_GROWTH if sparse else 1
+        wait_s = PLAIN_EVERY_S * growth
+        while not ended.wait(max(0.0, last_s + wait_s - time.monotonic())):
+            if time.monotonic() - last_s >= wait_s:
                 print_line(line())
+                wait_s = min(wait_s * growth, _SPARSE_LONGEST_S)
 
     thread = threading.Thread(target=repeat, name="progress", daemon=True)
     thread.start()
@@ -193,11 +204,15 @@ class RunStatus:
 
 
 @contextmanager
-def run_progress(screen: Console) -> Iterator[RunStatus]:
-    """Display a run while the context lasts; yield the status that the run updates."""
+def run_progress(screen: Console, *, sparse: bool = False) -> Iterator[RunStatus]:
+    """Display a run while the context lasts; yield the status that the run updates.
+
+    With `sparse`, a pipe gets few lines and none at the end, where the run's result follows.
+    """
     status = RunStatus()
-    with live_line(screen, status.line) as print_line:
-        status.ended = print_line
+    with live_line(screen, status.line, sparse=sparse) as print_line:
+        if not sparse:
+            status.ended = print_line
         yield status
 
 

@@ -154,7 +154,8 @@ def test_run_prints_the_path_first_and_last(call: Callable[..., Result], here: P
     assert lines[0].startswith("results/small/")
     run = open_run(here / lines[0])
     assert (run.state, run.verdict) == ("complete", "met")
-    assert any(line.startswith("met: blocks_committed at least 2") for line in lines)
+    assert any(line.startswith("met: ") for line in lines)
+    assert "met: blocks_committed at least 2" in call("show", lines[0]).stdout
     assert "verdict: met" in lines
     assert "\x1b" not in result.stdout
 

@@ -84,7 +84,7 @@ def test_with_failover_the_agents_send_and_receive_again(tmp_path: Path) -> None
         assert not late_messages(done, "dropped", **{side: TEXAS})
     lines = lines_of(done, tmp_path)
     assert "stranded" not in lines
-    assert "99 % of them served again after" in lines["agents"]
+    assert "99 % of them had one again after" in lines["agents"]
 
 
 def test_a_limit_on_registrations_stretches_the_storm(tmp_path: Path) -> None:

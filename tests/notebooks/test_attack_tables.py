@@ -92,3 +92,5 @@ def test_an_attack_by_agents_is_drawn() -> None:
     assert table.select("attackers", "validators", "weight_percent").row(0) == (0, 7, 0)
     axes = sim.experiments.plot_attacks(table).axes
     assert words(axes[0].get_yticklabels())[0].endswith("by agents, without a validator")
+    assert axes[2].get_title(loc="left") == "Honest requests served in time (%)"
+    assert table["calm_served_percent"].item() == 100

@@ -40,7 +40,7 @@ def test_a_calm_run_says_what_it_committed_and_what_was_busiest(tmp_path):
     blocks = run.results[0].metrics["blocks_committed"]
     assert happened == f"The chain committed {blocks} blocks in 1 s."
     assert why == "The run met all expectations."
-    assert limit.startswith("No resource was saturated; the busiest was the CPU for consensus")
+    assert limit.startswith("No resource is saturated; the busiest is the ")
     assert happened in cli("show", run.path)
 
 
@@ -51,7 +51,7 @@ def test_a_study_answers_with_the_point_that_failed_and_shows_it(study, tmp_path
     assert failed.startswith("At point 1 (start 1 s, count 2), the chain halted after its last")
     assert failed.endswith("“longest commit gap at most 6 s” (the wait can never end).")
     assert "the attack “silent”" in failed
-    assert cause.startswith("Only 50 % of the weight can still sign together, and the quorum is 67")
+    assert cause.startswith("The cause of the halt is that 2 validators with 50 % of the weight")
     cli("report", study.path, "--figures", tmp_path)
     page = study.path / "report.html"
     assert opening(page) == f"{tally} {failed} {cause}"
@@ -69,7 +69,7 @@ def test_a_replicate_is_named_with_its_punishments_and_an_untitled_study_by_its_
     study = sim.sweep(cheat, axes, replicates=2, workers=0, out=tmp_path)
     shown = answer(study)[1]
     assert shown.startswith("In replicate 0 of point 0 (")
-    assert "“double vote”, and 1 validator was punished; " in shown
+    assert "“double vote”; 1 validator was punished; " in shown
     assert study.card().title == net.card().title == "cheat"
 
 

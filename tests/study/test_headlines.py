@@ -45,7 +45,7 @@ def test_a_halted_chain_is_said_to_stand_still_and_why(tmp_path: Path) -> None:
     # Half of all were submitted between the halt and second 13.
     assert "latency p50 > 7 s, p99 > 17 s" in found["transactions"]
     assert "overloaded" not in found
-    assert found["blocks"].endswith("longest time without a commit: 17 s")
+    assert found["blocks"].endswith("longest time without a commit: > 17 s")
     assert re.match(r"\d+ rules fired; critical: .*commits_stalled", found["alerts"])
 
 
@@ -140,7 +140,7 @@ def test_run_prints_the_headlines_before_the_verdict(tmp_path: Path) -> None:
     asked = scenario(tmp_path, duration="2 s", agents=AGENTS)
     (tmp_path / "brief.yaml").write_text(asked.to_yaml())
     said = call("run", tmp_path / "brief.yaml", "--out", tmp_path / "out").stdout.splitlines()
-    begins = ("blocks ", "transactions ", "messages ", "busiest ", "verdict: ")
+    begins = ("blocks ", "transactions ", "messages ", "machine needs ", "verdict: ")
     places = [next(i for i, line in enumerate(said) if line.startswith(b)) for b in begins]
     assert places == sorted(places)
     assert max(len(said[place]) for place in places) <= 80

@@ -20,18 +20,20 @@ from jinja2 import Environment, PackageLoader, StrictUndefined
 from sim.analysis.answer import answer
 from sim.analysis.card import title_of
 from sim.analysis.events import forks
+from sim.analysis.expectations import parsed, verdict_lines, with_remarks
 from sim.analysis.formatting import in_words, metric_label, quantity, time_text
-from sim.analysis.headlines import OUTCOME_WORDS, counted, headlines, study_headlines
+from sim.analysis.headlines import EVIDENCE, headlines
 from sim.analysis.replicate import RunData
+from sim.analysis.requests import OUTCOME_WORDS, by_attackers, counted, of_honest_users, share_text
 from sim.analysis.results import settings_text, shown_replicate
 from sim.analysis.series import utilisation
 from sim.analysis.stats.censored import survival_of, transaction_times
 from sim.analysis.stats.intervals import mean_interval
-from sim.analysis.troubles import TROUBLES
+from sim.analysis.troubles import TROUBLES, study_troubles
 from sim.analysis.utilisation import resource_name
 from sim.export.report.controls import compliance_section
 from sim.export.report.study import study_section
-from sim.monitor.verdict import tally
+from sim.monitor.verdict import VerdictLine, tally
 from sim.plots.catalogue import REPORT_PLOTS
 from sim.plots.style import svg
 from sim.record.asked import described
@@ -39,6 +41,7 @@ from sim.record.outcomes import GROUPS, OUTCOMES
 from sim.record.runs import Run, RunError, read_result, restored_metrics
 from sim.record.store import write_text
 from sim.record.summary import METRICS
+from sim.scenario.checks import HONEST
 from sim.scenario.load import load_scenario
 from sim.scenario.model import Scenario
 from sim.settings.quantities import SHARE, AtLeast
@@ -50,12 +53,11 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 NAME = "report.html"
 HEADLINES = (
-    "messages_offered",
-    "messages_delivered",
-    "delivery_share_ppm",
+    "served_in_time_ppm",
     "transactions_offered",
-    "transactions_committed",
-    "commit_share_ppm",
+    "transactions_served",
+    "messages_offered",
+    "messages_served",
     "transactions_refused_share_ppm",
     "messages_refused_share_ppm",
     "blocks_committed",
@@ -65,6 +67,17 @@ HEADLINES = (
     "longest_commit_gap_ns",
     "level_max",
 )
+"""The metrics of the tiles. Those of requests are the honest users', where the run records them."""
+_EARLIER = {
+    "transactions_served": "transactions_committed",
+    "messages_served": "messages_delivered",
+}
+"""The metrics that take the place of those which runs of the first release lack."""
+_TILE_NAMES = {
+    "served_in_time_ppm": "honest requests served in time",
+    "transactions_served": "transactions confirmed",
+    "messages_served": "messages delivered",
+}
 FIGURES = tuple(kind.draw for kind in REPORT_PLOTS.values())
 """The figures of a report, in order."""
 _MEANINGS = {metric.name: metric.meaning for metric in METRICS}
@@ -129,10 +142,14 @@ def content(run: Run) -> dict[str, Any]:
     sections = {name: whole(make, table) for name, (table, make) in SECTIONS.items()}
     lines, metrics = whole(_headlines) or [], restored_metrics(entry)
     troubles = [line for line in lines if line[0] in TROUBLES]
+    apart = [line for line in lines if line[0] in (EVIDENCE, "unlimited")]
+    apart += troubles if len(places) == 1 else []
     return {
         **sections,
-        "troubles": study_headlines(run, scenario) if len(places) > 1 else troubles,
-        "headlines": [line for line in lines if len(places) > 1 or line not in troubles],
+        "troubles": study_troubles(run, scenario) if len(places) > 1 else troubles,
+        "headlines": [line for line in lines if line not in apart],
+        "explanations": [text for label, text in lines if label == EVIDENCE],
+        "assumed": [text for label, text in lines if label == "unlimited"],
         "outcome_names": OUTCOME_WORDS.values(),
         "outcomes": _outcomes(metrics),
         "damaged": list(damaged),
@@ -142,10 +159,10 @@ def content(run: Run) -> dict[str, Any]:
         "question": scenario.question,
         "state": run.state,
         "verdict": run.verdict,
-        "evidence": [_line(text) for text in summary["evidence"]],
+        "evidence": _in_words(verdict_lines(run)),
         "by_point": tally(summary.get("point_verdicts", ())) if len(run.settings) > 1 else "",
         "tiles_of": of_point,
-        "first_evidence": [_line(text) for text in entry["evidence"]],
+        "first_evidence": _in_words(with_remarks(parsed(entry["evidence"]), metrics)),
         "tiles": _tiles(run, summary["replicates"], point),
         "of": f"replicate {replicate}{of_point}",
         "replicates": len(places),
@@ -220,47 +237,57 @@ def alert_rows(data: RunData) -> list[dict[str, Any]]:
     return rows.to_dicts()
 
 
-def _line(text: str) -> tuple[str, str, str]:
-    """Split a line of evidence into outcome, expectation and what was found."""
-    outcome, _, rest = text.partition(": ")
-    expectation, _, found = rest.partition(": ")
-    return outcome, in_words(expectation), in_words(found)
+def _in_words(lines: Sequence[VerdictLine]) -> list[tuple[str, str, str]]:
+    """Return the outcome, the expectation and what was found, for each line of a verdict."""
+    return [(line.outcome, in_words(line.expectation), in_words(line.found)) for line in lines]
 
 
 def _headlines(data: RunData) -> list[tuple[str, str]]:
-    """Return the lines that `creto-sim run` prints before the verdict, for the shown replicate."""
+    """Return the lines that `creto-sim show` prints, for the shown replicate."""
     stored = read_result(data.run.folder(data.point, data.replicate))
     return [] if stored is None else headlines(data.run, data.scenario, stored.result)
 
 
 def _outcomes(metrics: dict[str, int | None]) -> list[tuple[str, list[str]]]:
-    """Return a row for each group of requests: how many were offered, then each outcome."""
+    """Return a row of outcomes for each group of requests, with the attackers' rows last."""
+    theirs = {name: by_attackers(metrics, name) for name in metrics}
     rows = []
-    for group in GROUPS:
-        if f"{group}_served" in metrics and (offered := metrics[f"{group}_offered"]):
-            counts = (metrics.get(f"{group}_{outcome}") for outcome in OUTCOMES)
-            cells = ["-" if n is None else counted(n, offered) if n else "0" for n in counts]
-            rows.append((group, [f"{offered:,}", *cells]))
+    for whose, figures in (("", of_honest_users(metrics)), ("attackers' ", theirs)):
+        for group in GROUPS:
+            if f"{group}_served" in figures and (offered := figures[f"{group}_offered"]):
+                counts = (figures.get(f"{group}_{outcome}") for outcome in OUTCOMES)
+                cells = ["-" if n is None else counted(n, offered) if n else "0" for n in counts]
+                rows.append((whose + group, [f"{offered:,}", *cells]))
     return rows
 
 
 def _tiles(run: Run, entries: Sequence[dict[str, Any]], point: int) -> list[dict[str, str]]:
     """Return the name, value, meaning and uncertainty of each headline metric of a point."""
     of_point = [entry for entry in entries if entry["point"] == point]
-    chosen = [restored_metrics(entry) for entry in of_point]
+    whole = [restored_metrics(entry) for entry in of_point]
+    chosen = [of_honest_users(metrics) for metrics in whole]
+    has_attackers = chosen != whole
     tiles = []
-    for name in HEADLINES:
+    for name in (each if each in chosen[0] else _EARLIER.get(each, each) for each in HEADLINES):
         values = [value for m in chosen if (value := m.get(name)) is not None]
-        if not values or not (any(values) or name in ("delivery_share_ppm", "commit_share_ppm")):
+        if not values or not (any(values) or name == "served_in_time_ppm"):
             continue
         spread = ""
         if len(values) > 1:
             half = mean_interval(values).half_width
             spread = f"mean of {len(values)} replicates, ± {quantity(name, half)} (95 %)"
-        elif name == "commit_latency_p99_ns" and not isinstance(values[0], AtLeast):
+        elif name == "commit_latency_p99_ns" and not (
+            has_attackers or isinstance(values[0], AtLeast)
+        ):
             spread = _commit_spread(run, point, of_point[0]["replicate"])
         more = "> " if any(isinstance(value, AtLeast) for value in values) else ""
-        tile = {"name": metric_label(name), "value": more + quantity(name, fmean(values))}
+        label = _TILE_NAMES.get(name) or metric_label(name)
+        if has_attackers and HONEST + name in chosen[0]:
+            label += ", honest users"
+        value = more + quantity(name, fmean(values))
+        if name.endswith("_ppm") and len(values) == 1:
+            value = share_text(values[0])
+        tile = {"name": label, "value": value}
         tiles.append({**tile, "meaning": _meaning(name), "spread": spread})
     return tiles
 

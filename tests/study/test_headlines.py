@@ -51,7 +51,8 @@ def test_a_halted_chain_is_said_to_stand_still_and_why(tmp_path: Path) -> None:
 
 def test_a_stall_behind_a_saturated_link_is_also_an_overload(tmp_path: Path) -> None:
     clients = {"rate": "10000 /s", "size": "500 B", "batches": {"size": "50 kB"}}
-    network = {"bandwidth": "10 Mbit/s"}
+    # The lane has 5 Mbit/s for 30, while the link has room for the 10 that clients submit.
+    network = {"bandwidth": "40 Mbit/s", "consensus_share": "87.5 %"}
     found = lines(on_disk(tmp_path, duration="20 s", clients=clients, network=network))
     assert list(found)[:2] == ["stalled", "overloaded"]
     assert "uplink for transaction batches" in found["overloaded"]

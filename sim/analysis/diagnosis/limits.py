@@ -65,7 +65,8 @@ class RunLimits:
             return []
         found = machine_loads(self.account, self._first, self._end)
         found += block_loads(self.account, self._first)
-        return sorted(found, key=lambda load: -load.sustained_ppm)
+        # Full uplinks fill the downlinks too, but the backlog is at the senders.
+        return sorted(found, key=lambda load: (-load.sustained_ppm, load.station != "uplink"))
 
     @cached_property
     def busiest(self) -> ClassLoad | None:

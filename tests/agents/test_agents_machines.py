@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pickle
 from dataclasses import replace
 from typing import Any
 
@@ -15,7 +16,7 @@ from sim.world.agents.plane import AgentPlane
 from sim.world.agents.tables import Drained
 from sim.world.chance import Chance
 from tests.agents.cases import MS, SECOND, Case, basic, network
-from tests.agents.scripts import run_script
+from tests.agents.scripts import rows, run_script
 
 LANE_BPS = 400_000
 
@@ -83,6 +84,23 @@ def test_refused_spam_loads_the_link_of_the_spammers_gateway_alone() -> None:
     assert offered - 2_000 <= first <= offered
     assert others == [0, 0, 0, 0]
     assert 0 < delivered <= found.machines["to_users_bytes"].sum() <= 10_000 < first / 5
+
+
+def test_a_checkpoint_keeps_the_counts_of_machines_and_of_attackers() -> None:
+    flood = p.Flood(
+        who=p.Chosen(random=3), kind=kinds.TRANSACTION, rate_nhz=10**10, size_bytes=5_120
+    )
+    plane = AgentPlane(basic(assaults=(flood,)), network(2), Chance(1, 0))
+    plane.apply(changes.Attack(0, True))
+    plane.advance(750 * MS)
+    found = []
+    for each in (pickle.loads(pickle.dumps(plane)), plane):
+        each.advance(1_200 * MS)
+        each.commit(each.new_refs(0, 1_200 * MS), 1_200 * MS)
+        found.append(rows(each.drain(final=True)))
+    assert found[0] == found[1]
+    assert found[0]["machines"]
+    assert found[0]["attack_latency"]
 
 
 def test_agents_count_at_the_first_of_their_gateways_that_is_up() -> None:

@@ -38,7 +38,7 @@ Field = tuple[type[Any], str]
 HOSTED = Path(__file__).parents[2] / "scenarios/networks/hosted_validators.csv"
 
 NOT_THE_ENGINE_S: dict[str, tuple[str, ...]] = {
-    "Scenario": ("schema_version", "question", "sweep", "until"),
+    "Scenario": ("schema_version", "question", "sweep", "until", "request_deadline_ns"),
     "Grid": ("grid",),
     "Sobol": ("sobol", "base", "draw"),
     "Zip": ("zip",),
@@ -60,7 +60,8 @@ NOT_THE_ENGINE_S: dict[str, tuple[str, ...]] = {
 """What a scenario says to readers, and what studies read: sweeps, whose points are scenarios of
 their own, and when replicates are enough; and what rules that are exported tell, what deployment
 plans and bills alone are made of, what says how to read a file when the scenario is loaded,
- and what a topology promises, which its own rules hold it to."""
+ and what a topology promises, which its own rules hold it to. The engine reads the deadline through
+a property of the scenario, and `test_engine_honest.py` tests its effect."""
 
 
 def reachable(kind: Any, found: dict[type[Any], None] | None = None) -> list[type[Any]]:

@@ -187,8 +187,8 @@ class MachineAccount:
             parts.append(_rows(cores, "shared core", "consensus", pl.col("busy_ns")))
         if self.scenario.agents is not None:
             admitted = self._stations.filter(pl.col("class") == "ingress")
-            each_ns = SECOND_NS**2 / self.scenario.agents.admission.rate_nhz
-            parts.append(_rows(admitted, "admission", "agents", pl.col("served") * each_ns))
+            share = pl.col("served") / (self.scenario.agents.admission.rate_nhz / SECOND_NS)
+            parts.append(_rows(admitted, "admission", "agents", share * SECOND_NS))
         # An interrupted run may have rows of the second in which it stopped.
         return pl.concat(parts).filter(self._span_ns > 0)
 

@@ -308,6 +308,8 @@ class AccessLink:
 
     def set_rate(self, bits_per_s: int, now_ns: int = 0) -> None:
         """Change the link's rate, to start or end a throttle. Both lanes keep their shares."""
+        if bits_per_s == self.bits_per_s:
+            return  # Setting the lanes again would end what they have borrowed.
         rates = self._split(bits_per_s)
         self._earlier_bytes, self._rate_since_ns = self.capacity_bytes(now_ns), now_ns
         self.bits_per_s = bits_per_s

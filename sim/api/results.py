@@ -15,6 +15,7 @@ from sim.analysis import compare as comparisons
 from sim.analysis import frames
 from sim.analysis.card import Card, Displayed
 from sim.analysis.compare import Comparison
+from sim.analysis.diagnosis import Diagnosis, diagnose
 from sim.analysis.overview import default_metrics, result_card
 from sim.analysis.results import stored_results, stored_scenario
 from sim.analysis.timeline import timeline_frame
@@ -262,6 +263,10 @@ class Result(Displayed, Run):
         return write_viewer(
             self, out, point=point, replicate=replicate, from_ns=from_ns, to_ns=to_ns
         )
+
+    def diagnosis(self, point: int = 0, replicate: int = 0) -> Diagnosis:
+        """Return why a replicate stalled, halted or forked (`incidents`), and its `limits`."""
+        return diagnose(self, point, replicate)
 
     def __reduce__(self) -> tuple[type[Result], tuple[object, ...]]:
         return Result, (self.path, self.manifest, self._fresh)

@@ -15,13 +15,57 @@ consensus: {timer_base: 300 ms, min_block_interval: 50 ms, epoch_blocks: 10, tim
 """
 OWN_SETTINGS = {
     "late": "duration: 3 s\nconsensus: {timer_base: 5 s, min_block_interval: 50 ms}\n",
+    "throttle": "duration: 6 s\nconsensus: {timer_base: 300 ms, epoch_blocks: 14}\n",
+    "late_fork": "duration: 20 s\nconsensus: {timer_base: 300 ms, min_block_interval: 50 ms, "
+    "epoch_blocks: 14, leader_reputation: {}}\n",
+    "spam": "duration: 12 s\n"
+    "consensus: {timer_base: 2 s, epoch_blocks: 14, leader_reputation: {}}\n",
     "certified": "duration: 1 s\nconsensus: {timer_base: 200 ms, min_block_interval: 50 ms}\n",
 }
 """The lines that replace `COMMON` in some scenarios."""
 SEVEN = "validators: {count: 7, placement: {aws:us-gov-west-1: 4, aws:us-gov-east-1: 3}}\n"
 LOCAL = "validators: {count: %d, placement: [aws:us-gov-west-1]}\n"
 MARKUP = "<img src=x onerror=window.hit=1></script><b>&amp;"
+BY_STAKE = "weights: {stake: 100 %, reputation: 0 %, uptime: 0 %}\nquorum: {adaptive: false}\n"
 SCENARIOS = {
+    "throttle": BY_STAKE
+    + """\
+validators: {count: 10, placement: [aws:us-gov-west-1, aws:us-gov-east-1]}
+adversaries: [{kind: stake_grinding, nodes: {ids: [0, 1, 2, 3]}}]
+faults: [{kind: throttle, nodes: {ids: [4, 5, 6, 7, 8, 9]}, at: 1 s, bandwidth_left: 0.01 %}]
+""",
+    "late_fork": BY_STAKE
+    + """\
+validators:
+  count: 12
+  placement: [aws:us-gov-west-1, aws:us-gov-east-1, az:usgovvirginia]
+  stake:
+    kind: listed
+    amounts: [9000000, 7000000, 5000000, 600000, 500000, 400000, 400000, 300000, 300000, 200000,
+              200000, 100000]
+adversaries:
+  - kind: twins
+    nodes: {stake: 18 %, identities: 4}
+    sides: [{ids: [0, 1, 7]}, {ids: [2, 3, 4, 5, 6, 8, 9, 10, 11]}]
+""",
+    "spam": BY_STAKE
+    + """\
+network: {bandwidth: 10 Gbit/s, flow_limit: 5 Gbit/s, consensus_share: 60 %}
+validators:
+  count: 10
+  placement: [aws:us-gov-west-1, aws:us-gov-east-1]
+  workers: {consensus: 8, agents: 8}
+agents:
+  count: 2000
+  placement: [aws:us-gov-west-1, aws:us-gov-east-1]
+  failover: {}
+  workload:
+    messages: {arrivals: {kind: poisson, rate: 0.22 /s}}
+    transactions: {arrivals: {kind: poisson, rate: 0.1 /s}}
+adversaries:
+  - {kind: agent_spam, agents: {random: 30}, what: transactions, rate: 100 /s, size: 1 MiB,
+     start: 2 s}
+""",
     "outage": SEVEN + "faults: [{kind: region_outage, regions: [aws:us-gov-east-1], at: 1 s}]",
     "isolation": SEVEN
     + "faults: [{kind: region_outage, regions: [aws:us-gov-east-1], at: 1 s, cut_off: true}]",

@@ -9,7 +9,8 @@ from playwright.sync_api import expect, sync_playwright
 
 PATIENCE_MS = 120_000
 expect.set_options(timeout=PATIENCE_MS)
-RANGES = "[...document.querySelectorAll('.frame .plot')].map(plot => plot.layout.xaxis.range)"
+SHOWN = "section:not([hidden]) .frame .plot"
+RANGES = f"[...document.querySelectorAll('{SHOWN}')].map(plot => plot.layout.xaxis.range)"
 
 
 @pytest.fixture(scope="module")
@@ -49,8 +50,8 @@ def test_one_cursor_follows_the_mouse_in_all_charts(page) -> None:
     page.mouse.move(x, y)
     expect(page.locator("#readout")).to_contain_text("2 up, 2 down")
     assert float(page.inner_text("#now").split()[1]) == pytest.approx(3, abs=0.01)
-    lefts = [cursor.bounding_box()["x"] for cursor in page.locator(".cursor").all()]
-    assert lefts == pytest.approx([x] * 5, abs=1.5)
+    lefts = [cursor.bounding_box()["x"] for cursor in page.locator(".cursor:visible").all()]
+    assert lefts == pytest.approx([x] * 6, abs=1.5)
 
 
 def test_a_drag_zooms_all_charts(page) -> None:
@@ -59,7 +60,7 @@ def test_a_drag_zooms_all_charts(page) -> None:
     page.mouse.move(*place(page, "views", 2), steps=3)
     page.mouse.up()
     expect(page.locator("#validators .xaxislayer-above")).to_contain_text("1.4 s")
-    assert page.evaluate(RANGES) == [pytest.approx([1, 2], abs=0.02)] * 5
+    assert page.evaluate(RANGES) == [pytest.approx([1, 2], abs=0.02)] * 6
     assert page.is_hidden("#detail")
 
 

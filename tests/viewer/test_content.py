@@ -121,6 +121,38 @@ def test_a_fault_that_adds_to_a_halt_is_drawn_but_not_blamed(run_of) -> None:
     assert data["weight"]["signing"][-1] == pytest.approx(300 / 7, abs=0.05)
 
 
+def test_a_throttle_is_blamed_and_not_the_attackers_that_sign(run_of) -> None:
+    text, data = read(run_of("throttle").view())
+    assert "for the uplink (throttle, faults.0)" in text
+    assert not re.search("silent|grinding|attackers", text)
+    assert data["weight"]["voting"] == data["weight"]["signing"]
+    uplink = next(curve for curve in data["resources"] if "uplink" in curve["name"])
+    assert uplink["values"][0] < 50 < 99 < uplink["values"][-1]
+
+
+def test_a_fork_far_behind_the_chain_is_explained_and_drawn(run_of) -> None:
+    run = run_of("late_fork")
+    text, data = read(run.view())
+    assert "Fork at 19.5 s Honest validators committed different blocks from height 15 on" in text
+    assert "signed on both sides (twins, adversaries.0)" in text
+    assert not re.search("No honest validators|Cause unknown|validity", text)
+    assert {0, 1} <= set(data["blocks"]["branch"])
+    honest = run.table("commits").filter(pl.col("node") < 12).collect()["block"]
+    recorded = run.table("blocks").filter(pl.col("committed_ns") >= 0).collect()
+    assert set(recorded["block"]) == set(honest)
+    assert sorted(recorded.filter(height=15)["status"].cast(str)) == ["committed", "orphaned"]
+
+
+def test_an_overload_leads_with_the_requests_of_honest_users(run_of) -> None:
+    run = run_of("spam")
+    text, data = read(run.view())
+    waiting = run.results[0].metrics["honest_transactions_waiting"]
+    assert re.search(rf"overloaded from \d s on, {waiting:,} transactions of honest users", text)
+    curves = {curve["name"]: curve["values"] for curve in data["waiting"] + data["resources"]}
+    assert curves["transactions"][-1] == waiting
+    assert curves["uplink for transaction batches"][-1] > 90
+
+
 def test_a_chain_that_never_starts(run_of) -> None:
     text = read(run_of("stillborn").view())[0]
     assert "No commit at all From the start, 4 validators with 100 % of the weight" in text

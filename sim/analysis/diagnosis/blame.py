@@ -57,7 +57,7 @@ class Blame(NamedTuple):
         found = []
         for cause in self.causes:
             own = [each for each in self.trips.obstacles if each.cause == cause]
-            harm = [(1 - np.min(o.arrives), np.max(o.delay_ns), len(o.nodes)) for o in own]
+            harm = [(1 - np.min(o.arrives), np.max(o.delay_ns), np.size(o.arrives)) for o in own]
             found += [own[harm.index(max(harm))]] if own else []
         return found
 
@@ -242,6 +242,8 @@ class StallCauses:
         leaders = self._failed_leaders(phases, 1)
         if self._explains_views(leaders):
             return leaders
+        if self._explains_views(apart := self._leaders_apart(phases)):
+            return apart
         for strain in _STRAINS:
             if found := self._without_quorum(phases, strain):
                 return found + leaders
@@ -285,6 +287,20 @@ class StallCauses:
             if found:
                 return found
         return []
+
+    def _leaders_apart(self, phases: Sequence[_Phase]) -> list[Blame]:
+        """Return the causes that cut the links between the leaders of the failed views.
+
+        A commit needs leaders in a row on one side, even if each side has a quorum, as with twins.
+        """
+        found = []
+        for phase in sorted(phases, key=lambda each: -each.length_ns):
+            links = self.course.links(phase.situation.at_ns)
+            between = np.ix_(self._leaders, self._leaders)
+            if causes := [cause for cause, each in links.items() if not each.passes[between].all()]:
+                trips = self._trips(phase, 1, unasked=False)
+                found.append(Blame(phase, trips, causes, self._leaders))
+        return found
 
     def _explains_views(self, blames: Sequence[Blame]) -> bool:
         """Return whether failed leaders account for most views that timed out, and their time."""

@@ -220,7 +220,7 @@ class Diagnosis:
         if signing is None or quorum is None:
             return waited
         if kind == "stall" and signing >= quorum:
-            return f"{waited}, which may pass"
+            return f"{waited}, but commits may resume"
         is_close = SHARE.approximate(signing, DIGITS) == SHARE.approximate(quorum, DIGITS)
         able, needed = (SHARE.approximate(v, 6 if is_close else DIGITS) for v in (signing, quorum))
         lack = f"only {able} of the weight can still sign together, and the quorum is {needed}"

@@ -34,9 +34,9 @@ _SPOIL_VIEWS = (
 _FLOODS = ("invalid_signature_flood", "flood_blocks", "timeout_spam", ANY)
 _MORE_LOAD = ("agent_spam", "overload_burst")
 _WAITS = {
-    "cpu": ("waited up to {} for the CPU", ("slow_node", ANY)),
-    "uplink": ("waited up to {} for the uplink", ("throttle", ANY)),
-    "downlink": ("waited up to {} for the downlink", ("throttle", ANY)),
+    "cpu": ("faced waits of up to {} for the CPU", ("slow_node", ANY)),
+    "uplink": ("faced waits of up to {} for the uplink", ("throttle", ANY)),
+    "downlink": ("faced waits of up to {} for the downlink", ("throttle", ANY)),
     "held vote": ("voted up to {} late", ("slow_disk", "kms_throttle", "lazy_vote", ANY)),
     "held proposal": (
         "proposed up to {} late",
@@ -215,15 +215,15 @@ class Situation:
             yield Obstacle(spell.cause, f"{self._who(nodes)} {words}", nodes, arrives=leads)
 
     def _skewed(self, spell: Spell) -> Iterator[Obstacle]:
-        """Yield the obstacle of a fast clock, which gives up early, or a slow one, which leads
-        late."""
+        """Yield the obstacle of fast clocks, which give up early, or of late ones."""
         settings, mask = self._course.settings(spell.cause), self._mask(spell.nodes)
         rate = settings.rate_micro / PPM
-        pacing_ns = self._course.scenario.consensus.min_block_interval_ns
+        consensus = self._course.scenario.consensus
+        pacing_ns = consensus.min_block_interval_ns
         if rate > 1:
-            left_ns = int(self._timer_ns / rate)
-            words = f"gave up each view after {time_text(left_ns)}"
-            delay_ns = mask * float(self._timer_ns - left_ns)
+            left_ns = min(self._timer_ns, int(consensus.longest_timer_ns / rate))
+            words = f"gave up each view within {time_text(left_ns)}"
+            delay_ns = mask.astype(np.float64) * (self._timer_ns - left_ns)
         else:
             has_jumped = pacing_ns > 0 and spell.from_ns >= self._from_ns - self._timer_ns
             late_ns = pacing_ns * (1 / rate - 1) + (settings.behind_ns if has_jumped else 0)

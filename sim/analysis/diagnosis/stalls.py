@@ -34,9 +34,13 @@ def reason_of(stall: StallCauses) -> str:
     """Return the causes of a stall in a clause; empty if they are unknown."""
     named = {o.cause: f"{o.clause} ({o.cause})" for b in stall.blames[::-1] for o in b.obstacles}
     text = listed(named[cause] for cause in stall.causes if cause in named)
-    if stall.blames and all(blame.leaders for blame in stall.blames):
-        return f"leaders failed because {text}"
-    return text + (f", after the quorum had risen ({RAISED})" if stall.raisers else "")
+    if not stall.blames:
+        return ""
+    doubt = "probably " if all(blame.trips.strain > 1 for blame in stall.blames) else ""
+    if all(blame.leaders for blame in stall.blames):
+        return f"leaders failed {doubt}because {text}"
+    raised = f", after the quorum had risen ({RAISED})" if stall.raisers else ""
+    return f"{doubt and 'probably because '}{text}{raised}"
 
 
 def sentences_of(stall: StallCauses) -> Iterator[str]:

@@ -21,7 +21,7 @@ class Cause(NamedTuple):
     """
 
     section: str
-    index: int
+    index: int  # type: ignore[assignment]  # Nobody searches a cause with `tuple.index`.
     kind: str
 
     def __str__(self) -> str:

@@ -46,7 +46,7 @@ _SETTLED_AFTER = 64
 _EPOCHS_KEPT = 64
 """More epochs than the kept blocks can span, since an epoch has at least three blocks."""
 _PASSED_KEPT = 256
-"""The number of rows of passed-over blocks that are held back, in case a fork commits them late."""
+"""The number of passed-over blocks whose rows are held back, in case a fork commits them late."""
 _RIVALS_KEPT = 4
 """That number while all honest validators keep up. Rivals may settle before the winner does."""
 _ONCE_KEPT = 16_384
@@ -63,6 +63,10 @@ class _BlockRecord:
         self.height = block.height
         """Its position in the order of commits. In a DAG, this is only known at its commit."""
         self.certified_ns = self.committed_ns = self.quorum_ns = -1
+        self.passed_as = ""
+        """Its status when the chain had left it far behind, if it was not committed by then."""
+        self.certified_late_ns = -1
+        """When it was certified after that. The row shows this only if it is committed too."""
         self.holders = [False] * validators
         """Whether each validator has committed it, including Byzantine ones."""
         self.weight = 0
@@ -120,9 +124,8 @@ class ChainRows:
         self._blocks: dict[BlockId, _BlockRecord] = {}
         self._unsent: dict[BlockId, _BlockRecord] = {}
         """Blocks that have not left their proposers. They get a row only if they are certified."""
-        self._passed: dict[BlockId, dict[str, Any]] = {}
-        """The rows of uncommitted blocks that the chain has left far behind."""
-        self._certified_late: dict[BlockId, int] = {}
+        self._passed: dict[BlockId, _BlockRecord] = {}
+        """Uncommitted blocks that the chain has left far behind, and that have no row yet."""
         self._has_stragglers = False
         """Whether an honest validator lacks the last settled block, and may commit a rival."""
         self._epochs: dict[int, EpochParameters] = {}
@@ -188,7 +191,9 @@ class ChainRows:
 
     def block_of(self, block_id: BlockId) -> Block | None:
         """Return a proposed block, or None once its row is written and the block forgotten."""
-        record = self._blocks.get(block_id) or self._unsent.get(block_id)
+        record = (
+            self._blocks.get(block_id) or self._unsent.get(block_id) or self._passed.get(block_id)
+        )
         return None if record is None else record.block
 
     def _front(self) -> int:
@@ -239,8 +244,8 @@ class ChainRows:
         record = self._record_of(qc.block)
         if record is not None and record.certified_ns < 0:
             record.certified_ns = now_ns
-        elif record is None and qc.block in self._passed:
-            self._certified_late.setdefault(qc.block, now_ns)
+        elif record is None and (passed := self._passed.get(qc.block)) is not None:
+            passed.certified_late_ns = now_ns
         if self._new("qc", qc.epoch, qc.view, qc.block):
             signers = qc.signers.bit_count()
             self._certificate("quorum", node, now_ns, qc, qc.block.hex(), signers, seen.weight)
@@ -280,7 +285,7 @@ class ChainRows:
         record = self._blocks.get(seen.block) or self._record_of(seen.block)
         if record is None:
             if seen.block in self._passed and self._honest >> node & 1:
-                self._committed_late(seen.block, now_ns)
+                _committed_late(self._passed[seen.block], now_ns)
             return
         if record.holders[node]:
             return
@@ -296,13 +301,6 @@ class ChainRows:
         record.weight += epoch.weights.weights[node] if node < len(epoch.weights.weights) else 0
         if record.weight >= epoch.quorum and record.committed_ns >= 0:
             self._quorum_committed(record, now_ns)
-
-    def _committed_late(self, block: BlockId, now_ns: int) -> None:
-        """Write a block that an honest validator commits against a chain that is far ahead."""
-        row = self._passed.pop(block)
-        certified_ns = self._certified_late.pop(block, row["certified_ns"])
-        row |= {"status": "orphaned", "certified_ns": certified_ns, "committed_ns": now_ns}
-        self._row("blocks", **row)
 
     def _first_committed(self, record: _BlockRecord, now_ns: int) -> None:
         """Note a block that an honest validator is the first to commit."""
@@ -343,25 +341,24 @@ class ChainRows:
         ]
         for key in settled:
             record = self._blocks.pop(key)
-            row = self._block_row(record, self._status(record))
             if record.committed_ns >= 0:
-                self._row("blocks", **row)
+                self._write(record, "committed")
                 self._settled = max(self._settled, record.block.height)
                 self._has_stragglers = record.held_by(self._honest) < self._honest.bit_count()
             else:
                 # A block that is proposed again after it was passed over gets a row each time.
                 if key in self._passed:
-                    self._row("blocks", **self._passed.pop(key))
-                self._passed[key] = row
+                    earlier = self._passed.pop(key)
+                    self._write(earlier, earlier.passed_as)
+                self._passed[key], record.passed_as = record, self._status(record)
         if self._passed:
             self._write_passed(_PASSED_KEPT if self._has_stragglers else _RIVALS_KEPT)
 
     def _write_passed(self, kept: int) -> None:
         """Write the oldest rows of passed-over blocks, until at most `kept` are left."""
         while len(self._passed) > kept:
-            key = next(iter(self._passed))
-            self._certified_late.pop(key, None)
-            self._row("blocks", **self._passed.pop(key))
+            record = self._passed.pop(next(iter(self._passed)))
+            self._write(record, record.passed_as)
 
     def _history(self) -> set[BlockId]:
         """Return the unwritten committed blocks that are on the surviving branch.
@@ -390,30 +387,30 @@ class ChainRows:
             return "tail"
         return "orphaned" if block.height <= self.height and self._chained else "pending"
 
-    def _block_row(self, record: _BlockRecord, status: str) -> dict[str, Any]:
+    def _write(self, record: _BlockRecord, status: str) -> None:
         block = record.block
-        has_height = self._chained or record.committed_ns >= 0
-        return {
-            "height": record.height if has_height else self.height + 1,
-            "block": block.id.hex(),
-            "parent": block.parent.hex(),
-            "epoch": block.epoch,
-            "view": block.view,
-            "proposer": block.proposer,
-            "justify_view": block.justify.view,
-            "status": status,
-            "proposed_ns": record.proposed_ns,
-            "certified_ns": record.certified_ns,
-            "committed_ns": record.committed_ns,
-            "quorum_committed_ns": record.quorum_ns,
-            "transactions": _transactions(block),
-            "batches": len(block.payload),
-            "payload_bytes": sum(ref.size_bytes for ref in block.payload),
-            "size_bytes": record.size_bytes,
-            "operations": len(block.operations),
-            "late_votes": len(block.attendance),
-            "evidence": len(block.evidence),
-        }
+        self._row(
+            "blocks",
+            height=record.height if self._chained or record.committed_ns >= 0 else self.height + 1,
+            block=block.id.hex(),
+            parent=block.parent.hex(),
+            epoch=block.epoch,
+            view=block.view,
+            proposer=block.proposer,
+            justify_view=block.justify.view,
+            status=status,
+            proposed_ns=record.proposed_ns,
+            certified_ns=record.certified_ns,
+            committed_ns=record.committed_ns,
+            quorum_committed_ns=record.quorum_ns,
+            transactions=_transactions(block),
+            batches=len(block.payload),
+            payload_bytes=sum(ref.size_bytes for ref in block.payload),
+            size_bytes=record.size_bytes,
+            operations=len(block.operations),
+            late_votes=len(block.attendance),
+            evidence=len(block.evidence),
+        )
 
     # -- epochs and levels --------------------------------------------------------------------
 
@@ -635,8 +632,7 @@ class ChainRows:
         history = self._history() if self._split and self._chained else None
         for key, record in self._blocks.items():
             undone = history is not None and record.committed_ns >= 0 and key not in history
-            status = "orphaned" if undone else self._status(record)
-            self._row("blocks", **self._block_row(record, status))
+            self._write(record, "orphaned" if undone else self._status(record))
         self._blocks.clear()
         self._write_passed(0)
         self.pauses.finish(self._closed_ns)
@@ -660,6 +656,14 @@ class ChainRows:
             total_weight=sum(weights),
             level=0 if pinned is None else pinned.level,
         )
+
+
+def _committed_late(record: _BlockRecord, now_ns: int) -> None:
+    """Note that an honest validator commits a block against a chain that is far ahead."""
+    if record.committed_ns < 0:
+        record.committed_ns, record.passed_as = now_ns, "orphaned"
+        if record.certified_ns < 0:
+            record.certified_ns = record.certified_late_ns
 
 
 def _transactions(block: Block) -> int:

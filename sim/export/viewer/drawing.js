@@ -21,7 +21,7 @@ const colour = name =>
 const indices = list => Array.from(list, (_, index) => index);
 const words = text => text.replaceAll("_", " ");
 const number = value => value.toLocaleString("en-US");
-const percent = value => (value === null ? "unknown" : `${+value.toFixed(2)} %`);
+const percent = value => (value === null ? "unknown" : `${+value.toFixed(2)}\u00a0%`);
 const clock = time => `${time.toFixed(3)}\u00a0s`;
 const bytes = size =>
   size < 1e3

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import shlex
 from contextlib import suppress
 from dataclasses import dataclass
@@ -138,7 +139,8 @@ def content(source: Source) -> dict[str, Any]:
     views = chain.views_of(source, blocks, diagnosis.stop is not None)
     outcomes, whose = honest_outcomes(data.run, stored.result)
     cursor_ns = found[0].at_ns if found else (source.from_ns + source.to_ns) // 2
-    count = len(standing.regions)
+    troubles = [(label, _plain(text)) for label, text in troubles_of(diagnosis)]
+    count, limit = len(standing.regions), _plain(diagnosis.limits.summary)
     plotted = {
         "window": [seconds(source.from_ns), seconds(source.to_ns)],
         "cursor": seconds(min(max(cursor_ns, source.from_ns), source.to_ns)),
@@ -161,9 +163,9 @@ def content(source: Source) -> dict[str, Any]:
     }
     return {
         **_heading(source, stored, standing),
-        "troubles": [(label, _plain(text)) for label, text in troubles_of(diagnosis)],
+        "troubles": troubles,
         "findings": _findings(found),
-        "limit": _plain(diagnosis.limits.summary),
+        "limit": "" if any(limit in text for _, text in troubles) else limit,
         "whose": whose.rstrip(","),
         "notes": _notes(source, diagnosis),
         "data": plotted,
@@ -183,7 +185,8 @@ def _findings(incidents: list[Incident]) -> list[tuple[str, float, str]]:
 
 
 def _plain(text: str) -> str:
-    return text.replace("`", "")
+    """Return a sentence without code marks, and with each unit tied to its number."""
+    return re.sub(r"(?<=\d) (?=%|m?s\b)", "\u00a0", text.replace("`", ""))
 
 
 def _notes(source: Source, diagnosis: Diagnosis) -> list[str]:

@@ -1,0 +1,252 @@
+"""Stalls and forks whose causes are known beforehand, each beside a harmless decoy."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+import polars as pl
+import pytest
+import yaml
+
+import sim
+from sim.analysis.diagnosis import Cause, Diagnosis, diagnose
+from sim.analysis.diagnosis.quorums import needed
+from sim.analysis.troubles import troubles_of
+from sim.record.runs import open_run
+
+BASE = {
+    "schema": "creto-sim/1",
+    "duration": "2500 ms",
+    "validators": {"count": 7, "placement": ["aws:us-gov-west-1", "aws:us-gov-east-1"]},
+    "consensus": {"timer_base": "300 ms", "min_block_interval": "50 ms"},
+}
+THREE = {"ids": [4, 5, 6]}
+"""Three of seven validators, without which there is no quorum."""
+ALL = {"ids": list(range(7))}
+GRINDING = {"kind": "stake_grinding", "nodes": {"ids": [0, 1, 2]}}
+PROMPT = {"kind": "delay_proposals", "nodes": {"ids": [0, 1, 2]}, "amount": "1 ms"}
+SLIGHT = {"kind": "slow_node", "nodes": {"ids": [0, 4, 5]}, "factor": 1.05, "at": "400 ms"}
+
+
+def diagnosed(folder: Path, **sections: Any) -> Diagnosis:
+    (folder / "s.yaml").write_text(yaml.safe_dump(BASE | sections))
+    return diagnose(open_run(sim.run(sim.load_scenario(folder / "s.yaml"), folder).path))
+
+
+def fault(kind: str, **keys: Any) -> dict[str, Any]:
+    return {"kind": kind, "at": "500 ms", **keys}
+
+
+def attack(kind: str, **keys: Any) -> dict[str, Any]:
+    return {"kind": kind, "nodes": THREE, "start": "500 ms", **keys}
+
+
+def blamed(diagnosis: Diagnosis) -> set[Cause]:
+    assert diagnosis.incidents
+    assert all(each.causes for each in diagnosis.incidents)
+    return {cause for each in diagnosis.incidents for cause in each.causes}
+
+
+FAULTS = {
+    "crashes": (fault("crash", nodes=THREE), "3 validators with 42.9 % of the weight were down"),
+    "one way": (
+        fault("partition", groups=[THREE, {"ids": [0, 1, 2, 3]}], one_way=True, until="2 s"),
+        "were cut off in one direction",
+    ),
+    "loss": (fault("link_loss", probability="90 %", to=ALL), "links lost 90 % of their messages"),
+    "delay": (fault("link_delay", amount="2 s", to=ALL), "links delayed messages by 2 s"),
+    "slow CPUs": (fault("slow_node", nodes=THREE, factor=1000), "for the CPU"),
+    "throttle": (fault("throttle", nodes=THREE, bandwidth_left="0.01 %"), "for the uplink"),
+    "key service": (fault("kms_outage", nodes=THREE), "could not sign"),
+    "full disk": (fault("full_disk", nodes=THREE), "could not write to disk"),
+    "slow disk": (fault("slow_disk", nodes=THREE, write="1 s"), " late"),
+    "failing disk": (fault("failing_disk", nodes=THREE, share="95 %"), "votes or timeouts"),
+    "a leader": (fault("crash", nodes={"ids": [5]}), "leaders failed because validator 5"),
+}
+
+
+@pytest.mark.parametrize("name", FAULTS)
+def test_a_fault_is_blamed_and_not_the_attack_beside_it(name: str, tmp_path: Path) -> None:
+    entry, words = FAULTS[name]
+    found = diagnosed(tmp_path, faults=[SLIGHT, entry], adversaries=[GRINDING])
+    assert blamed(found) == {("faults", 1, entry["kind"])}
+    assert words in found.incidents[0].summary
+
+
+ATTACKS = {
+    "silent": (attack("silent"), "were silent"),
+    "no votes": (attack("withhold", what=["votes"]), "sent no votes"),
+    "no proposals": (attack("withhold", what=["proposals"]), "withheld proposals"),
+    "late votes": (attack("lazy_vote", amount="1 s"), "voted up to 1 s late"),
+    "late proposals": (attack("delay_proposals", amount="1 s"), "proposed up to 1 s late"),
+    "early timeouts": (attack("timeout_spam", ahead=1), "give up views early"),
+}
+
+
+@pytest.mark.parametrize("name", ATTACKS)
+def test_an_attack_is_blamed_and_not_the_fault_beside_it(name: str, tmp_path: Path) -> None:
+    entry, words = ATTACKS[name]
+    found = diagnosed(tmp_path, faults=[SLIGHT], adversaries=[GRINDING, entry])
+    assert blamed(found) == {("adversaries", 1, entry["kind"])}
+    assert words in found.incidents[0].summary
+
+
+def test_a_flood_is_blamed_for_the_queues_of_its_victims(tmp_path: Path) -> None:
+    """Two attackers send twice as much as the downlink of their victim can take."""
+    flood = attack("invalid_signature_flood", every="2 ms", signatures=8, nodes={"ids": [5, 6]})
+    adversaries = [{**GRINDING, "nodes": {"ids": [1]}}, flood | {"victims": {"ids": [4]}}]
+    network = {"bandwidth": "100 Mbit/s"}
+    found = diagnosed(tmp_path, adversaries=adversaries, network=network, duration="4 s")
+    assert blamed(found) == {("adversaries", 1, "invalid_signature_flood")}
+
+
+def test_fast_clocks_are_blamed_if_no_timer_lasts_a_round_trip(tmp_path: Path) -> None:
+    consensus = {"timer_base": "100 ms", "timer_max": "100 ms"}
+    faults = [SLIGHT, fault("clock_skew", nodes=ALL, rate=10)]
+    found = diagnosed(tmp_path, consensus=consensus, faults=faults, duration="1500 ms")
+    assert blamed(found) == {("faults", 1, "clock_skew")}
+    assert "gave up each view within 10 ms" in found.incidents[0].summary
+
+
+@pytest.mark.parametrize("kind", ["pbft", "hotstuff", "tendermint", "bullshark"])
+def test_other_protocols(kind: str, tmp_path: Path) -> None:
+    faults = [SLIGHT, FAULTS["throttle"][0]]
+    found = diagnosed(tmp_path, protocol={"kind": kind}, faults=faults, adversaries=[PROMPT])
+    assert blamed(found) == {("faults", 1, "throttle")}
+
+
+def test_a_crash_that_strikes_no_primary_does_not_pause_pbft(tmp_path: Path) -> None:
+    pbft = {
+        "protocol": {"kind": "pbft"},
+        "consensus": BASE["consensus"] | {"leader": "round_robin"},
+    }
+    pbft["validators"] = {**BASE["validators"], "count": 10}
+    healthy = diagnosed(tmp_path, duration="300 ms", **pbft)
+    (primary,) = set(healthy.run.table("blocks").collect()["proposer"])
+    # View 0 has the first primary, and view 1 the next validator.
+    victims = [[(primary + 5) % 10], [primary, (primary + 1) % 10]]
+    found = diagnosed(tmp_path, faults=[fault("crash", nodes={"ids": v}) for v in victims], **pbft)
+    assert blamed(found) == {("faults", 1, "crash")}
+
+
+def test_a_link_rule_is_named_by_its_place(tmp_path: Path) -> None:
+    rules = [
+        {"kind": "delay", "amount": "1 ms", "from": {"ids": [0]}},
+        {"kind": "drop", "from": THREE, "start": "500 ms"},
+    ]
+    assert blamed(diagnosed(tmp_path, network={"rules": rules})) == {("network.rules", 1, "drop")}
+
+
+def test_a_timer_that_is_shorter_than_the_round_trip(tmp_path: Path) -> None:
+    consensus = {"timer_base": "10 ms", "timer_max": "20 ms"}
+    found = diagnosed(tmp_path, consensus=consensus, duration="600 ms", faults=[SLIGHT])
+    assert blamed(found) == {("setting", -1, "consensus.timer_base")}
+
+
+def test_a_link_that_is_too_narrow_for_consensus(tmp_path: Path) -> None:
+    found = diagnosed(tmp_path, network={"bandwidth": "1 Mbit/s"}, adversaries=[GRINDING])
+    assert {cause.section for cause in blamed(found)} == {"resource"}
+    assert "for the uplink" in found.incidents[0].summary
+
+
+def test_faults_that_only_stop_the_chain_together_are_all_named(tmp_path: Path) -> None:
+    faults = [
+        fault("crash", nodes={"ids": [0, 1]}),
+        SLIGHT,
+        fault("kms_outage", nodes={"ids": [6]}),
+    ]
+    stop = diagnosed(tmp_path, faults=faults).stop
+    assert stop.kind == "halt"
+    assert set(stop.causes) == {("faults", 0, "crash"), ("faults", 2, "kms_outage")}
+
+
+def test_a_raised_quorum_is_named_with_the_attack_that_raised_it(tmp_path: Path) -> None:
+    """Of the 15 that remain, 4 crash: 73 % suffice at the lowest level, but at no other."""
+    found = diagnosed(
+        tmp_path,
+        validators={"count": 16, "placement": ["aws:us-gov-west-1"]},
+        consensus={**BASE["consensus"], "epoch_blocks": 10},
+        adversaries=[GRINDING, {"kind": "double_vote", "nodes": {"ids": [15]}}],
+        faults=[{"kind": "crash", "nodes": {"ids": [4, 5, 6, 7]}, "at": "800 ms"}],
+    )
+    assert found.stop.causes == (
+        ("faults", 0, "crash"),
+        ("adversaries", 1, "double_vote"),
+        ("setting", -1, "quorum.adaptive"),
+    )
+
+
+def test_a_fork_is_put_down_to_those_who_counted_on_both_sides(tmp_path: Path) -> None:
+    twins = attack("twins", nodes={"ids": [0, 1, 2, 3, 4]})
+    decoy = {"kind": "double_vote", "nodes": {"ids": [7]}}
+    validators = {**BASE["validators"], "count": 9}
+    sections = {"validators": validators, "faults": [SLIGHT], "duration": "4 s"}
+    fork = diagnosed(tmp_path, adversaries=[decoy, twins], **sections).incidents[0]
+    assert (fork.kind, fork.causes) == ("fork", (("adversaries", 1, "twins"),))
+
+
+def test_a_users_protocol_that_stalls_by_itself_has_an_unknown_cause(tmp_path: Path) -> None:
+    (tmp_path / "stuck.py").write_text(
+        "from sim.protocol.baselines.simplex import *\n"
+        "class Stuck(Simplex):\n"
+        "    def on_notarized_chain(self, block):\n"
+        "        return block.view < 5 and super().on_notarized_chain(block)\n"
+    )
+    found = diagnosed(tmp_path, protocol={"kind": "stuck.py:Stuck"}, adversaries=[PROMPT])
+    assert (found.stop.causes, found.stop.reason) == ((), "cause unknown")
+    assert "In force, but not shown to be a cause: delay proposals" in found.stop.sentences[-1]
+    assert dict(troubles_of(found))["stalled"].endswith("; cause unknown")
+
+
+@pytest.mark.parametrize(("name", "is_known"), [("crashes", True), ("throttle", False)])
+def test_a_run_without_the_evidence_gets_a_modest_answer(name, is_known, tmp_path) -> None:
+    run = diagnosed(tmp_path, faults=[FAULTS[name][0]], adversaries=[GRINDING]).run
+    (run.folder(0, 0) / "pauses.parquet").unlink()
+    stop = diagnose(open_run(run.path)).stop
+    assert stop.causes == ((("faults", 0, "crash"),) if is_known else ())
+    assert "The run did not record who signed in this time." in stop.sentences
+
+
+def test_a_healthy_run_has_no_incident_and_records_no_pause(tmp_path: Path) -> None:
+    found = diagnosed(tmp_path, faults=[SLIGHT], adversaries=[GRINDING], duration="1 s")
+    assert found.incidents == []
+    assert found.run.table("pauses").collect().is_empty()
+
+
+def test_the_evidence_shows_who_sent_what(tmp_path: Path) -> None:
+    """Each of the four others broadcasts every timeout to six validators."""
+    rows = diagnosed(tmp_path, adversaries=[attack("silent")]).run.table("pauses").collect()
+    timeouts = rows.filter(event="signed", what="timeout")
+    assert sorted(timeouts["node"]) == [0, 1, 2, 3]
+    assert (timeouts["value"] % 6 == 0).all()
+    assert rows.filter(pl.col("node") > 3, pl.col("event") != "led").is_empty()
+
+
+def test_many_equal_pauses_do_not_grow_the_evidence(tmp_path: Path) -> None:
+    sections = {
+        "validators": {"count": 4, "placement": ["aws:us-gov-west-1"]},
+        "consensus": {"timer_base": "100 ms", "timer_max": "100 ms", "min_block_interval": "20 ms"},
+        "faults": [fault("crash", nodes={"ids": [3]})],
+        "protocol": {"kind": "hotstuff"},
+    }
+    found = diagnosed(tmp_path, duration="60 s", **sections)
+    recorded = found.run.table("pauses").filter(event="watched").collect().height
+    assert 16 <= recorded < len(found.pauses(0, 10**11)) * 2 / 3
+    assert blamed(found) == {("faults", 0, "crash")}
+
+
+@pytest.mark.parametrize(
+    ("weights", "expected"),
+    [
+        ([40, 5], [0]),
+        ([20, 20, 5], [0, 1]),
+        ([20, 20, 20], [0, 1, 2]),
+        ([40, 40, 1], [0, 1]),
+        ([9], []),
+    ],
+)
+def test_a_cause_is_needed_if_it_belongs_to_a_smallest_sufficient_set(weights, expected) -> None:
+    causes = [Cause("faults", index, "crash") for index in range(len(weights))]
+    found = needed(causes, lambda some: sum(weights[cause.index] for cause in some) > 33)
+    assert [cause.index for cause in found] == expected

@@ -45,7 +45,7 @@ _SETTLED_AFTER = 64
 """A block this many heights below the highest commit is written and then forgotten."""
 _EPOCHS_KEPT = 64
 """More epochs than the kept blocks can span, since an epoch has at least three blocks."""
-_PASSED_KEPT = 256
+_PASSED_KEPT = 64
 """The number of passed-over blocks whose rows are held back, in case a fork commits them late."""
 _RIVALS_KEPT = 4
 """That number while all honest validators keep up. Rivals may settle before the winner does."""
@@ -355,9 +355,13 @@ class ChainRows:
             self._write_passed(_PASSED_KEPT if self._has_stragglers else _RIVALS_KEPT)
 
     def _write_passed(self, kept: int) -> None:
-        """Write the oldest rows of passed-over blocks, until at most `kept` are left."""
+        """Write the oldest rows of passed-over blocks, until at most `kept` are left.
+
+        The discarded ends of epochs go first, since no validator waits to commit them.
+        """
         while len(self._passed) > kept:
-            record = self._passed.pop(next(iter(self._passed)))
+            tails = [key for key, each in self._passed.items() if each.passed_as == "tail"]
+            record = self._passed.pop(tails[0] if tails else next(iter(self._passed)))
             self._write(record, record.passed_as)
 
     def _history(self) -> set[BlockId]:

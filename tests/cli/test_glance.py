@@ -76,7 +76,7 @@ def printed(*words: object, columns: int = 80, terminal: bool = False) -> list[s
     settings = {"COLUMNS": str(columns), "TTY_COMPATIBLE": str(int(terminal)), "TERM": "xterm"}
     done = CliRunner().invoke(app, list(map(str, words)), env=settings)
     assert done.exit_code in (0, 1), done.output
-    text = re.sub(r"(?s)\x1b\[\?25l.*?(?=╭)|\x1b\[[0-9;?]*[A-Za-z]", "", done.stdout)
+    text = re.sub(r"\x1b\[[0-9;?]*[A-Za-z]", "", done.stdout)
     progress = re.compile(r"(. )?(building|compiling|simulating|writing)\b.*")
     lines = (line.rpartition("\r")[2] for line in text.split("\n")[:-1])
     return [line for line in lines if line and not progress.fullmatch(line)]
@@ -110,11 +110,19 @@ def test_the_shape_of_the_main_job_fits_a_screen(
     lines = ran(like_the_main_job(), columns=columns, terminal=True) if terminal else main
     labels = {line[:14].strip() for line in lines}
     assert labels >= {"in time", "blocks", "transactions", "messages", "machine needs", "unlimited"}
+    assert lines[0] == lines[-1]
     assert any(line.startswith("╭") for line in lines) == terminal
     rows = sum(-(-len(line) // columns) for line in lines)
     assert rows <= SCREEN_LINES - OCCASIONAL_LINES - (0 if terminal else PROGRESS_LINES), "\n".join(
         lines
     )
+
+
+@pytest.mark.slow
+def test_the_main_job_fits_a_terminal_of_80_columns() -> None:
+    lines = printed("run", "million_agents_under_fire", terminal=True)
+    assert "verdict: met" in lines
+    assert sum(-(-len(line) // 80) for line in lines) <= SCREEN_LINES, "\n".join(lines)
 
 
 def test_the_result_opens_with_the_answer_and_ends_as_programs_expect(main: list[str]) -> None:

@@ -9,6 +9,7 @@ import pytest
 
 import sim
 from sim.engine.compliance.staff import PLAYBOOKS
+from sim.export.report.page import content
 from sim.record.runs import restored_metrics
 from sim.record.summary import CONTAINED_CAUSES
 from sim.record.unfinished import longest_wait_ns
@@ -54,6 +55,7 @@ def test_the_longest_gap_is_a_lower_bound_only_if_the_chain_has_stopped(tmp_path
     halted, calm = (sim.run(each, tmp_path) for each in (with_newcomers(), NETWORK))
     assert halted.frame(metrics=["longest_commit_gap"])["lower_bounds"][0] == "longest_commit_gap_s"
     assert calm.frame(metrics=["longest_commit_gap"])["lower_bounds"][0] is None
+    assert dict(content(halted)["facts"])["validators"] == "7, and 7 more that attackers register"
     assert "> >" not in str(halted.verdict.lines)
 
 

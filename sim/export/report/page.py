@@ -44,6 +44,7 @@ from sim.record.summary import METRICS
 from sim.scenario.checks import HONEST
 from sim.scenario.load import load_scenario
 from sim.scenario.model import Scenario
+from sim.scenario.sybils import groups_of
 from sim.settings.quantities import SHARE, AtLeast
 
 if TYPE_CHECKING:
@@ -284,10 +285,11 @@ def _tiles(run: Run, entries: Sequence[dict[str, Any]], point: int) -> list[dict
         label = _TILE_NAMES.get(name) or metric_label(name)
         if has_attackers and HONEST + name in chosen[0]:
             label += ", honest users"
-        value = more + quantity(name, fmean(values))
-        if name.endswith("_ppm") and len(values) == 1:
-            value = share_text(values[0])
-        tile = {"name": label, "value": value}
+        text = more + quantity(name, fmean(values))
+        if len(values) == 1 and name.endswith(("_ppm", "_ns")):
+            # The same digits as in the answer and the headlines.
+            text = share_text(values[0]) if name.endswith("_ppm") else time_text(values[0])
+        tile = {"name": label, "value": text}
         tiles.append({**tile, "meaning": _meaning(name), "spread": spread})
     return tiles
 
@@ -354,9 +356,14 @@ def biases() -> tuple[list[str], list[list[str]]]:
 
 def _facts(scenario: Scenario, run: Run) -> list[tuple[str, str]]:
     agents = scenario.agents
+    validators = f"{scenario.validators.count:,}"
+    if joined := sum(
+        each.identities for each in groups_of(scenario.adversaries) if not each.seated
+    ):
+        validators += f", and {joined:,} more that attackers register"
     facts = [
         ("simulated time", time_text(scenario.duration_ns, 6)),
-        ("validators", f"{scenario.validators.count:,}"),
+        ("validators", validators),
         ("agents", f"{agents.count:,}" if agents is not None else "none"),
         ("run", f"{run.path.parent.name}/{run.path.name}"),
         ("detail", run.detail),

@@ -1,0 +1,93 @@
+"""The fault or attack that is named as the cause of a stall is one without which it is gone."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+import polars as pl
+
+from sim.analysis.diagnosis import Incident, diagnose
+from sim.search.fuzz.die import Die
+from tests.laws.case import Case
+from tests.laws.draft import Draft
+from tests.laws.generate import validators_of
+from tests.laws.lawbook import Claims, law
+
+_SECTIONS = ("faults", "adversaries", "network.rules")
+_LONG_NS = 1_200_000_000
+"""Three usual view timers. A shorter time may pass without a commit for no reason but chance."""
+
+
+def _has_forked(case: Case) -> bool:
+    return "agreement" in case.table("violations")["monitor"]
+
+
+def _has_incident(case: Case) -> bool:
+    """Return whether a run with faults or attacks forked, or went long without a commit."""
+    is_long = (case.metrics["longest_commit_gap_ns"] or case.draft.end_ns) >= _LONG_NS
+    return any(map(case.draft.get, _SECTIONS)) and (is_long or _has_forked(case))
+
+
+def _without(draft: Draft, is_removed: Callable[[str, int], bool]) -> Draft:
+    faults, adversaries, rules = (
+        [item for index, item in enumerate(draft.get(section, ())) if not is_removed(section, index)]
+        for section in _SECTIONS
+    )
+    network = draft.get("network") | {"rules": rules}
+    return draft.having(faults=faults, adversaries=adversaries, network=network)
+
+
+def _recurs(incident: Incident, case: Case) -> bool:
+    """Return whether another run forks too, or commits nothing during the same stall."""
+    if incident.kind in ("fork", "conflict"):
+        return _has_forked(case)
+    during = pl.col("committed_ns").is_between(incident.from_ns, incident.to_ns, closed="none")
+    return case.table("blocks").filter(during).is_empty()
+
+
+@law(50)
+def removing_the_named_causes_removes_the_stall(case: Case, die: Die) -> Claims:
+    """Without the faults and attacks that are named for it, a stall or a fork is gone."""
+    if not _has_incident(case):
+        return
+    incidents = [
+        each
+        for each in diagnose(case.stored).incidents
+        if each.kind == "fork" or each.to_ns - each.from_ns >= _LONG_NS
+        if each.causes and all(cause.section in _SECTIONS for cause in each.causes)
+    ]
+    if not incidents:
+        return
+    incident = die.pick(incidents)
+    named = [(cause.section, cause.index) for cause in incident.causes]
+    cured = case.edited("cured", _without(case.draft, lambda *place: place in named))
+    if not _recurs(incident, cured):
+        yield True, ""
+    # A network that is too slow to commit even without any fault has no stall to remove.
+    elif not _recurs(incident, case.edited("calm", _without(case.draft, lambda *place: True))):
+        yield False, f"{cured.file} lacks the causes, but not this: {incident.summary}"
+
+
+@law(40)
+def a_harmless_decoy_is_never_named(case: Case, die: Die) -> Claims:
+    """A fault or an attack that hinders nobody is not named as the cause of a stall beside it."""
+    if not _has_incident(case):
+        return
+    nodes = {"ids": die.some(validators_of(case.draft), 1, 3)}
+    decoys = [
+        ("faults", {"kind": "slow_node", "nodes": nodes, "factor": 1.001, "at": "0 s"}),
+        ("faults", {"kind": "throttle", "nodes": nodes, "bandwidth_left": "99.9 %", "at": "0 s"}),
+        ("faults", {"kind": "link_delay", "from": nodes, "amount": "10 us", "at": "0 s"}),
+        ("faults", {"kind": "link_loss", "to": nodes, "probability": "1 ppb", "at": "0 s"}),
+        ("faults", {"kind": "clock_skew", "nodes": nodes, "ahead": "10 us", "at": "0 s"}),
+    ]
+    if not case.draft.get("adversaries"):
+        decoys.append(("adversaries", {"kind": "lazy_vote", "nodes": nodes, "amount": "10 us"}))
+        if "protocol" not in case.draft.settings:
+            decoys.append(("adversaries", {"kind": "stake_grinding", "nodes": nodes, "tries": 2}))
+    section, decoy = die.pick(decoys)
+    place = section, len(case.draft.get(section, ()))
+    other = case.edited("decoy", case.draft.adding(section, decoy))
+    for incident in diagnose(other.stored).incidents:
+        named = [(cause.section, cause.index) for cause in incident.causes]
+        yield place not in named, f"{other.file} blames its {decoy['kind']}: {incident.summary}"

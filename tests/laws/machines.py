@@ -1,0 +1,75 @@
+"""Each validator has one account of its machine, and a machine over its capacity is overloaded."""
+
+from __future__ import annotations
+
+import polars as pl
+
+from sim.protocol.units import SECOND_NS
+from sim.search.fuzz.die import Die
+from tests.laws.capacities import capacity_of
+from tests.laws.case import Case
+from tests.laws.cuts import ARRIVED
+from tests.laws.lawbook import Claims, law
+
+_ON_CORES = pl.col("class").is_in(("cpu", "execution", "ingress", "egress", "shard", "relay"))
+_BUFFERED = 1.1
+"""Buffers absorb a tenth of a second of work, which is less than a tenth of any run."""
+_METERED = 0.9
+"""The bytes of a lane with a backlog are divided among the seconds by time, which is inexact."""
+
+
+@law()
+def all_bytes_load_a_machine(case: Case, die: Die) -> Claims:
+    """Whatever has arrived was counted on the link of its sender, and on that of its receiver."""
+    rows = case.table("traffic").filter(ARRIVED)
+    of_users = rows.filter(lane="agents")
+    between = rows.filter(pl.col("lane") != "agents")["bytes"].sum()
+    copies = case.table("messages").filter(ARRIVED).select("source", "destination", "departed_ns")
+    arrived = {
+        # The copies that a duplicating link adds have no sender.
+        "sent_bytes": between if copies.is_unique().all() else 0,
+        "received_bytes": between,
+        "to_users_bytes": of_users.filter(kind="message")["bytes"].sum(),
+        "from_users_bytes": of_users["bytes"].sum(),
+    }
+    for column, size in arrived.items():
+        if size:
+            counted = case.total("machines", column)
+            yield counted >= _METERED * size, f"{size:,} bytes arrived, but {column} is {counted:,}"
+
+
+def _shares(case: Case, node: int) -> dict[str, list[float]]:
+    """Return the share of each part of a machine that was used in each second with any use."""
+    capacity, rows = capacity_of(case, node), case.table("machines").filter(node=node)
+    parts = {
+        "uplink": (rows["sent_bytes"] + rows["to_users_bytes"]) / capacity.bytes_per_s,
+        "downlink": (rows["received_bytes"] + rows["from_users_bytes"]) / capacity.bytes_per_s,
+    }
+    if capacity.cores:
+        work = case.table("stations").filter(_ON_CORES, station=node).group_by("second")
+        parts["cores"] = work.agg(pl.sum("busy_ns"))["busy_ns"] / (capacity.cores * SECOND_NS)
+    return {part: shares.to_list() for part, shares in parts.items()}
+
+
+@law()
+def a_machine_over_its_capacity_is_overloaded(case: Case, die: Die) -> Claims:
+    """A run in which a link or the cores of a machine do more than they can says so."""
+    seconds = case.draft.end_ns // SECOND_NS
+    is_declared = case.metrics["machine_overloaded_since_ns"] is not None
+    for node in range(len(case.regions)):
+        for part, shares in _shares(case, node).items():
+            if (mean := sum(shares) / seconds) > _BUFFERED:
+                yield (
+                    is_declared,
+                    f"{mean:.0%} of the {part} of {node} is used, without an overload",
+                )
+
+
+@law()
+def a_machine_within_its_capacity_is_not_overloaded(case: Case, die: Die) -> Claims:
+    """A run that declares an overload has a second in which some part of a machine was over."""
+    is_throttled = any(fault["kind"] == "throttle" for fault in case.draft.get("faults", ()))
+    parts = (part for node in range(len(case.regions)) for part in _shares(case, node).values())
+    if not is_throttled and (most := max(share for part in parts for share in part)) < 1:
+        since_ns = case.metrics["machine_overloaded_since_ns"]
+        yield since_ns is None, f"a machine is overloaded, but none is used above {most:.0%}"

@@ -1,0 +1,68 @@
+"""The laws hold on a seeded sample of scenarios, and each catches the fault planted for it."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from sim.engine.probe import Probe
+from sim.scenario.load import load_scenario
+from tests.laws.__main__ import campaign
+from tests.laws.case import drawn_case
+from tests.laws.lawbook import RUNS, examine, laws
+from tests.laws.plants import PLANTS
+
+SEED = 1
+QUICK = (0, 1, 2)
+SAMPLE, AT_ONCE = range(100), 10
+
+
+@pytest.mark.parametrize("number", QUICK)
+def test_a_few_scenarios_break_no_law(number: int, tmp_path: Path) -> None:
+    found = examine(SEED, number, tmp_path)
+    assert found.applied
+    assert not found.breaches
+
+
+@pytest.mark.parametrize("first", SAMPLE[::AT_ONCE])
+def test_a_sample_of_scenarios_breaks_no_law(first: int, tmp_path: Path) -> None:
+    arguments = f"--seed {SEED + 1} --first {first} --scenarios {AT_ONCE}".split()
+    assert campaign([*arguments, "--out", str(tmp_path)]) == 0
+
+
+def test_every_law_has_a_plant() -> None:
+    assert set(PLANTS) == set(laws())
+
+
+@pytest.mark.parametrize("name", PLANTS)
+def test_a_law_catches_its_plant_and_holds_without_it(name: str, tmp_path: Path) -> None:
+    plant, number = PLANTS[name]
+    sound = examine(SEED, number, tmp_path / "sound", [name])
+    assert (sound.applied, sound.breaches) == ([name], {})
+    with pytest.MonkeyPatch.context() as patch:
+        plant(patch)
+        breaches = examine(SEED, number, tmp_path / "planted", [name]).breaches
+    assert list(breaches) == [name]
+    assert "Traceback" not in breaches[name]
+
+
+def test_a_breach_leaves_a_file_that_repeats_its_run(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    name = "nothing_is_faster_than_the_network"
+    number = PLANTS[name].number
+    arguments = f"--first {number} --scenarios 1 --law {name} --plant {name}".split()
+    assert campaign([*arguments, "--out", str(tmp_path)]) == 1
+    printed = capsys.readouterr().out
+    assert f"scenario {number} breaks {name}" in printed
+    file = printed.partition("creto-sim run ")[2].splitlines()[0]
+    drawn = drawn_case(SEED, number, tmp_path / "again")
+    assert Probe(load_scenario(file)).run().digest == drawn.probe.digest
+
+
+def test_an_exception_in_the_product_is_a_breach(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(Probe, "run", lambda self: 1 // 0)
+    assert "ZeroDivisionError" in examine(SEED, 0, tmp_path).breaches[RUNS]

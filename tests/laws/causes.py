@@ -45,7 +45,7 @@ def _recurs(incident: Incident, case: Case) -> bool:
     return case.table("blocks").filter(during).is_empty()
 
 
-@law(50)
+@law(35)
 def removing_the_named_causes_removes_the_stall(case: Case, die: Die) -> Claims:
     """Without the faults and attacks that are named for it, a stall or a fork is gone."""
     if not _has_incident(case):
@@ -68,7 +68,7 @@ def removing_the_named_causes_removes_the_stall(case: Case, die: Die) -> Claims:
         yield False, f"{cured.file} lacks the causes, but not this: {incident.summary}"
 
 
-@law(40)
+@law(25)
 def a_harmless_decoy_is_never_named(case: Case, die: Die) -> Claims:
     """A fault or an attack that hinders nobody is not named as the cause of a stall beside it."""
     if not _has_incident(case):

@@ -29,6 +29,7 @@ MACHINE_TYPES = [
 ]
 SATURATED = "One resource is too small for the load"
 """The title of the scenarios that are saturated on purpose."""
+_DAGS = ("mysticeti", "bullshark", "tusk")
 _OF_DISKS = ("slow_disk", "failing_disk", "full_disk")
 
 
@@ -39,7 +40,7 @@ def die_of(seed: int, number: int, purpose: str) -> Die:
 
 def drafts(seed: int, number: int) -> Iterator[Draft]:
     """Yield the attempts at a scenario. The scenario is the first one that is not refused."""
-    is_saturated = die_of(seed, number, "saturated").chance(10)
+    is_saturated = die_of(seed, number, "saturated").chance(8)
     parts = (_chain, _places, _saturation) if is_saturated else _PARTS
     for attempt in itertools.count():
         draft = Draft({"name": f"laws_{seed}_{number}", "seed": number + 1})
@@ -54,11 +55,10 @@ def _is_main(draft: Draft) -> bool:
 
 def _chain(die: Die, draft: Draft) -> None:
     """Draw the length of the run, the protocol, and the validators with their stakes."""
-    settings, count = draft.settings, die.pick((4, 4, 4, 4, 5, 6, 7))
+    settings, count = draft.settings, die.pick((4, 4, 4, 4, 4, 5, 6, 7))
     settings["duration"] = f"{die.pick((2, 3, 3, 4))} s"
     settings["record"] = {"detail": "messages", "sample": "100 %"}
     settings["signatures"] = {"kind": die.pick(("ed25519", "ed25519", "bls", "ml-dsa-87"))}
-    settings["validators"] = {"count": count}
     settings["consensus"] = consensus = die.fill(RANGES["consensus"])
     if die.chance(60):
         settings["protocol"] = die.fill(RANGES["protocol"])
@@ -70,6 +70,10 @@ def _chain(die: Die, draft: Draft) -> None:
             settings["weights"] = by_stake
     if draft.get("protocol.kind") == "streamlet":
         del consensus["min_block_interval"]
+    elif draft.get("protocol.kind") in _DAGS:
+        # Every validator broadcasts in every round, so a round costs as much as n blocks.
+        count, consensus["min_block_interval"] = min(count, 5), "200 ms"
+    settings["validators"] = {"count": count}
     if die.chance(35):
         amounts = [die.pick((1, 1, 2, 3, 8)) * fuzz.STAKE for _ in range(count)]
         settings["validators"]["stake"] = {"kind": "listed", "amounts": amounts}
@@ -151,6 +155,8 @@ def _machines(die: Die, draft: Draft) -> None:
     if die.chance(35):
         draft.files["machines.csv"] = MACHINE_TYPES
         validators |= {"machine": die.pick(names), "machine_types": {"file": "machines.csv"}}
+    if die.chance(15):
+        validators |= die.fill(RANGES["machine_limits"])
     if die.chance(20):
         count, regions = validators.pop("count"), validators.pop("placement")
         stakes = validators.pop("stake", {"amounts": [fuzz.STAKE] * count})["amounts"]
@@ -244,7 +250,7 @@ def _attacks(die: Die, draft: Draft) -> None:
 def _saturation(die: Die, draft: Draft) -> None:
     """Draw a load that one resource cannot carry, among four validators without faults."""
     settings = draft.settings
-    settings |= {"title": SATURATED, "duration": "4 s", "signatures": {"kind": "ed25519"}}
+    settings |= {"title": SATURATED, "duration": "5 s", "signatures": {"kind": "ed25519"}}
     settings["validators"] = {"count": 4, "placement": draft.get("validators.placement")[:2]}
     for section, values in die.fill(RANGES["saturated"]).items():
         settings[section] = settings.get(section, {}) | values

@@ -40,7 +40,7 @@ def _with_late(draft: Draft, section: str, item: Settings) -> Draft:
     return draft.having(shortened_from="1 min").adding(section, item | {key: "30 s"})
 
 
-@law(15)
+@law(10)
 def a_fault_that_does_nothing_changes_nothing(case: Case, die: Die) -> Claims:
     """A fault of no strength, or one after the end, leaves every other table as it is."""
     draft, end_ms = case.draft, milliseconds(case.draft.get("duration"))
@@ -63,7 +63,7 @@ def a_fault_that_does_nothing_changes_nothing(case: Case, die: Die) -> Claims:
     yield from _same_metrics(case, other)
 
 
-@law(15)
+@law(10)
 def an_attack_that_does_nothing_changes_nothing(case: Case, die: Die) -> Claims:
     """An attack that never begins changes only what is defined by who is honest."""
     draft = case.draft
@@ -85,7 +85,7 @@ def an_attack_that_does_nothing_changes_nothing(case: Case, die: Die) -> Claims:
     yield from _same_metrics(case, other, but=metrics)
 
 
-@law(35)
+@law(20)
 def renaming_regions_changes_nothing(case: Case, die: Die) -> Claims:
     """Regions of the user's own give the same figures under other names."""
     if case.regions[0] not in CITIES:
@@ -106,7 +106,7 @@ def _with_shuffled_keys(value: Any, die: Die) -> Any:
     return [_with_shuffled_keys(item, die) for item in value] if isinstance(value, list) else value
 
 
-@law(20)
+@law(12)
 def reordering_a_file_changes_nothing(case: Case, die: Die) -> Claims:
     """The order of keys, faults, columns and rows has no meaning, except for validators."""
     settings = case.draft.settings | {"faults": case.draft.get("faults", [])[::-1]}

@@ -6,6 +6,7 @@ import polars as pl
 
 from sim.protocol.units import SECOND_NS
 from sim.search.fuzz.die import Die
+from sim.settings.quantities import SIZE
 from tests.laws.capacities import capacity_of
 from tests.laws.case import Case
 from tests.laws.cuts import ARRIVED
@@ -48,12 +49,19 @@ def _shares(case: Case, node: int) -> dict[str, list[float]]:
     if capacity.cores:
         work = case.table("stations").filter(_ON_CORES, station=node).group_by("second")
         parts["cores"] = work.agg(pl.sum("busy_ns"))["busy_ns"] / (capacity.cores * SECOND_NS)
+    if most := case.draft.get("validators.max_connections"):
+        parts["connections"] = (rows["agents"] + len(case.regions) - 1) / most
+    if most := case.draft.get("validators.disk.write_per_second"):
+        blocks = case.table("blocks").filter(status="committed")
+        written = pl.max_horizontal("size_bytes", "payload_bytes").sum().alias("written")
+        by_second = blocks.group_by(pl.col("committed_ns") // SECOND_NS).agg(written)
+        parts["disk"] = by_second["written"] / SIZE.parse(most)
     return {part: shares.to_list() for part, shares in parts.items()}
 
 
 @law()
 def a_machine_over_its_capacity_is_overloaded(case: Case, die: Die) -> Claims:
-    """A run in which a link or the cores of a machine do more than they can says so."""
+    """A run in which a part of a machine does more than it can says so."""
     seconds = case.draft.end_ns // SECOND_NS
     is_declared = case.metrics["machine_overloaded_since_ns"] is not None
     for node in range(len(case.regions)):
@@ -68,8 +76,11 @@ def a_machine_over_its_capacity_is_overloaded(case: Case, die: Die) -> Claims:
 @law()
 def a_machine_within_its_capacity_is_not_overloaded(case: Case, die: Die) -> Claims:
     """A run that declares an overload has a second in which some part of a machine was over."""
-    is_throttled = any(fault["kind"] == "throttle" for fault in case.draft.get("faults", ()))
+    if any(fault["kind"] == "throttle" for fault in case.draft.get("faults", ())):
+        return
     parts = (part for node in range(len(case.regions)) for part in _shares(case, node).values())
-    if not is_throttled and (most := max(share for part in parts for share in part)) < 1:
+    # The bytes that `_shares` counts for a disk are at least half of those that are written.
+    limit = 0.5 if case.draft.get("validators.disk") else 1
+    if (most := max(share for part in parts for share in part)) < limit:
         since_ns = case.metrics["machine_overloaded_since_ns"]
         yield since_ns is None, f"a machine is overloaded, but none is used above {most:.0%}"

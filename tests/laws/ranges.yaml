@@ -35,6 +35,10 @@ tunnels: {bandwidth: [2 Mbit/s, 10 Mbit/s, 100 Mbit/s], between: [regions, provi
 
 workers: {consensus: 1 to 2, agents: 1 to 3}
 
+machine_limits:
+  - {max_connections: [8, 100]}
+  - {disk: {write_per_second: [200 kB, 100 MB]}}
+
 clients:
   always: {rate: [200 /s, 1000 /s, 4000 /s], size: [200 B, 512 B, 2 kB]}
   sometimes:
@@ -117,7 +121,7 @@ saturated:
       workload: {messages: {arrivals: {kind: poisson, rate: 5 /s}}}
   - agents:
       directory: {servers: 1, service: 50 ms, timeout: 10 s}
-      workload: {lookups: {by_id: {arrivals: {kind: poisson, rate: 5 /s}}}}
+      workload: {registrations: {arrivals: {kind: poisson, rate: 5 /s}}}
   - network: {bandwidth: 24 Mbit/s, dissemination_share: 90 %}
     agents: {workload: {messages: {arrivals: {kind: poisson, rate: 5 /s}, size: 10 kB}}}
   - network: {bandwidth: 48 Mbit/s, dissemination_share: 10 %}

@@ -30,7 +30,11 @@ def _has_incident(case: Case) -> bool:
 
 def _without(draft: Draft, is_removed: Callable[[str, int], bool]) -> Draft:
     faults, adversaries, rules = (
-        [item for index, item in enumerate(draft.get(section, ())) if not is_removed(section, index)]
+        [
+            item
+            for index, item in enumerate(draft.get(section, ()))
+            if not is_removed(section, index)
+        ]
         for section in _SECTIONS
     )
     network = draft.get("network") | {"rules": rules}

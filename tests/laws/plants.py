@@ -10,16 +10,21 @@ import dataclasses
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
+import polars as pl
 import pytest
 
+from sim.analysis.diagnosis.limits import RunLimits
 from sim.engine.agents import parameters
 from sim.engine.attacks.attach import TimedAttack
 from sim.engine.faults import resolve
 from sim.engine.faults.on_plane import PlaneFaults
+from sim.engine.machine_use import MachineAccount
 from sim.engine.validators.clients import ClientPayload
+from sim.engine.validators.machine_rows import MachineRows
 from sim.faults.kinds import Crash, Partition, Throttle
 from sim.record import outcomes
 from sim.scenario import geography
+from sim.search.capacity import resources
 from sim.world.cloud.tunnels import Tunnel
 from sim.world.network import stations
 
@@ -145,3 +150,45 @@ def delays_are_listed_in_alphabetical_order(patch: Patch) -> None:
 @caught_by("reordering_a_file_changes_nothing", 0)
 def faults_draw_by_their_place_in_the_file(patch: Patch) -> None:
     patch.setattr(resolve, "fault_order", lambda scenario: list(range(len(scenario.faults))))
+
+
+@caught_by("all_bytes_load_a_machine", 0)
+def the_bytes_of_clients_load_no_link(patch: Patch) -> None:
+    _then(patch, MachineRows, "__init__", lambda _, rows, *args: setattr(rows, "_submitted", None))
+
+
+@caught_by("a_machine_over_its_capacity_is_overloaded", 0)
+def no_machine_is_ever_overloaded(patch: Patch) -> None:
+    patch.setattr(MachineAccount, "_overload", lambda self, station, node: [])
+
+
+@caught_by("a_machine_within_its_capacity_is_not_overloaded", 0)
+def links_are_taken_for_a_tenth(patch: Patch) -> None:
+    _then(patch, stations.AccessLink, "capacity_bytes", lambda size, *args: size // 10)
+
+
+@caught_by("honest_and_attackers_requests_add_up", 0)
+@caught_by("a_flood_adds_no_honest_request", 0)
+def floods_count_as_honest(patch: Patch) -> None:
+    patch.setattr(outcomes, "_without_attacks", lambda tables, name: tables(name))
+
+
+@caught_by("without_a_flood_all_requests_are_honest", 0)
+def honest_users_lose_their_first_second(patch: Patch) -> None:
+    def later(tables: Any, name: str) -> pl.LazyFrame:
+        return tables(name).filter(pl.col("second") > 0) if name == "traffic" else tables(name)
+
+    patch.setattr(outcomes, "has_attack_traffic", lambda tables: True)
+    patch.setattr(outcomes, "_without_attacks", later)
+
+
+@caught_by("relieving_the_named_limit_helps", 0)
+def the_least_used_resource_is_named(patch: Patch) -> None:
+    patch.setattr(RunLimits, "limit", property(lambda self: self.loads[-1]))
+
+
+@caught_by("relieving_another_resource_does_not_help", 0)
+def every_relief_of_hardware_doubles_all_of_it(patch: Patch) -> None:
+    sound = resources._with_factors
+    twice = {"bandwidth_micro": 2, "agent_workers": 2}
+    patch.setattr(resources, "_with_factors", lambda made, **factors: sound(made, **twice))

@@ -17,7 +17,16 @@ from tests.laws.case import Case, drawn_case
 from tests.laws.generate import die_of
 
 Claims = Iterator[tuple[bool, str]]
-MODULES = ("cuts", "capacities", "machines", "requests", "bottlenecks", "invariance")
+MODULES = (
+    "cuts",
+    "capacities",
+    "machines",
+    "requests",
+    "bottlenecks",
+    "causes",
+    "invariance",
+    "commands",
+)
 RUNS = "the_scenario_runs"
 """Stands for a law when loading or running the scenario itself raises an exception."""
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import gc
+import logging
 import shutil
 import sys
 import time
@@ -59,5 +60,6 @@ def campaign(arguments: list[str]) -> int:
 
 
 if __name__ == "__main__":
+    logging.disable(logging.WARNING)  # Many scenarios never commit, which a run warns of.
     gc.freeze()  # Each run collects garbage, and would search all modules again.
     sys.exit(campaign(sys.argv[1:]))

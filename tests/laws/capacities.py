@@ -16,6 +16,8 @@ from tests.laws.lawbook import Claims, law
 
 _ROUNDING = 1.001
 """Service times are rounded to nanoseconds, and shares to millionths."""
+_LONGEST_JOB = 20
+"""No job takes this many times as long as the mean one, unless a fault slows its station."""
 
 
 class Capacity(NamedTuple):
@@ -64,12 +66,15 @@ def no_station_works_longer_than_the_run(case: Case, die: Die) -> Claims:
 
     Stations for agents count a whole job when it begins, so the last row may overhang by its jobs.
     """
-    rows = case.table("stations").sort("second").group_by("class", "lane", "station")
+    is_slowed = any(f["kind"] in ("throttle", "slow_node") for f in case.draft.get("faults", ()))
+    busy = case.table("stations").filter(pl.col("busy_ns") > 0)
+    rows = busy.sort("second").group_by("class", "lane", "station")
     sums = rows.agg(pl.col("busy_ns").sum(), pl.last("second", "served"), last=pl.last("busy_ns"))
     for station, lane, node, busy_ns, second, served, last_ns in sums.iter_rows():
         servers = _servers(case, station, lane, node)
-        is_exact = lane == "consensus" or case.scenario.agents is None
-        overhang_ns = 0 if is_exact else min(last_ns, 10 * servers * last_ns // max(1, served))
+        overhang_ns = 0 if lane == "consensus" or case.scenario.agents is None else last_ns
+        if not is_slowed:
+            overhang_ns = min(overhang_ns, servers * _LONGEST_JOB * last_ns // max(1, served))
         holds = busy_ns <= servers * (second + 1) * SECOND_NS + overhang_ns
         yield holds, f"{station}, {lane} of {node} worked {busy_ns:,} ns in {second + 1} s"
 

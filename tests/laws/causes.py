@@ -51,7 +51,10 @@ def _recurs(incident: Incident, case: Case) -> bool:
 
 @law(35)
 def removing_the_named_causes_removes_the_stall(case: Case, die: Die) -> Claims:
-    """Without the faults and attacks that are named for it, a stall or a fork is gone."""
+    """Without the faults and attacks that are named for it, a stall or a fork is gone.
+
+    A cause can hide another that would have done as much. The named ones must then suffice alone.
+    """
     if not _has_incident(case):
         return
     incidents = [
@@ -65,11 +68,9 @@ def removing_the_named_causes_removes_the_stall(case: Case, die: Die) -> Claims:
     incident = die.pick(incidents)
     named = [(cause.section, cause.index) for cause in incident.causes]
     cured = case.edited("cured", _without(case.draft, lambda *place: place in named))
-    if not _recurs(incident, cured):
-        yield True, ""
-    # A network that is too slow to commit even without any fault has no stall to remove.
-    elif not _recurs(incident, case.edited("calm", _without(case.draft, lambda *place: True))):
-        yield False, f"{cured.file} lacks the causes, but not this: {incident.summary}"
+    alone = _without(case.draft, lambda *place: place not in named)
+    holds = not _recurs(incident, cured) or _recurs(incident, case.edited("alone", alone))
+    yield holds, f"{cured.file} lacks the named causes, but not the incident: {incident.summary}"
 
 
 @law(25)

@@ -232,7 +232,9 @@ def _incident(die: Die, everyone: list[int], end_ms: int) -> Settings:
 def _attacks(die: Die, draft: Draft) -> None:
     everyone, end_ms = validators_of(draft), milliseconds(draft.get("duration"))
     attacks = []
-    if die.chance(30):
+    if die.chance(4):
+        attacks = fuzz.split(die, everyone[: len(everyone) // 2], everyone, end_ms)
+    elif die.chance(28):
         kinds = sorted({*fuzz.ATTACKS, *fuzz.RANGES["attacks"]} - {"flood_blocks", "any_message"})
         kinds = [kind for kind in kinds if _is_main(draft) or kind in ON_WORDS]
         attacks = fuzz.attacks(die, die.some(everyone, 1, 2), everyone, end_ms, kinds)
@@ -252,6 +254,8 @@ def _saturation(die: Die, draft: Draft) -> None:
     settings = draft.settings
     settings |= {"title": SATURATED, "duration": "5 s", "signatures": {"kind": "ed25519"}}
     settings["validators"] = {"count": 4, "placement": draft.get("validators.placement")[:2]}
+    if draft.get("protocol.kind") == "streamlet":
+        settings["protocol"] = {"kind": "simplex"}  # Streamlet's clock limits it, and no resource.
     for section, values in die.fill(RANGES["saturated"]).items():
         settings[section] = settings.get(section, {}) | values
     if "agents" in settings:

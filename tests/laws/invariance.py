@@ -14,7 +14,7 @@ from tests.laws.lawbook import Claims, law
 
 _NEW_NAMES = dict(zip(CITIES, ("zeta", "mu", "alpha"), strict=True))
 """They reverse the alphabetical order."""
-_TABLES_OF_THE_HONEST = ("blocks", "latency", "ending")
+_TABLES_OF_THE_HONEST = ("blocks", "latency", "ending", "pauses")
 _METRICS_OF_THE_HONEST = ("attacker_weight_ppm", "attacker_stake_slashed", "longest_commit_gap_ns")
 """These depend on which validators are honest, and one that attacks later never is."""
 
@@ -59,7 +59,8 @@ def a_fault_that_does_nothing_changes_nothing(case: Case, die: Die) -> Claims:
         late = {"kind": "link_loss", "to": nodes}, {"kind": "kms_outage", "nodes": nodes}
         draft = _with_late(draft, "faults", die.pick(late))
     other = case.edited("idle_fault", draft)
-    yield from _same_tables(case, other, but=("faults",))
+    # The table `pauses` begins a new period wherever a fault begins.
+    yield from _same_tables(case, other, but=("faults", "pauses"))
     yield from _same_metrics(case, other)
 
 

@@ -13,8 +13,9 @@ from typing import Any, NamedTuple
 import polars as pl
 import pytest
 
+from sim.analysis.diagnosis import Cause, Diagnosis, Incident
 from sim.analysis.diagnosis.limits import RunLimits
-from sim.engine.agents import parameters
+from sim.engine import build
 from sim.engine.attacks.attach import TimedAttack
 from sim.engine.faults import resolve
 from sim.engine.faults.on_plane import PlaneFaults
@@ -53,7 +54,7 @@ def _then(patch: Patch, owner: object, name: str, change: Callable[..., Any]) ->
     patch.setattr(owner, name, lambda *args, **keys: change(sound(*args, **keys), *args))
 
 
-@caught_by("no_message_crosses_a_cut", 0)
+@caught_by("no_message_crosses_a_cut", 15)
 def partitions_cut_one_way_only(patch: Patch) -> None:
     sound = Partition.link_rules
     patch.setattr(
@@ -61,26 +62,26 @@ def partitions_cut_one_way_only(patch: Patch) -> None:
     )
 
 
-@caught_by("no_block_crosses_a_cut", 0)
+@caught_by("no_block_crosses_a_cut", 64)
 def crashed_validators_keep_running(patch: Patch) -> None:
     patch.setattr(Crash, "switch_node", lambda *args, on: None)
 
 
-@caught_by("no_bytes_cross_a_cut", 0)
-@caught_by("no_request_of_an_agent_crosses_a_cut", 0)
+@caught_by("no_bytes_cross_a_cut", 643)
+@caught_by("no_request_of_an_agent_crosses_a_cut", 18)
 def agents_ignore_link_rules(patch: Patch) -> None:
     patch.setattr(PlaneFaults, "rules_changed", lambda self, now_ns: None)
 
 
-@caught_by("no_station_works_longer_than_the_run", 0)
+@caught_by("no_station_works_longer_than_the_run", 61)
 def gateways_get_four_times_the_servers(patch: Patch) -> None:
     def larger(made: Any, *args: Any) -> Any:
         return dataclasses.replace(made, ingress=dataclasses.replace(made.ingress, servers=8))
 
-    _then(patch, parameters, "plane_parameters", larger)
+    _then(patch, build, "plane_parameters", larger)
 
 
-@caught_by("no_message_is_faster_than_its_lane", 0)
+@caught_by("no_message_is_faster_than_its_lane", 1)
 def copies_of_a_broadcast_do_not_queue(patch: Patch) -> None:
     sound = stations.Lane.send
 
@@ -90,22 +91,22 @@ def copies_of_a_broadcast_do_not_queue(patch: Patch) -> None:
     patch.setattr(stations.Lane, "send", send)
 
 
-@caught_by("no_batches_exceed_their_lane", 0)
+@caught_by("no_batches_exceed_their_lane", 159)
 def links_take_bits_for_bytes(patch: Patch) -> None:
     _then(patch, stations, "serialisation_ns", lambda time_ns, *args: -(-time_ns // 8))
 
 
-@caught_by("no_tunnel_exceeds_its_bandwidth", 0)
+@caught_by("no_tunnel_exceeds_its_bandwidth", 187)
 def tunnels_forget_their_backlog(patch: Patch) -> None:
     _then(patch, Tunnel, "carry", lambda _, tunnel, *args: setattr(tunnel, "backlog_ns", 0))
 
 
-@caught_by("every_request_has_one_outcome", 0)
+@caught_by("every_request_has_one_outcome", 12)
 def refused_requests_count_as_waiting(patch: Patch) -> None:
     _then(patch, outcomes, "outcome_of", lambda found, _: found.replace("refused", "waiting"))
 
 
-@caught_by("served_transactions_are_in_blocks", 0)
+@caught_by("served_transactions_are_in_blocks", 29)
 def clients_count_a_commit_twice(patch: Patch) -> None:
     sound = ClientPayload.close_second
 
@@ -116,7 +117,7 @@ def clients_count_a_commit_twice(patch: Patch) -> None:
     patch.setattr(ClientPayload, "close_second", close_second)
 
 
-@caught_by("nothing_is_faster_than_the_network", 0)
+@caught_by("nothing_is_faster_than_the_network", 1)
 def delays_are_halved(patch: Patch) -> None:
     def halved(tables: Any, *args: Any) -> Any:
         return dataclasses.replace(tables, median_ns=tables.median_ns // 2)
@@ -124,7 +125,7 @@ def delays_are_halved(patch: Patch) -> None:
     _then(patch, geography, "network_tables", halved)
 
 
-@caught_by("a_fault_that_does_nothing_changes_nothing", 0)
+@caught_by("a_fault_that_does_nothing_changes_nothing", 4)
 def a_throttle_takes_one_per_cent_more(patch: Patch) -> None:
     def switch_node(self: Throttle, system: Any, node: int, *, on: bool) -> None:
         system.throttle(node, self.bandwidth_left_ppm * 99 // 100, on=on)
@@ -132,12 +133,12 @@ def a_throttle_takes_one_per_cent_more(patch: Patch) -> None:
     patch.setattr(Throttle, "switch_node", switch_node)
 
 
-@caught_by("an_attack_that_does_nothing_changes_nothing", 0)
+@caught_by("an_attack_that_does_nothing_changes_nothing", 1)
 def attacks_ignore_their_start(patch: Patch) -> None:
     patch.setattr(TimedAttack, "is_on", lambda self, me, now_ns: now_ns < self.end_ns)
 
 
-@caught_by("renaming_regions_changes_nothing", 0)
+@caught_by("renaming_regions_changes_nothing", 23)
 def delays_are_listed_in_alphabetical_order(patch: Patch) -> None:
     sound = geography.network_tables
 
@@ -147,33 +148,33 @@ def delays_are_listed_in_alphabetical_order(patch: Patch) -> None:
     patch.setattr(geography, "network_tables", network_tables)
 
 
-@caught_by("reordering_a_file_changes_nothing", 0)
+@caught_by("reordering_a_file_changes_nothing", 85)
 def faults_draw_by_their_place_in_the_file(patch: Patch) -> None:
     patch.setattr(resolve, "fault_order", lambda scenario: list(range(len(scenario.faults))))
 
 
-@caught_by("all_bytes_load_a_machine", 0)
+@caught_by("all_bytes_load_a_machine", 29)
 def the_bytes_of_clients_load_no_link(patch: Patch) -> None:
     _then(patch, MachineRows, "__init__", lambda _, rows, *args: setattr(rows, "_submitted", None))
 
 
-@caught_by("a_machine_over_its_capacity_is_overloaded", 0)
+@caught_by("a_machine_over_its_capacity_is_overloaded", 71)
 def no_machine_is_ever_overloaded(patch: Patch) -> None:
     patch.setattr(MachineAccount, "_overload", lambda self, station, node: [])
 
 
-@caught_by("a_machine_within_its_capacity_is_not_overloaded", 0)
+@caught_by("a_machine_within_its_capacity_is_not_overloaded", 1)
 def links_are_taken_for_a_tenth(patch: Patch) -> None:
     _then(patch, stations.AccessLink, "capacity_bytes", lambda size, *args: size // 10)
 
 
-@caught_by("honest_and_attackers_requests_add_up", 0)
-@caught_by("a_flood_adds_no_honest_request", 0)
+@caught_by("honest_and_attackers_requests_add_up", 18)
+@caught_by("a_flood_adds_no_honest_request", 18)
 def floods_count_as_honest(patch: Patch) -> None:
     patch.setattr(outcomes, "_without_attacks", lambda tables, name: tables(name))
 
 
-@caught_by("without_a_flood_all_requests_are_honest", 0)
+@caught_by("without_a_flood_all_requests_are_honest", 1)
 def honest_users_lose_their_first_second(patch: Patch) -> None:
     def later(tables: Any, name: str) -> pl.LazyFrame:
         return tables(name).filter(pl.col("second") > 0) if name == "traffic" else tables(name)
@@ -182,13 +183,42 @@ def honest_users_lose_their_first_second(patch: Patch) -> None:
     patch.setattr(outcomes, "_without_attacks", later)
 
 
-@caught_by("relieving_the_named_limit_helps", 0)
+@caught_by("relieving_the_named_limit_helps", 2)
 def the_least_used_resource_is_named(patch: Patch) -> None:
     patch.setattr(RunLimits, "limit", property(lambda self: self.loads[-1]))
 
 
-@caught_by("relieving_another_resource_does_not_help", 0)
+@caught_by("relieving_another_resource_does_not_help", 237)
 def every_relief_of_hardware_doubles_all_of_it(patch: Patch) -> None:
     sound = resources._with_factors
     twice = {"bandwidth_micro": 2, "agent_workers": 2}
     patch.setattr(resources, "_with_factors", lambda made, **factors: sound(made, **twice))
+
+
+@caught_by("no_transaction_of_a_client_crosses_a_cut", 284)
+def leaders_hear_every_client(patch: Patch) -> None:
+    patch.setattr(ClientPayload, "obey", lambda self, links, is_up, key: None)
+
+
+def _blame(patch: Patch, chosen: Callable[[list[Cause], tuple[Cause, ...]], list[Cause]]) -> None:
+    """Replace the causes of incidents, given all faults and attacks and the real causes."""
+
+    def blamed(incidents: list[Incident], diagnosis: Diagnosis, *period: int) -> list[Incident]:
+        suspects = [
+            Cause(section, index, item.kind)
+            for section in ("faults", "adversaries")
+            for index, item in enumerate(getattr(diagnosis.course.scenario, section))
+        ]
+        return [dataclasses.replace(e, causes=tuple(chosen(suspects, e.causes))) for e in incidents]
+
+    _then(patch, Diagnosis, "between", blamed)
+
+
+@caught_by("removing_the_named_causes_removes_the_stall", 141)
+def the_bystanders_are_blamed(patch: Patch) -> None:
+    _blame(patch, lambda suspects, real: [each for each in suspects if each not in real])
+
+
+@caught_by("a_harmless_decoy_is_never_named", 64)
+def everything_in_the_scenario_is_blamed(patch: Patch) -> None:
+    _blame(patch, lambda suspects, real: suspects)

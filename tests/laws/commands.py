@@ -47,6 +47,7 @@ def _agree(case: Case, run: sim.Result, outputs: Mapping[str, str], in_full: set
     """Compare outputs with the tables and the diagnosis. Only those `in_full` must say all."""
     blocks = case.table("blocks").filter(status="committed").height
     diagnosis = diagnose(run)
+    busiest = diagnosis.limits.limit or diagnosis.limits.busiest
     for name, output in outputs.items():
         text = _plain(output)
         stated = {int("".join(found).replace(",", "")) for found in _BLOCKS.findall(text)}
@@ -56,7 +57,7 @@ def _agree(case: Case, run: sim.Result, outputs: Mapping[str, str], in_full: set
             yield is_said == had, f"{name} {'omits' if had else 'claims'} that the run {label}"
         quotes = [incident.reason for incident in diagnosis.incidents[:1]]
         if name in in_full:
-            quotes += [busiest.description] if (busiest := diagnosis.limits.busiest) else []
+            quotes += [busiest.description] if busiest else []
             for group in GROUPS:
                 attackers = case.table("attack_traffic")["kind"].is_in(GROUPS[group]).any()
                 if (offered := requests(case, group, "offered")) and not attackers:
@@ -65,7 +66,7 @@ def _agree(case: Case, run: sim.Result, outputs: Mapping[str, str], in_full: set
             yield quote.lower() in text.lower(), f"{name} does not say “{quote}”"
 
 
-@law(5)
+@law(3)
 def the_terminal_and_python_agree(case: Case, die: Die) -> Claims:
     """`run`, `show`, the card and the frames describe the run that was made in memory."""
     out = case.folder / "terminal"
@@ -83,7 +84,7 @@ def the_terminal_and_python_agree(case: Case, die: Die) -> Claims:
     yield from _agree(case, run, outputs, in_full={"show", "the card"})
 
 
-@law(2)
+@law(1)
 def the_pages_and_the_bill_agree(case: Case, die: Die) -> Claims:
     """The report and the viewer say the same, and the bill warns of an overloaded machine."""
     run = case.stored

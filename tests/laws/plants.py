@@ -13,8 +13,10 @@ from typing import Any, NamedTuple
 import polars as pl
 import pytest
 
+from sim.analysis.card import Card
 from sim.analysis.diagnosis import Cause, Diagnosis, Incident
 from sim.analysis.diagnosis.limits import RunLimits
+from sim.api.results import Result
 from sim.engine import build
 from sim.engine.attacks.attach import TimedAttack
 from sim.engine.faults import resolve
@@ -22,6 +24,7 @@ from sim.engine.faults.on_plane import PlaneFaults
 from sim.engine.machine_use import MachineAccount
 from sim.engine.validators.clients import ClientPayload
 from sim.engine.validators.machine_rows import MachineRows
+from sim.export.viewer import page as viewer
 from sim.faults.kinds import Crash, Partition, Throttle
 from sim.record import outcomes
 from sim.scenario import geography
@@ -195,7 +198,7 @@ def every_relief_of_hardware_doubles_all_of_it(patch: Patch) -> None:
     patch.setattr(resources, "_with_factors", lambda made, **factors: sound(made, **twice))
 
 
-@caught_by("no_transaction_of_a_client_crosses_a_cut", 284)
+@caught_by("no_transaction_of_a_client_crosses_a_cut", 55)
 def leaders_hear_every_client(patch: Patch) -> None:
     patch.setattr(ClientPayload, "obey", lambda self, links, is_up, key: None)
 
@@ -222,3 +225,17 @@ def the_bystanders_are_blamed(patch: Patch) -> None:
 @caught_by("a_harmless_decoy_is_never_named", 64)
 def everything_in_the_scenario_is_blamed(patch: Patch) -> None:
     _blame(patch, lambda suspects, real: suspects)
+
+
+@caught_by("the_terminal_and_python_agree", 64)
+def the_card_omits_troubles(patch: Patch) -> None:
+    def calm(card: Card, *args: Any) -> Card:
+        return Card(title=card.title, lines=card.lines)
+
+    _then(patch, Result, "card", calm)
+
+
+@caught_by("the_pages_and_the_bill_agree", 64)
+def the_viewer_counts_one_block_more(patch: Patch) -> None:
+    sound = viewer.plural
+    patch.setattr(viewer, "plural", lambda count, noun: sound(count + (noun == "block"), noun))

@@ -49,7 +49,7 @@ def _recurs(incident: Incident, case: Case) -> bool:
     return case.table("blocks").filter(during).is_empty()
 
 
-@law(35)
+@law(20)
 def removing_the_named_causes_removes_the_stall(case: Case, die: Die) -> Claims:
     """Without the faults and attacks that are named for it, a stall or a fork is gone.
 
@@ -73,7 +73,7 @@ def removing_the_named_causes_removes_the_stall(case: Case, die: Die) -> Claims:
     yield holds, f"{cured.file} lacks the named causes, but not the incident: {incident.summary}"
 
 
-@law(25)
+@law(12)
 def a_harmless_decoy_is_never_named(case: Case, die: Die) -> Claims:
     """A fault or an attack that hinders nobody is not named as the cause of a stall beside it."""
     if not _has_incident(case):

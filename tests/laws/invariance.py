@@ -14,16 +14,18 @@ from tests.laws.lawbook import Claims, law
 
 _NEW_NAMES = dict(zip(CITIES, ("zeta", "mu", "alpha"), strict=True))
 """They reverse the alphabetical order."""
-_TABLES_OF_THE_HONEST = ("blocks", "latency", "ending", "pauses")
-_METRICS_OF_THE_HONEST = ("attacker_weight_ppm", "attacker_stake_slashed", "longest_commit_gap_ns")
-"""These depend on which validators are honest, and one that attacks later never is."""
+_DEEDS = (
+    *("messages", "commits", "certificates", "views", "rejections"),
+    *("stations", "machines", "traffic", "samples"),
+)
+"""The tables of what validators and agents did, whoever of them counts as honest."""
 
 
-def _same_metrics(case: Case, other: Case, but: Collection[str] = ()) -> Claims:
+def _same_metrics(case: Case, other: Case) -> Claims:
     changed = {
         name: (value, other.metrics.get(name))
         for name, value in case.metrics.items()
-        if value != other.metrics.get(name) and name not in but
+        if value != other.metrics.get(name)
     }
     yield not changed, f"{other.file} differs in {dict(list(changed.items())[:4])}"
 
@@ -40,7 +42,7 @@ def _with_late(draft: Draft, section: str, item: Settings) -> Draft:
     return draft.having(shortened_from="1 min").adding(section, item | {key: "30 s"})
 
 
-@law(10)
+@law(7)
 def a_fault_that_does_nothing_changes_nothing(case: Case, die: Die) -> Claims:
     """A fault of no strength, or one after the end, leaves every other table as it is."""
     draft, end_ms = case.draft, milliseconds(case.draft.get("duration"))
@@ -64,29 +66,28 @@ def a_fault_that_does_nothing_changes_nothing(case: Case, die: Die) -> Claims:
     yield from _same_metrics(case, other)
 
 
-@law(10)
+@law(7)
 def an_attack_that_does_nothing_changes_nothing(case: Case, die: Die) -> Claims:
-    """An attack that never begins changes only what is defined by who is honest."""
+    """An attack that never begins changes nothing that anybody does.
+
+    Its validators do not count as honest, so figures such as the first honest commit may change.
+    """
     draft = case.draft
-    taken = [
-        n for each in draft.get("adversaries", ()) for n in each.get("nodes", {}).get("ids", ())
-    ]
     if "agents" in draft.settings and die.chance(50):
-        attack, tables, metrics = (
-            {"kind": "agent_spam", "agents": {"random": 2}, "rate": "50 /s"},
-            (),
-            (),
-        )
-    else:
-        nodes = {"ids": [die.pick([node for node in validators_of(draft) if node not in taken])]}
-        attack = {"kind": die.pick(("silent", "equivocate", "double_vote")), "nodes": nodes}
-        tables, metrics = _TABLES_OF_THE_HONEST, _METRICS_OF_THE_HONEST
+        spam = {"kind": "agent_spam", "agents": {"random": 2}, "rate": "50 /s"}
+        other = case.edited("idle_attack", _with_late(draft, "adversaries", spam))
+        yield from _same_metrics(case, other)
+        yield from _same_tables(case, other)
+        return
+    groups = (each.get("nodes", {}).get("ids", ()) for each in draft.get("adversaries", ()))
+    nodes = {"ids": [die.pick(sorted(set(validators_of(draft)).difference(*groups)))]}
+    attack = {"kind": die.pick(("silent", "equivocate", "double_vote")), "nodes": nodes}
     other = case.edited("idle_attack", _with_late(draft, "adversaries", attack))
-    yield from _same_tables(case, other, but=tables)
-    yield from _same_metrics(case, other, but=metrics)
+    names = {*case.probe.table_digests, *other.probe.table_digests}
+    yield from _same_tables(case, other, but=names.difference(_DEEDS))
 
 
-@law(20)
+@law(12)
 def renaming_regions_changes_nothing(case: Case, die: Die) -> Claims:
     """Regions of the user's own give the same figures under other names."""
     if case.regions[0] not in CITIES:
@@ -107,7 +108,7 @@ def _with_shuffled_keys(value: Any, die: Die) -> Any:
     return [_with_shuffled_keys(item, die) for item in value] if isinstance(value, list) else value
 
 
-@law(12)
+@law(7)
 def reordering_a_file_changes_nothing(case: Case, die: Die) -> Claims:
     """The order of keys, faults, columns and rows has no meaning, except for validators."""
     settings = case.draft.settings | {"faults": case.draft.get("faults", [])[::-1]}

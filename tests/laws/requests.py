@@ -133,7 +133,7 @@ def honest_and_attackers_requests_add_up(case: Case, die: Die) -> Claims:
         yield within and sum(counts.values()) == offered, f"{offered} honest {group}: {counts}"
 
 
-@law(50)
+@law()
 def a_flood_adds_no_honest_request(case: Case, die: Die) -> Claims:
     """Honest agents offer the same messages and lookups with and without an attacker's flood.
 

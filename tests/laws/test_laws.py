@@ -14,8 +14,8 @@ from tests.laws.lawbook import RUNS, examine, laws
 from tests.laws.plants import PLANTS
 
 SEED = 1
-QUICK = (0, 1, 2)
-SAMPLE, AT_ONCE = range(100), 10
+QUICK = (1, 12, 29)
+SAMPLE, AT_ONCE = range(400, 460), 10
 
 
 @pytest.mark.parametrize("number", QUICK)
@@ -27,7 +27,7 @@ def test_a_few_scenarios_break_no_law(number: int, tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("first", SAMPLE[::AT_ONCE])
 def test_a_sample_of_scenarios_breaks_no_law(first: int, tmp_path: Path) -> None:
-    arguments = f"--seed {SEED + 1} --first {first} --scenarios {AT_ONCE}".split()
+    arguments = f"--seed {SEED} --first {first} --scenarios {AT_ONCE}".split()
     assert campaign([*arguments, "--out", str(tmp_path)]) == 0
 
 

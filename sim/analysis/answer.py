@@ -39,18 +39,21 @@ def answer(run: Run) -> list[str]:
 def answer_of(lines: Headlines, stored: StoredResult) -> list[str]:
     """Return the answer of a run or a study, from the replicate that is shown."""
     run, found = lines.run, dict(lines.troubles)
-    happened = _happened(lines) + _events(run, stored)
+    worst = next(iter(lines.diagnosis.incidents), None)
+    is_grave = worst is not None and worst.kind != "pause"
+    # Where a cause is named, other faults and attacks would only look guilty.
+    happened = _happened(lines) + ("" if is_grave or "unserved" in found else _events(run, stored))
     if punished := stored.result.metrics.get("offenders_punished"):
         happened += (
             f"; {plural(punished, 'validator')} {'were' if punished > 1 else 'was'} punished"
         )
     why = _why_collected(stored) if run.is_collected else _why(stored, found)
-    worst = next(iter(lines.diagnosis.incidents), None)
     if worst is not None and worst.kind == "pause":
         why += f"{', but' if stored.result.verdict == 'met' and not found else ';'} "
         why += _pause(worst)
-    is_grave = worst is not None and worst.kind != "pause"
     limit = _cause(worst) if worst and is_grave else lines.diagnosis.limits.summary
+    if "unserved" in found and not is_grave:
+        limit = f"transactions wait because {lines.diagnosis.absent_gateways}"
     if len(run.settings) == 1 and run.manifest["replicates"] == 1:
         sentences = [happened, why, limit]
     else:
@@ -64,6 +67,8 @@ def _happened(lines: Headlines) -> str:
     worst = next(iter(lines.diagnosis.incidents), None)
     if worst is not None and worst.kind != "pause":
         what = worst.summary.partition(": ")[0]
+        if lines.diagnosis.limits.overload:
+            users = "a machine was overloaded, so the other figures are too good"
         return join(what[0].lower() + what[1:], users, by=", and ")
     blocks = plural(result.metrics.get("blocks_committed") or 0, "block")
     chain = f"the chain committed {blocks} in {time_text(result.simulated_ns)}"
@@ -122,7 +127,7 @@ def _why(stored: StoredResult, found: Mapping[str, str]) -> str:
     verdict = stored.result.verdict
     lines = [(what, seen) for what, outcome, seen in stored.lines if outcome == verdict]
     if verdict == "met" and found:
-        return "no expectation of the scenario rules this out, so all were met"
+        return "the scenario's expectations allow this, so all were met"
     if verdict == "met" or not lines:
         return f"the run {_VERDICTS[verdict]}"
     what, seen = in_words(lines[0][0]), lines[0][1].partition(": ")[0]

@@ -1,7 +1,8 @@
 """Describe what went wrong in a run. These lines come first in all summaries.
 
 A trouble is a fork, a halt, a stall at the end of the run, agents that are left without a gateway,
-or an overload. These are reported whatever the scenario expects.
+transactions that wait at absent validators, or an overload. These are reported whatever the
+scenario expects.
 """
 
 from __future__ import annotations
@@ -22,7 +23,7 @@ from sim.record.runs import ReplicateResult, Run, RunError
 from sim.scenario.model import Scenario
 from sim.settings.quantities import SHARE, AtLeast
 
-TROUBLES = ("forked", "halted", "stalled", "stranded", "overloaded")
+TROUBLES = ("forked", "halted", "stalled", "stranded", "unserved", "overloaded")
 """The labels of the lines, most serious first."""
 _REFUSED_PPM = 10_000
 """A run is overloaded if limits refuse at least this share of one group of requests."""
@@ -59,6 +60,8 @@ def troubles_of(diagnosis: Diagnosis) -> Iterator[tuple[str, str]]:
         yield f"{incident.kind}ed", incident.brief
     if has_stranded(diagnosis.result.metrics):
         yield "stranded", stranded_text(diagnosis.run, diagnosis.scenario, diagnosis.result)
+    if unserved := _unserved(diagnosis):
+        yield "unserved", unserved
     if overload := _overload(diagnosis):
         yield "overloaded", overload
 
@@ -76,11 +79,10 @@ def study_troubles(run: Run, scenario: Scenario) -> list[tuple[str, str]]:
             found[f"{kind}ed"].append(place)
         if has_stranded(result.metrics):
             found["stranded"].append(place)
-        if result.metrics.get(_MACHINE_OVERLOADED) is not None or (
-            _may_be_overloaded(result.metrics)
-            and _overload(Diagnosis(run, points[result.point].scenario, result))
-        ):
-            found["overloaded"].append(place)
+        if _may_be_overloaded(result.metrics):
+            diagnosis = Diagnosis(run, points[result.point].scenario, result)
+            for label, describe in (("unserved", _unserved), ("overloaded", _overload)):
+                found[label] += [place] if describe(diagnosis) else []
     return [
         (label, f"in {len(places):,} of {len(results):,} runs{_where(run, places)}")
         for label, places in found.items()
@@ -114,8 +116,20 @@ def _may_be_overloaded(metrics: Metrics) -> bool:
     shares = (f"{whose}{group}_refused_share_ppm" for group in GROUPS for whose in ("", "honest_"))
     refused = max(metrics.get(name) or 0 for name in shares)
     latencies = (metrics.get(f"{name}_latency_p99_ns") for name in _OTHER_LATENCIES)
-    grows = metrics.get("overloaded_since_ns") is not None
+    grows = any(metrics.get(n) is not None for n in ("overloaded_since_ns", _MACHINE_OVERLOADED))
     return grows or refused >= _REFUSED_PPM or any(isinstance(v, AtLeast) for v in latencies)
+
+
+def _unserved(diagnosis: Diagnosis) -> str:
+    """Return a line if the backlog of transactions grows because some validators are absent."""
+    outcomes, whose = honest_outcomes(diagnosis.run, diagnosis.result)
+    requests = outcomes and outcomes.of(*GROUPS["transactions"])
+    if not requests or (since_ns := requests.overloaded_since_ns) is None:
+        return ""
+    if not (cause := diagnosis.absent_gateways):
+        return ""
+    waiting = f"{requests.count('waiting'):,} transactions{whose} wait"
+    return f"from {time_text(since_ns)} on, {waiting}; cause: {cause}"
 
 
 def _overload(diagnosis: Diagnosis) -> str:
@@ -142,7 +156,8 @@ def _group_overloads(
         limits = diagnosis.limits
         busy_ppm = 0 if limits.busiest is None else limits.busiest.sustained_ppm
         if group == "transactions":
-            is_load = stop_of(diagnosis.result.metrics)[1] is None or busy_ppm >= SATURATED_PPM
+            is_running = stop_of(diagnosis.result.metrics)[1] is None
+            is_load = busy_ppm >= SATURATED_PPM or (is_running and not diagnosis.absent_gateways)
         else:
             is_load = busy_ppm > PPM // 2
         if is_load:

@@ -27,6 +27,8 @@ from sim.world.cloud import tunnels
 
 SATURATED_PPM = 900_000
 """Sustained utilisation from which a resource counts as saturated."""
+MEMPOOL = "mempool"
+"""The lane under which the mempool of clients is listed beside the space in blocks."""
 _NEVER_IDLE_PPM = 990_000
 _RESOURCES = {
     ("uplink", WHOLE): "uplink (all traffic together)",
@@ -59,6 +61,7 @@ _RESOURCES = {
     ("relay_downlink", "agents"): "downlink for relayed messages",
     ("block", "transactions"): "space for transactions in blocks",
     ("block", "batches"): "space for batches in blocks",
+    ("block", MEMPOOL): "space in the mempool",
 }
 """By class and lane: the resource in plain words."""
 
@@ -144,7 +147,7 @@ def class_loads(
     `scenario` is the scenario of that point. The space in blocks is included.
     """
     account = _account(run, scenario, point, replicate)
-    return _busiest_first(machine_loads(account) + block_loads(account))
+    return _busiest_first(machine_loads(account) + block_loads(account) + mempool_loads(account))
 
 
 def station_loads(
@@ -274,6 +277,17 @@ def block_loads(account: MachineAccount, first: int | None = None) -> list[Class
         peak = int(blocks[lane].to_numpy().max()) * PPM // limit
         loads.append(ClassLoad("block", lane, mean, mean, peak, -1, ""))
     return loads
+
+
+def mempool_loads(account: MachineAccount, first: int | None = None) -> list[ClassLoad]:
+    """Return the share of the time in which `clients.mempool` refused transactions, if it did."""
+    clients, (inside, span_ns) = account.scenario.clients, account.seconds(first)
+    if clients is None or clients.mempool is None:
+        return []
+    refusals = account.tables("traffic").filter(inside, kind="transaction", reason="ingress_full")
+    steps = refusals.select(pl.col("second").n_unique()).collect().item()
+    full_ppm = min(PPM, steps * account.step_s * SECOND_NS * PPM // max(1, span_ns))
+    return [ClassLoad("block", MEMPOOL, full_ppm, full_ppm, PPM, -1, "")] if steps else []
 
 
 def bottleneck(loads: Sequence[ClassLoad]) -> ClassLoad | None:

@@ -38,6 +38,7 @@ TROUBLE_STYLES = {
     "halted": "red",
     "stalled": "yellow",
     "stranded": "red",
+    "unserved": "red",
     "overloaded": "yellow",
 }
 Csv = Annotated[bool, typer.Option("--csv", help="Print the data as CSV instead.")]

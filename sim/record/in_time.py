@@ -56,7 +56,8 @@ def timeliness(
     # Ages are estimates. Without a margin, the oldest request of a healthy run could seem stuck.
     margin_ns = quantile_ns(in_time, PPM // 2) or 0
     ages_ns = [min(bucket_edges(bucket)[1] + margin_ns, deadline_ns) for bucket in in_time]
-    *older, overdue = _waiting_longer(requests, [*ages_ns, deadline_ns])
+    slowest_ns = bucket_edges(max(served, default=0))[1] + margin_ns
+    *older, overdue = _waiting_longer(requests, [*ages_ns, deadline_ns], margin_ns, slowest_ns)
     late = 1.0
     for count, still_waiting in zip(in_time.values(), older, strict=True):
         late *= 1 - count / (left + still_waiting)
@@ -75,13 +76,23 @@ def in_time_ppm(groups: Iterable[Timeliness]) -> int | None:
     return AtLeast(share_ppm) if is_lower_bound else share_ppm
 
 
-def _waiting_longer(requests: RequestCounts, ages_ns: list[int]) -> list[int]:
+def _waiting_longer(
+    requests: RequestCounts, ages_ns: list[int], usual_ns: int, slowest_ns: int
+) -> list[int]:
     """Return for each age how many of the requests that wait at the end are older.
 
-    They count as the newest requests, and those of one second as evenly spread over it.
+    They count as the newest requests, and those of one second as evenly spread over it. If some
+    would then have waited far longer than any served one, they are stuck while others pass them.
+    What has been in the backlog since some time, beyond its usual size, is then at least so old.
     """
     admitted = (requests.offered - requests.entered["refused"]).clip(min=0)
     so_far = np.concatenate(([0], admitted.cumsum()))
     edges_ns = np.minimum(np.arange(len(so_far)) * SECOND_NS, requests.end_ns)
-    newer = so_far[-1] - np.interp(requests.end_ns - np.array(ages_ns), edges_ns, so_far)
-    return list((requests.count("waiting") - newer).clip(min=0).astype(np.int64).tolist())
+    since_ns = requests.end_ns - np.array([*ages_ns, usual_ns, 2 * slowest_ns])
+    newer = so_far[-1] - np.interp(since_ns, edges_ns, so_far)
+    older = requests.count("waiting") - newer
+    if older[-1] > 0:
+        backlog = np.concatenate(([0], requests.entered["waiting"].cumsum()))
+        never_left = np.minimum.accumulate(backlog[::-1])[::-1]
+        older = np.maximum(older, np.interp(since_ns, edges_ns, never_left) - newer[-2])
+    return list(older[:-2].clip(min=0).astype(np.int64).tolist())

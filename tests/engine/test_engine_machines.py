@@ -246,11 +246,23 @@ def test_a_resource_that_fills_up_late_or_briefly_is_named() -> None:
         clients("pbft", duration="8 s", faults=[throttle | {"at": "3 s", "until": "5 s"}])
     )
     assert brief.limit is None
-    assert "the busiest is the downlink for consensus of validator 3" in brief.summary
-    assert "and it is full from 3 s to " in brief.summary
+    assert "for consensus of validator 3 (aws:us-east-1) is full from 3 s to " in brief.summary
 
 
 def test_a_mesh_loads_the_uplinks_with_what_it_delivers() -> None:
     mesh = clients("pbft", "consensus.dissemination={kind: mesh, fanout: 3}", duration="1 s")
     sums = Probe(mesh).run().tables("machines").sum().collect()
     assert sums["sent_bytes"].item() == pytest.approx(sums["received_bytes"].item(), rel=0.1)
+
+
+def test_a_mempool_that_refuses_transactions_is_the_limit() -> None:
+    """Four mempools of 10 hold 40 transactions, which take about 0.1 s: 400 of 1,000 per second."""
+    limits = limits_of(clients("pbft", "clients.mempool=10", duration="2 s"))
+    assert limits.summary == "the limit is the space in the mempool: 100.0 % in use"
+    assert relief(limits.account.scenario, "block", limits.limit.lane).after == "20"
+
+
+def test_an_uplink_sends_no_more_than_its_flows_carry() -> None:
+    """A stable leader has 4 Mbit/s for each of three peers, whose flows carry 2 Mbit/s."""
+    narrow = clients("pbft", "network.flow_limit=2 Mbit/s", duration="3 s")
+    assert Probe(narrow).run().tables("machines").collect()["sent_bytes"].max() == 750_000

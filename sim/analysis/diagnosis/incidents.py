@@ -163,6 +163,13 @@ class Diagnosis:
         kind, since_ns = stop_of(self.result.metrics)
         return None if since_ns is None else self._stall(kind, since_ns, self.recorded.end_ns)
 
+    @cached_property
+    def absent_gateways(self) -> str:
+        """The validators whose absence leaves transactions waiting at the end, with the causes."""
+        from sim.analysis.diagnosis.unserved import absent_gateways
+
+        return absent_gateways(self.course) if self.stop is None else ""
+
     def _stall(self, kind: Literal["halt", "stall", "pause"], from_ns: int, to_ns: int) -> Incident:
         from sim.analysis.diagnosis.blame import StallCauses
         from sim.analysis.diagnosis.stalls import reason_of, sentences_of

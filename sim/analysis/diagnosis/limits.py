@@ -13,10 +13,12 @@ import numpy as np
 
 from sim.analysis.formatting import DIGITS, plural, rounded, time_text
 from sim.analysis.utilisation import (
+    MEMPOOL,
     SATURATED_PPM,
     ClassLoad,
     block_loads,
     machine_loads,
+    mempool_loads,
     records_batches,
     resource_name,
 )
@@ -64,7 +66,7 @@ class RunLimits:
         if not self._is_readable:
             return []
         found = machine_loads(self.account, self._first, self._end)
-        found += block_loads(self.account, self._first)
+        found += block_loads(self.account, self._first) + mempool_loads(self.account, self._first)
         # Full uplinks fill the downlinks too, but the backlog is at the senders.
         return sorted(found, key=lambda load: (-load.sustained_ppm, load.station != "uplink"))
 
@@ -78,15 +80,17 @@ class RunLimits:
         blocks = next((load for load in self.loads if load.station == "block"), None)
         busiest = next((load for load in self.loads if load.station != "block"), None)
         # A slow link fills the blocks too, so full blocks count only while no station is busy.
-        if self._has_full_blocks and (busiest is None or busiest.sustained_ppm < PPM // 2):
-            return blocks
+        if self._full_space and (busiest is None or busiest.sustained_ppm < PPM // 2):
+            return self._full_space
         if self.account.scenario.agents is None or blocks is None or records_batches(self.loads):
             return busiest
         return busiest if busiest is not None and busiest.sustained_ppm >= SATURATED_PPM else None
 
     @property
-    def _has_full_blocks(self) -> bool:
-        return any(e.station == "block" and e.sustained_ppm > SATURATED_PPM for e in self.loads)
+    def _full_space(self) -> ClassLoad | None:
+        """The space in blocks if it is full, or else the mempool, which full blocks fill too."""
+        full = (e for e in self.loads if e.station == "block" and e.sustained_ppm > SATURATED_PPM)
+        return min(full, key=lambda load: load.lane == MEMPOOL, default=None)
 
     @cached_property
     def _longest_full(self) -> tuple[ClassLoad, int, int] | None:
@@ -113,7 +117,7 @@ class RunLimits:
         So is one that fills up only after the warm-up, and stays full for the second half.
         """
         busiest = self.busiest
-        if self._has_full_blocks or (busiest and busiest.sustained_ppm >= SATURATED_PPM):
+        if self._full_space or (busiest and busiest.sustained_ppm >= SATURATED_PPM):
             return busiest
         if busiest is None or self._longest_full is None:
             return None
@@ -127,7 +131,8 @@ class RunLimits:
         if (busiest := self.busiest) is None:
             return ""
         if (limit := self.limit) is busiest:
-            full = "" if busiest.sustained_ppm >= SATURATED_PPM else "blocks are full, and "
+            space = self._full_space if busiest.sustained_ppm < SATURATED_PPM else None
+            full = f"the {space.resource} is full, and " if space else ""
             return f"{full}the limit is the {self.described(busiest)}"
         if self._longest_full is None:
             return f"no resource is saturated; the busiest is the {busiest.description}"
@@ -135,14 +140,16 @@ class RunLimits:
         if limit is not None:
             return f"from {_moment(from_ns)} on, the limit is the {self.described(limit)}"
         where = load.located if load.sustained_ppm >= SATURATED_PPM else load.resource
-        which = "it" if where == busiest.located else f"the {where}"
         return (
-            f"no resource is saturated throughout; the busiest is the {busiest.description}, and "
-            f"{which} is full from {_moment(from_ns)} to {time_text(to_ns)}"
+            f"no resource is saturated throughout, but the {where} is full from "
+            f"{_moment(from_ns)} to {time_text(to_ns)}"
         )
 
     def described(self, load: ClassLoad) -> str:
         """Describe one of the `loads`, with its lane's share if that and not the link limits it."""
+        if load.lane == WHOLE and load.peak_ppm > max(PPM, 1.2 * load.sustained_ppm):
+            peak = SHARE.approximate(load.peak_ppm, DIGITS)
+            return f"{load.description} on average, and up to {peak}"
         return load.description + lane_remark(load, self.loads, self.account.scenario)
 
     def full_between(self, from_ns: int, to_ns: int) -> list[ClassLoad]:
@@ -217,8 +224,8 @@ class RunLimits:
         written = SIZE.approximate(round(use.written_bytes_per_s), DIGITS)
         leads = any(load.name == f"uplink, {LEADER}" for load in self.loads)
         return (
-            f"{sent} out{' (more as leader)' if leads else ''}, {received} in, "
-            f"{rounded(use.cores, 2)} busy cores, "
+            f"at least {sent} out{' (more as leader)' if leads else ''}, {received} in, "
+            f"{rounded(round(use.cores, 2), 2)} busy cores, "
             f"{written} per second to disk, {plural(use.connections, 'connection')}"
         )
 

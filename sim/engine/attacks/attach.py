@@ -85,6 +85,10 @@ class AttackedCore:
     def chain(self) -> Chain:
         return self.core.chain
 
+    def is_attacking(self, now_ns: int) -> bool:
+        """Return whether one of the attacks is active, regardless of its trigger."""
+        return any(timed.is_on(self._me, now_ns) for timed in self._attacks)
+
     def handle(self, event: Event, now_ns: int) -> list[Any]:
         """Pass `event` to the active attacks, and then to the validator unless one consumes it."""
         if isinstance(event, Restarted):

@@ -24,29 +24,45 @@ _COLUMNS = (
 
 def _done_ns(station: Lane | Cpu, now_ns: int) -> int:
     """Return the busy time of a lane or a CPU up to now, without the work that is still queued."""
-    servers = station.workers if isinstance(station, Cpu) else 1
-    return station.busy_ns - servers * station.backlog_ns(now_ns)
+    if isinstance(station, Cpu):
+        return station.busy_ns - station.workers * station.backlog_ns(now_ns)
+    # A message takes its place in a lane before it has been signed.
+    return station.busy_ns - station.backlog_ns(max(now_ns, station.busy_since_ns))
 
 
 class _LaneMeter:
     """Counts a lane's bytes when they are transmitted. The lane counts them when they queue."""
 
-    __slots__ = ("_bytes", "_done_ns", "_lane", "_most_bits_per_s")
+    __slots__ = ("_bytes", "_done_ns", "_held_bytes", "_lane", "_most_bits_per_s", "_peers")
 
-    def __init__(self, link: AccessLink, lane: Lane) -> None:
-        self._lane, self._bytes, self._done_ns = lane, 0, 0
+    def __init__(self, link: AccessLink, lane: Lane, peers: int) -> None:
+        self._lane, self._peers, self._bytes, self._done_ns = lane, peers, 0, 0
         self._most_bits_per_s = link.bits_per_s if link.lanes == "shared" else lane.bits_per_s
+        self._held_bytes = 0
+        """The bytes that have passed the lane, but wait because of the limit on each flow."""
 
     def take_bytes(self, now_ns: int, span_ns: int) -> int:
         """Return the bytes that were transmitted since the last call, `span_ns` ago."""
-        lane = self._lane
-        open_bytes, open_ns = lane.sent_bytes - self._bytes, lane.busy_ns - self._done_ns
+        lane, before = self._lane, self._bytes
         done_ns = min(max(0, _done_ns(lane, now_ns) - self._done_ns), span_ns)
-        share = open_bytes * done_ns // open_ns if open_ns > 0 else open_bytes
-        self._bytes += share
-        self._done_ns += done_ns
+        reached_ns = self._done_ns + done_ns
+        # Work that was queued between two changes of the rate has the same bytes per nanosecond.
+        for busy_ns, sent_bytes in (*lane.rate_changes, (lane.busy_ns, lane.sent_bytes)):
+            if busy_ns > reached_ns:
+                part_ns, whole_ns = reached_ns - self._done_ns, busy_ns - self._done_ns
+                self._bytes += (sent_bytes - self._bytes) * part_ns // whole_ns
+                break
+            self._done_ns, self._bytes = max(self._done_ns, busy_ns), sent_bytes
+        self._done_ns = reached_ns
+        lane.rate_changes = [e for e in lane.rate_changes if reached_ns < e[0] <= lane.busy_ns]
         # A crash takes the time of unsent messages off the lane, but not their bytes.
-        return min(share, done_ns * self._most_bits_per_s // (8 * SECOND_NS))
+        passed = min(self._bytes - before, done_ns * self._most_bits_per_s // (8 * SECOND_NS))
+        self._held_bytes += passed
+        sent = self._held_bytes
+        if lane.flow_bits_per_s is not None and not lane.flow_limits:
+            sent = min(sent, self._peers * lane.flow_bits_per_s * span_ns // (8 * SECOND_NS))
+        self._held_bytes -= sent
+        return sent
 
 
 class MachineRows:
@@ -59,9 +75,10 @@ class MachineRows:
         self, rows: RowStream, nodes: list[Node], submitted: Callable[[int], list[int]] | None
     ) -> None:
         self._rows, self._nodes, self._submitted = rows, nodes, submitted
+        peers = len(nodes) - 1
         self._meters = [
-            [[_LaneMeter(link, link.consensus), _LaneMeter(link, link.agents)] for link in n.links]
-            for n in nodes
+            [[_LaneMeter(w, lane, peers) for lane in (w.consensus, w.agents)] for w in node.links]
+            for node in nodes
         ]
         self._capacity_bytes, self._submitted_bytes = [0] * len(nodes), [0] * len(nodes)
         self._closed_ns = self._flooded_bytes = 0

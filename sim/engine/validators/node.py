@@ -37,6 +37,8 @@ class CoreUnderAttack(Core, Protocol):
 
     def on_alarm(self, alarm: Any, now_ns: int) -> list[Any]: ...
 
+    def is_attacking(self, now_ns: int) -> bool: ...
+
 
 class ArmedTimer:
     """A validator's latest timer of one kind. `wake_ns` is the time of its valid queue entry."""

@@ -404,9 +404,10 @@ class Transport:
         """Send one copy to one node, leaving no earlier than `ready_ns`.
 
         Peers can ask for anything larger than a vote, so that counts towards their share of the
-        uplink. An attacker does not limit itself.
+        uplink. An attacker does not limit itself while it attacks.
         """
-        if is_statement(message) or source.attacked is not None:
+        attacked = source.attacked
+        if is_statement(message) or (attacked and attacked.is_attacking(self.queue.now_ns)):
             self._send_copy(
                 source, to, self._transmission(source.id, message, size_bytes), ready_ns
             )

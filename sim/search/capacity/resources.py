@@ -17,6 +17,7 @@ from functools import reduce
 from operator import attrgetter, getitem
 from typing import Any, Literal, TypeAlias, get_args
 
+from sim.analysis.utilisation import MEMPOOL
 from sim.engine.validators.servers import LEADER, Servers
 from sim.engine.validators.servers import WHOLE as ALL_LANES
 from sim.protocol.units import PPM
@@ -270,7 +271,7 @@ def relief(scenario: Scenario, station: str, lane: str, node: int = 0) -> Relief
     fields = {
         **dict.fromkeys(("ingress", "egress", "shard", "relay"), f"agents.{stage}.servers"),
         "admission": "agents.admission.rate_nhz",
-        "block": f"consensus.{limit}",
+        "block": "clients.mempool" if lane == MEMPOOL else f"consensus.{limit}",
         "connections": "validators.max_connections",
         "disk": "validators.disk.write_per_second_bytes",
         "execution": "clients.costs.execution_workers",

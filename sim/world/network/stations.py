@@ -43,10 +43,12 @@ class Lane:
         "_last_ns",
         "bits_per_s",
         "busy_ns",
+        "busy_since_ns",
         "flow_bits_per_s",
         "flow_limits",
         "free_ns",
         "longest_wait_ns",
+        "rate_changes",
         "sent_bytes",
         "served",
         "wait_ns",
@@ -68,6 +70,10 @@ class Lane:
         self.busy_ns = 0
         self.wait_ns = 0
         self.longest_wait_ns = 0
+        self.busy_since_ns = 0
+        """When it last began to send after being idle. That may be ahead of the clock."""
+        self.rate_changes: list[tuple[int, int]] = []
+        """Its `busy_ns` and `sent_bytes` at each change of its link's rate, until they are read."""
 
     def set_rate(self, bits_per_s: int) -> None:
         """Change the rate for new transmissions. Those already accepted keep their end times."""
@@ -85,7 +91,7 @@ class Lane:
             if wait > self.longest_wait_ns:
                 self.longest_wait_ns = wait
         else:
-            start = now_ns
+            self.busy_since_ns = start = now_ns
         self.free_ns = end = start + service
         self.busy_ns += service
         self.served += 1
@@ -314,6 +320,7 @@ class AccessLink:
         self._earlier_bytes, self._rate_since_ns = self.capacity_bytes(now_ns), now_ns
         self.bits_per_s = bits_per_s
         for lane, rate in zip((self.consensus, self.agents), rates, strict=True):
+            lane.rate_changes.append((lane.busy_ns, lane.sent_bytes))
             lane.set_rate(rate)
             lane.flow_bits_per_s = self._binding_limit(bits_per_s)
 

@@ -1,0 +1,42 @@
+"""Transactions that wait at an absent validator are late, and are not taken for an overload."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+import sim
+from sim.analysis.answer import answer
+from sim.analysis.troubles import troubles_of
+from sim.settings.quantities import AtLeast
+
+CUT = {"kind": "partition", "groups": [{"ids": [0, 1, 2]}, {"ids": [3]}], "at": "0 s"}
+CUT |= {"until": "8 s"}
+CRASH = {"kind": "crash", "nodes": {"ids": [3]}, "at": "0 s"}
+DECOY = {"kind": "slow_node", "nodes": {"ids": [1]}, "factor": 1.5, "at": "0 s"}
+
+
+@pytest.mark.parametrize(
+    ("fault", "deadline", "cause"),
+    [(CUT, "5 s", "cut off (partition"), (CRASH, "1 s", "down (crash")],
+)
+def test_a_quarter_of_the_clients_is_not_served(fault, deadline, cause, tmp_path: Path) -> None:
+    scenario = {
+        "duration": "8 s",
+        "request_deadline": deadline,
+        "protocol": {"kind": "pbft"},
+        "network": {"delays": {"kind": "constant", "delay": "20 ms"}},
+        "validators": {"count": 4},
+        "consensus": {"min_block_interval": "100 ms"},
+        "clients": {"rate": "2000 /s", "batches": {"size": "500 kB", "age": "50 ms"}},
+        "faults": [fault, DECOY],
+    }
+    run = sim.run(sim.load_scenario(scenario), tmp_path, progress=False)
+    share = run.results[0].metrics["served_in_time_ppm"]
+    assert share == pytest.approx(750_000, abs=10_000)
+    assert not isinstance(share, AtLeast)
+    ((label, text),) = troubles_of(run.diagnosis())
+    assert label == "unserved"
+    assert text.endswith(f"transactions wait; cause: validator 3 is {cause}, `faults.0`)")
+    assert answer(run)[-1] == f"Transactions wait because validator 3 is {cause}, faults.0)."

@@ -9,6 +9,7 @@ import polars as pl
 import pytest
 
 from tests.engine.worlds import MS, SECOND, Ran, crash, ran
+from tests.engine.worlds import world as built
 
 REGIONS = ["aws:ap-northeast-1", "aws:eu-central-1", "aws:us-east-1", "aws:us-west-1"]
 BATCHES = {"size": "500 kB", "age": "50 ms", "acknowledged": True}
@@ -181,3 +182,19 @@ def test_a_mesh_goes_round_a_cut_link_but_not_through_a_partition(tmp_path: Path
     direct = proposals(network={"rules": rules}).filter(outcome="delivered")
     assert 120 * MS < (direct["ended_ns"] - direct["sent_ns"]).to_numpy().min() < 122 * MS
     assert set(proposals(faults=[ALONE | {"until": "500 ms"}])["outcome"]) == {"dropped"}
+
+
+def test_a_gateway_votes_for_its_batch_once_that_is_acknowledged(tmp_path: Path) -> None:
+    replicate = built(tmp_path, **batched())
+    replicate.start()
+    payload, now_ns = replicate.driver.payload, 100 * MS
+    replicate.advance(now_ns)
+    known = set(payload.new_refs(0, now_ns))
+    # Step until validator 0 receives a batch of gateway 3, whose answer takes another 20 ms.
+    while not (
+        new := [r for r in payload.new_refs(0, now_ns) if r.gateway == 3 and r not in known]
+    ):
+        now_ns += MS
+        replicate.advance(now_ns)
+    assert payload.ready_ns(0, tuple(new), now_ns) == now_ns
+    assert 19 * MS <= payload.ready_ns(3, tuple(new), now_ns) - now_ns < 21 * MS

@@ -8,6 +8,7 @@ those that it lacks. `client_copies` carries the batches between the validators.
 from __future__ import annotations
 
 from collections.abc import Callable
+from operator import itemgetter
 
 from sim.engine.resolved import ResolvedScenario
 from sim.engine.row_stream import RowStream
@@ -44,6 +45,7 @@ class BatchedPayload(QueuedPayload):
         self._most = min(fitting, self._limits.max_block_transactions)
         self._age_ns = batches.age_ns or NEVER
         self._closed_ns = [0] * len(self._nodes)
+        self._medians_ns = resolved.tables.median_ns
         self._copies: BatchCopies
 
     def connect(self, transport: Transport, key: int) -> None:
@@ -99,18 +101,44 @@ class BatchedPayload(QueuedPayload):
         super().close_second(now_ns)
         self.queued_bytes = self._copies.close_second(now_ns)
 
+    def _answered_ns(self, batch: Batch, now_ns: int) -> int:
+        """Return the earliest time at which a gateway has the acknowledgements that it awaits.
+
+        That is NEVER if those that are sent, and the copies that are under way, are too few.
+        """
+        if batch.answers_ns is None:
+            return now_ns
+        weights, nodes = self._epoch.weights.weights, self._nodes
+        running = sum([weight for weight, node in zip(weights, nodes, strict=True) if node.up])
+        missing = min(2 * sum(weights) // 3 + 1, running)
+        back_ns = self._medians_ns[:, nodes[batch.gateway].region].tolist()
+        coming = {
+            by: due_ns + max(1, back_ns[nodes[by].region])
+            for by, due_ns in batch.due_ns.items()
+            if now_ns <= due_ns < NEVER
+        }
+        for by, at_ns in sorted((coming | batch.answers_ns).items(), key=itemgetter(1)):
+            if (missing := missing - weights[by]) <= 0:
+                return at_ns
+        return NEVER
+
+    def ready_ns(self, validator: int, refs: tuple[PayloadRef, ...], now_ns: int) -> int:
+        """Return when a validator holds batches. It stores its own once they are acknowledged.
+
+        It does not wait for acknowledgements that cannot come, since it could fetch the batch.
+        """
+        own = self._batches_of(ref for ref in refs if ref.gateway == validator)
+        answered = [self._answered_ns(batch, now_ns) for batch in own]
+        held_ns = super().ready_ns(validator, refs, now_ns)
+        return max([held_ns, *(at_ns for at_ns in answered if at_ns < NEVER)])
+
     def _acknowledged(self, gateway: int, now_ns: int) -> list[PayloadRef]:
         """Return a gateway's batches up to the first whose acknowledgements it still awaits."""
-        weights, refs = self._epoch.weights.weights, []
-        running = sum(
-            [weight for weight, node in zip(weights, self._nodes, strict=True) if node.up]
-        )
-        needed = min(2 * sum(weights) // 3 + 1, running)
+        refs = []
         for batch in self._open[gateway].values():
-            if (answers := batch.answers_ns) is not None:
-                if sum([weights[by] for by, at_ns in answers.items() if at_ns <= now_ns]) < needed:
-                    break
-                batch.answers_ns = None
+            if self._answered_ns(batch, now_ns) > now_ns:
+                break
+            batch.answers_ns = None
             refs.append(batch.ref)
         return refs
 

@@ -73,8 +73,9 @@ def throughput(data: RunData) -> pl.DataFrame:
     """
     if not data.has("traffic"):
         return pl.DataFrame()
-    honest = Outcomes(_honest(data))
-    everybody = Outcomes(data.table) if data.has("attack_traffic") else None
+    end_ns = data.scenario.duration_ns
+    honest = Outcomes(_honest(data), end_ns=end_ns)
+    everybody = Outcomes(data.table, end_ns=end_ns) if data.has("attack_traffic") else None
     starts, lengths = data.edges[:-1].astype(int), np.diff(data.edges)
     seconds_s = np.diff(np.append(np.arange(data.seconds), data.edges[-1]))
 

@@ -220,16 +220,17 @@ class RequestCounts:
 class Outcomes:
     """All requests of one replicate, from one grouped query over its traffic.
 
-    With `honest`, the requests that attacks sent are left out; see `honest_tables`.
+    With `honest`, the requests that attacks sent are left out; see `honest_tables`. A caller that
+    knows when the run ended gives `end_ns`, and needs no table `ending` then.
     """
 
-    def __init__(self, tables: Tables, *, honest: bool = False) -> None:
+    def __init__(self, tables: Tables, *, honest: bool = False, end_ns: int = 0) -> None:
         tables = honest_tables(tables) if honest else tables
         keys = ("kind", "outcome", "reason")
         sums = flows(tables).group_by("second", *keys).agg(pl.col("messages").sum())
         rows = sums.collect(engine="streaming")
         seconds = int(rows["second"].to_numpy().max(initial=-1)) + 1
-        self._end_ns = ended_ns(tables) or seconds * SECOND_NS
+        self._end_ns = end_ns or ended_ns(tables) or seconds * SECOND_NS
         self._seconds = max(seconds, self._end_ns // SECOND_NS)
         self._rows = rows.partition_by(keys, as_dict=True)
         self._requests: dict[tuple[str, ...], RequestCounts] = {}

@@ -36,26 +36,58 @@ def assert_files_are_read(run: Run) -> None:
             assert table.select(stored.columns).collect().rows() == stored.rows(), file
 
 
-def test_the_runs_beside_the_notebooks_open(release):
+@pytest.mark.parametrize(
+    ("release", "count"), [("2e66ae2", 12), ("38c7d23", 12), ("4149a9c1", 3)], indirect=["release"]
+)
+def test_the_runs_beside_the_notebooks_open(release, count):
     """These runs hold only the tables that their notebooks read."""
     manifests = sorted(release.glob("notebooks/data/*/manifest.json"))
-    assert len(manifests) >= 12
+    assert len(manifests) >= count
     for manifest in manifests:
         assert_files_are_read(sim.open_run(manifest.parent))
 
 
-@pytest.mark.parametrize("name", ["smoke_2e66ae2", "smoke"], ids=["2e66ae2", "38c7d23"])
+def printed(*words: object) -> str:
+    """Return the output of a command that must succeed, with its lines joined."""
+    ended = CliRunner().invoke(app, [str(word) for word in words])
+    assert ended.exit_code == 0, ended.output
+    return " ".join(ended.output.split())
+
+
+@pytest.mark.parametrize("name", ["smoke_2e66ae2", "smoke", "stall_4149a9c1", "flood_4149a9c1"])
 def test_a_complete_run_opens_whole(name, tmp_path):
+    """The run `smoke` is that of 38c7d23."""
     run = sim.open_run(STORED / name)
     assert_files_are_read(run)
     rows = {table: run.table(table).collect().height for table in run.tables()}
     stated = {table: digest.rows for (_, _, table), digest in run.digests().items()}
     assert stated.items() <= rows.items()
     page = tmp_path / "report.html"
-    for command in (["show"], ["compare", str(run.path)], ["report", "--out", str(page)]):
-        ended = CliRunner().invoke(app, [*command, str(run.path)])
-        assert ended.exit_code == 0, ended.output
+    for command in (["show"], ["compare", run.path], ["report", "--out", page]):
+        printed(*command, run.path)
     assert run.digest[:16] in page.read_text("utf-8")
+
+
+@pytest.mark.parametrize("name", ["stall_4149a9c1", "flood_4149a9c1"])
+def test_a_run_without_the_later_tables_is_viewed_billed_and_compared(name, tmp_path):
+    old = sim.open_run(STORED / name)
+    assert old.view(tmp_path / "view.html").path.exists()
+    assert "per month" in printed("cost", old.path)
+    new = sim.run(old.scenario, tmp_path)
+    assert "different versions" in printed("compare", old.path, new.path)
+    compared = sim.compare(old, new).frame()["metric"]
+    assert "blocks_committed" in compared
+    assert not compared.str.starts_with("honest_").any()
+    assert old.frame(metrics=["served_in_time"])["served_in_time_percent"].to_list() == [None]
+
+
+@pytest.mark.parametrize("release", ["4149a9c1"], indirect=True)
+@pytest.mark.parametrize(("name", "answer"), [("capacity", "3.82x"), ("plan", "$357,000")])
+def test_a_stored_search_opens_with_its_answer(release, name, answer, tmp_path):
+    folder = release / "notebooks" / "data" / name
+    assert answer in printed("show", folder)
+    assert answer in sim.report(folder, tmp_path / "report.html").read_text("utf-8")
+    assert json.loads(printed("show", folder, "--json"))
 
 
 def test_the_schema_states_the_defaults_of_its_version():
@@ -66,9 +98,11 @@ def test_the_schema_states_the_defaults_of_its_version():
     assert not differences(promised("keys", keys), keys), RULE
 
 
-@pytest.mark.parametrize("release", ["38c7d23"], indirect=True)
-def test_a_released_file_resolves_to_the_same_scenario(release):
+@pytest.mark.parametrize(
+    ("release", "name"), [(name, name) for name in ("38c7d23", "4149a9c1")], indirect=["release"]
+)
+def test_a_released_file_resolves_to_the_same_scenario(release, name):
     """The digest covers every default. The stored digests were computed by the release itself."""
-    stored = read(Path(__file__).with_name("scenario_digests.json"))
-    found = {name: sim.load_scenario(f"scenarios/{name}").digest[:16] for name in stored}
+    stored = read(Path(__file__).with_name("scenario_digests.json"))[name]
+    found = {file: sim.load_scenario(f"scenarios/{file}").digest[:16] for file in stored}
     assert found == stored, RULE

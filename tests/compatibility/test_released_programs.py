@@ -14,12 +14,13 @@ from matplotlib.figure import Figure
 
 import sim
 from sim.moved import MOVED
+from tests.docs.test_pages import run_examples
 from tests.release.commands import commands
 
 NOTEBOOKS = [
     *(
         (release, name)
-        for release in ("2e66ae2", "38c7d23")
+        for release in ("2e66ae2", "38c7d23", "4149a9c1")
         for name in (
             *("01_first_run", "02_quorum", "03_forks", "04_weights", "05_attacks"),
             *("06_capacity", "07_routing", "08_sensitivity", "09_protocols"),
@@ -27,9 +28,26 @@ NOTEBOOKS = [
     ),
     ("38c7d23", "10_validation"),
     ("38c7d23", "11_healing"),
-    # This one simulates for half a minute, and has the same code in both releases.
+    ("4149a9c1", "11_healing"),
+    ("4149a9c1", "12_findings"),
+    # These simulate for half a minute each.
     pytest.param("2e66ae2", "10_validation", marks=pytest.mark.slow),
+    pytest.param("4149a9c1", "10_validation", marks=pytest.mark.slow),
 ]
+PAGES = [
+    *("how-to/use-the-python-api", "how-to/read-results", "how-to/build-scenarios-in-python"),
+    *("how-to/add-simpy-processes", "how-to/write-an-attack", "model/outcomes"),
+    *(
+        pytest.param(page, marks=pytest.mark.slow)
+        for page in (
+            *("tutorial/first-study", "how-to/bring-your-own-network", "how-to/draw-a-curve"),
+            *("how-to/estimate-the-monthly-bill", "how-to/explore", "how-to/find-the-capacity"),
+            *("how-to/fit-a-testbed", "how-to/plan-a-deployment", "how-to/run-the-experiments"),
+            *("how-to/small-runs", "how-to/table-files", "how-to/view-a-run"),
+        )
+    ),
+]
+"""Pages of the manual of 4149a9c1 whose examples use the Python API."""
 SAMPLE = (
     "seven_nodes",
     "smoke",
@@ -55,7 +73,7 @@ def run_cell(code: str, where: str, names: dict[str, Any]) -> Any:
 def test_a_notebook_runs_on_its_own_data(release, name, monkeypatch):
     monkeypatch.chdir("notebooks")
     cells = json.loads(Path(f"{name}.ipynb").read_text("utf-8"))["cells"]
-    names, figures = {}, 0
+    names, figures = {"display": repr}, 0
     for number, cell in enumerate(cells):
         if cell["cell_type"] == "code":
             code = "".join(cell["source"])
@@ -70,6 +88,7 @@ def pages(release: Path) -> list[str]:
     return [page.read_text("utf-8") for page in sorted(release.rglob("*.md"))]
 
 
+@pytest.mark.parametrize("release", ["2e66ae2", "38c7d23"], indirect=True)
 def test_the_python_examples_run(release):
     blocks = re.findall(r"(?ms)^```python\n(.*?)^```", "\n".join(pages(release)))
     assert len(blocks) >= 3
@@ -77,6 +96,13 @@ def test_the_python_examples_run(release):
         quoted = re.search(r"(?m)^class (\w+)", code)
         names = dict(vars(pkgutil.resolve_name(QUOTED[quoted[1]]))) if quoted else {}
         exec(compile(code, "example", "exec"), names)
+
+
+@pytest.mark.parametrize("release", ["4149a9c1"], indirect=True)
+@pytest.mark.parametrize("page", PAGES)
+def test_the_examples_of_a_page_run(release, page, tmp_path):
+    done = run_examples(release / "sim" / "docs" / f"{page}.md", tmp_path)
+    assert done.returncode == 0, done.stdout
 
 
 def test_the_documented_commands_and_options_exist(release):
@@ -88,7 +114,8 @@ def test_the_documented_commands_and_options_exist(release):
         for option in ["", *re.findall(r"--[a-z-]+", rest)]
     }
     assert len(used) > 20
-    assert used <= known.keys()
+    sentences = {"creto-sim is", "creto-sim reads", "creto-sim simulates"}
+    assert used - sentences <= known.keys()
 
 
 def test_the_documented_modules_and_names_exist(release):
@@ -119,7 +146,7 @@ def test_a_scenario_runs(release, name, tmp_path):
     assert run.summary["replicates"][0]["metrics"]["blocks_committed"] > 0
 
 
-@pytest.mark.parametrize("release", ["38c7d23"], indirect=True)
+@pytest.mark.parametrize("release", ["38c7d23", "4149a9c1"], indirect=True)
 @pytest.mark.parametrize("name", ["disorder", "minimmit", "waves"])
 def test_a_user_defined_class_runs(release, name, tmp_path):
     scenario = sim.load_scenario(f"scenarios/own/{name}.yaml", ["duration=2s"])

@@ -53,6 +53,32 @@ def file_content(file: Path) -> bytes:
     return file.read_bytes()
 
 
+def printable_columns(frame: Any) -> Any:
+    """Return a Polars frame with text in place of durations and bytes, which Polars cannot print.
+
+    A duration keeps its unit, as in `1500 us`. Bytes that are not text become hexadecimal.
+    """
+    import polars as pl
+
+    def printable(column: pl.Series) -> pl.Series:
+        if isinstance(column.dtype, pl.Duration):
+            unit = column.dtype.time_unit
+            cells = [None if each is None else f"{each} {unit}" for each in column.to_physical()]
+        elif column.dtype == pl.Binary:
+            cells = [None if each is None else _bytes_as_text(each) for each in column]
+        else:
+            return column
+        return pl.Series(column.name, cells, pl.String)
+
+    return pl.DataFrame([printable(column) for column in frame])
+
+
+def _bytes_as_text(content: bytes) -> str:
+    text = content.decode(errors="replace")
+    is_text = text.encode() == content and "".join(text.split()).isprintable()
+    return text if is_text else f"0x{content.hex()}"
+
+
 def frame_input(frame: Any) -> InputPath | None:
     """Return a Polars or pandas data frame as a CSV file named for its content; None for the rest.
 
@@ -60,9 +86,8 @@ def frame_input(frame: Any) -> InputPath | None:
     """
     if hasattr(frame, "collect_schema"):
         whole = frame.lazy().collect()
-        text = whole[
-            [name for name, kind in whole.schema.items() if not kind.is_nested()]
-        ].write_csv()
+        flat = [name for name, kind in whole.schema.items() if not kind.is_nested()]
+        text = printable_columns(whole[flat]).write_csv()
     elif hasattr(frame, "to_csv"):
         is_numbered = frame.index.names == [None] and frame.index.dtype.kind in "iu"
         text = frame.to_csv(index=not is_numbered, lineterminator="\n")

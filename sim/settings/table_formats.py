@@ -18,7 +18,7 @@ from dataclasses import dataclass, field
 from itertools import islice, pairwise
 from typing import Any, Literal, NoReturn, TypeAlias
 
-from sim.settings.input_files import MAX_BYTES
+from sim.settings.input_files import MAX_BYTES, printable_columns
 from sim.text import LINE_END, Flaw, TextError, decoded
 
 MAX_ROWS = 1_000_000
@@ -33,6 +33,11 @@ _FENCE = re.compile(r"^(?:```|~~~)[ \w]*$", re.MULTILINE)
 _PING = re.compile(r"([0-9.]+)/([0-9.]+)/([0-9.]+)/([0-9.]+)(?: ms)?:(\S+)")
 _PLAIN_NUMBER = re.compile(r"-?[0-9]+(?:\.[0-9]+)?")
 _SHEET_VIEWS: tuple[Literal["float", "boolean"], ...] = ("float", "boolean")
+_SHEET_ERROR = re.compile(
+    rb'(\bt="e"[^<>/]{0,200}>\s*'
+    rb"(?:<(?:\w+:)?f\b[^<>]*>(?:[^<]*</(?:\w+:)?f>)?\s*)?<(?:\w+:)?v>)[^<]*"
+)
+"""A cell of the type error, with its formula if it has one. Only the value follows the group."""
 _SHEET_SIZE = re.compile(rb'<dimension ref="(?:[A-Z]+[0-9]+:)?([A-Z]+)([0-9]+)"')
 
 
@@ -196,7 +201,7 @@ def _parquet(content: bytes) -> Grid:
         flat = [name for name, kind in schema.items() if not kind.is_nested()]
         _check_size(lazy.select(pl.len()).collect().item(), len(flat))
         frame = lazy.select(pl.nth(schema.names().index(name)) for name in flat).collect()
-        frame = frame.with_columns(pl.all().cast(pl.String).fill_null(""))
+        frame = printable_columns(frame).with_columns(pl.all().cast(pl.String).fill_null(""))
     except (pl.exceptions.PolarsError, pl.exceptions.PanicException, OSError) as error:
         _refuse(f"a Parquet file that cannot be read: {str(error).partition(chr(10))[0]}")
     return _counted([flat, *frame.iter_rows()])
@@ -207,7 +212,7 @@ def _workbook(content: bytes, sheet: str | None) -> Grid:
 
     try:
         _check_workbook(content)
-        book = fastexcel.read_excel(content)
+        book = fastexcel.read_excel(_with_known_errors(content))
         if sheet is not None and sheet not in book.sheet_names:
             _refuse(f"there is no sheet `{sheet}`; sheets: {', '.join(book.sheet_names)}")
         sheets = [
@@ -246,6 +251,17 @@ def _check_workbook(content: bytes) -> None:
                 if "worksheets/" in name and (size := _SHEET_SIZE.search(part.read(4096))):
                     letters = enumerate(reversed(size[1]))
                     _check_size(int(size[2]) - 1, sum((c - 64) * 26**i for i, c in letters))
+
+
+def _with_known_errors(content: bytes) -> bytes:
+    """Return a workbook whose errors are all `#N/A`. The library fails on newer ones: `#SPILL!`."""
+    with zipfile.ZipFile(io.BytesIO(content)) as archive:
+        parts = {name: archive.read(name) for name in archive.namelist()}
+    with zipfile.ZipFile(rewritten := io.BytesIO(), "w") as archive:
+        for name, part in parts.items():
+            has_errors = "worksheets/" in name and b't="e"' in part
+            archive.writestr(name, _SHEET_ERROR.sub(rb"\1#N/A", part) if has_errors else part)
+    return rewritten.getvalue()
 
 
 def _sheet_cell(text: str | None, value: float | None, flag: bool | None) -> str:

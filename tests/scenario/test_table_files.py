@@ -5,6 +5,8 @@ from __future__ import annotations
 import gzip
 import io
 import json
+import zipfile
+from datetime import timedelta
 from decimal import Decimal
 from pathlib import Path
 from typing import Any
@@ -98,6 +100,32 @@ def test_numbers_keep_all_their_digits() -> None:
     assert stakes('[{"stake": 13827530980098949}]') == [13827530980098949]
     assert stakes("stake\n13827530980098949.25\nn/a\n") == [Decimal("13827530980098949.25"), None]
     assert stakes(workbook(A=[["stake"], [1.25e-10]])) == [Decimal("1.25e-10")]
+
+
+@pytest.mark.parametrize("unit", ["ms", "us", "ns"])
+def test_durations_and_bytes_are_read_from_parquet_and_from_frames(unit: Any) -> None:
+    rtt = pl.Series([timedelta(milliseconds=1500), timedelta(minutes=2)], dtype=pl.Duration(unit))
+    frame = FRAME.with_columns(rtt=rtt, hash=pl.Series([b"\xff\x00", None]))
+    frame = frame.with_columns(pl.col("stake").cast(pl.String).cast(pl.Binary))
+    frame.write_parquet(stored := io.BytesIO())
+    for content in (stored.getvalue(), frame_input(frame).content):
+        assert stakes(content) == STAKES
+        assert table(content).amounts("rtt", DURATION).tolist() == [1.5e9, 120e9]
+
+
+@pytest.mark.parametrize("error", ["#DIV/0!", "#N/A", "#SPILL!", "#CALC!", "#FIELD!"])
+@pytest.mark.parametrize("formula", ["", "<f>A1/0</f>", '<f t="shared" si="0"/>'])
+def test_any_error_in_a_workbook_is_an_empty_cell(error: str, formula: str) -> None:
+    sound = workbook(A=[["city", "stake"], ["a", 77], ["b", 5]])
+    cell = f' t="e" vm="1">{formula}<v>{error}</v>'.encode()
+    with (
+        zipfile.ZipFile(io.BytesIO(sound)) as old,
+        zipfile.ZipFile(new := io.BytesIO(), "w") as out,
+    ):
+        for name in old.namelist():
+            out.writestr(name, old.read(name).replace(b"><v>77</v>", cell))
+    grid = table_formats.grid_of(new.getvalue(), "t", known=len)
+    assert grid.rows == [["city", "stake"], ["a", ""], ["b", "5"]]
 
 
 def test_only_text_in_a_workbook_can_have_thousands_points() -> None:

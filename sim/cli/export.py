@@ -180,15 +180,18 @@ def export(
     sites = table(
         Column("region", no_wrap=True),
         Column("network", no_wrap=True),
-        *figures("zones", "validators"),
+        *figures("zones", "validators", "vCPUs"),
         Column("sends to", overflow="fold"),
     )
     for site in whole.sites:
         reached = [other.region for other in whole.reached(site)]
         everywhere = len(reached) == len(whole.sites)
         shown = "all regions" if everywhere else ", ".join(reached) or "no region"
-        sites.add_row(site.region, site.block, str(site.zones), str(site.validators), shown)
+        counts = (site.zones, site.validators, site.validators * site.vcpus)
+        sites.add_row(site.region, site.block, *(f"{count:,}" for count in counts), shown)
     screen.print(sites)
+    quota = "Each region needs a quota for its vCPUs. The plans' README.md says how to ask for it."
+    print_hanging(screen, "quota     ", quota, None)
     used = measured_use(loaded, limits or pilot_limits(loaded))
     for label, texts in (*deployment.sizes(loaded).items(), *used.items()):
         if texts:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import copy
+import gzip
 import json
 import re
 import subprocess
@@ -16,11 +17,14 @@ from sim.export.deploy import render as deployer
 from sim.export.deploy.checks import CHECKS, inspect
 from sim.export.deploy.dashboards import dashboards, prometheus_rules
 from sim.export.deploy.plans import PlanRefused, deployment, write
+from sim.export.deploy.zones import zone_ids
 from sim.monitor.alerts import exported_name, promql
 from sim.scenario.load import load_scenario
 from sim.scenario.model import Scenario
 from sim.settings.alerting import METRICS
 from sim.world.cloud.deployment import CloudDeployment
+from sim.world.cloud.machines import machine_types
+from sim.world.network.regions import known_regions
 from tests.cloud.aws_double import carry_out, read_back
 from tests.support.programs import PATIENCE_S, program
 
@@ -356,6 +360,60 @@ def test_aws_machines_can_start_pull_images_and_get_volumes(made: dict[str, Any]
         assert role.endswith("/AWSServiceRoleForAutoScaling")
     (rule,) = _of_type(plan, "AWS::S3::Bucket")[0]["ReplicationConfiguration"]["Fn::If"][1]["Rules"]
     assert rule["SourceSelectionCriteria"] == {"SseKmsEncryptedObjects": {"Status": "Enabled"}}
+
+
+def test_a_failed_creation_leaves_nothing_that_blocks_the_next(made: dict[str, Any]) -> None:
+    resources = made["aws:us-east-1"]["Resources"]
+    kept = {name: r["DeletionPolicy"] for name, r in resources.items() if "DeletionPolicy" in r}
+    named = ("Key", "TrailBucket", "Logs", "BackupVault")
+    assert kept == dict.fromkeys(named, "RetainExceptOnCreate")
+    before_the_trail = {"TrailBucketPolicy", "Nodes1", "Nodes5", "VolumeDriver", "BackedUp"}
+    assert before_the_trail <= set(resources["Trail"]["DependsOn"])
+
+
+def test_azure_s_disks_may_read_their_key_before_they_are_created(made: dict[str, Any]) -> None:
+    resources = made["az:usgovtexas"]["resources"]
+    (disks,) = (each for each in resources if each["type"].endswith("/diskEncryptionSets"))
+    (role,) = (each for each in resources if each["name"] in disks["dependsOn"])
+    identity = "resourceId('Microsoft.ManagedIdentity/userAssignedIdentities', 'disks')"
+    assert identity in role["properties"]["principalId"]
+    assert identity in "".join(disks["identity"]["userAssignedIdentities"])
+    assert "KeyVault" in role["scope"]
+    assert "diskEncryptionSets" not in json.dumps(role)
+
+
+def test_a_plan_uses_only_zones_that_offer_its_machines() -> None:
+    def planned(region: str, machine: str) -> CloudDeployment:
+        settings = f"validators.placement=[{region}]", f"validators.machine={machine}"
+        return deployment(scenario("seven_nodes", *settings))
+
+    (plan,) = templates(planned("aws:us-west-2", "aws:c6in.8xlarge")).values()
+    zones = [subnet["AvailabilityZoneId"] for subnet in _of_type(plan, "AWS::EC2::Subnet")]
+    assert zones == ["usw2-az1", "usw2-az2", "usw2-az3"]
+    groups = _of_type(plan, "AWS::EKS::Nodegroup")
+    assert [group["ScalingConfig"]["DesiredSize"] for group in groups] == [3, 2, 2]
+    with pytest.raises(ValueError, match="eu-central-2 does not offer the machine type c6i"):
+        planned("aws:eu-central-2", "aws:c6i.8xlarge")
+
+
+def test_the_zones_of_every_built_in_machine_type_offer_it() -> None:
+    moto = pytest.importorskip("moto", reason="extra: cloud")
+    folder = Path(moto.__file__).parent / "ec2/resources/instance_type_offerings"
+    types = [each.type for each in machine_types().values() if each.provider == "aws"]
+    regions = [name for name in known_regions() if re.match("aws:(?!us-gov)", name)]
+    assert len(regions) > 20
+    for region in regions:
+        file = folder / "availability-zone-id" / f"{region.removeprefix('aws:')}.json.gz"
+        offers = json.loads(gzip.decompress(file.read_bytes()))
+        offered = {(each["InstanceType"], each["Location"]) for each in offers}
+        every_zone = {zone for _, zone in offered}
+        for machine in types:
+            offering = {zone for zone in every_zone if (machine, zone) in offered}
+            if offering:
+                assert set(zone_ids(region, machine) or every_zone) <= offering, (region, machine)
+            else:
+                with pytest.raises(ValueError, match="does not offer"):
+                    zone_ids(region, machine)
 
 
 def test_a_cluster_s_services_avoid_the_networks_of_the_scenario() -> None:

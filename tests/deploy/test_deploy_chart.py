@@ -16,6 +16,7 @@ from sim.export.deploy.plans import write
 from sim.live.deployed import network_id, only_simulated
 from sim.scenario.library import FOLDER
 from sim.scenario.load import load_scenario
+from tests.deploy.large_scenarios import with_table
 from tests.support.programs import output_of, program
 
 TWO_CLOUDS = "validators={count: 5, placement: {aws:us-gov-west-1: 2, az:usgovtexas: 3}}"
@@ -35,6 +36,10 @@ def test_without_a_scenario_there_are_seven_validators(tmp_path):
     told = export("--to", tmp_path)
     assert told.exit_code == 0, told.output
     assert "faults: can only be simulated" in told.output
+    assert "224" in told.output.split()  # vCPUs: seven machines with 32 each
+    guide = (tmp_path / "README.md").read_text()
+    assert "| 7 of m6i.8xlarge | 224 |" in guide
+    assert "kubectl apply --server-side" in guide
     assert read.load(tmp_path / "helm/chart/values.yaml")["network"]["validators"] == 7
 
 
@@ -69,8 +74,9 @@ def test_the_chart_carries_a_users_protocol(own):
 @pytest.mark.parametrize("region", ["aws-us-gov-west-1", "az-usgovtexas"])
 def test_manifests_are_what_helm_renders(own, region):
     plans = own[1]
-    by_helm = rendered(plans, "--values", plans / f"helm/{region}.values.yaml")
-    _, *items = read.load(plans / f"kubernetes/{region}.yaml")["items"]
+    namespace, *items = read.load(plans / f"kubernetes/{region}.yaml")["items"]
+    values = plans / f"helm/{region}.values.yaml"
+    by_helm = rendered(plans, "--values", values, "--namespace", namespace["metadata"]["name"])
     for item in items:
         item["metadata"].pop("namespace", None)
     assert {item["kind"]: item for item in items} == by_helm
@@ -79,6 +85,22 @@ def test_manifests_are_what_helm_renders(own, region):
     assert here == ([0, 1] if "aws" in region else [2, 3, 4])
     assert by_helm["StatefulSet"]["spec"]["replicas"] == len(here)
     assert "own/mine.py" in json.dumps(by_helm["StatefulSet"])
+
+
+def test_a_rebuilt_image_is_pulled(own):
+    items = read.load(own[1] / "kubernetes/az-usgovtexas.yaml")["items"]
+    (stateful_set,) = (item for item in items if item["kind"] == "StatefulSet")
+    (container,) = stateful_set["spec"]["template"]["spec"]["containers"]
+    assert container["imagePullPolicy"] == "Always"
+
+
+@pytest.mark.parametrize(
+    ("size", "is_packed", "said"),
+    [(510_000, False, "only 500,000"), (390_000, True, "when Helm compresses them")],
+)
+def test_files_that_kubernetes_would_refuse_are_not_exported(tmp_path, size, is_packed, said):
+    with pytest.raises(ValueError, match=said):
+        _files(with_table(tmp_path, size, is_packed=is_packed))
 
 
 def test_small_values_ask_for_no_machine_type_and_no_storage_class(own):

@@ -21,6 +21,7 @@ from sim.scenario.load import load_scenario
 from sim.world.cloud.machines import machine_types
 from tests.deploy.containers import Pods, build_image
 from tests.deploy.control_plane import ControlPlane, node
+from tests.deploy.large_scenarios import with_table
 from tests.support.programs import Processes, free_ports, get, output_of, program
 
 pytestmark = pytest.mark.slow
@@ -91,9 +92,30 @@ def test_the_manifests_of_a_region_of_the_main_scenario_are_scheduled(cluster, t
     scenario = load_scenario("million_agents")
     write(scenario, tmp_path)
     site = deployment(scenario).sites[0]
-    cluster.run("kubectl", "apply", "-f", tmp_path / "kubernetes/aws-us-gov-west-1.yaml")
+    manifests = tmp_path / "kubernetes/aws-us-gov-west-1.yaml"
+    cluster.run("kubectl", "apply", "--server-side", "-f", manifests)
     machine = machine_types()[f"aws:{site.machine}"]
     assert len(scheduled(cluster, "million-agents", machine, site.validators)) == 20
+
+
+@pytest.mark.parametrize(("size", "is_packed"), [(495_000, False), (350_000, True)])
+def test_the_largest_exports_are_applied_and_installed_in_two_more_namespaces(
+    cluster, tmp_path, size, is_packed
+):
+    plans = tmp_path / "plans"
+    write(with_table(tmp_path, size, is_packed=is_packed), plans)
+    manifests = min(plans.glob("kubernetes/*.yaml"))
+    cluster.run("kubectl", "apply", "--server-side", "-f", manifests)
+    namespaces = [f"first-{size}", f"second-{size}"]
+    for name in namespaces:
+        cluster.run("helm", "install", "v", plans / "helm/chart", "-n", name, "--create-namespace")
+    classes = [each["metadata"]["name"] for each in cluster.get("storageclasses", "large")]
+    for name in ("large", *namespaces):
+        maps = {each["metadata"]["name"]: each for each in cluster.get("configmaps", name)}
+        assert sum(map(len, maps["settings"]["binaryData"].values())) > 1.3 * size
+        (claim,) = cluster.get("statefulsets", name)[0]["spec"]["volumeClaimTemplates"]
+        assert claim["spec"]["storageClassName"] == f"{name}-validators"
+        assert f"{name}-validators" in classes
 
 
 class Prometheus:

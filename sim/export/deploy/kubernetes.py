@@ -8,6 +8,7 @@ therefore use only the two forms of `_PLACEHOLDER`.
 from __future__ import annotations
 
 import base64
+import gzip
 import hashlib
 import json
 import re
@@ -34,7 +35,10 @@ from sim.world.cloud.machines import machine_types
 _VERSION = version("creto-sim")
 IMAGE = f"creto-sim-validator:{_VERSION}"
 MOST_FILE_BYTES = 500_000
-"""Helm keeps a release, with its files and its manifests, in a Secret of at most 1 MiB."""
+"""The files become one ConfigMap, which holds at most 1 MiB."""
+MOST_PACKED_BYTES = 360_000
+"""The limit of the files after base64 and gzip. Helm stores them so twice, in the chart and in the
+manifests, and adds a third with another base64. The result must fit a Secret of 1 MiB."""
 _HERE = Path(__file__).parent
 _STORAGE = {
     "aws": ("ebs.csi.aws.com", {"type": "gp3", "encrypted": "true"}),
@@ -81,7 +85,6 @@ def _values(scenario: Scenario, whole: CloudDeployment, site: Site | None) -> st
         millicores=min(1000 * here.workers, 500 * machine.vcpus),
         memory_mib=min(memory_mib, (machine.memory_bytes or 0) >> 21 or memory_mib),
         volume_gib=whole.volume_gib,
-        class_name=f"{namespace_of(scenario)}-validators",
         provisioner=provisioner,
         parameters=unset | parameters,
         sources=[each.block for each in whole.peers(site) if each != site] if site else [],
@@ -104,10 +107,18 @@ def _files(scenario: Scenario) -> dict[str, bytes]:
             f"the scenario and its files have {size:,} bytes, but a chart can carry only "
             f"{MOST_FILE_BYTES:,}: export it without its largest table"
         )
+    packed = len(gzip.compress(b"".join(map(base64.b64encode, files.values()))))
+    if packed > MOST_PACKED_BYTES:
+        raise ValueError(
+            f"the scenario and its files have {packed:,} bytes when Helm compresses them, but a "
+            f"release can carry only {MOST_PACKED_BYTES:,}: export it without its largest table"
+        )
     return dict(sorted(files.items()))
 
 
-def _definitions(values: Mapping[str, Any], files: Mapping[str, bytes]) -> dict[str, Any]:
+def _definitions(
+    namespace: str, values: Mapping[str, Any], files: Mapping[str, bytes]
+) -> dict[str, Any]:
     """Return the results of the definitions in `_helpers.tpl`."""
     count, remote = values["network"]["validators"], values["network"]["remote"]
     pods = (f"validator-{pod}.validators" for pod in range(count))
@@ -121,6 +132,7 @@ def _definitions(values: Mapping[str, Any], files: Mapping[str, bytes]) -> dict[
         "peers": peers,
         "files": data,
         "paths": [{"key": "peers", "path": "peers"}, *paths],
+        "storageClass": f"{namespace}-validators",
         "checksum": hashlib.sha256(both.encode()).hexdigest(),
     }
 
@@ -129,7 +141,7 @@ def _manifests(namespace: str, values_text: str, files: Mapping[str, bytes]) -> 
     """Return the chart's objects in their namespace, as one list for `kubectl apply`."""
     reader = YAML(typ="safe")
     values = reader.load(values_text)
-    storage, definitions = values["storage"], _definitions(values, files)
+    storage, definitions = values["storage"], _definitions(namespace, values, files)
     storage["parameters"] = {key: each for key, each in storage["parameters"].items() if each}
 
     def filled(found: re.Match[str]) -> str:
@@ -144,7 +156,9 @@ def _manifests(namespace: str, values_text: str, files: Mapping[str, bytes]) -> 
             if item["kind"] != "StorageClass":
                 item["metadata"]["namespace"] = namespace
             items.append(item)
-    return yaml_text({"apiVersion": "v1", "kind": "List", "items": items})
+    # A plain `kubectl apply` copies each object into an annotation of at most 256 KiB.
+    advice = "# Apply this file with `kubectl apply --server-side`.\n"
+    return advice + yaml_text({"apiVersion": "v1", "kind": "List", "items": items})
 
 
 def kubernetes_plans(scenario: Scenario, whole: CloudDeployment) -> Iterator[PlanFile]:

@@ -18,6 +18,7 @@ from sim.export.deploy.checks import CHECKS, inspect
 from sim.export.deploy.files import PlanFile
 from sim.export.deploy.kubernetes import IMAGE, kubernetes_plans
 from sim.export.deploy.monitoring import monitoring, namespace_of
+from sim.export.deploy.zones import zone_ids
 from sim.live.deployed import only_simulated
 from sim.scenario import sizing
 from sim.scenario.model import Scenario
@@ -30,7 +31,7 @@ from sim.world.cloud.deployment import (
     default_blocks,
     default_replica,
 )
-from sim.world.cloud.machines import GIB
+from sim.world.cloud.machines import GIB, Machine
 from sim.world.cloud.settings import Clouds
 from sim.world.network.regions import zones_of
 
@@ -48,8 +49,8 @@ class PlanRefused(Exception):
 def deployment(scenario: Scenario) -> CloudDeployment:
     """Return the deployment of a scenario, with default cloud settings if it has no `clouds`.
 
-    Raises ValueError for a region of an unsupported provider, and for a key service that should
-    sign votes but has no ML-DSA-87 keys.
+    Raises ValueError for a region of an unsupported provider or without the machine type, and for a
+    key service that should sign votes but has no ML-DSA-87 keys.
     """
     clouds = scenario.clouds or Clouds()
     regions = placed_regions(scenario.validators)
@@ -61,21 +62,25 @@ def deployment(scenario: Scenario) -> CloudDeployment:
     copies = {region: default_replica(region, list(regions)) for region in regions}
     copies.update(clouds.replicas)
     groups = sizing.fleet(scenario)
-    sites = tuple(
-        Site(
-            region,
-            blocks[region],
-            len(deployer.ZONE_IDS.get(region) or zones_of(region)),
-            count,
-            copies[region],
-            _signing(clouds, region),
-            *_machine(scenario, groups, region),
+    sites = []
+    for region, count in regions.items():
+        custody = _signing(clouds, region)
+        machine, workers = _machine(scenario, groups, region)
+        site = Site(
+            region=region,
+            block=blocks[region],
+            zones=len(zone_ids(region, machine.type) or zones_of(region)),
+            validators=count,
+            replica=copies[region],
+            custody=custody,
+            machine=machine.type,
+            workers=workers,
+            vcpus=machine.vcpus,
         )
-        for region, count in regions.items()
-    )
+        sites.append(site)
     return CloudDeployment(
         name=namespace_of(scenario),
-        sites=sites,
+        sites=tuple(sites),
         clouds=clouds,
         key_rotation_days=clouds.keys.rotation_ns // _DAY_NS,
         audit_retention_days=-(-clouds.audit.retention_ns // _DAY_NS),
@@ -88,7 +93,7 @@ def deployment(scenario: Scenario) -> CloudDeployment:
 
 def _machine(
     scenario: Scenario, groups: Sequence[sizing.MachineGroup], region: str
-) -> tuple[str, int]:
+) -> tuple[Machine, int]:
     """Return the machine type of a region, the largest if it has several, and the CPUs to ask."""
     there = [group for group in groups if group.region == region]
     there = there or [sizing.moved(scenario, groups[0], region)]
@@ -99,7 +104,7 @@ def _machine(
         raise ValueError(
             f"{region}: {workers} workers, but {machine.name} has {machine.vcpus} virtual CPUs"
         )
-    return machine.type, workers
+    return machine, workers
 
 
 def sizes(scenario: Scenario) -> dict[str, list[str]]:

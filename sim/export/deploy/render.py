@@ -15,19 +15,13 @@ from ruamel.yaml import YAML
 from ruamel.yaml.constructor import SafeConstructor
 from ruamel.yaml.nodes import Node, ScalarNode
 
+from sim.export.deploy.zones import zone_ids
 from sim.scenario.sizing import SYSTEM_DISK_GIB
 from sim.world.cloud.deployment import CloudDeployment, Site
 
 Template: TypeAlias = dict[str, Any]
 MOST_RESOURCES = 500
 """The most resources in one template (AWS CloudFormation user guide, "Quotas")."""
-ZONE_IDS = {
-    "aws:us-east-1": ("use1-az1", "use1-az2", "use1-az4", "use1-az5", "use1-az6"),
-    "aws:us-west-1": ("usw1-az1", "usw1-az3"),
-    "aws:ca-central-1": ("cac1-az1", "cac1-az2", "cac1-az4"),
-}
-"""The usable zones of the regions in which EKS refuses one (Amazon EKS user guide, "Subnet
-requirements for clusters"). Zone names differ between accounts, so these are given by id."""
 
 
 def template(deployment: CloudDeployment, site: Site) -> Template:
@@ -41,7 +35,20 @@ def template(deployment: CloudDeployment, site: Site) -> Template:
             f"{site.region}: {count} resources for {site.validators} validators; a stack holds "
             f"{MOST_RESOURCES}: spread them over more regions, or let them hold their keys"
         )
+    _create_trail_last(plan["Resources"])
     return {key: part for key, part in plan.items() if part}
+
+
+def _create_trail_last(resources: Template) -> None:
+    """Make the trail wait for all other resources, except those that may not exist.
+
+    Once CloudTrail has written to its locked bucket, the rollback of a failed creation could not
+    delete the bucket, whose name would then block the next attempt.
+    """
+    implied = ("Trail", "TrailBucket", "Key")
+    resources["Trail"]["DependsOn"] = [
+        name for name, each in resources.items() if name not in implied and "Condition" not in each
+    ]
 
 
 def fill(name: str, deployment: CloudDeployment, site: Site) -> Template:
@@ -50,7 +57,7 @@ def fill(name: str, deployment: CloudDeployment, site: Site) -> Template:
         deployment=deployment,
         site=site,
         disk_gib=SYSTEM_DISK_GIB,
-        zone_ids=ZONE_IDS,
+        zone_ids=zone_ids(site.region, site.machine),
         services_block=deployment.services_block(),
     )
     reader = YAML(typ="safe", pure=True)

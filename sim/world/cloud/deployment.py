@@ -37,7 +37,7 @@ class Site:
     `zones` is the region's number of zones. `replica` is where its audit trail is copied; on Azure
     that is always the paired region. `custody` is the key service that signs votes, or None if
     validators sign themselves. `machine` is the provider's name of the validators' machine type,
-    and `workers` the number of CPUs that a validator requests on it.
+    `workers` the number of CPUs that a validator requests on it, and `vcpus` the number it has.
     """
 
     region: str
@@ -48,6 +48,7 @@ class Site:
     custody: Custody | None = None
     machine: str = ""
     workers: int = 0
+    vcpus: int = 0
 
     @property
     def provider(self) -> str:

@@ -42,3 +42,12 @@
 {{- define "creto.checksum" -}}
 {{- print (include "creto.peers" .) (include "creto.files" .) | sha256sum | toJson -}}
 {{- end -}}
+
+{{- /* A storage class belongs to the whole cluster, so each namespace's has a name of its own. */ -}}
+{{- define "creto.storageClass" -}}
+{{- if and .Values.storage.provisioner (not .Values.storage.className) -}}
+  {{- printf "%s-validators" .Release.Namespace | toJson -}}
+{{- else -}}
+  {{- toJson .Values.storage.className -}}
+{{- end -}}
+{{- end -}}

@@ -2,7 +2,7 @@
 apiVersion: storage.k8s.io/v1
 kind: StorageClass
 metadata:
-  name: {{ toJson .Values.storage.className }}
+  name: {{ include "creto.storageClass" . }}
 provisioner: {{ toJson .Values.storage.provisioner }}
 parameters: {{ toJson .Values.storage.parameters }}
 # A volume is created in the zone of its pod's node.

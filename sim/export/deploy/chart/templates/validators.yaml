@@ -66,6 +66,7 @@ spec:
       containers:
         - name: validator
           image: {{ toJson .Values.image }}
+          imagePullPolicy: {{ toJson .Values.imagePullPolicy }}
           args:
             - live
             - /etc/validator/scenario.yaml
@@ -113,7 +114,7 @@ spec:
     - metadata: {name: chain}
       spec:
         accessModes: [ReadWriteOnce]
-        storageClassName: {{ toJson .Values.storage.className }}
+        storageClassName: {{ include "creto.storageClass" . }}
         resources:
           requests:
             storage: {{ toJson .Values.storage.size }}

@@ -1,6 +1,7 @@
 """Format times, rates, counts and metrics for people to read.
 
-The command line imports this module when it starts, so it must not import NumPy or Polars.
+The command line imports this module when it starts, so it must not import NumPy, Polars or a module
+that `creto-sim compile` compiles.
 """
 
 from __future__ import annotations
@@ -9,7 +10,6 @@ import re
 from math import floor, isnan, log10
 from typing import TYPE_CHECKING
 
-from sim.protocol.units import SECOND_NS
 from sim.settings.quantities import DURATION, SHARE, SIZE, AtLeast
 from sim.settings.quantities import plural as plural
 
@@ -93,7 +93,7 @@ def rate_text(count: int | None, duration_ns: int) -> str:
     """Format a count over a duration as a rate per second: `9.5/s`, `12,400/s`."""
     if count is None or not duration_ns:
         return UNRECORDED
-    return f"{rounded(count * SECOND_NS / duration_ns, DIGITS)}/s"
+    return f"{rounded(count * 10**9 / duration_ns, DIGITS)}/s"
 
 
 def clock(seconds: float) -> str:

@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import os
 import time
 from functools import lru_cache
-from importlib import import_module
 from math import inf
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
@@ -28,6 +26,7 @@ from sim.cli.exit_codes import (
 from sim.cli.scenarios import parts_of
 from sim.cli.terminal import console, join, plural
 from sim.compiled.cache import SWITCH
+from sim.compiled.finder import prefer_interpreted
 from sim.study.progress import live_line
 
 if TYPE_CHECKING:
@@ -78,6 +77,9 @@ Jobs = Annotated[
 ]
 _OF_ONE_STRATEGY = ("faults", "views", "random", "monitors", "epoch_blocks")
 """The options that select the exhaustive or the random search alone."""
+SYMMETRIC = ("hotstuff", "pbft", "simplex", "streamlet", "tendermint")
+"""The shipped protocols whose validators the exhaustive search can copy even if they are compiled.
+They are named here, because importing a protocol to ask it would load the machine code."""
 
 
 @app.command(epilog="Example: creto-sim explore pbft --minutes 2")
@@ -120,8 +122,8 @@ def explore(
     is_portfolio = minutes is not None and given.isdisjoint(_OF_ONE_STRATEGY)
     if jobs is not None and not is_portfolio:
         raise UsageError("--jobs needs --minutes, without an option that selects one strategy")
-    if protocol.lower() in ("core", "creto") or not protocol.isalpha():
-        _interpret_here()
+    if protocol.lower() not in SYMMETRIC:
+        prefer_interpreted()
     chosen = parts_of(protocol)["protocol"]
     if minutes is not None and is_portfolio:
         size = nodes if "nodes" in given else None
@@ -142,14 +144,6 @@ def explore(
 def _is_given(context: typer.Context, name: str) -> bool:
     source = context.get_parameter_source(name)
     return source is not None and source.name != "DEFAULT"
-
-
-def _interpret_here() -> None:
-    """Load the validators uncompiled in this process, where the exhaustive search pickles them."""
-    before = os.environ.get(SWITCH, "1")
-    os.environ[SWITCH] = "0"
-    import_module("sim.protocol.types")
-    os.environ[SWITCH] = before
 
 
 def _with_all(protocol: dict[str, Any], minutes: float, out: Path, **options: Any) -> int:
@@ -180,8 +174,10 @@ def _with_one(
     from sim.engine.stopping import graceful
     from sim.search.explore.counterexample import Telling
     from sim.search.explore.result import NO_PROOF
-    from sim.search.explore.search import Explorer
+    from sim.search.explore.search import Explorer, can_copy
 
+    if not random and not can_copy(network):
+        raise UsageError(f"the exhaustive search cannot copy compiled validators: set {SWITCH}=0")
     screen, faulty = console(), "be Byzantine or crash" if network.model.byzantine else "crash"
     screen.print(
         f"{network.size} validators, of which {network.tolerated} may {faulty}. Faults are "

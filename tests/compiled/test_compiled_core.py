@@ -165,6 +165,13 @@ print(core().split()[0], hash(made) == hash(tuple(made)))
     assert said.split() == [b"compiled", b"True"]
 
 
+@pytest.mark.parametrize("protocol", ["core", "pbft", "bullshark"])
+def test_the_exhaustive_search_works_once_compiled(built: Path, protocol: str) -> None:
+    command = [sys.executable, "-m", "sim", "explore", protocol, "--faults", "1", "--views", "1"]
+    said = subprocess.check_output(command, env=environment(built, "1"), text=True)
+    assert "nothing up to 1 fault" in said
+
+
 @pytest.mark.parametrize("suite", SUITES)
 def test_suites_pass_on_machine_code(built: Path, suite: str) -> None:
     ignored = [f"--deselect={test}" for test in INTERPRETED_ONLY]

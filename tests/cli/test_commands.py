@@ -9,6 +9,7 @@ import subprocess
 import sys
 import time
 from collections.abc import Callable
+from importlib import metadata
 from pathlib import Path
 
 import pytest
@@ -16,6 +17,7 @@ from typer.testing import CliRunner, Result
 
 from sim.cli.exit_codes import command_line
 from sim.cli.main import app
+from sim.compiled import cache
 from sim.record.runs import open_run
 from sim.scenario.load import load_scenario
 
@@ -90,6 +92,31 @@ def test_help_imports_nothing_heavy(here: Path) -> None:
     # Typer's own command parser and rich's tables are all that help needs.
     assert [name for name in loaded if name.startswith(HEAVY)] == []
     assert len(loaded) < 600
+    # The first compiled module decides for all, and `explore` must still be able to choose.
+    assert not set(loaded) & set(cache.MODULES)
+
+
+def test_version(call: Callable[..., Result]) -> None:
+    result = call("--version")
+    assert (result.exit_code, result.stdout) == (0, f"creto-sim {metadata.version('creto-sim')}\n")
+
+
+@pytest.mark.parametrize(
+    ("typed", "offered"), [("cap", ["capacity"]), ("explore core --fau", ["--faults"])]
+)
+def test_the_shell_completes_commands_and_options(typed: str, offered: list[str]) -> None:
+    asked = {
+        "_CRETO_SIM_COMPLETE": "complete_bash",
+        "COMP_WORDS": f"creto-sim {typed}",
+        "COMP_CWORD": str(len(typed.split())),
+    }
+    assert CliRunner().invoke(app, env=asked).stdout.split() == offered
+
+
+def test_the_completion_script_is_printed(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("shellingham.detect_shell", lambda: ("bash", "bash"))
+    script = CliRunner().invoke(app, ["--show-completion"]).stdout
+    assert "_CRETO_SIM_COMPLETE=complete_bash" in script
 
 
 @pytest.mark.parametrize(

@@ -16,6 +16,7 @@ import typer
 from rich.markup import escape
 
 from sim.escapes import printable
+from sim.extras import MissingLibrary
 
 MET, FAILED, USAGE, INCONCLUSIVE, INTERNAL, INTERRUPTED = 0, 1, 2, 3, 70, 130
 
@@ -95,8 +96,8 @@ def _error_code(error: Exception) -> int:
         where = f"{error.filename}: " if error.filename else ""
         print_error(f"creto-sim: {where}{error.strerror or error}")
         return USAGE if isinstance(error, FileNotFoundError | IsADirectoryError) else INTERNAL
-    missing_extra = isinstance(error, ModuleNotFoundError) and "creto-sim[" in str(error)
-    if missing_extra or any(kind.__name__ == "RunError" for kind in type(error).__mro__):
+    is_run_error = any(kind.__name__ == "RunError" for kind in type(error).__mro__)
+    if is_run_error or isinstance(error, MissingLibrary):
         print_error(f"creto-sim: {error}")
         return USAGE
     import traceback

@@ -49,9 +49,9 @@ def compile_(
 ) -> int:
     """Compile the validators to machine code, which makes them three to four times as fast.
 
-    Results stay the same. Compiling takes about two minutes, and needs a C compiler and
-    pip install 'creto-sim[compile]'. After a source file changes, the validators are interpreted
-    until you compile them again.
+    Results stay the same. Compiling takes about two minutes, and needs a C compiler, mypy and
+    setuptools. After a source file changes, the validators are interpreted until you compile them
+    again.
     """
     from sim.compiled import build, cache
     from sim.compiled.wheel import build_wheel

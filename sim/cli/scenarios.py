@@ -29,6 +29,7 @@ from sim.cli.exit_codes import (
 from sim.cli.options import Overrides
 from sim.cli.terminal import console, plural, print_data
 from sim.escapes import printable
+from sim.extras import install_command
 from sim.scenario import library
 from sim.scenario.library import (
     FOLDER,
@@ -344,7 +345,7 @@ def new(
     _write_new(texts)
     step = shlex.join(["jupyter", "lab", str(file)]) if notebook else command_line("run", file)
     if notebook and not (find_spec("jupyterlab") and find_spec("matplotlib")):
-        step = f"pip install 'creto-sim[notebooks]', then {step}"
+        step = f"{install_command('jupyterlab', 'matplotlib')}, then {step}"
     console().out(f"wrote {' and '.join(map(str, texts))}; next: {step}")
     return MET
 

@@ -24,6 +24,7 @@ from pathlib import Path
 
 from sim.cgroups import cores
 from sim.compiled import cache
+from sim.extras import missing_library
 
 _GROUP = cache.LIBRARY.removesuffix("__mypyc")
 _ENTRIES_FILE = "entries.c"
@@ -44,12 +45,9 @@ class MissingTool(BuildError):
 
 
 def made_by() -> str:
-    """Return the name and version of mypyc. Raises MissingTool if it is not installed."""
-    for tool in ("mypyc", "setuptools"):
-        if find_spec(tool) is None:
-            raise MissingTool(
-                f"{tool} is not installed; pip install 'creto-sim[compile]' installs it"
-            )
+    """Return the name and version of mypyc. Raises MissingLibrary if it is not installed."""
+    if missing := [tool for tool in ("mypyc", "setuptools") if find_spec(tool) is None]:
+        raise missing_library("compiling", *missing)
     return f"mypyc {metadata.version('mypy')}"
 
 

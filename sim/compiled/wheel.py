@@ -19,6 +19,7 @@ from pathlib import Path
 
 from sim.compiled import cache
 from sim.compiled.build import BuildError, MissingTool, made_by
+from sim.extras import missing_library
 
 SCENARIOS = ("million_agents_under_fire", "million_agents_dht", "million_agents")
 """Running these compiles the kernels that the wheel holds; others compile on first use."""
@@ -32,9 +33,8 @@ def build_wheel(folder: Path, tell: Callable[[str], None] = print) -> Path:
             "a wheel is built from a clone of the repository: run pip install -e '.[compile]' there"
         )
     made_by()
-    for tool in ("hatchling", "wheel"):
-        if find_spec(tool) is None:
-            raise MissingTool(f"{tool} is not installed; pip install -e '.[compile]' installs it")
+    if missing := [tool for tool in ("hatchling", "wheel") if find_spec(tool) is None]:
+        raise missing_library("building a wheel", *missing)
     folder.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(prefix="creto-sim-wheel-") as name:
         scratch = Path(name)

@@ -16,6 +16,8 @@ import tempfile
 from importlib.util import find_spec
 from pathlib import Path
 
+from sim.extras import MissingLibrary, missing_library
+
 MANUAL = Path(__file__).parent
 _PUBLISHED = (".md", ".png", ".svg", ".css", ".js")
 
@@ -34,9 +36,9 @@ def navigation(index: str) -> dict[str, dict[str, str]]:
 
 
 def build(folder: Path, manual: Path = MANUAL) -> Path:
-    """Write the site into `folder` and return its first page. Raises SiteError."""
+    """Write the site into `folder`; return its first page. Raises MissingLibrary or SiteError."""
     if find_spec("zensical") is None:
-        raise SiteError("building the site needs Zensical: pip install 'creto-sim[docs]'")
+        raise missing_library("building the site", "zensical")
     sections = navigation((manual / "README.md").read_text("utf-8"))
     nav = [
         {"Index": "README.md"},
@@ -66,5 +68,5 @@ def _unpublished(folder: str, names: list[str]) -> list[str]:
 if __name__ == "__main__":
     try:
         print(build(Path(sys.argv[1] if sys.argv[1:] else "build/manual")))
-    except SiteError as error:
+    except (MissingLibrary, SiteError) as error:
         sys.exit(str(error))

@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from sim.analysis.stats.intervals import F64, Interval
+from sim.extras import missing_library
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
@@ -47,9 +48,7 @@ def style() -> Iterator[None]:
     try:
         import matplotlib as mpl
     except ModuleNotFoundError as error:
-        raise ModuleNotFoundError(
-            "figures need matplotlib: pip install 'creto-sim[report]'"
-        ) from error
+        raise missing_library("drawing a figure", "matplotlib") from error
     with mpl.rc_context(mpl.rc_params_from_file(_STYLE, use_default_template=False)):
         yield
 

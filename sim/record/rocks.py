@@ -17,6 +17,7 @@ from struct import Struct
 from tempfile import TemporaryDirectory
 from typing import Any, NamedTuple
 
+from sim.extras import missing_library
 from sim.record.runs import RunError
 
 FOLDER = "store"
@@ -159,7 +160,5 @@ def _library() -> Any:
     try:
         import rocksdict
     except ModuleNotFoundError as error:
-        raise ModuleNotFoundError(
-            "`storage: rocksdb` and `start_from` need rocksdict: pip install 'creto-sim[rocksdb]'"
-        ) from error
+        raise missing_library("`storage: rocksdb` or `start_from`", "rocksdict") from error
     return rocksdict

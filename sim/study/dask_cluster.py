@@ -16,6 +16,7 @@ from concurrent.futures import Future
 from contextlib import contextmanager
 from typing import Any
 
+from sim.extras import missing_library
 from sim.record.machine import versions
 from sim.study.slots import IS_LEAVING, ExecutorLost, WorkerSlot
 
@@ -202,14 +203,13 @@ async def _save_before_closing(dask_worker: Any) -> None:
 def dask_slots(address: str, timeout_s: float = 30) -> Iterator[Sequence[WorkerSlot]]:
     """Connect to the Dask scheduler at `address`, and yield its workers, of which it may have none.
 
-    Raises ExecutorLost if Dask is not installed, no scheduler answers, or all workers are refused.
+    Raises MissingLibrary without Dask, and ExecutorLost if no scheduler answers or all workers are
+    refused.
     """
     try:
         from distributed import Client
     except ImportError:
-        raise ExecutorLost(
-            "a Dask cluster needs an extra: pip install 'creto-sim[cluster]'"
-        ) from None
+        raise missing_library("a Dask cluster", "distributed") from None
     try:
         client = Client(address, timeout=timeout_s, set_as_default=False)
     except (OSError, ValueError) as error:

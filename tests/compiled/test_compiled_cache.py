@@ -13,9 +13,14 @@ from pathlib import Path
 import pytest
 from typer.testing import CliRunner
 
+from sim.cli.explore import SYMMETRIC
 from sim.cli.main import app
 from sim.compiled import build, cache
-from sim.compiled.finder import CompiledModuleFinder
+from sim.compiled.finder import CompiledModuleFinder, prefer_interpreted
+from sim.scenario.protocols import Protocol
+from sim.search.explore.network import SmallNetwork
+from sim.settings.fields import kinds_of
+from sim.settings.own import is_own
 
 ROOT = Path(__file__).parents[2]
 STATE = "from sim.compiled.finder import core; import sim.protocol.types as t; print(core())"
@@ -176,6 +181,25 @@ def test_the_switch_runs_the_sources(package: Path, monkeypatch: pytest.MonkeyPa
     assert finder.core == "interpreted"
 
 
+def test_a_process_can_choose_the_sources_until_machine_code_is_loaded(
+    package: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    keep(package)
+    early, late = CompiledModuleFinder(), CompiledModuleFinder()
+    late.find_spec(cache.MODULES[0])
+    for finder in (early, late):
+        monkeypatch.setattr("sim.compiled.finder._FINDER", finder)
+        prefer_interpreted()
+    assert early.find_spec(cache.MODULES[0]) is None
+    assert late.find_spec(cache.MODULES[1]) is not None
+
+
+def test_explore_keeps_the_machine_code_of_exactly_the_protocols_that_it_can_copy() -> None:
+    shipped = [kind for kind in kinds_of(Protocol) if not is_own(kind)]
+    copied = [kind for kind in shipped if SmallNetwork({"kind": kind}, 4, 1, 1).symmetric]
+    assert sorted(copied) == sorted(SYMMETRIC)
+
+
 def test_an_unfinished_build_does_not_count(package: Path) -> None:
     where = keep(package)
     (where / "build.json").write_text('{"made_by', encoding="utf-8")
@@ -235,7 +259,7 @@ def test_a_missing_tool_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(build, "find_spec", lambda name: None)
     ended = CliRunner().invoke(app, ["compile"])
     assert ended.exit_code == 2
-    assert "mypyc is not installed; pip install" in ended.stderr
+    assert "needs mypyc and setuptools: pip install 'mypy>=" in ended.stderr
 
 
 def test_a_missing_compiler_is_named() -> None:

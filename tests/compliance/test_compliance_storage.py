@@ -116,5 +116,5 @@ def test_without_the_library_it_says_what_to_install(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setitem(sys.modules, "rocksdict", None)
-    with pytest.raises(ModuleNotFoundError, match=r"pip install 'creto-sim\[rocksdb\]'"):
+    with pytest.raises(ModuleNotFoundError, match=r"pip install 'rocksdict>="):
         ran(tmp_path, storage="rocksdb", duration="1 s")

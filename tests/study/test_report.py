@@ -257,13 +257,13 @@ def test_without_matplotlib_the_extra_is_named(
     finished: Run, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setitem(sys.modules, "matplotlib", None)
-    with pytest.raises(ModuleNotFoundError, match=r"pip install 'creto-sim\[report\]'"):
+    with pytest.raises(ModuleNotFoundError, match=r"pip install 'matplotlib>="):
         render(finished)
     monkeypatch.setattr(sys, "argv", ["creto-sim", "report", str(finished.path)])
     with pytest.raises(SystemExit) as ended:
         main()
     assert ended.value.code == 2
-    assert "pip install 'creto-sim[report]'" in capsys.readouterr().err
+    assert "pip install 'matplotlib>=" in capsys.readouterr().err
 
 
 def test_stretches_of_a_fault_are_those_of_its_validators_together() -> None:

@@ -21,9 +21,7 @@ from tests.study.studies import silent_address, start, study, study_file
 from tests.study.tasks import Task
 from tests.study.test_study_supervision import Listed, supervise
 
-distributed = pytest.importorskip(
-    "distributed", reason="needs the extra `cluster`: pip install 'creto-sim[cluster]'"
-)
+distributed = pytest.importorskip("distributed", reason="extra: cluster")
 pytestmark = pytest.mark.filterwarnings("default::ResourceWarning", "default::DeprecationWarning")
 """Sockets that the cluster closes at its leisure are not ours."""
 

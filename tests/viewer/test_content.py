@@ -277,4 +277,4 @@ def test_the_command_writes_a_window_and_names_mistakes(run_of, tmp_path, monkey
         assert (ended.exit_code, words in ended.output) == (2, True)
     monkeypatch.setattr(page, "find_spec", lambda name: None)
     ended = view()
-    assert (ended.exit_code, "creto-sim[view]" in ended.output) == (2, True)
+    assert (ended.exit_code, "pip install 'plotly>=" in ended.output) == (2, True)

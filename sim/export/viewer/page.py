@@ -27,6 +27,7 @@ from sim.export.viewer import chain, load
 from sim.export.viewer.messages import messages_of
 from sim.export.viewer.source import Source, seconds
 from sim.export.viewer.standing import MOST_CELLS, STATES, Standing, standing_of
+from sim.extras import missing_library
 from sim.record.runs import Run, RunError, StoredResult, read_result
 from sim.record.store import write_text
 
@@ -107,7 +108,7 @@ def _plotly() -> str:
     """Return the script that Plotly's Python package ships, without importing the package."""
     spec = find_spec("plotly")
     if spec is None or spec.origin is None:
-        raise ModuleNotFoundError("the viewer needs plotly: pip install 'creto-sim[view]'")
+        raise missing_library("the viewer", "plotly")
     return (Path(spec.origin).parent / "package_data" / "plotly.min.js").read_text("utf-8")
 
 

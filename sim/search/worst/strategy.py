@@ -14,6 +14,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
+from sim.extras import missing_library
 from sim.protocol.units import PPM
 from sim.search.worst.networks import Attacked, Network
 from sim.search.worst.plans import Plan, Space, simpler
@@ -71,8 +72,7 @@ def optimiser(seed: int) -> Any:
     try:
         import optuna
     except ModuleNotFoundError:
-        advice = "the search needs Optuna: pip install 'creto-sim[search]'"
-        raise ModuleNotFoundError(advice) from None
+        raise missing_library("the search", "optuna") from None
     verbosity = optuna.logging.get_verbosity()
     optuna.logging.set_verbosity(optuna.logging.WARNING)
     sampler = optuna.samplers.TPESampler(seed=seed, n_startup_trials=3 * BATCH, multivariate=False)

@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from sim.extras import missing_library
 from sim.settings.input_files import input_text
 from sim.world.compliance.audit_logger import AuditLogger, Outcome
 from sim.world.compliance.settings import Access
@@ -276,9 +277,7 @@ class Engine:
         try:
             import cedarpy
         except ModuleNotFoundError as error:
-            raise ModuleNotFoundError(
-                "access control needs cedarpy: pip install 'creto-sim[compliance]'"
-            ) from error
+            raise missing_library("access control", "cedarpy") from error
         self._cedar = cedarpy
         try:
             self._schema = cedarpy.Schema.from_str(schema)

@@ -1,0 +1,40 @@
+"""The optional libraries, and the advice for a user who lacks one.
+
+The advice names the library, never an extra of this package: the package is not on PyPI, so pip
+could fetch somebody else's under its name.
+"""
+
+from __future__ import annotations
+
+import shlex
+
+REQUIREMENTS = {
+    "cedarpy": "cedarpy>=4.8.7,<5",
+    "distributed": "distributed>=2024.8",
+    "hatchling": "hatchling>=1.27",
+    "jupyterlab": "jupyterlab>=4.3",
+    "matplotlib": "matplotlib>=3.9",
+    "mypyc": "mypy>=2.5,<3",
+    "optuna": "optuna>=5.1,<6",
+    "plotly": "plotly>=6.0",
+    "rocksdict": "rocksdict>=0.3.29",
+    "setuptools": "setuptools>=75.3",
+    "wheel": "wheel>=0.45",
+    "zensical": "zensical>=0.1.6,<0.2",
+}
+"""The requirement that provides each optional module, as the extras in pyproject.toml state it."""
+
+
+class MissingLibrary(ModuleNotFoundError):
+    """An optional library is not installed. The message has the command that installs it."""
+
+
+def install_command(*modules: str) -> str:
+    """Return the shell command that installs optional modules."""
+    return shlex.join(["pip", "install", *(REQUIREMENTS[module] for module in modules)])
+
+
+def missing_library(purpose: str, *modules: str) -> MissingLibrary:
+    """Return the error for a purpose, such as "the viewer", that lacks these modules."""
+    message = f"{purpose} needs {' and '.join(modules)}: {install_command(*modules)}"
+    return MissingLibrary(message, name=modules[0])

@@ -42,7 +42,7 @@ def answer_of(lines: Headlines, stored: StoredResult) -> list[str]:
     worst = next(iter(lines.diagnosis.incidents), None)
     is_grave = worst is not None and worst.kind != "pause"
     # Where a cause is named, other faults and attacks would only look guilty.
-    happened = _happened(lines) + ("" if is_grave or "unserved" in found else _events(run, stored))
+    happened = _happened(lines) + ("" if is_grave else _events(run, stored))
     if punished := stored.result.metrics.get("offenders_punished"):
         happened += (
             f"; {plural(punished, 'validator')} {'were' if punished > 1 else 'was'} punished"
@@ -53,7 +53,10 @@ def answer_of(lines: Headlines, stored: StoredResult) -> list[str]:
         why += _pause(worst)
     limit = _cause(worst) if worst and is_grave else lines.diagnosis.limits.summary
     if "unserved" in found and not is_grave:
-        limit = f"transactions wait because {lines.diagnosis.absent_gateways}"
+        cause = lines.diagnosis.absent_gateways
+        limit = f"transactions wait because {cause}" if cause else f"transactions wait, but {limit}"
+    elif "limits refused" in found.get("overloaded", "") and not is_grave:
+        limit = limit if lines.diagnosis.limits.limit else ""  # The busiest one is not the cause.
     if len(run.settings) == 1 and run.manifest["replicates"] == 1:
         sentences = [happened, why, limit]
     else:
@@ -101,6 +104,8 @@ def _pause(pause: Incident) -> str:
 
 
 def _cause(incident: Incident) -> str:
+    if incident.reason.startswith("leaders failed"):
+        return incident.reason
     cause = "unknown" if incident.reason == UNKNOWN else f"that {incident.reason}"
     return f"the cause of the {incident.kind} is {cause}"
 

@@ -82,6 +82,11 @@ def interval(value: Interval, unit: str) -> str:
     return f"{amount(value.estimate, unit)} ± {amount(value.half_width, unit, 2)}"
 
 
+def moment_text(time_ns: int) -> str:
+    """Format a time of a run for a phrase that begins with "from"."""
+    return time_text(time_ns) if time_ns else "the start"
+
+
 def time_text(time_ns: int | None, digits: int = DIGITS) -> str:
     """Format a simulated time: `352 ms`, or `> 57 s` for a lower bound."""
     if time_ns is None:

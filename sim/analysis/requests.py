@@ -74,8 +74,10 @@ def in_time_shares(metrics: Metrics) -> dict[str, int]:
 
 
 def in_time_text(metrics: Metrics, deadline_ns: int, most: int = len(GROUPS)) -> str:
-    """Return the shares served in time of the first `most` groups; empty if not recorded."""
-    shares = list(in_time_shares(metrics).items())[:most]
+    """Return the shares served in time of the `most` worst groups; empty if not recorded."""
+    every = in_time_shares(metrics)
+    worst = sorted(every, key=every.__getitem__)[:most]
+    shares = [(group, share) for group, share in every.items() if group in worst]
     named = ", ".join(f"{group} {share_text(share)}" for group, share in shares)
     return named and f"within {time_text(deadline_ns)}: {named}"
 

@@ -1,7 +1,7 @@
 """Describe what went wrong in a run. These lines come first in all summaries.
 
 A trouble is a fork, a halt, a stall at the end of the run, agents that are left without a gateway,
-transactions that wait at absent validators, or an overload. These are reported whatever the
+transactions that pile up without an overload, or an overload. These are reported whatever the
 scenario expects.
 """
 
@@ -14,7 +14,8 @@ from functools import partial
 from sim.analysis.agent_outages import has_stranded, stranded_text
 from sim.analysis.diagnosis import Diagnosis
 from sim.analysis.diagnosis.incidents import stop_of
-from sim.analysis.formatting import DIGITS, join, time_text
+from sim.analysis.diagnosis.wording import UNKNOWN
+from sim.analysis.formatting import DIGITS, join, moment_text
 from sim.analysis.results import results_of
 from sim.analysis.utilisation import SATURATED_PPM
 from sim.protocol.units import PPM
@@ -28,7 +29,15 @@ TROUBLES = ("forked", "halted", "stalled", "stranded", "unserved", "overloaded")
 _REFUSED_PPM = 10_000
 """A run is overloaded if limits refuse at least this share of one group of requests."""
 _MACHINE_OVERLOADED = "machine_overloaded_since_ns"
-_OTHER_LATENCIES = ("delivery", "lookup", "registration")
+_LATENCIES = ("commit", "delivery", "lookup", "registration")
+_LIMITS = {
+    "rate_limited": "agents.admission",
+    "ingress_full": "agents.ingress",
+    **dict.fromkeys(
+        ("gateway_registrations", "all_registrations"), "agents.directory.registration_limits"
+    ),
+}
+"""The keys that set the limits at which agents' requests are refused, by the recorded reason."""
 
 Metrics = Mapping[str, int | None]
 
@@ -115,21 +124,28 @@ def _may_be_overloaded(metrics: Metrics) -> bool:
     """Return False if the metrics rule out an overload, so that the tables need not be read."""
     shares = (f"{whose}{group}_refused_share_ppm" for group in GROUPS for whose in ("", "honest_"))
     refused = max(metrics.get(name) or 0 for name in shares)
-    latencies = (metrics.get(f"{name}_latency_p99_ns") for name in _OTHER_LATENCIES)
+    latencies = (metrics.get(f"{name}_latency_p99_ns") for name in _LATENCIES)
     grows = any(metrics.get(n) is not None for n in ("overloaded_since_ns", _MACHINE_OVERLOADED))
     return grows or refused >= _REFUSED_PPM or any(isinstance(v, AtLeast) for v in latencies)
 
 
 def _unserved(diagnosis: Diagnosis) -> str:
-    """Return a line if the backlog of transactions grows because some validators are absent."""
+    """Return a line if transactions pile up at absent validators, or while all is idle."""
     outcomes, whose = honest_outcomes(diagnosis.run, diagnosis.result)
     requests = outcomes and outcomes.of(*GROUPS["transactions"])
-    if not requests or (since_ns := requests.overloaded_since_ns) is None:
+    if not requests or (since_ns := requests.behind_since_ns) is None or diagnosis.stop:
         return ""
-    if not (cause := diagnosis.absent_gateways):
-        return ""
-    waiting = f"{requests.count('waiting'):,} transactions{whose} wait"
-    return f"from {time_text(since_ns)} on, {waiting}; cause: {cause}"
+    waiting = f"from {moment_text(since_ns)} on, {requests.count('waiting'):,} transactions{whose}"
+    if cause := diagnosis.absent_gateways:
+        return f"{waiting} wait; cause: {cause}"
+    is_lasting = requests.overloaded_since_ns is not None
+    return f"{waiting} wait; {UNKNOWN}" if is_lasting and _is_idle(diagnosis) else ""
+
+
+def _is_idle(diagnosis: Diagnosis) -> bool:
+    """Return whether the records show that no resource was busy for even half of the time."""
+    limits = diagnosis.limits
+    return limits.limit is None and bool(limits.busiest and limits.busiest.sustained_ppm < PPM // 2)
 
 
 def _overload(diagnosis: Diagnosis) -> str:
@@ -151,23 +167,26 @@ def _group_overloads(
     group: str, whose: str, requests: RequestCounts, diagnosis: Diagnosis
 ) -> Iterator[str]:
     """Yield a line if a group's backlog grows to the end, and one if limits refuse requests."""
-    if (since_ns := requests.overloaded_since_ns) is not None:
+    if (since_ns := requests.behind_since_ns) is not None:
         # A queue behind a stopped chain, or behind a gateway that is down, is no overload.
         limits = diagnosis.limits
         busy_ppm = 0 if limits.busiest is None else limits.busiest.sustained_ppm
         if group == "transactions":
             is_running = stop_of(diagnosis.result.metrics)[1] is None
-            is_load = busy_ppm >= SATURATED_PPM or (is_running and not diagnosis.absent_gateways)
+            is_load = busy_ppm >= SATURATED_PPM or (is_running and not _unserved(diagnosis))
         else:
             is_load = busy_ppm > PPM // 2
-        if is_load:
+        # In a short run, a backlog also grows until the first requests have been served.
+        if is_load and (requests.overloaded_since_ns is not None or limits.limit is not None):
             waiting = f"{requests.count('waiting'):,} {group}{whose} wait"
-            yield join(f"from {time_text(since_ns)} on, {waiting}", limits.summary, by="; ")
+            yield join(f"from {moment_text(since_ns)} on, {waiting}", limits.summary, by="; ")
     refused = requests.over_a_limit
     share_ppm = int(refused.sum()) * PPM // max(1, requests.count("offered"))
     if share_ppm >= _REFUSED_PPM:
         seconds = refused.nonzero()[0].tolist()
+        reason = max(_LIMITS, key=lambda each: sum(requests.dropped.get(each, ())))
+        key = _LIMITS[reason] if diagnosis.scenario.agents else "clients.mempool"
         yield (
             f"from {min(seconds):,} s to {max(seconds) + 1:,} s, limits refused "
-            f"{SHARE.approximate(share_ppm, DIGITS)} of all {group}{whose.rstrip(',')}"
+            f"{SHARE.approximate(share_ppm, DIGITS)} of all {group}{whose.rstrip(',')} (`{key}`)"
         )

@@ -64,7 +64,11 @@ def timeliness(
         left -= count
     lost = sum(int(n.sum()) for reason, n in requests.dropped.items() if reason not in _USERS_OWN)
     is_open = not overdue and bool(older[-1] if older else waiting)
-    return Timeliness(admitted + lost + blame.wrongly_refused, admitted * (1 - late), is_open)
+    judged = admitted + lost + blame.wrongly_refused
+    if requests.behind_since_ns is not None:
+        # Each request waits longer than the one before, so the served ones predict nothing.
+        return Timeliness(judged, sum(in_time.values()), not overdue)
+    return Timeliness(judged, admitted * (1 - late), is_open)
 
 
 def in_time_ppm(groups: Iterable[Timeliness]) -> int | None:
@@ -82,13 +86,13 @@ def _waiting_longer(
     """Return for each age how many of the requests that wait at the end are older.
 
     They count as the newest requests, and those of one second as evenly spread over it. If some
-    would then have waited far longer than any served one, they are stuck while others pass them.
+    would then have waited longer than any served one, they are stuck while others pass them.
     What has been in the backlog since some time, beyond its usual size, is then at least so old.
     """
     admitted = (requests.offered - requests.entered["refused"]).clip(min=0)
     so_far = np.concatenate(([0], admitted.cumsum()))
     edges_ns = np.minimum(np.arange(len(so_far)) * SECOND_NS, requests.end_ns)
-    since_ns = requests.end_ns - np.array([*ages_ns, usual_ns, 2 * slowest_ns])
+    since_ns = requests.end_ns - np.array([*ages_ns, usual_ns, slowest_ns])
     newer = so_far[-1] - np.interp(since_ns, edges_ns, so_far)
     older = requests.count("waiting") - newer
     if older[-1] > 0:

@@ -50,6 +50,8 @@ _PARTS = 4
 """An overload's backlog grows through each of this many parts of the second half of a run."""
 _GROWS_PPM = 50_000
 """The backlog must grow by at least this share of the requests offered in that half."""
+_FEWEST_SECONDS, _GROWS_BRIEFLY_PPM = 3, 250_000
+"""A run of under 8 s needs this length and this growth, since single blocks move its backlog."""
 
 
 def outcome_of(reason: str) -> str:
@@ -193,10 +195,15 @@ class RequestCounts:
         Under an overload each request waits longer than the one before, so any value is a bound.
         """
         found = open_quantile_ns(served, self.late_ages_ns(served), ppm)
-        return found if found is None or self.overloaded_since_ns is None else AtLeast(found)
+        return found if found is None or self.behind_since_ns is None else AtLeast(found)
+
+    @property
+    def overloaded_since_ns(self) -> int | None:
+        """`behind_since_ns` of a run that is long enough for its start not to matter."""
+        return self.behind_since_ns if self.end_ns >= 2 * _PARTS * SECOND_NS else None
 
     @cached_property
-    def overloaded_since_ns(self) -> int | None:
+    def behind_since_ns(self) -> int | None:
         """The time from which the backlog grows until the end of the run, or None.
 
         The backlog must grow throughout the second half of the run. The overload begins after the
@@ -204,11 +211,13 @@ class RequestCounts:
         """
         waiting = self.backlog
         seconds = len(waiting)
-        if seconds < 2 * _PARTS:
+        if seconds < _FEWEST_SECONDS:
             return None
         half = waiting[seconds // 2 - 1 :]
-        marks = [half[(len(half) - 1) * part // _PARTS] for part in range(_PARTS + 1)]
-        least = int(self.offered[seconds // 2 : seconds].sum()) * _GROWS_PPM
+        parts = min(_PARTS, len(half) - 1)
+        marks = [half[(len(half) - 1) * part // parts] for part in range(parts + 1)]
+        least = int(self.offered[seconds // 2 : seconds].sum())
+        least *= _GROWS_PPM if seconds >= 2 * _PARTS else _GROWS_BRIEFLY_PPM
         if any(b <= a for a, b in pairwise(marks)) or (marks[-1] - marks[0]) * 1_000_000 < least:
             return None
         usual = self.count("offered") // seconds

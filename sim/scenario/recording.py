@@ -41,8 +41,8 @@ class Record:
     step_ns: Annotated[int, duration("1 s", "1 h")] | None = None
     """Whole seconds over which each row of traffic, latencies and stations (queues with servers) is
     summed, to keep long runs small. Peaks of load are averaged over a step, so a machine's overload
-    must show in the mean of one. Otherwise metrics, alerts and the verdict stay the same. Default:
-    1 s."""
+    must show in the mean of one, and utilisations may differ a little. Other metrics and alerts
+    stay the same. Default: 1 s."""
 
     @property
     def step_s(self) -> int:

@@ -1,4 +1,4 @@
-"""Transactions that wait at an absent validator are late, and are not taken for an overload."""
+"""Transactions that pile up are late, and absent validators are not taken for an overload."""
 
 from __future__ import annotations
 
@@ -34,9 +34,28 @@ def test_a_quarter_of_the_clients_is_not_served(fault, deadline, cause, tmp_path
     }
     run = sim.run(sim.load_scenario(scenario), tmp_path, progress=False)
     share = run.results[0].metrics["served_in_time_ppm"]
-    assert share == pytest.approx(750_000, abs=10_000)
+    assert share == pytest.approx(735_000, abs=15_000)  # At most three quarters.
     assert not isinstance(share, AtLeast)
     ((label, text),) = troubles_of(run.diagnosis())
     assert label == "unserved"
     assert text.endswith(f"transactions wait; cause: validator 3 is {cause}, `faults.0`)")
     assert answer(run)[-1] == f"Transactions wait because validator 3 is {cause}, faults.0)."
+
+
+def test_a_short_run_far_over_its_capacity_is_not_called_healthy(tmp_path: Path) -> None:
+    """Four workers check 2,000 of the 8,000 transactions that are offered per second."""
+    scenario = {
+        "duration": "5 s",
+        "protocol": {"kind": "pbft"},
+        "validators": {"count": 4, "placement": ["aws:us-east-1"]},
+        "consensus": {"min_block_interval": "100 ms"},
+        "clients": {"rate": "8000 /s", "costs": {"verify": "2 ms"}},
+        "expect": [{"metric": "served_in_time", "at_least": "99 %"}],
+    }
+    run = sim.run(sim.load_scenario(scenario), tmp_path, progress=False)
+    metrics = run.results[0].metrics
+    assert metrics["served_in_time_ppm"] == pytest.approx(250_000, rel=0.15)
+    assert isinstance(metrics["served_in_time_ppm"], AtLeast)
+    assert isinstance(metrics["commit_latency_p50_ns"], AtLeast)
+    assert run.verdict == "not tested"
+    assert "CPU for checking transactions" in dict(troubles_of(run.diagnosis()))["overloaded"]

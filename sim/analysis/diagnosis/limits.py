@@ -11,7 +11,7 @@ from functools import cached_property, partial
 
 import numpy as np
 
-from sim.analysis.formatting import DIGITS, plural, rounded, time_text
+from sim.analysis.formatting import DIGITS, moment_text, plural, rounded, time_text
 from sim.analysis.utilisation import (
     MEMPOOL,
     SATURATED_PPM,
@@ -130,7 +130,9 @@ class RunLimits:
         """A clause that says what limits the run; empty if the run does not record that."""
         if (busiest := self.busiest) is None:
             return ""
-        if (limit := self.limit) is busiest:
+        if (limit := self.limit) is not None and limit.lane == WHOLE and self.overload:
+            return f"the limit is the {limit.located}"  # `overload` has the figure.
+        if limit is busiest:
             space = self._full_space if busiest.sustained_ppm < SATURATED_PPM else None
             full = f"the {space.resource} is full, and " if space else ""
             return f"{full}the limit is the {self.described(busiest)}"
@@ -138,11 +140,11 @@ class RunLimits:
             return f"no resource is saturated; the busiest is the {busiest.description}"
         load, from_ns, to_ns = self._longest_full
         if limit is not None:
-            return f"from {_moment(from_ns)} on, the limit is the {self.described(limit)}"
+            return f"from {moment_text(from_ns)} on, the limit is the {self.described(limit)}"
         where = load.located if load.sustained_ppm >= SATURATED_PPM else load.resource
         return (
             f"no resource is saturated throughout, but the {where} is full from "
-            f"{_moment(from_ns)} to {time_text(to_ns)}"
+            f"{moment_text(from_ns)} to {time_text(to_ns)}"
         )
 
     def described(self, load: ClassLoad) -> str:
@@ -190,7 +192,7 @@ class RunLimits:
             owner = "every validator"
         more = f", as one of {others + 1:,} overloaded machines"
         return (
-            f"from {_moment(first.from_ns)} to {time_text(first.to_ns)}, {owner} needs "
+            f"from {moment_text(first.from_ns)} to {time_text(first.to_ns)}, {owner} needs "
             f"{SHARE.approximate(first.used_ppm, DIGITS)} of its "
             f"{resource_name(first.station, WHOLE)}{more if others else ''}; "
             "the run does not slow down for that, so its results are too good"
@@ -228,10 +230,6 @@ class RunLimits:
             f"{rounded(round(use.cores, 2), 2)} busy cores, "
             f"{written} per second to disk, {plural(use.connections, 'connection')}"
         )
-
-
-def _moment(time_ns: int) -> str:
-    return time_text(time_ns) if time_ns else "the start"
 
 
 def _capped(shares: list[float]) -> list[float]:

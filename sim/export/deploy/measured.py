@@ -6,6 +6,7 @@ from dataclasses import replace
 
 from sim.analysis.cost.bill import too_few_cores
 from sim.analysis.diagnosis.limits import RunLimits
+from sim.analysis.formatting import time_text
 from sim.analysis.results import shown_replicate, stored_scenario
 from sim.engine.machine_use import MachineAccount
 from sim.engine.probe import Probe
@@ -47,5 +48,7 @@ def measured_use(scenario: Scenario, limits: RunLimits | None) -> dict[str, list
     cores = {node: use.cores for node, use in limits.account.machines().items()}
     overloaded = [f"Overloaded: {limits.overload}."] if limits.overload else []
     small = overloaded or too_few_cores(scenario, sizing.fleet(scenario), cores)
-    used = f"In a run, the busiest validators used {limits.needs}."
+    lasted = time_text(limits.account.ended_ns)
+    faults = "with" if limits.account.scenario.faults else "without"
+    used = f"In a run of {lasted} {faults} faults, the busiest validators needed {limits.needs}."
     return {"in use": [used, *limits.unlimited], "warning": small}

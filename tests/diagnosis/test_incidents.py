@@ -14,6 +14,7 @@ from sim.analysis.diagnosis import Cause, Diagnosis, diagnose
 from sim.analysis.diagnosis.quorums import needed
 from sim.analysis.troubles import troubles_of
 from sim.record.runs import open_run
+from tests.laws.case import drawn_case
 
 BASE = {
     "schema": "creto-sim/1",
@@ -44,7 +45,7 @@ def attack(kind: str, **keys: Any) -> dict[str, Any]:
 
 def blamed(diagnosis: Diagnosis) -> set[Cause]:
     assert diagnosis.incidents
-    assert all(each.causes for each in diagnosis.incidents)
+    assert all(each.is_explained for each in diagnosis.incidents)
     return {cause for each in diagnosis.incidents for cause in each.causes}
 
 
@@ -60,7 +61,7 @@ FAULTS = {
     "throttle": (fault("throttle", nodes=THREE, bandwidth_left="0.01 %"), "for the uplink"),
     "key service": (fault("kms_outage", nodes=THREE), "could not sign"),
     "full disk": (fault("full_disk", nodes=THREE), "could not write to disk"),
-    "slow disk": (fault("slow_disk", nodes=THREE, write="1 s"), " late"),
+    "slow disk": (fault("slow_disk", nodes=THREE, write="1 s"), "held votes back"),
     "failing disk": (fault("failing_disk", nodes=THREE, share="95 %"), "votes or timeouts"),
     "a leader": (fault("crash", nodes={"ids": [5]}), "leaders failed because validator 5"),
 }
@@ -186,17 +187,80 @@ def test_a_fork_is_put_down_to_those_who_counted_on_both_sides(tmp_path: Path) -
     assert (fork.kind, fork.causes) == ("fork", (("adversaries", 1, "twins"),))
 
 
-def test_a_users_protocol_that_stalls_by_itself_has_an_unknown_cause(tmp_path: Path) -> None:
-    (tmp_path / "stuck.py").write_text(
+def stuck(folder: Path) -> dict[str, str]:
+    """Return a protocol that stops by itself in view 5."""
+    (folder / "stuck.py").write_text(
         "from sim.protocol.baselines.simplex import *\n"
         "class Stuck(Simplex):\n"
         "    def on_notarized_chain(self, block):\n"
         "        return block.view < 5 and super().on_notarized_chain(block)\n"
     )
-    found = diagnosed(tmp_path, protocol={"kind": "stuck.py:Stuck"}, adversaries=[PROMPT])
+    return {"kind": "stuck.py:Stuck"}
+
+
+def test_a_users_protocol_that_stalls_by_itself_has_an_unknown_cause(tmp_path: Path) -> None:
+    found = diagnosed(tmp_path, protocol=stuck(tmp_path), adversaries=[PROMPT])
     assert (found.stop.causes, found.stop.reason) == ((), "cause unknown")
+    assert not found.stop.is_explained
     assert "In force, but not shown to be a cause: delay proposals" in found.stop.sentences[-1]
     assert dict(troubles_of(found))["stalled"].endswith("; cause unknown")
+
+
+def test_a_crash_explains_only_its_own_part_of_a_stall(tmp_path: Path) -> None:
+    faults = [fault("crash", nodes=THREE, at="1500 ms", until="2 s")]
+    stop = diagnosed(tmp_path, protocol=stuck(tmp_path), faults=faults, duration="5 s").stop
+    assert (stop.causes, stop.is_explained) == ((("faults", 0, "crash"),), False)
+    assert stop.unexplained_ns == ((stop.from_ns, 1_500_000_000), (2 * 10**9, 5 * 10**9))
+    assert stop.reason.endswith(" to 1.5 s and from 2 s to 5 s is unknown")
+    assert stop.sentences[-2] == "The cause from 2 s to 5 s is unknown."
+    assert stop.sentences[-1].startswith("In this time, validators proposed ")
+
+
+@pytest.mark.parametrize(
+    ("number", "kinds"),
+    [
+        (172, {"partition", "link_loss"}),
+        (387, {"crash", "double_vote", "incidents"}),
+        (396, {"kms_outage", "double_vote"}),
+        (563, {"link_reordering", "link_corruption"}),
+        (719, {"partition", "silent"}),
+    ],
+)
+def test_each_part_of_a_stall_gets_its_cause(number: int, kinds: set[str], tmp_path: Path) -> None:
+    """In these drawn scenarios, the chain also stalls without the first kind of fault."""
+    incident = diagnose(drawn_case(1, number, tmp_path).stored).incidents[0]
+    assert incident.is_explained
+    assert {cause.kind for cause in incident.causes} == kinds
+
+
+def test_a_disk_that_hardly_fails_is_not_blamed_for_withheld_votes(tmp_path: Path) -> None:
+    faults = [fault("failing_disk", nodes=THREE, share="0.01 %")]
+    found = diagnosed(tmp_path, faults=faults, adversaries=[ATTACKS["no votes"][0]])
+    assert blamed(found) == {("adversaries", 0, "withhold")}
+
+
+def test_slow_checks_of_transactions_are_put_down_to_the_slowdown(tmp_path: Path) -> None:
+    faults = [
+        fault("throttle", nodes={"ids": [0, 1]}, bandwidth_left="50 %"),
+        fault("slow_node", nodes={"ids": [3, 4, 5, 6]}, factor=200),
+    ]
+    clients = {"rate": "2000 /s", "costs": {}, "batches": {"size": "100 kB", "age": "50 ms"}}
+    sections = {"signatures": {"kind": "ed25519"}, "duration": "4 s"}
+    found = diagnosed(tmp_path, faults=faults, clients=clients, **sections)
+    assert blamed(found) == {("faults", 1, "slow_node")}
+
+
+def test_a_throttle_is_not_blamed_if_the_other_links_are_full_too(tmp_path: Path) -> None:
+    """Each validator must send 6 x 857 x 512 B, or 21 Mbit, per second."""
+    found = diagnosed(
+        tmp_path,
+        duration="4 s",
+        signatures={"kind": "ed25519"},
+        network={"delays": {"kind": "constant", "delay": "20 ms"}, "bandwidth": "20 Mbit/s"},
+        clients={"rate": "6000 /s", "size": "512 B", "batches": {"size": "100 kB", "age": "50 ms"}},
+        faults=[fault("throttle", nodes=THREE, bandwidth_left="50 %", at="0 s")],
+    )
+    assert {cause.section for cause in blamed(found)} == {"resource"}
 
 
 @pytest.mark.parametrize(("name", "is_known"), [("crashes", True), ("throttle", False)])

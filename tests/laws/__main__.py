@@ -35,6 +35,7 @@ def _options(arguments: list[str]) -> argparse.Namespace:
 def campaign(arguments: list[str]) -> int:
     """Check the scenarios, print each breach and the counts, and return 1 if a law broke."""
     options, applied, broken = _options(arguments), Counter[str](), Counter[str]()
+    counts = Counter[str]()
     with pytest.MonkeyPatch.context() as patch:
         if options.plant:
             PLANTS[options.plant].plant(patch)
@@ -43,6 +44,7 @@ def campaign(arguments: list[str]) -> int:
             shutil.rmtree(folder, ignore_errors=True)
             found = examine(options.seed, number, folder, options.law)
             applied.update(found.applied)
+            counts.update(found.counts)
             broken.update(list(found.breaches))
             for name, words in found.breaches.items():
                 print(f"scenario {number} breaks {name}: {words}")
@@ -56,6 +58,8 @@ def campaign(arguments: list[str]) -> int:
     print(f"\n{'law':<56}{'applied':>8}{'broken':>8}")
     for name in (RUNS, *(options.law or laws())):
         print(f"{name:<56}{applied[name]:>8,}{broken[name]:>8,}")
+    for name, count in sorted(counts.items()):
+        print(f"{name:<56}{count:>8,}")
     return 1 if broken else 0
 
 

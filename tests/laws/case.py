@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+from collections import Counter
 from collections.abc import Mapping
 from functools import cached_property
 from pathlib import Path
@@ -26,6 +27,8 @@ class Case:
         self.file = draft.write(folder)
         # Parsing the file would take a third as long as the run.
         self.scenario: Scenario = from_values(draft.plain(folder))
+        self.counts = Counter[str]()
+        """What laws want a campaign to count."""
         self._tables: dict[str, pl.DataFrame] = {}
 
     def edited(self, name: str, draft: Draft) -> Case:

@@ -49,20 +49,29 @@ def _recurs(incident: Incident, case: Case) -> bool:
     return case.table("blocks").filter(during).is_empty()
 
 
+def _named_incidents(case: Case) -> list[Incident]:
+    """Return the forks and long stalls that are put down to faults and attacks alone."""
+    return [
+        each
+        for each in (diagnose(case.stored).incidents if _has_incident(case) else ())
+        if each.kind == "fork" or each.to_ns - each.from_ns >= _LONG_NS
+        if each.causes and all(cause.section in _SECTIONS for cause in each.causes)
+    ]
+
+
 @law(20)
 def removing_the_named_causes_removes_the_stall(case: Case, die: Die) -> Claims:
     """Without the faults and attacks that are named for it, a stall or a fork is gone.
 
     A cause can hide another that would have done as much. The named ones must then suffice alone.
+    An incident that is declared partly explained is only counted.
     """
-    if not _has_incident(case):
-        return
-    incidents = [
-        each
-        for each in diagnose(case.stored).incidents
-        if each.kind == "fork" or each.to_ns - each.from_ns >= _LONG_NS
-        if each.causes and all(cause.section in _SECTIONS for cause in each.causes)
-    ]
+    found = _named_incidents(case)
+    case.counts.update(
+        "stalls and forks " + ("explained in full" if each.is_explained else "explained in part")
+        for each in found
+    )
+    incidents = [each for each in found if each.is_explained]
     if not incidents:
         return
     incident = die.pick(incidents)

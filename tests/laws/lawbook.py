@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import importlib
 import traceback
+from collections import Counter
 from collections.abc import Callable, Collection, Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -65,6 +66,7 @@ class Findings:
 
     applied: list[str] = field(default_factory=list)
     breaches: dict[str, str] = field(default_factory=dict)
+    counts: Counter[str] = field(default_factory=Counter)
 
 
 def examine(seed: int, number: int, folder: Path, only: Collection[str] = ()) -> Findings:
@@ -72,12 +74,12 @@ def examine(seed: int, number: int, folder: Path, only: Collection[str] = ()) ->
 
     The laws that `only` names are checked whatever their percentage.
     """
-    found = Findings()
     try:
         case = drawn_case(seed, number, folder)
         _ = case.metrics
     except Exception:
         return Findings([RUNS], {RUNS: traceback.format_exc(limit=-4)})
+    found = Findings(counts=case.counts)
     for name, each in laws().items():
         die = die_of(seed, number, name)
         is_drawn = die.chance(each.percent)

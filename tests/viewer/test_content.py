@@ -43,7 +43,7 @@ def test_an_outage_beyond_the_quorum_is_explained(run_of) -> None:
 
 def test_an_isolated_region_is_cut_off_and_not_down(run_of) -> None:
     text, data = read(run_of("isolation").view())
-    assert "were cut off from the largest group (region outage, faults.0)" in text
+    assert "were cut off from the rest (region outage, faults.0)" in text
     assert [data["state_names"][int(row[-1])] for row in data["states"]].count("cut off") == 3
 
 

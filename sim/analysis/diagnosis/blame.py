@@ -1,15 +1,17 @@
 """Find the causes of one time without a commit.
 
 The stall is divided into phases with the same faults and attacks. A phase is explained by what kept
-every leader from a quorum, or else by what failed the leaders whose views timed out.
+every leader from a quorum, or else by what failed the leaders whose views timed out. What
+remains, apart from the time that a recovery takes, is declared unexplained.
 """
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import cached_property, partial
-from itertools import pairwise
+from itertools import compress, pairwise
 from typing import NamedTuple
 
 import numpy as np
@@ -18,17 +20,22 @@ import polars as pl
 from sim.analysis.diagnosis.conduct import Conduct
 from sim.analysis.diagnosis.course import Course
 from sim.analysis.diagnosis.obstacles import Situation
-from sim.analysis.diagnosis.quorums import ROUNDING, Obstacle, RoundTrips, needed
+from sim.analysis.diagnosis.quorums import Obstacle, RoundTrips, needed
 from sim.analysis.diagnosis.wording import Cause
 from sim.analysis.formatting import time_text
 from sim.analysis.utilisation import ClassLoad
 from sim.engine.validators.pauses import PAUSE_TIMERS
+from sim.protocol.units import PPM
 from sim.record.outcomes import few
 
 _TIMER = Cause("setting", -1, "consensus.timer_base")
 RAISED = Cause("setting", -1, "quorum.adaptive")
 _MOST_PHASES = 16
 _MOST_CHANGES = 400
+_SUBSTANTIAL = 0.1
+"""The share of a stall that may lack a cause without a remark."""
+USUAL_GAPS = 5
+"""A wait of this many usual intervals between commits needs no cause."""
 _STRAINS = (2, 4)
 """The factors on delays that are tried if the obstacles as measured do not explain a stall."""
 _CONVICTED = ("double_vote", "equivocate", "twins", "flood_blocks", "sleeper", "level_then_silence")
@@ -38,9 +45,11 @@ class _Phase(NamedTuple):
     """The parts of a stall in which the same faults and attacks were in force."""
 
     situation: Situation
-    length_ns: int
-    from_ns: int
-    to_ns: int
+    spans_ns: list[tuple[int, int]]
+
+    @property
+    def length_ns(self) -> int:
+        return sum(end_ns - start_ns for start_ns, end_ns in self.spans_ns)
 
 
 class Blame(NamedTuple):
@@ -95,7 +104,11 @@ class StallCauses:
         self._rows = few(self._recorded.table("pauses").filter(inside))
         self.conduct = self._conduct(self._rows)
         self.phases = self._divided()
-        self.blames = self._blamed()
+
+    def part(self, from_ns: int, to_ns: int) -> StallCauses:
+        """Return the evidence of a part of the stall."""
+        full = self._full_between
+        return StallCauses(self.course, from_ns, to_ns, has_halted=False, full_between=full)
 
     # -- results ------------------------------------------------------------------------------
 
@@ -104,6 +117,15 @@ class StallCauses:
         """What the evidence blames."""
         found = [cause for blame in self.blames for cause in blame.causes]
         return tuple(dict.fromkeys([*found, *self.raisers]))
+
+    @cached_property
+    def unexplained(self) -> tuple[tuple[int, int], ...]:
+        """The periods that the causes do not account for, if these are a substantial part."""
+        gaps = self._gaps(self.blames) if self.blames else []
+        share = sum(end_ns - start_ns for start_ns, end_ns in gaps) / (
+            self.to_ns - self.from_ns or 1
+        )
+        return tuple(gaps) if share > _SUBSTANTIAL else ()
 
     @property
     def situation(self) -> Situation:
@@ -129,9 +151,6 @@ class StallCauses:
         """The resources that were full in the stall, the busiest first."""
         return self._full_between(self.from_ns, self.to_ns)
 
-    def _full_causes(self) -> list[Cause]:
-        return [Cause("resource", load.node, load.resource) for load in self.full[:1]]
-
     @cached_property
     def blocks(self) -> pl.DataFrame:
         """The blocks that were proposed in the stall."""
@@ -139,11 +158,18 @@ class StallCauses:
         rows = self._recorded.table("blocks").filter(inside)
         return few(rows.select("proposer", "certified_ns", "committed_ns"))
 
-    @cached_property
-    def _leaders(self) -> list[int]:
-        """The validators on which the views that timed out depended; all, if that is unknown."""
-        led = self.conduct.copies("led")
-        return list(np.flatnonzero(led).tolist() if led.any() else range(self.course.size))
+    def _during(self, phases: Sequence[_Phase]) -> Conduct:
+        """Return the evidence of the recorded periods that overlap some phases."""
+        starts, ends = np.array([span for phase in phases for span in phase.spans_ns]).T
+        begun, ended = (self._rows[name].to_numpy()[:, None] for name in ("from_ns", "to_ns"))
+        return self._conduct(self._rows.filter(((begun < ends) & (starts < ended)).any(axis=1)))
+
+    def _leaders(self, conduct: Conduct) -> list[int]:
+        """Return on whom the views that timed out depended; on all, if leaders are unknown."""
+        is_known = self.conduct.copies("led").any()
+        return list(
+            np.flatnonzero(conduct.copies("led")).tolist() if is_known else range(self.course.size)
+        )
 
     def _divided(self) -> list[_Phase]:
         """Return the longest phases and the last one, in the order of time."""
@@ -165,7 +191,7 @@ class StallCauses:
         certified = set(
             self.blocks.filter(pl.max_horizontal("certified_ns", "committed_ns") >= 0)["proposer"]
         )
-        failed = set(self._leaders) - certified if self.conduct.is_recorded else set()
+        failed = set(self._leaders(self.conduct)) - certified if self.conduct.is_recorded else set()
         found = []
         for own, at_ns, weights, quorum in zip(
             groups, middles, *course.weights(middles), strict=True
@@ -177,10 +203,10 @@ class StallCauses:
                 from_ns=self.from_ns,
                 at_ns=at_ns,
                 failed=failed,
-                full=self._full_causes,
+                full=lambda: self.full,
                 has_halted=self._has_halted and parts[-1] in own,
             )
-            found.append(_Phase(situation, sum(b - a for a, b in own), own[0][0], own[-1][1]))
+            found.append(_Phase(situation, own))
         return found
 
     # -- causes -------------------------------------------------------------------------------
@@ -214,23 +240,47 @@ class StallCauses:
         # What is left of the timer must go to the obstacles.
         return replace(trips, usual_ns=np.minimum(usual_ns, self._timer_ns / 2) / strain)
 
-    def _blamed(self) -> list[Blame]:
-        """Return the causes of the phases, by the first method that accounts for the stall."""
-        lacking = self._without_quorum(self.phases, 1)
-        if lacking:
-            # The time before the quorum was lost, and after its return, may need its own cause.
-            first_ns = min(each.phase.from_ns for each in lacking)
-            last_ns = max(each.phase.to_ns for each in lacking)
-            recovery_ns = PAUSE_TIMERS * self.course.scenario.consensus.longest_timer_ns
-            is_early = first_ns - self.from_ns > PAUSE_TIMERS * self._timer_ns
-            is_late = self.to_ns - last_ns > recovery_ns
-            rest = [
-                phase
-                for phase in self.phases
-                if (is_early and phase.from_ns < first_ns) or (is_late and phase.to_ns > last_ns)
-            ]
-            return lacking + self._with_quorum(rest)
-        return self._with_quorum(self.phases)
+    @cached_property
+    def blames(self) -> list[Blame]:
+        """The causes of the phases: first those of the stall as a whole, then those of the rest."""
+        found = self._without_quorum(self.phases, 1) or self._with_quorum(self.phases)
+        if found and self._gaps(found):
+            found += self._with_quorum(self._unblamed(found))
+        # Even within the time of a recovery, a fault or an attack may have failed a further view.
+        if found and (rest := self._unblamed(found)) and self.conduct.copies("led").any():
+            found += self._failed_leaders(rest, 1, unasked=False)
+        return self._without_brief(found) or found
+
+    def _without_brief(self, blames: Sequence[Blame]) -> list[Blame]:
+        """Drop causes of failed leaders that neither began the stall nor lasted half a timer."""
+        least_ns, lasted_ns = self._timer_ns // 2, Counter[Cause]()
+        for phase, _, causes, leaders in blames:
+            is_kept = not leaders or phase.spans_ns[0][0] - self.from_ns <= least_ns
+            lasted_ns.update(dict.fromkeys(causes, least_ns if is_kept else phase.length_ns))
+        kept = (
+            b._replace(causes=[c for c in b.causes if lasted_ns[c] >= least_ns]) for b in blames
+        )
+        return [each for each in kept if each.causes]
+
+    def _unblamed(self, blames: Sequence[Blame]) -> list[_Phase]:
+        return [phase for phase in self.phases if all(each.phase is not phase for each in blames)]
+
+    def _gaps(self, blames: Sequence[Blame]) -> list[tuple[int, int]]:
+        """Return the periods without a cause that are too long to be a usual wait or a recovery."""
+        consensus, periods = self.course.scenario.consensus, list[tuple[int, int]]()
+        for start_ns, end_ns in sorted(s for each in self._unblamed(blames) for s in each.spans_ns):
+            is_joined = periods and periods[-1][1] == start_ns
+            periods.append((periods.pop()[0] if is_joined else start_ns, end_ns))
+        found = []
+        for start_ns, end_ns in periods:
+            # If every view so far has failed, the backoff has added this much to the timer.
+            backoff_ns = (start_ns - self.from_ns) * (consensus.timer_backoff_ppm - PPM) // PPM
+            timer_ns = min(self._timer_ns + backoff_ns, consensus.longest_timer_ns)
+            views = PAUSE_TIMERS if start_ns > self.from_ns else 1
+            allowed_ns = views * (timer_ns + consensus.min_block_interval_ns)
+            if end_ns - start_ns > max(allowed_ns, USUAL_GAPS * self._recorded.usual_gap_ns):
+                found.append((start_ns, end_ns))
+        return found
 
     def _with_quorum(self, phases: Sequence[_Phase]) -> list[Blame]:
         """Return the causes of phases in which a quorum could have signed.
@@ -239,16 +289,18 @@ class StallCauses:
         """
         if not self.conduct.is_recorded:
             return []
-        leaders = self._failed_leaders(phases, 1)
-        if self._explains_views(leaders):
-            return leaders
-        if self._explains_views(apart := self._leaders_apart(phases)):
-            return apart
-        for strain in _STRAINS:
-            if found := self._without_quorum(phases, strain):
-                return found + leaders
-            if self._explains_views(found := self._failed_leaders(phases, strain)):
+        certain = list[Blame]()
+        for strain in (1, *_STRAINS):
+            if strain > 1 and (found := self._without_quorum(phases, strain)):
+                return found + certain
+            found = self._failed_leaders(phases, strain, unasked=False)
+            found = found or self._failed_leaders(phases, strain, unasked=True)
+            if self._explains_views(found, phases):
                 return found
+            if strain == 1:
+                certain = found
+                if self._explains_views(apart := self._leaders_apart(phases), phases):
+                    return apart
         return []
 
     def _without_quorum(self, phases: Sequence[_Phase], strain: int) -> list[Blame]:
@@ -267,50 +319,54 @@ class StallCauses:
             each
             for each in found
             if each.phase.length_ns >= least_ns
-            or (self._is_final and each.phase.to_ns == self.to_ns)
-            or each.phase.from_ns - self.from_ns <= self._timer_ns // 2
+            or (self._is_final and each.phase.spans_ns[-1][1] == self.to_ns)
+            or each.phase.spans_ns[0][0] - self.from_ns <= self._timer_ns // 2
             or (lasting and all(other.phase.length_ns < least_ns for other in found))
         ]
 
-    def _failed_leaders(self, phases: Sequence[_Phase], strain: int) -> list[Blame]:
+    def _failed_leaders(
+        self, phases: Sequence[_Phase], strain: int, *, unasked: bool
+    ) -> list[Blame]:
         """Return the causes that kept the leaders of the failed views from a quorum."""
-        for unasked in (False, True):
-            found = []
-            for phase in sorted(phases, key=lambda each: -each.length_ns):
-                known = self._leaders if self.conduct.copies("led").any() else None
-                trips = self._trips(phase, strain, unasked=unasked, leaders=known)
-                short = trips.reach(trips.causes) < trips.quorum - ROUNDING
-                able = trips.reach(()) >= trips.quorum - ROUNDING
-                leaders = [n for n in self._leaders if short[n] and able[n]]
-                if causes := needed(trips.causes, partial(trips.stops, leaders=leaders)):
-                    found.append(Blame(phase, trips, causes, leaders))
-            if found:
-                return found
-        return []
+        found, failed = [], self._leaders(self._during(phases))
+        known = failed if self.conduct.copies("led").any() else None
+        for phase in sorted(phases, key=lambda each: -each.length_ns):
+            trips = self._trips(phase, strain, unasked=unasked, leaders=known)
+            able, short = trips.able(()), ~trips.able(trips.causes)
+            left = leaders = [node for node in failed if able[node] and short[node]]
+            causes: list[Cause] = []
+            # What fails one leader may leave the failure of another one unexplained.
+            while left:
+                causes += needed(trips.causes, partial(trips.stops, leaders=left))
+                left = list(compress(left, trips.able(causes)[left]))
+            if causes:
+                found.append(Blame(phase, trips, list(dict.fromkeys(causes)), leaders))
+        return found
 
     def _leaders_apart(self, phases: Sequence[_Phase]) -> list[Blame]:
         """Return the causes that cut the links between the leaders of the failed views.
 
         A commit needs leaders in a row on one side, even if each side has a quorum, as with twins.
         """
-        found = []
+        found, leaders = [], self._leaders(self._during(phases))
         for phase in sorted(phases, key=lambda each: -each.length_ns):
             links = self.course.links(phase.situation.at_ns)
-            between = np.ix_(self._leaders, self._leaders)
+            between = np.ix_(leaders, leaders)
             if causes := [cause for cause, each in links.items() if not each.passes[between].all()]:
                 trips = self._trips(phase, 1, unasked=False)
-                found.append(Blame(phase, trips, causes, self._leaders))
+                found.append(Blame(phase, trips, causes, leaders))
         return found
 
-    def _explains_views(self, blames: Sequence[Blame]) -> bool:
+    def _explains_views(self, blames: Sequence[Blame], phases: Sequence[_Phase]) -> bool:
         """Return whether failed leaders account for most views that timed out, and their time."""
         leaders = sorted({node for blame in blames for node in blame.leaders})
-        views = self.conduct.value("led", "proposer").sum()
+        conduct = self._during(phases)
+        views = conduct.value("led", "proposer").sum()
         if not leaders or not views:
             return bool(leaders) and not self._has_halted
         longest_ns = self.course.scenario.consensus.longest_timer_ns
-        is_moving = self.to_ns - self.from_ns <= 2 * (views + 1) * longest_ns
-        return bool(is_moving and 2 * self.conduct.copies("led")[leaders].sum() >= views)
+        is_moving = sum(phase.length_ns for phase in phases) <= 2 * (views + 1) * longest_ns
+        return bool(is_moving and 2 * conduct.copies("led")[leaders].sum() >= views)
 
     @cached_property
     def rise(self) -> QuorumRise | None:

@@ -180,7 +180,8 @@ class Diagnosis:
             full_between=lambda start_ns, end_ns: self.limits.full_between(start_ns, end_ns),
         )
         reason, causes, sentences = reason_of(found), found.causes, tuple(sentences_of(found))
-        if kind != "pause" and (fork := self._fork_that_stopped(bool(causes))):
+        fork = None if kind == "pause" else self._fork_that_stopped(bool(causes))
+        if fork is not None:
             reason = "honest validators stopped for good when they saw the conflicting commits"
             sentences = (sentence(reason), *(sentences if causes else ()))
             causes = tuple(dict.fromkeys([*fork.causes, *causes]))
@@ -198,7 +199,7 @@ class Diagnosis:
             what = f"the chain {kind}ed " + (
                 f"after its last commit at {began}" if from_ns else when
             )
-            outlook = self._outlook(kind, from_ns)
+            outlook = self._outlook(kind, from_ns, may_resume=fork is None)
         return Incident(
             *(kind, from_ns, to_ns, found.situation.at_ns),
             title=title,
@@ -208,6 +209,7 @@ class Diagnosis:
             sentences=(*_unknown(reason), *sentences),
             causes=causes,
             silent=found.silent,
+            unexplained_ns=() if fork else found.unexplained,
         )
 
     def _fork_that_stopped(self, has_other_cause: bool) -> Incident | None:
@@ -218,7 +220,7 @@ class Diagnosis:
         is_halted = stop_of(self.result.metrics)[0] == "halt"
         return self.fork if seen or (is_halted and not has_other_cause) else None
 
-    def _outlook(self, kind: str, since_ns: int) -> str:
+    def _outlook(self, kind: str, since_ns: int, *, may_resume: bool) -> str:
         """Return how the weight that can sign compares with the quorum, and what follows."""
         signing, quorum = (
             self.result.metrics.get(f"{n}_weight_ppm") for n in ("signing", "quorum")
@@ -227,7 +229,7 @@ class Diagnosis:
         if signing is None or quorum is None:
             return waited
         if kind == "stall" and signing >= quorum:
-            return f"{waited}, but commits may resume"
+            return f"{waited}, but commits may resume" if may_resume else waited
         is_close = SHARE.approximate(signing, DIGITS) == SHARE.approximate(quorum, DIGITS)
         able, needed = (SHARE.approximate(v, 6 if is_close else DIGITS) for v in (signing, quorum))
         lack = f"only {able} of the weight can still sign together, and the quorum is {needed}"

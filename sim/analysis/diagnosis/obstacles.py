@@ -18,6 +18,7 @@ from sim.analysis.diagnosis.quorums import ROUNDING, Obstacle
 from sim.analysis.diagnosis.wording import Cause, shares_text, validators_text
 from sim.analysis.formatting import plural, time_text
 from sim.analysis.stats.intervals import F64
+from sim.analysis.utilisation import SATURATED_PPM, ClassLoad
 from sim.protocol.units import PPM
 from sim.settings.own import is_own
 
@@ -33,6 +34,10 @@ _SPOIL_VIEWS = (
 )
 _FLOODS = ("invalid_signature_flood", "flood_blocks", "timeout_spam", ANY)
 _MORE_LOAD = ("agent_spam", "overload_burst")
+_SLOWED = {"throttle": ("uplink", "downlink"), "slow_node": ("cpu", "execution", "shared core")}
+"""The stations that a fault slows down."""
+_FIRST_BALLOT = ("pbft", "tendermint", "simplex", "streamlet")
+"""The protocols that broadcast votes. A double voter sends its false one first, and that counts."""
 _WAITS = {
     "cpu": ("faced waits of up to {} for the CPU", ("slow_node", ANY)),
     "uplink": ("faced waits of up to {} for the uplink", ("throttle", ANY)),
@@ -42,15 +47,23 @@ _WAITS = {
         "proposed up to {} late",
         ("slow_disk", "kms_throttle", "delay_proposals", ANY),
     ),
-    "transactions": ("waited {} for the transactions of a block", ()),
+    "transactions": ("faced waits of up to {} for a block's transactions", ()),
 }
 """For each wait in the table `pauses`: its words, and the kinds on a validator that cause it."""
+_ENDLESS = {
+    "held vote": "held votes back beyond the end of the run",
+    "held proposal": "held proposals back beyond the end of the run",
+    "transactions": "waited in vain for a block's transactions",
+}
+"""The words for a wait that is longer than the run."""
 _MISSING = 0.75
 """A validator withholds messages if it sends less than this share of what the others send."""
 _SLOWER = 1.1
 """A link or a CPU that is slowed by less than this factor explains no wait."""
+_SEVERE = 10
+"""A link or a CPU that is slowed by this factor explains a wait even beside an overload."""
 _SLIGHT = 20
-"""A fault that adds less than the view timer divided by this number explains no wait."""
+"""A fault explains nothing if it takes less than one part in so many of the timer or the writes."""
 
 
 def kind_of_spell(spell: Spell) -> str:
@@ -61,9 +74,9 @@ def kind_of_spell(spell: Spell) -> str:
 class Situation:
     """One time of a stall that began at `from_ns`, with the evidence of its period.
 
-    `failed` holds the leaders that had no block certified in the stall. `full` returns the causes
-    that stand for the resources that were full. `has_halted` says that the run has shown the
-    declared silence of attackers to be final.
+    `failed` holds the leaders that had no block certified in the stall. `full` returns the
+    resources that were full. `has_halted` says that the run has shown the declared silence of
+    attackers to be final.
     """
 
     def __init__(
@@ -76,7 +89,7 @@ class Situation:
         from_ns: int,
         at_ns: int,
         failed: Collection[int],
-        full: Callable[[], list[Cause]],
+        full: Callable[[], list[ClassLoad]],
         has_halted: bool,
     ) -> None:
         self._course, self.conduct = course, conduct
@@ -157,7 +170,11 @@ class Situation:
             yield from self._absent(spell, spell.nodes, UNABLE[kind])
         elif kind in _SILENT and getattr(settings, "then", "silent") == "silent":
             yield from self._absent(spell, self._silent(spell), "{} silent")
-        else:
+        elif kind == "double_vote" and self._course.scenario.protocol.kind in _FIRST_BALLOT:
+            clause = f"{self._who(spell.nodes)} voted first for a false block"
+            counts = (~self._mask(spell.nodes)).astype(np.float64)
+            yield Obstacle(spell.cause, clause, spell.nodes, spell.span_ns, arrives=counts)
+        elif kind != "failing_disk" or settings.share_ppm * _SLIGHT >= PPM:
             if kind in _MAY_WITHHOLD:
                 yield from self._withheld(spell)
             if kind in _SPOIL_VIEWS:
@@ -259,7 +276,7 @@ class Situation:
             clause = f"{links} were cut"
             if nodes:
                 was = "were" if nodes[1:] else "was"
-                clause = f"{self._who(nodes)} {was} cut off{way} from the largest group"
+                clause = f"{self._who(nodes)} {was} cut off{way} from the rest"
         return Obstacle(cause, clause, nodes, span_ns, arrives, delays + delays.T)
 
     def _waits(self, what: str) -> Iterator[Obstacle]:
@@ -274,8 +291,9 @@ class Situation:
                 by_cause.setdefault(cause, []).append(node)
         for cause, nodes in by_cause.items():
             own, longest_ns = waits * self._mask(nodes), int(waits[nodes].max())
-            is_endless = longest_ns > self._course.recorded.end_ns and what == "transactions"
-            words = _WAITS[what][0].format("in vain" if is_endless else time_text(longest_ns))
+            words = _WAITS[what][0].format(time_text(longest_ns))
+            if longest_ns > self._course.recorded.end_ns:
+                words = _ENDLESS.get(what, words)
             delay_ns = own[:, None] if what == "held proposal" else own
             if what in ("cpu", "uplink", "downlink"):
                 delay_ns = np.maximum(own, own[:, None])
@@ -287,14 +305,12 @@ class Situation:
             return self._causes_of_missing_transactions
         kinds = _WAITS[what][1]
         own = [s for s in self._recent if node in s.nodes and kind_of_spell(s) in kinds]
-        found = [spell.cause for spell in own if self._is_strong(spell)]
+        found = [s.cause for s in own if self._is_strong(s) and not self._is_full_anyway(s)]
         if what.startswith("held"):
             has_service = self._course.scenario.clouds is not None and not found
             return [Cause("setting", -1, "clouds.keys")] if has_service else found
         found += self._floods
-        # A slight fault counts only if the chain stopped when it began.
-        onset_ns = max(0, self._from_ns - 2 * self._timer_ns)
-        slight = [s.cause for s in own if s.from_ns > onset_ns and self._is_strong(s, _SLOWER)]
+        slight = [s.cause for s in own if self._is_onset(s) and self._is_strong(s, _SLOWER)]
         return list(dict.fromkeys(found or slight)) or [Cause("resource", -1, what)]
 
     @cached_property
@@ -305,11 +321,31 @@ class Situation:
 
     @cached_property
     def _causes_of_missing_transactions(self) -> list[Cause]:
-        recent, full = self._recent, self._full()
-        slowing = ("throttle", "withhold_batches", *(_MORE_LOAD if full else ()))
-        found = [spell.cause for spell in recent if spell.kind in slowing]
-        strong = [s.cause for s in recent if s.cause in found and self._is_strong(s)]
-        return strong or full
+        full = self._full()
+        kinds = ("withhold_batches", *(_MORE_LOAD if full else ()))
+        found = [s for s in self._recent if s.kind in kinds or self._fills(s)]
+        strong = [s.cause for s in found if self._is_strong(s) and not self._is_full_anyway(s)]
+        return strong or [Cause("resource", load.node, load.resource) for load in full[:1]]
+
+    def _fills(self, spell: Spell) -> bool:
+        """Return whether a fault slowed down a kind of resource that was full."""
+        if full := self._full():
+            return any(load.station in _SLOWED.get(spell.kind, ()) for load in full)
+        # The table of utilisation may miss a stall that lasts less than a second.
+        return spell.kind in _SLOWED and self._is_strong(spell, _SEVERE)
+
+    def _is_full_anyway(self, spell: Spell) -> bool:
+        """Return whether a moderate slowdown struck a resource that the others had filled too."""
+        if spell.kind not in _SLOWED or len(spell.nodes) == len(self.weights):
+            return False
+        if self._is_strong(spell, _SEVERE) or self._is_onset(spell):
+            return False
+        stations = _SLOWED[spell.kind]
+        return any(e.station in stations and e.mean_ppm >= SATURATED_PPM for e in self._full())
+
+    def _is_onset(self, spell: Spell) -> bool:
+        """Return whether the chain stopped when a fault began, which makes a slight one count."""
+        return spell.from_ns > max(0, self._from_ns - 2 * self._timer_ns)
 
     def _is_strong(self, spell: Spell, factor: float = 2) -> bool:
         """Return whether a fault or an attack is severe enough to explain a wait by itself.

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from typing import TypeAlias
 
 import numpy as np
+from numpy.typing import NDArray
 
 from sim.analysis.diagnosis.wording import Cause
 from sim.analysis.stats.intervals import F64
@@ -76,11 +77,14 @@ class RoundTrips:
         reached: F64 = np.where(is_lossy, chances @ self.weights, possible)
         return reached * (self.weights > 0)
 
+    def able(self, causes: Collection[Cause]) -> NDArray[np.bool_]:
+        """Return whether each leader reaches a quorum, despite some causes' obstacles."""
+        return ~(self.reach(causes) < self.quorum - ROUNDING)
+
     def stops(self, causes: Collection[Cause], leaders: Sequence[int] | None = None) -> bool:
         """Return whether no leader reaches a quorum, or whether one of `leaders` does not."""
-        reach = self.reach(causes)
-        weight = reach.max() if leaders is None else reach[list(leaders)].min(initial=1)
-        return bool(weight < self.quorum - ROUNDING)
+        able = self.able(causes)
+        return not (able.any() if leaders is None else able[list(leaders)].all())
 
     @property
     def causes(self) -> list[Cause]:

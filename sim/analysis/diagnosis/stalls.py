@@ -10,7 +10,7 @@ from itertools import compress
 import numpy as np
 import polars as pl
 
-from sim.analysis.diagnosis.blame import RAISED, Blame, StallCauses
+from sim.analysis.diagnosis.blame import RAISED, USUAL_GAPS, Blame, StallCauses
 from sim.analysis.diagnosis.course import Course
 from sim.analysis.diagnosis.quorums import Obstacle
 from sim.analysis.diagnosis.wording import (
@@ -27,20 +27,31 @@ from sim.record.outcomes import few
 _SIGNALS = {"byzantine": "proven offences", "missed": "missed votes"}
 _REGIONS_NAMED = 3
 _LEADERS_NAMED = 5
-_USUAL_GAPS = 5
 
 
 def reason_of(stall: StallCauses) -> str:
     """Return the causes of a stall in a clause; empty if they are unknown."""
-    named = {o.cause: f"{o.clause} ({o.cause})" for b in stall.blames[::-1] for o in b.obstacles}
-    text = listed(named[cause] for cause in stall.causes if cause in named)
     if not stall.blames:
         return ""
-    doubt = "probably " if all(blame.trips.strain > 1 for blame in stall.blames) else ""
+    sure = {cause for blame in stall.blames if blame.trips.strain == 1 for cause in blame.causes}
+    named = {
+        o.cause: f"{'probably ' if sure and o.cause not in sure else ''}{o.clause} ({o.cause})"
+        for blame in stall.blames[::-1]
+        for o in blame.obstacles
+    }
+    text = listed(named[cause] for cause in stall.causes if cause in named)
     if all(blame.leaders for blame in stall.blames):
-        return f"leaders failed {doubt}because {text}"
-    raised = f", after the quorum had risen ({RAISED})" if stall.raisers else ""
-    return f"{doubt and 'probably because '}{text}{raised}"
+        text = f"leaders failed {'' if sure else 'probably '}because {text}"
+    elif not sure:
+        text = f"probably because {text}"
+    if stall.raisers:
+        text += f", after the quorum had risen ({RAISED})"
+    return f"{text}; {_unknown_text(stall.unexplained)}" if stall.unexplained else text
+
+
+def _unknown_text(periods: Sequence[tuple[int, int]]) -> str:
+    times = listed(f"from {instant_text(a)} to {instant_text(b)}" for a, b in periods)
+    return f"the cause {times} is unknown"
 
 
 def sentences_of(stall: StallCauses) -> Iterator[str]:
@@ -56,6 +67,10 @@ def sentences_of(stall: StallCauses) -> Iterator[str]:
     yield from _signers(stall)
     if not stall.blames:
         yield from _facts(stall)
+    elif stall.unexplained:
+        longest = max(stall.unexplained, key=lambda period: period[1] - period[0])
+        yield sentence(_unknown_text([longest]))
+        yield from _facts(stall.part(*longest))
 
 
 def stake_text(course: Course, nodes: Sequence[int], at_ns: int) -> Iterator[str]:
@@ -118,9 +133,11 @@ def _raised_quorum(stall: StallCauses) -> Iterator[str]:
 
 def _late_loss(stall: StallCauses) -> Iterator[str]:
     """Say when the quorum was lost, if that was well after the last commit."""
-    lost_ns = min((each.phase.from_ns for each in stall.blames if not each.leaders), default=0)
+    lost_ns = min(
+        (each.phase.spans_ns[0][0] for each in stall.blames if not each.leaders), default=0
+    )
     recorded = stall.course.recorded
-    if lost_ns - stall.from_ns > max(_USUAL_GAPS * recorded.usual_gap_ns, recorded.timer_ns / 10):
+    if lost_ns - stall.from_ns > max(USUAL_GAPS * recorded.usual_gap_ns, recorded.timer_ns / 10):
         yield f"Commits paused earlier, but enough weight could sign until {instant_text(lost_ns)}."
 
 
@@ -143,7 +160,8 @@ def _facts(stall: StallCauses) -> Iterator[str]:
     """Yield all else that may help to find an unknown cause."""
     blocks, course = stall.blocks, stall.course
     certified = blocks.filter(pl.col("certified_ns").is_between(0, stall.to_ns)).height
-    yield f"Validators proposed {plural(blocks.height, 'block')}, and certified {certified:,}."
+    proposed = plural(blocks.height, "block")
+    yield f"In this time, validators proposed {proposed}, and certified {certified:,}."
     if stall.full:
         yield f"Full in this time: {listed(load.description for load in stall.full)}."
     spells = course.spells_between(stall.from_ns, stall.to_ns)

@@ -49,6 +49,7 @@ class Incident:
         sentences: The evidence.
         causes: What the evidence blames. It is empty if the cause is unknown.
         silent: The validators that were running, but whose votes were missing.
+        unexplained_ns: The start and end of each period that `causes` do not account for.
     """
 
     kind: Literal["fork", "conflict", "halt", "stall", "pause"]
@@ -62,6 +63,12 @@ class Incident:
     sentences: tuple[str, ...]
     causes: tuple[Cause, ...]
     silent: tuple[int, ...] = ()
+    unexplained_ns: tuple[tuple[int, int], ...] = ()
+
+    @property
+    def is_explained(self) -> bool:
+        """Whether it has causes, and they account for all of it."""
+        return bool(self.causes) and not self.unexplained_ns
 
 
 def shares_text(*shares: float) -> list[str]:
@@ -73,7 +80,7 @@ def shares_text(*shares: float) -> list[str]:
 
 def instant_text(time_ns: int) -> str:
     """Return a time with at least three digits, and to a tenth of a second in a long run."""
-    return time_text(time_ns, max(3, len(str(time_ns // SECOND_NS)) + 1))
+    return time_text(time_ns, max(3, len(str(time_ns // SECOND_NS)) + 1)) if time_ns else "0 s"
 
 
 def validators_text(nodes: Sequence[int], share: float) -> str:

@@ -27,7 +27,8 @@ from sim.settings.quantities import SHARE, AtLeast
 TROUBLES = ("forked", "halted", "stalled", "stranded", "unserved", "overloaded")
 """The labels of the lines, most serious first."""
 _REFUSED_PPM = 10_000
-"""A run is overloaded if limits refuse at least this share of one group of requests."""
+"""A run is overloaded if limits refuse at least this share of one group of requests. Users are
+unserved if this share of their transactions is stuck beyond the deadline."""
 _MACHINE_OVERLOADED = "machine_overloaded_since_ns"
 _LATENCIES = ("commit", "delivery", "lookup", "registration")
 _LIMITS = {
@@ -126,6 +127,7 @@ def _may_be_overloaded(metrics: Metrics) -> bool:
     refused = max(metrics.get(name) or 0 for name in shares)
     latencies = (metrics.get(f"{name}_latency_p99_ns") for name in _LATENCIES)
     grows = any(metrics.get(n) is not None for n in ("overloaded_since_ns", _MACHINE_OVERLOADED))
+    grows |= (metrics.get("transactions_served_in_time_ppm") or PPM) < PPM
     return grows or refused >= _REFUSED_PPM or any(isinstance(v, AtLeast) for v in latencies)
 
 
@@ -133,12 +135,17 @@ def _unserved(diagnosis: Diagnosis) -> str:
     """Return a line if transactions pile up at absent validators, or while all is idle."""
     outcomes, whose = honest_outcomes(diagnosis.run, diagnosis.result)
     requests = outcomes and outcomes.of(*GROUPS["transactions"])
-    if not requests or (since_ns := requests.behind_since_ns) is None or diagnosis.stop:
+    if not requests or diagnosis.stop:
+        return ""
+    overdue = sum(n for age, n in requests.stuck.items() if age > diagnosis.scenario.deadline_ns)
+    is_stuck = overdue * PPM >= _REFUSED_PPM * max(1, requests.count("offered"))
+    since_ns = requests.end_ns - max(requests.stuck) if is_stuck else requests.behind_since_ns
+    if since_ns is None:
         return ""
     waiting = f"from {moment_text(since_ns)} on, {requests.count('waiting'):,} transactions{whose}"
     if cause := diagnosis.absent_gateways:
         return f"{waiting} wait; cause: {cause}"
-    is_lasting = requests.overloaded_since_ns is not None
+    is_lasting = requests.overloaded_since_ns is not None or is_stuck
     return f"{waiting} wait; {UNKNOWN}" if is_lasting and _is_idle(diagnosis) else ""
 
 

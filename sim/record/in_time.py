@@ -66,7 +66,7 @@ def timeliness(
     is_open = not overdue and bool(older[-1] if older else waiting)
     judged = admitted + lost + blame.wrongly_refused
     if requests.behind_since_ns is not None:
-        # Each request waits longer than the one before, so the served ones predict nothing.
+        # The served requests predict nothing about those that wait ever longer.
         return Timeliness(judged, sum(in_time.values()), not overdue)
     return Timeliness(judged, admitted * (1 - late), is_open)
 
@@ -85,10 +85,13 @@ def _waiting_longer(
 ) -> list[int]:
     """Return for each age how many of the requests that wait at the end are older.
 
-    They count as the newest requests, and those of one second as evenly spread over it. If some
-    would then have waited longer than any served one, they are stuck while others pass them.
-    What has been in the backlog since some time, beyond its usual size, is then at least so old.
+    Where their ages are not recorded, they count as the newest requests, and those of one second as
+    evenly spread over it. If some would then have waited longer than any served one, they are stuck
+    while others pass them. What has been in the backlog since some time, beyond its usual size, is
+    then at least so old.
     """
+    if stuck := requests.stuck:
+        return [sum(count for own, count in stuck.items() if own >= age) for age in ages_ns]
     admitted = (requests.offered - requests.entered["refused"]).clip(min=0)
     so_far = np.concatenate(([0], admitted.cumsum()))
     edges_ns = np.minimum(np.arange(len(so_far)) * SECOND_NS, requests.end_ns)

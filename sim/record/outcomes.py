@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Mapping
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import cached_property, partial
 from itertools import pairwise
 from typing import TypeAlias
@@ -116,6 +116,8 @@ def honest_tables(tables: Tables) -> Tables:
 
 def _without_attacks(tables: Tables, name: str) -> pl.LazyFrame:
     """Return a table, from whose sums those of the attackers have been subtracted."""
+    if name == "waiting":
+        return tables(name).head(0)  # It does not say whose transactions wait.
     if name not in _WITH_ATTACKS:
         return tables(name)
     whole, table = tables(name), table_of(name)
@@ -138,6 +140,8 @@ class RequestCounts:
     """For each reason, the number of requests that were dropped."""
     released: int
     """Messages that left a store because their receivers came back."""
+    recorded_ages: Mapping[int, int] = field(default_factory=dict)
+    """The number of waiting requests by age in nanoseconds, for those whose age is recorded."""
 
     def count(self, outcome: str) -> int:
         """Return how many requests had an outcome when the run ended, or were `offered`."""
@@ -161,17 +165,24 @@ class RequestCounts:
         counts = (each for reason, each in self.dropped.items() if reason in _OVER_A_LIMIT)
         return sum(counts, np.zeros_like(self.offered))
 
+    @cached_property
+    def stuck(self) -> Mapping[int, int]:
+        """The `recorded_ages`, if they show that newer requests have passed older ones."""
+        admitted = (self.offered - self.entered["refused"]).clip(min=0)
+        newest_s = int(np.searchsorted(admitted[::-1].cumsum(), self.count("waiting"))) + 1
+        is_passed = max(self.recorded_ages, default=0) > (newest_s + 1) * SECOND_NS
+        return self.recorded_ages if is_passed else {}
+
     def unanswered_ages_ns(self, failed_at_least_ns: int = 0) -> dict[int, int]:
         """Count the admitted requests that are waiting or have failed, by age.
 
-        The tables do not say when these requests were offered. They count as the newest possible
-        ones, since a gateway serves in order of arrival. If one gateway lags behind, its requests
-        are really older.
+        Unless they are known to be `stuck`, they count as the newest possible ones, since a gateway
+        serves in order of arrival.
         """
         admitted = (self.offered - self.entered["refused"]).clip(min=0).tolist()
         failures = self.entered["failed"].tolist()
-        waiting, failed = max(0, self.count("waiting")), 0
-        ages: Counter[int] = Counter()
+        ages = Counter(self.stuck)
+        waiting, failed = max(0, self.count("waiting") - ages.total()), 0
         for second in reversed(range(len(admitted))):
             age_ns = max(0, self.end_ns - (second + 1) * SECOND_NS)
             failed += failures[second]
@@ -243,6 +254,9 @@ class Outcomes:
         self._seconds = max(seconds, self._end_ns // SECOND_NS)
         self._rows = rows.partition_by(keys, as_dict=True)
         self._requests: dict[tuple[str, ...], RequestCounts] = {}
+        self._ages: dict[int, int] = {}
+        with suppress(NotRecorded):
+            self._ages = dict(few(tables("waiting").group_by("age_ns").agg(pl.sum("count"))).rows())
 
     def of(self, *kinds: str) -> RequestCounts:
         """Return the requests of these kinds together."""
@@ -266,4 +280,5 @@ class Outcomes:
             entered[outcome_of(reason)] = entered[outcome_of(reason)] + counts
         entered["waiting"] = events["offered"] - sum(entered.values())
         released = int(events["released"].sum())
-        return RequestCounts(self._end_ns, events["offered"], entered, dropped, released)
+        ages = self._ages if "transaction" in kinds else {}
+        return RequestCounts(self._end_ns, events["offered"], entered, dropped, released, ages)

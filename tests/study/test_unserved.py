@@ -59,3 +59,29 @@ def test_a_short_run_far_over_its_capacity_is_not_called_healthy(tmp_path: Path)
     assert isinstance(metrics["commit_latency_p50_ns"], AtLeast)
     assert run.verdict == "not tested"
     assert "CPU for checking transactions" in dict(troubles_of(run.diagnosis()))["overloaded"]
+
+
+@pytest.mark.parametrize("users", ["clients", "agents"])
+def test_one_lost_gateway_of_seven_is_seen_beside_pauses(users: str, tmp_path: Path) -> None:
+    """Its backlog is no larger than that of a pause, so only the recorded ages show it."""
+    flow = {"transactions": {"arrivals": {"kind": "poisson", "rate": "1 /s"}}}
+    load = {"clients": {"rate": "700 /s"}, "agents": {"count": 70, "workload": flow}}[users]
+    cut = {"kind": "partition", "groups": [{"ids": [3]}], "at": "0 s", "until": "12 s"}
+    scenario = {
+        "duration": "12 s",
+        "validators": {"count": 7, "placement": ["aws:us-east-1"]},
+        "quorum": {"adaptive": False},
+        "consensus": {"timer_base": "1 s", "min_block_interval": "100 ms", "leader": "round_robin"},
+        users: load,
+        "faults": [cut],
+        "expect": [
+            {"metric": "served_in_time", "at_least": "99 %"},
+            {"metric": "commit_latency_p99", "at_most": "5 s"},
+        ],
+    }
+    run = sim.run(sim.load_scenario(scenario), tmp_path, progress=False)
+    metrics = run.results[0].metrics
+    offered = metrics["transactions_offered"]
+    assert metrics["transactions_served"] / offered < metrics["served_in_time_ppm"] / 1e6
+    assert metrics["served_in_time_ppm"] / 1e6 == pytest.approx(6 / 7, abs=0.05)
+    assert [line.outcome for line in run.verdict.lines] == ["missed", "missed"]

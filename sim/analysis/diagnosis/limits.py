@@ -224,10 +224,11 @@ class RunLimits:
             return ""
         sent, received = (BANDWIDTH.approximate(round(rate), DIGITS) for rate in use[:2])
         written = SIZE.approximate(round(use.written_bytes_per_s), DIGITS)
+        cores = f"{rounded(use.cores, 2)} busy cores" if use.cores >= 0.1 else "1 core"
         leads = any(load.name == f"uplink, {LEADER}" for load in self.loads)
         return (
             f"at least {sent} out{' (more as leader)' if leads else ''}, {received} in, "
-            f"{rounded(round(use.cores, 2), 2)} busy cores, "
+            f"{cores}, "
             f"{written} per second to disk, {plural(use.connections, 'connection')}"
         )
 

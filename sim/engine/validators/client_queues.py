@@ -106,6 +106,9 @@ class QueuedPayload(ClientPayload):
         """Return the earliest time at which a validator may hold a batch that it lacks."""
         return NEVER
 
+    def _admitted(self) -> list[int]:
+        return [intake.queued for intake in self._intakes]
+
     def submitted_ns(self, ref: PayloadRef) -> int:
         skipped = self._intakes[ref.gateway].skipped((ref.first + ref.last) // 2)
         twice = (ref.first + ref.last + 2 * skipped) * len(self._nodes) + 2 * (ref.gateway + 1)

@@ -30,6 +30,7 @@ if TYPE_CHECKING:
     from sim.engine.validators.transport import Transport
 
 _MADE_KEPT = 512
+_WAITING_PARTS = 100
 _BATCH_NS = 1_000_000
 """A batch holds the transactions that are submitted in this time, but at least one."""
 BLOCKS_AHEAD = 8
@@ -184,6 +185,21 @@ class ClientPayload:
     def _submitted_to_each(self, now_ns: int) -> list[int]:
         first, size, begun = self._round(now_ns)
         return [first + min(max(begun - size * i, 0), size) for i in range(len(self._regions))]
+
+    def _admitted(self) -> list[int]:
+        """Return how many transactions each validator had taken by the last recorded second."""
+        return self._offered
+
+    def uncommitted(self) -> list[tuple[int, int, int]]:
+        """Return the transactions that wait, in parts of (gateway, time offered, count)."""
+        found = []
+        for gateway, (ended, end) in enumerate(zip(self._ended, self._admitted(), strict=True)):
+            step = max(1, (end - ended) // _WAITING_PARTS)
+            for first in range(ended, end, step):
+                count = min(step, end - first)
+                middle = PayloadRef(gateway, first + count // 2, first + count // 2, 0)
+                found.append((gateway, self.submitted_ns(middle), count))
+        return found
 
     def submitted_bytes(self, now_ns: int) -> list[int]:
         """Return the bytes that clients have submitted to each validator, refused ones included."""

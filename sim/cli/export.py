@@ -18,6 +18,7 @@ from sim.study.progress import run_progress
 
 if TYPE_CHECKING:
     from sim.export.report.controls import ControlEvidence
+    from sim.world.cloud.deployment import CloudDeployment
 
 app = typer.Typer()
 
@@ -177,19 +178,7 @@ def export(
         raise UsageError(str(error)) from None
     screen = console()
     print_found(screen, scenario)
-    sites = table(
-        Column("region", no_wrap=True),
-        Column("network", no_wrap=True),
-        *figures("zones", "validators", "vCPUs"),
-        Column("sends to", overflow="fold"),
-    )
-    for site in whole.sites:
-        reached = [other.region for other in whole.reached(site)]
-        everywhere = len(reached) == len(whole.sites)
-        shown = "all regions" if everywhere else ", ".join(reached) or "no region"
-        counts = (site.zones, site.validators, site.validators * site.vcpus)
-        sites.add_row(site.region, site.block, *(f"{count:,}" for count in counts), shown)
-    screen.print(sites)
+    screen.print(_regions(whole))
     quota = "Each region needs a quota for its vCPUs. The plans' README.md says how to ask for it."
     print_hanging(screen, "quota     ", quota, None)
     used = measured_use(loaded, limits or pilot_limits(loaded))
@@ -207,3 +196,20 @@ def export(
         more = f" and {len(paths) - 1} more" if len(paths) > 1 else ""
         screen.out(f"wrote {to / paths[0]}{more} ({what})")
     return MET
+
+
+def _regions(whole: CloudDeployment) -> Table:
+    """Return a table with one row per region of a deployment."""
+    sites = table(
+        Column("region", no_wrap=True),
+        Column("network", no_wrap=True),
+        *figures("zones", "validators", "vCPUs"),
+        Column("sends to", overflow="fold"),
+    )
+    for site in whole.sites:
+        reached = [other.region for other in whole.reached(site)]
+        everywhere = len(reached) == len(whole.sites)
+        shown = "all regions" if everywhere else ", ".join(reached) or "no region"
+        counts = (site.zones, site.validators, site.validators * site.vcpus)
+        sites.add_row(site.region, site.block, *(f"{count:,}" for count in counts), shown)
+    return sites

@@ -233,6 +233,16 @@ def test_each_part_of_a_stall_gets_its_cause(number: int, kinds: set[str], tmp_p
     assert {cause.kind for cause in incident.causes} == kinds
 
 
+def test_a_crash_and_a_cut_that_a_table_starts_together_both_count(tmp_path: Path) -> None:
+    rows = [(4, "crash"), (5, "crash"), (6, "cut_off")]
+    lines = (f"2025-03-03 09:00:01,2025-03-03 09:01:00,{node},{does}\n" for node, does in rows)
+    (tmp_path / "log.csv").write_text("from,until,validator,effect\n" + "".join(lines))
+    table = {"kind": "incidents", "file": "log.csv", "start": "2025-03-03 09:00"}
+    stop = diagnosed(tmp_path, faults=[table]).stop
+    assert stop.causes == (("faults", 0, "incidents"),)
+    assert "A leader could collect only 57.1 % in time" in " ".join(stop.sentences)
+
+
 def test_a_disk_that_hardly_fails_is_not_blamed_for_withheld_votes(tmp_path: Path) -> None:
     faults = [fault("failing_disk", nodes=THREE, share="0.01 %")]
     found = diagnosed(tmp_path, faults=faults, adversaries=[ATTACKS["no votes"][0]])

@@ -203,7 +203,8 @@ class Course:
 
     def _spells(self) -> Iterator[Spell]:
         """Yield the recorded periods of faults and attacks, except those that only affect links."""
-        on_links = {(e.index, e.target, e.at_ns) for e in self._injections if e.fault.link_rules(e)}
+        cutting = (each for each in self._injections if each.fault.link_rules(each))
+        on_links = {(each.index, each.kind, each.target, each.at_ns) for each in cutting}
         promotions = self.recorded.table("recovery").filter(step="promoted")
         promoted = few(promotions.select("node", "time_ns")).rows()
         begun, ended = (
@@ -218,7 +219,7 @@ class Course:
             does = {"restart": "crash", "bad_version": "slow_node"}.get(target, kind)
             does = does if kind == "rollout" else kind
             for from_ns, to_ns in zip(begins, [*ends, *[FOREVER_NS] * len(begins)], strict=False):
-                if source == "fault" and (index, target, from_ns) in on_links:
+                if source == "fault" and (index, kind, target, from_ns) in on_links:
                     continue
                 # A validator whose standby is promoted runs again, although its outage goes on.
                 back = [at for who, at in promoted if who == node and at > from_ns]

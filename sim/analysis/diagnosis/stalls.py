@@ -164,7 +164,7 @@ def _facts(stall: StallCauses) -> Iterator[str]:
     yield f"In this time, validators proposed {proposed}, and certified {certified:,}."
     if stall.full:
         yield f"Full in this time: {listed(load.description for load in stall.full)}."
-    spells = course.spells_between(stall.from_ns, stall.to_ns)
+    spells = course.spells_between(stall.from_ns, stall.to_ns - 1)
     rules = (cause for each in stall.phases for cause, _ in course.rules_at(each.situation.at_ns))
     if names := "; ".join(map(str, dict.fromkeys([*(spell.cause for spell in spells), *rules]))):
         yield f"In force, but not shown to be a cause: {names}."

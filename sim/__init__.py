@@ -31,9 +31,22 @@ if TYPE_CHECKING:
     from sim.api.processes import Network
     from sim.api.reports import report
     from sim.api.resilience import Resilience, resilience
-    from sim.api.results import Result, compare, open_run, timeline
+    from sim.api.results import (
+        Result,
+        compare,
+        diagnosis,
+        frame,
+        means,
+        open_run,
+        plot,
+        plot_data,
+        save_plots,
+        timeline,
+        view,
+    )
     from sim.api.running import Interrupted, resume_study, run, run_study, sweep
     from sim.api.scenarios import Scenario, load_scenario
+    from sim.docs.lookup import explain
     from sim.record.runs import RunError
     from sim.search.capacity.search import Capacity, capacity, open_capacity
     from sim.search.explore.portfolio import Explored, explore
@@ -41,6 +54,7 @@ if TYPE_CHECKING:
     from sim.search.prices.table import price_attacks
     from sim.search.worst.search import Worst, worst
     from sim.settings.errors import ScenarioErrors
+    from sim.settings.quantities import Share
     from sim.study.runner import WorkerPool
 
 __all__ = [
@@ -58,6 +72,7 @@ __all__ = [
     "RunError",
     "Scenario",
     "ScenarioErrors",
+    "Share",
     "WorkerPool",
     "Worst",
     "__version__",
@@ -65,15 +80,21 @@ __all__ = [
     "compare",
     "cost",
     "curve",
+    "diagnosis",
     "experiments",
+    "explain",
     "explore",
     "fit",
     "flaws",
+    "frame",
     "load_scenario",
+    "means",
     "open_capacity",
     "open_plan",
     "open_run",
     "plan",
+    "plot",
+    "plot_data",
     "plots",
     "price_attacks",
     "regions",
@@ -82,9 +103,11 @@ __all__ = [
     "resume_study",
     "run",
     "run_study",
+    "save_plots",
     "stats",
     "sweep",
     "timeline",
+    "view",
     "worst",
 ]
 __version__ = "0.1.0"
@@ -102,9 +125,13 @@ _HOMES = {
     "sim.api.processes": ("Network",),
     "sim.api.reports": ("report",),
     "sim.api.resilience": ("Resilience", "resilience"),
-    "sim.api.results": ("Result", "compare", "open_run", "timeline"),
+    "sim.api.results": (
+        *("Result", "compare", "diagnosis", "frame", "means", "open_run"),
+        *("plot", "plot_data", "save_plots", "timeline", "view"),
+    ),
     "sim.api.running": ("Interrupted", "resume_study", "run", "run_study", "sweep"),
     "sim.api.scenarios": ("Scenario", "load_scenario"),
+    "sim.docs.lookup": ("explain",),
     "sim.record.runs": ("RunError",),
     "sim.search.capacity.search": ("Capacity", "capacity", "open_capacity"),
     "sim.search.explore.portfolio": ("Explored", "explore"),
@@ -112,6 +139,7 @@ _HOMES = {
     "sim.search.prices.table": ("price_attacks",),
     "sim.search.worst.search": ("Worst", "worst"),
     "sim.settings.errors": ("ScenarioErrors",),
+    "sim.settings.quantities": ("Share",),
     "sim.study.runner": ("WorkerPool",),
 }
 

@@ -1,4 +1,4 @@
-"""Compare two runs or studies by the paired differences of their metrics.
+"""Compare runs or studies with the first of them, by the paired differences of their metrics.
 
 Points are paired by their settings, and replicates by their number. Replicates with the same number
 use the same random numbers, so the noise that they share cancels.
@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from statistics import fmean
+from string import ascii_uppercase
 from textwrap import shorten
 
 import polars as pl
@@ -16,6 +17,7 @@ import polars as pl
 from sim.analysis.card import Card, Displayed, TextTable
 from sim.analysis.formatting import amount, interval, percent, plural, rounded
 from sim.analysis.frames import shown_value, with_settings
+from sim.analysis.result_frame import ResultFrame
 from sim.analysis.results import (
     Settings,
     honest_first,
@@ -27,6 +29,7 @@ from sim.analysis.results import (
     shown_name,
 )
 from sim.analysis.stats.intervals import Interval, paired_interval
+from sim.record.outcomes import FLOODS
 from sim.record.runs import Run, RunError
 from sim.record.summary import RunMetric
 from sim.scenario.checks import HONEST
@@ -35,6 +38,7 @@ from sim.scenario.sweep import value_text
 from sim.settings.fields import to_plain
 
 _HEADS = ("metric", "pairs", "A", "B", "B - A", "relative")
+_HEADS_OF_SEVERAL = ("metric", "result X", "pairs", "A", "X", "X - A", "relative")
 _CARD_ROWS = 20
 _NAMED_CHANGES = 5
 _LONGEST_VALUE = 60
@@ -57,6 +61,8 @@ class Difference:
     unmeasured: int
     marks: tuple[str, str] = ("", "")
     """For each side: `> ` if its mean is a lower bound, else nothing."""
+    side: str = "B"
+    """The letter of the result that is compared with A."""
 
     @property
     def clear(self) -> bool:
@@ -71,17 +77,17 @@ class Difference:
 
 @dataclass(frozen=True, slots=True, repr=False)
 class Comparison(Displayed):
-    """The paired differences between two runs or studies, A and B. It displays as a card.
+    """The paired differences of runs or studies B, C and so on from A. It displays as a card.
 
     Attributes:
-        differences: One entry for each point and metric that differs in some pair.
-        unchanged: One entry for each point and metric that is equal in every pair.
-        left_only: The settings of the points that only A has.
-        right_only: The settings of the points that only B has.
+        differences: One entry for each point, metric and result that differs in some pair.
+        unchanged: One entry for each point, metric and result that is equal in every pair.
+        left_only: The settings of the points that A has and another result lacks.
+        right_only: The settings of the points that A lacks.
         pairs: The number of paired replicates.
         unpaired: The number of complete replicates that have no partner.
         caveats: What can explain a difference besides the settings, such as different versions.
-        runs: A and B.
+        runs: A, B and any further results.
         confidence: The confidence of the intervals.
     """
 
@@ -92,7 +98,7 @@ class Comparison(Displayed):
     pairs: int
     unpaired: int
     caveats: Sequence[str]
-    runs: tuple[Run, Run]
+    runs: tuple[Run, ...]
     confidence: float
 
     @property
@@ -103,31 +109,46 @@ class Comparison(Displayed):
     def frame(self) -> pl.DataFrame:
         """Return one row for each point and metric: both means, the difference and its interval."""
         rows = sorted([*self.differences, *self.unchanged], key=lambda row: row.point)
-        return differences_frame(self.runs[1], rows)
+        frames = {
+            side: differences_frame(run, [row for row in rows if row.side == side])
+            for side, run in _others(self.runs)
+        }
+        if len(frames) == 1:
+            return frames["B"]
+        named = (each.select(pl.lit(side).alias("result"), "*") for side, each in frames.items())
+        return ResultFrame.of(pl.concat(named, how="diagonal_relaxed"))
+
+    def _table(self, rows: Sequence[Difference]) -> TextTable:
+        if len(self.runs) == 2:
+            return TextTable(_HEADS, [_cells(row) for row in rows])
+        return TextTable(_HEADS_OF_SEVERAL, [_cells(row, row.side) for row in rows], 2)
 
     def point_tables(self) -> dict[str, TextTable]:
         """Return the differences as one table of text for each point, by its settings."""
-        rows: dict[str, list[list[str]]] = {}
+        rows: dict[str, list[Difference]] = {}
         for row in self.differences:
-            rows.setdefault(settings_text(row.settings), []).append(_cells(row))
-        return {settings: TextTable(_HEADS, cells) for settings, cells in rows.items()}
+            rows.setdefault(settings_text(row.settings), []).append(row)
+        return {settings: self._table(found) for settings, found in rows.items()}
 
     def card(self) -> Card:
         """Return the summary that is displayed."""
-        heads = list(_HEADS)
-        rows = [_cells(row) for row in self.differences[:_CARD_ROWS]]
-        if is_swept := len(self.runs[1].settings) > 1:
-            heads.insert(0, "settings")
-            for cells, row in zip(rows, self.differences, strict=False):
-                cells.insert(0, settings_text(row.settings))
+        table = self._table(self.differences[:_CARD_ROWS])
+        if len(self.runs[1].settings) > 1:
+            pairs = zip(self.differences, table.rows, strict=False)
+            rows = [[settings_text(row.settings), *cells] for row, cells in pairs]
+            table = TextTable(["settings", *table.heads], rows, table.labels + 1)
         rest = len(self.differences) - _CARD_ROWS
         more = [f"{plural(rest, 'more difference')} in frame()"] if rest > 0 else []
-        names = (str(run.manifest["scenario"]["name"]) for run in self.runs)
+        first, *others = (
+            f"{run.manifest['scenario']['name']} ({side})"
+            for side, run in zip(ascii_uppercase, self.runs, strict=False)
+        )
+        changes = (_changes(self.runs[0], run, side) for side, run in _others(self.runs))
         return Card(
-            title="Comparison of {} (A) with {} (B)".format(*names),
+            title=f"Comparison of {first} with {', '.join(others)}",
             warnings=[("warning", caveat) for caveat in self.caveats],
-            lines=[("changed", text) for text in filter(None, [_changes(*self.runs)])],
-            table=TextTable(heads, rows, 1 + is_swept, [*more, *self.notes()]),
+            lines=[("changed", text) for text in filter(None, changes)],
+            table=replace(table, notes=[*more, *self.notes()]),
         )
 
     def notes(self) -> Iterator[str]:
@@ -146,28 +167,35 @@ class Comparison(Displayed):
             yield f"{_are(self.equal, 'metric')} equal in every pair and not shown"
         if self.unpaired:
             yield f"{_are(self.unpaired, 'replicate')} complete on one side only and left out"
-        for side, points in (("A", self.left_only), ("B", self.right_only)):
+        where = ("in A only", "in B only") if len(self.runs) == 2 else ("not in all", "not in A")
+        for words, points in zip(where, (self.left_only, self.right_only), strict=True):
             if points:
-                yield f"in {side} only: {plural(len(points), 'point')}"
+                yield f"{words}: {plural(len(points), 'point')}"
         if any(row.unmeasured for row in rows):
             yield "(-n): pairs in which one side had nothing to measure; they are left out"
         if any("> " in row.marks for row in rows):
             yield ">: a lower bound, because a run ended during a wait; B - A compares the bounds"
 
 
+def _others(runs: Sequence[Run]) -> Iterator[tuple[str, Run]]:
+    """Return the results that are compared with A, each with its letter."""
+    return zip(ascii_uppercase[1:], runs[1:], strict=False)
+
+
 def _are(count: int, noun: str) -> str:
     return f"{plural(count, noun)} {'is' if count == 1 else 'are'}"
 
 
-def _cells(row: Difference) -> list[str]:
+def _cells(row: Difference, *side: str) -> list[str]:
     unit, share = row.metric.unit, row.relative
     return [
-        plain_name(row.metric) + " *" * row.clear,
+        plain_name(row.metric) + (" *" if row.clear else ""),
+        *side,
         f"{row.difference.n}" + (f" (-{row.unmeasured})" if row.unmeasured else ""),
         row.marks[0] + amount(row.left_mean, unit),
         row.marks[1] + amount(row.right_mean, unit),
         interval(row.difference, unit),
-        "" if share is None else f"{'+' * (share > 0)}{rounded(share * 100, 2)} %",
+        "" if share is None else f"{'+' if share > 0 else ''}{rounded(share * 100, 2)} %",
     ]
 
 
@@ -189,16 +217,17 @@ def differences_frame(run: Run, differences: Sequence[Difference]) -> pl.DataFra
     return with_settings(run, pl.DataFrame(rows, schema=schema, orient="row"))
 
 
-def _changes(left: Run, right: Run) -> str:
+def _changes(left: Run, right: Run, side: str) -> str:
     """Return a line for each setting in which the scenarios of two runs differ."""
     a, b = readable_scenario(left), readable_scenario(right)
-    return "" if a is None or b is None else changed_settings(a, b)
+    return "" if a is None or b is None else changed_settings(a, b, side)
 
 
-def changed_settings(a: Scenario, b: Scenario) -> str:
+def changed_settings(a: Scenario, b: Scenario, side: str = "B") -> str:
     """Return a line for each of the first few settings in which two scenarios differ."""
     labels = dict.fromkeys(("name", "title", "question"))
-    found = list(_changed("", *(to_plain(each) | labels for each in (a, b))))
+    changed = _changed("", *(to_plain(each) | labels for each in (a, b)))
+    found = [f"{text} in {side}" for text in changed]
     rest = len(found) - _NAMED_CHANGES
     return "\n".join([*found[:_NAMED_CHANGES], *([f"and {rest} more"] if rest > 0 else [])])
 
@@ -212,13 +241,17 @@ def _changed(path: str, a: object, b: object) -> Iterator[str]:
     elif a != b:
         texts = ("none" if each is None else value_text(each) for each in (a, b))
         before, after = (shorten(text, _LONGEST_VALUE, placeholder=" ...") for text in texts)
-        yield f"{path[1:]}: {before} in A, {after} in B"
+        yield f"{path[1:]}: {before} in A, {after}"
 
 
 def compare(
-    left: Run, right: Run, metrics: Sequence[str] = (), confidence: float = 0.95
+    left: Run,
+    right: Run,
+    metrics: Sequence[str] = (),
+    confidence: float = 0.95,
+    more: Sequence[Run] = (),
 ) -> Comparison:
-    """Compare all metrics, or the named ones, at every point that both runs have.
+    """Compare all metrics, or the named ones, of `right` and of each of `more` with `left`.
 
     The metrics of honest users come first. Unless they are named, those that start with `honest_`
     are left out if no attack sent requests, because they then repeat the plain ones.
@@ -226,6 +259,32 @@ def compare(
     Raises RunError if the seeds differ, if no point has a partner, or if no replicate is complete
     on both sides.
     """
+    runs = (left, right, *more)
+    if len(runs) > len(ascii_uppercase):
+        raise RunError(f"{len(runs)} results are too many: compare at most {len(ascii_uppercase)}")
+    is_flooded = any(results_of(run).has_attack_traffic for run in runs)
+    distinct = [each for each in honest_first() if is_flooded or not each.name.startswith(HONEST)]
+    chosen = [metric_of(name) for name in metrics] or distinct
+    found = [_paired(left, run, side, chosen, confidence) for side, run in _others(runs)]
+    points = {settings: point for point, settings in enumerate(left.settings)}
+    differences = [row for each in found for row in each.differences]
+    return Comparison(
+        sorted(differences, key=lambda row: (points[row.settings], chosen.index(row.metric))),
+        [row for each in found for row in each.unchanged],
+        list(dict.fromkeys(point for each in found for point in each.left_only)),
+        list(dict.fromkeys(point for each in found for point in each.right_only)),
+        sum(each.pairs for each in found),
+        sum(each.unpaired for each in found),
+        list(dict.fromkeys(caveat for each in found for caveat in each.caveats)),
+        runs,
+        confidence,
+    )
+
+
+def _paired(
+    left: Run, right: Run, side: str, chosen: Sequence[RunMetric], confidence: float
+) -> Comparison:
+    """Compare some metrics at every point that two runs have. `side` is the letter of `right`."""
     seeds = left.manifest["seed"], right.manifest["seed"]
     if seeds[0] != seeds[1]:
         raise RunError(
@@ -233,9 +292,6 @@ def compare(
             "they cannot be paired; run both scenarios with the same seed"
         )
     ours, theirs = results_of(left), results_of(right)
-    is_flooded = ours.has_attack_traffic or theirs.has_attack_traffic
-    distinct = [each for each in honest_first() if is_flooded or not each.name.startswith(HONEST)]
-    chosen = [metric_of(name) for name in metrics] or distinct
     partners = {settings: point for point, settings in enumerate(right.settings)}
     shared = [(p, partners[s], s) for p, s in enumerate(left.settings) if s in partners]
     if not shared:
@@ -257,7 +313,7 @@ def compare(
                 continue
             marks = ours.mark(left_point, metric.name), theirs.mark(right_point, metric.name)
             is_equal = found.difference.lower == found.difference.upper == 0
-            (unchanged if is_equal else differences).append(replace(found, marks=marks))
+            (unchanged if is_equal else differences).append(replace(found, marks=marks, side=side))
     if not pairs:
         raise RunError("no replicate is complete on both sides")
     left_settings = dict.fromkeys(left.settings)
@@ -268,32 +324,34 @@ def compare(
         [settings for settings in right.settings if settings not in left_settings],
         pairs,
         len(ours.by_place) + len(theirs.by_place) - 2 * pairs,
-        list(_caveats(left, right)),
+        list(_caveats(left, right, side)),
         (left, right),
         confidence,
     )
 
 
-def _caveats(left: Run, right: Run) -> Iterator[str]:
+def _caveats(left: Run, right: Run, side: str) -> Iterator[str]:
     """Yield a sentence if two runs differ in length, input files, version or what they measured."""
     lengths = [
         {stored.result.simulated_ns for stored in results_of(run).by_place.values()}
         for run in (left, right)
     ]
     if lengths[0] != lengths[1]:
-        yield "A and B simulate different lengths of time, so their counts are not comparable"
+        yield f"A and {side} simulate different lengths of time, so their counts are not comparable"
     kept, other = (run.manifest.get("own", {}) for run in (left, right))
     if edited := [n for n in kept if n in other and kept[n]["sha256"] != other[n]["sha256"]]:
-        yield f"A and B used different contents of {', '.join(f'own/{name}' for name in edited)}"
+        yield f"A and {side} used different contents of own/{', own/'.join(edited)}"
     versions = [run.manifest["versions"] for run in (left, right)]
     if versions[0].get("source") != versions[1].get("source"):
         a, b = (f"{v.get('creto-sim')}, source {v.get('source', 'unknown')[:8]}" for v in versions)
         yield (
-            f"A and B were made by different versions of creto-sim ({a}; {b}), which alone can "
-            "explain differences; run both with one version"
+            f"A and {side} were made by different versions of creto-sim ({a}; {b}), which alone "
+            "can explain differences; run both with one version"
         )
-    sides = zip("AB", (left, right), strict=True)
-    if flooded := [side for side, run in sides if results_of(run).has_attack_traffic]:
+    sides = {"A": left, side: right}
+    if mixed := [letter for letter, run in sides.items() if _counts_attacks_in(run)]:
+        yield f"all metrics of {' and '.join(mixed)} include the requests that attacks sent"
+    if flooded := [letter for letter, run in sides.items() if results_of(run).has_attack_traffic]:
         yield (
             f"attacks sent requests in {' and '.join(flooded)}; only `served_in_time` and the "
             f"metrics that start with `{HONEST}` leave those out"
@@ -301,7 +359,14 @@ def _caveats(left: Run, right: Run) -> Iterator[str]:
     for state in ("halted", "stalled"):
         a_stops, b_stops = (_stops(run, state) for run in (left, right))
         if a_stops != b_stops:
-            yield f"the chain {state} in {plural(a_stops, 'run')} of A and in {b_stops:,} of B"
+            yield f"the chain {state} in {plural(a_stops, 'run')} of A and in {b_stops:,} of {side}"
+
+
+def _counts_attacks_in(run: Run) -> bool:
+    """Return whether a version made the run that did not record the attackers' requests apart."""
+    scenario, stored = readable_scenario(run), results_of(run).by_place.values()
+    has_floods = scenario is not None and any(each.kind in FLOODS for each in scenario.adversaries)
+    return has_floods and not any("served_in_time_ppm" in each.result.metrics for each in stored)
 
 
 def _stops(run: Run, state: str) -> int:

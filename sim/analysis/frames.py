@@ -13,6 +13,7 @@ from math import isnan
 
 import polars as pl
 
+from sim.analysis.result_frame import ResultFrame
 from sim.analysis.results import (
     SHOWN_UNITS,
     honest_first,
@@ -45,12 +46,13 @@ _ALERT_UNITS = {"count": 1.0, "duration": 1e9, "share": 1e4}
 
 def in_real_units(frame: pl.DataFrame) -> pl.DataFrame:
     """Return a frame with its `_ns` columns in seconds and its `_ppm` columns in per cent."""
-    return frame.select(
+    columns = (
         (pl.col(name) / shown[1]).alias(shown_name(name))
         if (shown := SHOWN_UNITS.get(name.rpartition("_")[2]))
         else pl.col(name)
         for name in frame.columns
     )
+    return ResultFrame.of(frame.select(columns))
 
 
 def bucket_limit_ns(buckets: pl.Series, end: int = 1) -> pl.Series:
@@ -191,7 +193,8 @@ def with_settings(run: Run, frame: pl.DataFrame) -> pl.DataFrame:
     settings = settings_frame(run)
     first = [name for name in ("point", "replicate") if name in frame.columns]
     joined = frame.join(settings, on="point", how="left", maintain_order="left")
-    return joined.select(*dict.fromkeys([*first, *settings.columns, *frame.columns]))
+    order = dict.fromkeys([*first, *settings.columns, *frame.columns])
+    return ResultFrame.of(joined.select(*order))
 
 
 def shown_value(metric: str, value: float) -> float | None:

@@ -13,6 +13,7 @@ from sim.search.plan.planner import make_plan
 from sim.search.plan.request import request_of
 from sim.search.plan.result import Plan, open_plan
 from sim.search.plan.runs import PlanCallbacks
+from sim.settings.quantities import Share
 from sim.study.runner import WorkerPool
 
 __all__ = ["Plan", "open_plan", "plan"]
@@ -22,7 +23,7 @@ def plan(
     scenario: Scenario | str | Path,
     agents: int | str | None = None,
     *,
-    headroom: str = "50 %",
+    headroom: str | Share = "50 %",
     survive: str = "region",
     low: int | str | None = None,
     high: int | str | None = None,
@@ -65,7 +66,7 @@ def plan(
     request = request_of(
         loaded,
         {"low": low, "expected": agents, "high": high},
-        headroom=headroom,
+        headroom=headroom.text if isinstance(headroom, Share) else headroom,
         survive=survive,
         keep_validators=keep_validators,
         min_validators=min_validators,

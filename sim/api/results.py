@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import inspect
 import os
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
-from functools import cached_property
+from functools import cached_property, wraps
+from itertools import takewhile
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeAlias, TypeVar
 
 import polars as pl
 
@@ -17,6 +19,7 @@ from sim.analysis.card import Card, Displayed
 from sim.analysis.compare import Comparison
 from sim.analysis.diagnosis import Diagnosis, diagnose
 from sim.analysis.overview import default_metrics, result_card
+from sim.analysis.result_frame import ResultFrame
 from sim.analysis.results import stored_results, stored_scenario
 from sim.analysis.timeline import timeline_frame
 from sim.api.scenarios import Scenario, load_scenario
@@ -24,14 +27,20 @@ from sim.engine.run import RunOutcome, verdict_of
 from sim.monitor.verdict import Verdict, VerdictLine, by_point
 from sim.plots import catalogue
 from sim.record import runs
-from sim.record.runs import ReplicateResult, Run
+from sim.record.runs import ReplicateResult, Run, RunError
 from sim.settings.quantities import DURATION
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
     from matplotlib.figure import Figure
 
+    from sim.api.cost import Bill, BillDifference
     from sim.export.viewer.page import Viewer
+
+ResultLike: TypeAlias = Run | str | os.PathLike[str]
+"""A result, or its folder."""
+_Options = ParamSpec("_Options")
+_Value = TypeVar("_Value")
 
 
 class VerdictWord(str):
@@ -156,6 +165,7 @@ class Result(Displayed, Run):
         metrics: Sequence[str] = (),
         point: int | None = None,
         replicate: int | None = None,
+        empty: bool = False,
     ) -> pl.DataFrame:
         """Return one row for each run, with its settings and metrics, or a recorded table.
 
@@ -163,14 +173,17 @@ class Result(Displayed, Run):
 
         Args:
             table: One of `tables()`, such as `"blocks"`. By default the frame has the runs.
-            metrics: The metrics in the frame of runs. By default it has all.
+            metrics: The metrics in the frame of runs. By default it has all that have a value.
             point: Keep only this point of a sweep.
             replicate: Keep only the replicates with this number.
+            empty: Whether the frame of runs also lists the metrics that are null in every row.
+                Without it, such a column is still found by an operation that names it.
 
         Raises:
             RunError: If there is no such table, metric, point or replicate.
         """
-        return frames.frame_of(self, table, _names(metrics), point, replicate)
+        found = frames.frame_of(self, table, _names(metrics), point, replicate)
+        return found if empty or table or metrics else ResultFrame.without_empty(found)
 
     def means(self, metrics: Sequence[str] = (), confidence: float = 0.95) -> pl.DataFrame:
         """Return one row for each point and metric, with the mean over the replicates.
@@ -268,6 +281,22 @@ class Result(Displayed, Run):
         """Return why a replicate stalled, halted or forked (`incidents`), and its `limits`."""
         return diagnose(self, point, replicate)
 
+    def compare(
+        self, *others: ResultLike, metrics: Sequence[str] = (), confidence: float = 0.95
+    ) -> Comparison:
+        """Return the paired differences of other results from this one, as `sim.compare` does."""
+        return compare(self, *others, metrics=metrics, confidence=confidence)
+
+    def cost(self, other: ResultLike | None = None, **options: Any) -> Bill | BillDifference:
+        """Return the monthly bill, or its difference to another one, as `sim.cost` does."""
+        from sim.api.cost import cost
+
+        return cost(self, **options) if other is None else cost(self, other, **options)
+
+    def timeline(self, *others: ResultLike) -> pl.DataFrame:
+        """Return when each attack or fault was noticed and punished, as `sim.timeline` does."""
+        return timeline(self, *others)
+
     def __reduce__(self) -> tuple[type[Result], tuple[object, ...]]:
         return Result, (self.path, self.manifest, self._fresh)
 
@@ -296,30 +325,82 @@ def open_run(path: str | os.PathLike[str] | Run) -> Result:
     return stored if isinstance(stored, Result) else Result(stored.path, stored.manifest)
 
 
+def _function(
+    method: Callable[Concatenate[Result, _Options], _Value],
+) -> Callable[Concatenate[ResultLike, _Options], _Value]:
+    """Return the function that calls a method of a result, which it takes as its first argument."""
+    name, signature = method.__name__, inspect.signature(method)
+
+    def call(result: ResultLike, /, *given: _Options.args, **named: _Options.kwargs) -> _Value:
+        opened = result if hasattr(result, name) else open_run(result)
+        found: _Value = getattr(opened, name)(*given, **named)
+        return found
+
+    _, *rest = signature.parameters.values()
+    first = inspect.Parameter("result", inspect.Parameter.POSITIONAL_ONLY)
+    vars(call)["__signature__"] = signature.replace(parameters=[first, *rest])
+    call.__name__ = call.__qualname__ = name
+    call.__doc__ = f"Do what `sim.Result.{name}` does, for a result or its folder."
+    return call
+
+
+diagnosis = _function(Result.diagnosis)
+frame = _function(Result.frame)
+means = _function(Result.means)
+plot = _function(Result.plot)
+plot_data = _function(Result.plot_data)
+save_plots = _function(Result.save_plots)
+view = _function(Result.view)
+
+
+def _with_further_results(function: Callable[..., Comparison]) -> Callable[..., Comparison]:
+    """Let `compare(a, b, c)` mean `compare(a, [b, c])`, although metrics may stand third."""
+
+    def is_result(value: object) -> bool:
+        if isinstance(value, str):
+            return len(Path(value).parts) > 1 or Path(value, "manifest.json").exists()
+        return isinstance(value, Run | Scenario | os.PathLike)
+
+    @wraps(function)
+    def call(*given: Any, **named: Any) -> Comparison:
+        if further := list(takewhile(is_result, given[2:])):
+            given = (given[0], [given[1], *further], *given[2 + len(further) :])
+        return function(*given, **named)
+
+    return call
+
+
+@_with_further_results
 def compare(
-    a: Run | str | os.PathLike[str],
-    b: Run | str | os.PathLike[str],
+    a: ResultLike,
+    b: ResultLike | Sequence[ResultLike],
     metrics: Sequence[str] = (),
     confidence: float = 0.95,
 ) -> Comparison:
-    """Compare two runs or studies that have the same seed, by the paired differences B - A.
+    """Compare runs or studies that have the same seed, by the paired differences B - A.
 
     Points are paired by their settings, and replicates by their number. The comparison displays as
-    a card, and warns if different versions of creto-sim made the two.
+    a card, and warns if different versions of creto-sim made them.
 
     Args:
         a: A result, or the folder of one.
-        b: Another one.
+        b: Another one, or several: `compare(a, b, c)` or `compare(a, [b, c])`. Each is compared
+            with A, and the frame then has a column `result` with "B", "C" and so on.
         metrics: The metrics to compare. By default all are compared.
         confidence: The confidence of the intervals, which need two replicates or more.
 
     Raises:
-        RunError: If the seeds differ, or the two have no point or no complete replicate in common.
+        RunError: If the seeds differ, or one has no point or no complete replicate in common with
+            A.
     """
-    return comparisons.compare(open_run(a), open_run(b), _names(metrics), confidence)
+    others = [b] if isinstance(b, str) or not isinstance(b, Sequence) else b
+    if not others:
+        raise RunError("there is no result to compare with the first one")
+    first, second, *more = map(open_run, (a, *others))
+    return comparisons.compare(first, second, _names(metrics), confidence, more)
 
 
-def timeline(*results: Run | str | os.PathLike[str]) -> pl.DataFrame:
+def timeline(*results: ResultLike) -> pl.DataFrame:
     """Return when each attack or fault was noticed and punished, and when the chain recovered.
 
     The frame has one row for each replicate in which an attack or a fault began. `attack_s` counts

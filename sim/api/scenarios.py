@@ -37,26 +37,29 @@ class Scenario(model.Scenario, Displayed):
 
         `changes` maps dotted paths to values: `{"quorum.initial_level": 1, "faults.0.at": "3 s"}`.
         Top-level keys may be keyword arguments: `set(duration="20 s", seed=2)`. A dict or a list
-        replaces the whole setting at its path, and None restores the default.
+        replaces the whole setting at its path, and None restores the default. A protocol of your
+        own may be given as its class: `set(protocol=Mine)`.
         """
         given = {**(changes or {}), **keys}
         return _public(load.from_values(to_plain(self), given))
 
-    def with_attack(self, kind: str, **settings: Any) -> Scenario:
+    def with_attack(self, kind: str | type, **settings: Any) -> Scenario:
         """Return a copy with one more attack, at the end of `adversaries`.
 
         `settings` are the attack's keys, as in a file:
         `with_attack("silent", nodes={"stake": "20 %"}, start="2 s")`. Write `from_` for the key
-        `from`. The command `creto-sim explain adversaries` lists the kinds and their keys.
+        `from`. The command `creto-sim explain adversaries` lists the kinds and their keys. `kind`
+        may also be a class of your own, from a notebook cell or a module.
         """
         return self._with_item("adversaries", kind, settings)
 
-    def with_fault(self, kind: str, **settings: Any) -> Scenario:
+    def with_fault(self, kind: str | type, **settings: Any) -> Scenario:
         """Return a copy with one more fault, at the end of `faults`.
 
         `settings` are the fault's keys, as in a file:
         `with_fault("crash", nodes={"count": 2}, at="2 s", until="5 s")`. Write `from_` for the key
-        `from`. The command `creto-sim explain faults` lists the kinds and their keys.
+        `from`. The command `creto-sim explain faults` lists the kinds and their keys. `kind` may
+        also be a class of your own.
         """
         return self._with_item("faults", kind, settings)
 
@@ -100,7 +103,7 @@ class Scenario(model.Scenario, Displayed):
         file.write_text(written(plain), encoding="utf-8", newline="\n")
         return file
 
-    def _with_item(self, section: str, kind: str, settings: Mapping[str, Any]) -> Scenario:
+    def _with_item(self, section: str, kind: str | type, settings: Mapping[str, Any]) -> Scenario:
         item = {"kind": kind, **{key.removesuffix("_"): value for key, value in settings.items()}}
         try:
             return self.set({section: [*to_plain(self)[section], item]})

@@ -5,6 +5,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
+from string import ascii_uppercase
 from typing import TYPE_CHECKING, Annotated
 
 import typer
@@ -316,28 +317,33 @@ def _fitting(
 def compare(
     a: Annotated[Path, typer.Argument(metavar="A", help="A run or study.")],
     b: Annotated[Path, typer.Argument(metavar="B", help="Another one.")],
+    more: Annotated[
+        list[Path] | None,
+        typer.Argument(metavar="[C]...", help="Further ones, each compared with A."),
+    ] = None,
     metric: options.MetricNames = None,
     confidence: options.Confidence = 0.95,
     csv: Csv = False,
     json: Json = False,
 ) -> int:
-    """Compare two runs or studies with the same seed by their paired differences, point by point.
+    """Compare runs or studies with the same seed by their paired differences, point by point.
 
-    The command warns if different versions of creto-sim made the two. The exit code is 3 if they
+    The command warns if different versions of creto-sim made them. The exit code is 3 if they
     have no measured metric in common.
     """
     from sim.analysis.compare import compare as compare_runs
     from sim.record.runs import open_run
 
     _check_format(csv, json)
-    found = compare_runs(open_run(a), open_run(b), metric or (), confidence)
+    first, second, *further = map(open_run, (a, b, *(more or ())))
+    found = compare_runs(first, second, metric or (), confidence, further)
     screen, card = console(), found.card()
     if csv or json:
         for caveat in found.caveats:
             print(f"warning: {caveat}", file=sys.stderr)
         _print_frame(found.frame(), csv)
     else:
-        for side, run in zip("AB", found.runs, strict=True):
+        for side, run in zip(ascii_uppercase, found.runs, strict=False):
             screen.out(f"{side}: {run.path} ({run.state})")
         for lines, style in ((card.lines, None), (card.warnings, "yellow")):
             for label, text in lines:

@@ -10,7 +10,7 @@ from functools import partial
 from typing import NamedTuple
 
 from sim.docs import result_entries
-from sim.docs.entries import Entry, code, first_sentence
+from sim.docs.entries import Entry, code, first_sentence, paragraphs
 from sim.docs.key_pages import entry_of
 from sim.docs.keys import Key, root
 
@@ -33,6 +33,39 @@ class _Candidate(NamedTuple):
     entry: Callable[[], Entry]
     is_repeat: bool = False
     """Whether an earlier candidate is the same key in another place."""
+
+
+class ReferenceText(str):
+    """A part of the reference in Markdown, which a notebook displays formatted."""
+
+    __slots__ = ()
+
+    def __repr__(self) -> str:
+        return str(self)
+
+    def _repr_markdown_(self) -> str:
+        return str(self)
+
+
+def explain(name: str = "") -> str:
+    """Describe a scenario key, a kind of fault or attack, a table, a metric or an alert.
+
+    The text is that of `creto-sim explain`, in Markdown. A notebook displays it formatted.
+
+    Args:
+        name: A key such as `"consensus.timer_base"`, or only its last part. `"tables"`, `"metrics"`
+            and `"alerts"` list those, and the default lists the top-level keys.
+
+    Raises:
+        ValueError: If nothing has this name. The message suggests similar names.
+    """
+    if not isinstance(name, str):
+        raise TypeError("expected a name; `sim.diagnosis(run)` explains what happened in a run")
+    sections = (
+        entry.markdown(f"**{entry.name}** ({entry.category})" if entry.name else entry.category)
+        for entry in look_up(name)
+    )
+    return ReferenceText(paragraphs(*sections))
 
 
 def look_up(name: str) -> list[Entry]:

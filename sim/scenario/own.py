@@ -45,7 +45,10 @@ def own_parts(plain: Mapping[str, Any]) -> Iterator[tuple[Place, dict[str, Any]]
 
 
 def seen_from(folder: Path, plain: Mapping[str, Any]) -> dict[str, Any]:
-    """Return plain YAML values for a scenario file in `folder`, with paths relative to it."""
+    """Return plain YAML values for a scenario file in `folder`, with paths relative to it.
+
+    The source of a class from a notebook cell is written into that folder.
+    """
     return {key: _seen_from(folder.resolve(), value) for key, value in plain.items()}
 
 
@@ -54,6 +57,10 @@ def _seen_from(folder: Path, value: Any) -> Any:
         return seen_from(folder, value)
     if isinstance(value, list):
         return [_seen_from(folder, item) for item in value]
+    if isinstance(value, OwnKind) and value.is_from_cell:
+        folder.mkdir(parents=True, exist_ok=True)
+        (folder / value.file.name).write_bytes(value.sources[0][1])
+        return str(value)
     if isinstance(value, OwnKind):
         file = Path(os.path.relpath(value.file.resolve(), folder)).as_posix()
         return f"{file}:{value.rpartition(':')[2]}"

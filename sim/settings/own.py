@@ -67,6 +67,8 @@ class OwnKind(str):
     """Empty if the file could not be read."""
     problem: str | None = None
     """Why the file must not be executed."""
+    is_from_cell: bool = False
+    """Whether the source was collected from a notebook or a script, so that `file` is not there."""
 
     @classmethod
     def read(cls, text: str, *folders: Path) -> OwnKind:

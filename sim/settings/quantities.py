@@ -46,6 +46,7 @@ class Dimension:
 
     def parse(self, text: object) -> int:
         """Return the integer in base units. Raises QuantityError."""
+        text = text.text if isinstance(text, Share) else text
         if isinstance(text, bool) or not isinstance(text, str | int | Decimal):
             raise QuantityError(f"expected {self.phrase}, such as `{self.example}`")
         if not isinstance(text, str) or _BARE.fullmatch(text):
@@ -257,6 +258,20 @@ class AtLeast(int):
     """A lower bound: the thing that it measures had not finished when the run ended."""
 
     __slots__ = ()
+
+
+class Share(float):
+    """A fraction of 1 that is accepted wherever a share such as "15 %" is: `Share(0.15)`.
+
+    A plain number is refused there, because it could also be meant as per cent.
+    """
+
+    __slots__ = ()
+
+    @property
+    def text(self) -> str:
+        """The share as a scenario states it, to the nearest part per million: "15 %"."""
+        return f"{format_decimal(round(self * 10**6), 10**4)} %"
 
 
 def plural(count: int, noun: str) -> str:

@@ -21,6 +21,8 @@ from sim.settings.document import (
 from sim.settings.errors import Path, ScenarioError, ScenarioErrors
 from sim.settings.fields import is_settings, to_plain
 from sim.settings.input_files import frame_input
+from sim.settings.own_cells import kind_of
+from sim.settings.quantities import Share
 
 
 def tree_of(
@@ -28,9 +30,10 @@ def tree_of(
 ) -> YamlNode:
     """Return the tree of dicts, lists and scalars, with every node at `place`.
 
-    Tuples, ranges, NumPy values, paths, timedeltas, data frames and settings objects are accepted
-    too. None in a dict is YAML's null. A value that no file could hold is reported in `errors`
-    under `path`. Raises ScenarioErrors beyond the limits on depth and size that files have.
+    Tuples, ranges, NumPy values, paths, timedeltas, data frames, settings objects and classes are
+    accepted too. None in a dict is YAML's null. A value that no file could hold is reported in
+    `errors` under `path`. Raises ScenarioErrors beyond the limits on depth and size that files
+    have, and for a class whose source cannot be collected.
     """
     count = 0
 
@@ -40,7 +43,9 @@ def tree_of(
         if len(path) >= MAX_DEPTH or count > MAX_NODES:
             limit = f"{MAX_NODES:,} values" if count > MAX_NODES else f"{MAX_DEPTH} levels"
             raise ScenarioErrors([place.error(f"the scenario has more than {limit}")])
-        if (file := frame_input(value)) is not None:
+        if isinstance(value, type):
+            value = _named(value, place, path)
+        elif (file := frame_input(value)) is not None:
             value = file
         elif is_settings(type(value)):
             value = to_plain(value)
@@ -66,8 +71,20 @@ def tree_of(
     return node(value, path)
 
 
+def _named(given: type, place: SourcePlace, path: Path) -> object:
+    """Return what a file says for a class: its name as a `kind`, or a section with that kind."""
+    try:
+        kind = kind_of(given)
+    except ValueError as error:
+        raise ScenarioErrors([place.error(f"{'.'.join(map(str, path))}: {error}")]) from None
+    keys = ".".join(step for step in path if isinstance(step, str)).split(".")
+    return kind if keys[-1] == "kind" else {"kind": kind}
+
+
 def _scalar(value: object) -> Scalar | None:
     """Return the YAML scalar for a Python value, or None if there is none."""
+    if isinstance(value, Share) and math.isfinite(value):
+        return value.text
     if isinstance(value, float) and math.isfinite(value):
         # Twelve digits drop the noise of arithmetic, as in 3 * 0.1.
         return int(value) if value.is_integer() else Decimal(f"{Decimal(f'{value:.12g}'):f}")

@@ -48,6 +48,8 @@ def test_a_textbook_design_halts_just_above_a_third(tmp_path: Path) -> None:
     prices = sim.price_attacks(design, "halt", seeds=1, out=tmp_path)
     row = prices.row(0, named=True)
     assert 0.33 < row["stake"] < 0.33 * 1.05
+    attacked = design.with_attack("silent", nodes={"stake": row["stake_text"]})
+    assert attacked == design.with_attack("silent", nodes={"stake": sim.Share(row["stake"])})
     assert row["arithmetic"] == pytest.approx(0.33)
     assert (row["attack"], row["lost"]) == ("fall silent", 0)
     (bar,) = sim.plots.attack_prices(prices).axes[0].patches

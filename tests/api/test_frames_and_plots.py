@@ -80,7 +80,10 @@ def test_the_frame_of_a_study_has_typed_settings_and_metrics(study: sim.Result) 
 
 
 def test_show_prints_the_frame_as_csv_and_json(study: sim.Result) -> None:
-    for words, frame in (((), study.frame()), (("--table", "epochs"), study.frame("epochs"))):
+    for words, frame in (
+        ((), study.frame(empty=True)),
+        (("--table", "epochs"), study.frame("epochs")),
+    ):
         text = printed("show", study.path, "--csv", *words)
         assert_frame_equal(pl.read_csv(io.StringIO(text), schema=frame.schema), frame)
         assert json.loads(printed("show", study.path, "--json", *words)) == frame.to_dicts()

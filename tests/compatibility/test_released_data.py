@@ -74,7 +74,9 @@ def test_a_run_without_the_later_tables_is_viewed_billed_and_compared(name, tmp_
     assert old.view(tmp_path / "view.html").path.exists()
     assert "per month" in printed("cost", old.path)
     new = sim.run(old.scenario, tmp_path)
-    assert "different versions" in printed("compare", old.path, new.path)
+    warned = printed("compare", old.path, new.path)
+    assert "different versions" in warned
+    assert ("metrics of A include the requests that attacks sent" in warned) == ("flood" in name)
     compared = sim.compare(old, new).frame()["metric"]
     assert "blocks_committed" in compared
     assert not compared.str.starts_with("honest_").any()

@@ -75,7 +75,7 @@ def the_terminal_and_python_agree(case: Case, die: Die) -> Claims:
     outputs |= {"show": _command("show", run.path), "the card": run.card().text()}
     yield run.digest == case.probe.digest, "the run of the file has another digest"
     yield run.verdict == case.probe.verdict.outcome, "the run of the file has another verdict"
-    row = run.frame().row(0, named=True)
+    row = run.frame(empty=True).row(0, named=True)
     for name, value in case.metrics.items():
         yield (
             row.get(name, value) == value,

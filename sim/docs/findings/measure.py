@@ -94,7 +94,7 @@ def prices(grid: Grid, say: Callable[[str], None]) -> pl.DataFrame:
     frames = []
     for table, name, scenario, arguments in grid.cells():
         say(f"prices, {table}: {name}")
-        frame = price_attacks(scenario, **arguments)
+        frame = price_attacks(scenario, **arguments).drop("stake_text")
         frames.append(frame.select(pl.lit(table).alias("table"), pl.lit(name).alias("design"), "*"))
     return pl.concat(frames)
 

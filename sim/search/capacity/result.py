@@ -28,6 +28,7 @@ from sim.search.capacity.trend import (
 from sim.search.capacity.trials import (
     Trial,
 )
+from sim.settings.quantities import Share
 
 AHEAD = (10_000_000, 100_000_000)
 """The populations to which the utilisations of smaller trials are extrapolated."""
@@ -92,12 +93,12 @@ class SearchResult:
         return resources.own_amount(self.scenario, self.plan.of)
 
     @property
-    def headroom(self) -> float | None:
+    def headroom(self) -> Share | None:
         """The distance from the scenario's amount to the limit: 0.5 means 50 % more."""
         if self.bracket.held is None:
             return None
         ratio = self.bracket.held / self.own
-        return ratio - 1 if grows(self.plan.of) else 1 / ratio - 1
+        return Share(ratio - 1 if grows(self.plan.of) else 1 / ratio - 1)
 
     @property
     def at_limit(self) -> Trial | None:

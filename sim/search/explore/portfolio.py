@@ -26,6 +26,7 @@ from sim.search.explore.network import SmallNetwork
 from sim.search.explore.result import Explored
 from sim.settings.fields import to_plain
 from sim.settings.own import OwnKind
+from sim.settings.own_cells import kind_of
 from sim.study.progress import live_line, time_left
 from sim.study.slots import WorkerSlot, local_slots
 
@@ -41,7 +42,7 @@ _SHORTENING_S = 30
 
 
 def explore(
-    protocol: str | os.PathLike[str] | Scenario | Mapping[str, Any] = "core",
+    protocol: str | os.PathLike[str] | type | Scenario | Mapping[str, Any] = "core",
     minutes: float = 2,
     *,
     seed: int = 1,
@@ -59,8 +60,8 @@ def explore(
     early, with the result so far.
 
     Args:
-        protocol: "core", a baseline such as "pbft", "FILE.py:Class", a scenario or its file, or the
-            values of a scenario's section `protocol`.
+        protocol: "core", a baseline such as "pbft", a class or "FILE.py:Class", a scenario or its
+            file, or the values of a scenario's section `protocol`.
         minutes: The wall-clock time to search for.
         seed: The seed of the search and of the order of leaders.
         nodes: The number of validators, from 4 to 7. By default the smallest network that tolerates
@@ -114,7 +115,7 @@ def _check(
 
 
 def _protocol_of(
-    protocol: str | os.PathLike[str] | Scenario | Mapping[str, Any],
+    protocol: str | os.PathLike[str] | type | Scenario | Mapping[str, Any],
 ) -> Mapping[str, Any]:
     """Return the YAML values of a protocol, with the content of its files."""
     if isinstance(protocol, str | os.PathLike):
@@ -123,9 +124,11 @@ def _protocol_of(
     if isinstance(protocol, Scenario):
         return dict(to_plain(protocol)["protocol"])
     if not isinstance(protocol, Mapping):
-        name = getattr(protocol, "__name__", "Class")
-        raise ValueError(f'name the protocol and its file in a string, such as "FILE.py:{name}"')
+        protocol = {"kind": protocol}
     kind = protocol.get("kind", "core")
+    kind = kind_of(kind) if isinstance(kind, type) else kind
+    if not isinstance(kind, str):
+        raise ValueError('give the protocol as a class, or as a text such as "FILE.py:Class"')
     if ":" not in kind:
         kind = "creto" if kind.lower() == "core" else kind.lower()
     elif ".py:" in kind and not isinstance(kind, OwnKind):

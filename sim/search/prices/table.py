@@ -21,6 +21,7 @@ from sim.search.prices.bisection import Bisection
 from sim.search.worst.networks import Network, full_network, small_network
 from sim.search.worst.request import SMALL
 from sim.search.worst.runs import Runs
+from sim.settings.quantities import Share
 from sim.study.workers import local_slots
 
 MIN_SIGNED = "50 %"
@@ -35,6 +36,7 @@ _SCHEMA = {
     "validators": pl.Int64,
     "seeds": pl.Int64,
     "arithmetic": pl.Float64,
+    "stake_text": pl.String,
 }
 
 
@@ -68,7 +70,8 @@ def price_attacks(
         attack failed with half of the stake. `attack` and `identities` say how it was reached,
         `weight` is the attacker's largest voting weight, and `lost` is the share of its stake that
         was slashed until then. `arithmetic` is the stake that buys the weight which the quorum
-        makes necessary, among all of the scenario's validators.
+        makes necessary, among all of the scenario's validators. `stake_text` is the price as
+        `with_attack`, `sweep` and `worst` take it, such as "4.6 %".
 
     Raises:
         ValueError: An argument is wrong, or the scenario cannot be attacked this way.
@@ -119,6 +122,7 @@ def _row(bisection: Bisection, market: Market) -> dict[str, Any]:
     if price := bisection.cheapest():
         row |= {
             "stake": price.offer.stake,
+            "stake_text": Share(price.offer.stake).text,
             "attack": price.attack.name,
             "identities": price.offer.identities,
             "weight": max(each.weight for each in price.outcomes),

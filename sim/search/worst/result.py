@@ -20,6 +20,7 @@ from sim.search.worst.strategy import STAKES_PPM, Strategy, Tested, epochs_follo
 from sim.search.worst.trial import FOUND_PPM, Outcome
 from sim.search.worst.unstaked import DHT_MOVES, Unstaked
 from sim.search.worst.words import how_it_works, identities_text
+from sim.settings.quantities import Share
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
@@ -49,7 +50,8 @@ class Attempt:
     def unstaked(cls, found: Unstaked) -> Attempt:
         scenario, attacks = found.attacked.scenario, found.attacked.plain["adversaries"][:1]
         agents = 0 if scenario.agents is None else scenario.agents.count
-        return cls(0, found.identities, scenario.validators.count, attacks, found.outcomes, agents)
+        count = scenario.validators.count
+        return cls(Share(0), found.identities, count, attacks, found.outcomes, agents)
 
     @classmethod
     def of(cls, tested: Tested, strategy: Strategy) -> Attempt:
@@ -57,7 +59,7 @@ class Attempt:
         attacked = network.attacked(strategy.space, plan, stake_ppm, strategy.seeds(network)[0])
         assert attacked is not None
         identities, attacks = network.identities(plan, stake_ppm), attacked.plain["adversaries"]
-        return cls(stake_ppm / PPM, identities, network.count, attacks, tested.outcomes)
+        return cls(Share(stake_ppm / PPM), identities, network.count, attacks, tested.outcomes)
 
     @property
     def reached(self) -> bool:
@@ -105,7 +107,7 @@ class Attempt:
         return {
             "validators": self.validators,
             "agents": self.agents,
-            "stake_percent": 100.0 * self.stake,
+            "stake_percent": round(100.0 * self.stake, 4),
             "identities": self.identities,
             "weight_percent": 100 * self.mean("weight"),
             "damage_percent": 100 * self.mean("damage"),
@@ -152,9 +154,9 @@ class Worst(Displayed):
     """A scenario that repeats the best attack, if that reached the goal."""
 
     @property
-    def stake(self) -> float | None:
+    def stake(self) -> Share | None:
         """The share of all stake, from 0 to 1, that reached the goal at full size, or None."""
-        return self.best.stake if self.best is not None and self.best.reached else None
+        return Share(self.best.stake) if self.best is not None and self.best.reached else None
 
     def answer(self) -> str:
         """Return the result in a sentence or two."""

@@ -39,7 +39,7 @@ from sim.search.worst.screening import screen
 from sim.search.worst.strategy import Strategy, Tested, epochs_followed, optimiser
 from sim.search.worst.trial import OutOfTime
 from sim.search.worst.unstaked import Powers
-from sim.settings.quantities import DURATION, SHARE, QuantityError
+from sim.settings.quantities import DURATION, SHARE, QuantityError, Share
 from sim.study.workers import local_slots
 
 __all__ = ["Worst", "worst"]
@@ -60,7 +60,7 @@ def worst(
     scenario: Scenario | str | os.PathLike[str] | Mapping[str, Any],
     goal: str = "halt",
     *,
-    stake: str | None = None,
+    stake: str | Share | None = None,
     grant: str | Sequence[str] = (),
     budget: str = "15 min",
     trials: int = TRIALS,
@@ -176,7 +176,7 @@ def _granted(grants: Sequence[str], problems: list[Problem]) -> dict[str, Any]:
 
 
 def _parsed(
-    parse: Callable[[str], int], name: str, text: str, problems: list[Problem]
+    parse: Callable[[object], int], name: str, text: object, problems: list[Problem]
 ) -> int | None:
     try:
         return parse(text)

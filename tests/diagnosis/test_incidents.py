@@ -240,6 +240,7 @@ def test_a_crash_and_a_cut_that_a_table_starts_together_both_count(tmp_path: Pat
     table = {"kind": "incidents", "file": "log.csv", "start": "2025-03-03 09:00"}
     stop = diagnosed(tmp_path, faults=[table]).stop
     assert stop.causes == (("faults", 0, "incidents"),)
+    assert "were down and validator 6 with 14.3 % of the weight was cut off" in stop.reason
     assert "A leader could collect only 57.1 % in time" in " ".join(stop.sentences)
 
 

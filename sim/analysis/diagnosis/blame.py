@@ -67,7 +67,12 @@ class Blame(NamedTuple):
         for cause in self.causes:
             own = [each for each in self.trips.obstacles if each.cause == cause]
             harm = [(1 - np.min(o.arrives), np.max(o.delay_ns), np.size(o.arrives)) for o in own]
-            found += [own[harm.index(max(harm))]] if own else []
+            named = set[int]()
+            for each, own_harm in zip(own, harm, strict=True):
+                is_elsewhere = named and each.nodes and named.isdisjoint(each.nodes)
+                if own_harm == max(harm) and (is_elsewhere or each is own[harm.index(own_harm)]):
+                    found.append(each)
+                    named.update(each.nodes)
         return found
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
-from itertools import compress
+from itertools import compress, groupby
 
 import numpy as np
 import polars as pl
@@ -34,11 +34,11 @@ def reason_of(stall: StallCauses) -> str:
     if not stall.blames:
         return ""
     sure = {cause for blame in stall.blames if blame.trips.strain == 1 for cause in blame.causes}
-    named = {
-        o.cause: f"{'probably ' if sure and o.cause not in sure else ''}{o.clause} ({o.cause})"
-        for blame in stall.blames[::-1]
-        for o in blame.obstacles
-    }
+    named: dict[Cause, str] = {}
+    for blame in stall.blames[::-1]:
+        for cause, own in groupby(blame.obstacles, lambda each: each.cause):
+            doubt = "probably " if sure and cause not in sure else ""
+            named[cause] = f"{doubt}{listed(each.clause for each in own)} ({cause})"
     text = listed(named[cause] for cause in stall.causes if cause in named)
     if all(blame.leaders for blame in stall.blames):
         text = f"leaders failed {'' if sure else 'probably '}because {text}"

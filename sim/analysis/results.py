@@ -26,7 +26,7 @@ Settings = tuple[tuple[str, str], ...]
 HEADLINES = ("blocks_committed", "block_latency_p50_ns", "commit_latency_p50_ns")
 """The metrics that are shown if neither the user nor the scenario names any."""
 _FLOOD_HEADLINES = ("served_in_time_ppm", "honest_commit_latency_p50_ns", "blocks_committed")
-"""The same for a scenario in which attacks send requests."""
+"""The default metrics of a scenario in which attacks send requests."""
 SHOWN_UNITS = {"ns": ("s", 1e9), "ppm": ("percent", 1e4)}
 """For a stored unit: the unit that frames use instead, and how many stored units it has."""
 

@@ -21,7 +21,7 @@ from sim.engine.machine_use import WARM_UP_SHARE as WARM_UP_SHARE
 from sim.engine.machine_use import MachineAccount, ResourceUse
 from sim.engine.validators.servers import LEADER, WHOLE, Servers
 from sim.protocol.units import PPM, SECOND_NS
-from sim.record.runs import ReplicateResult, Run
+from sim.record.runs import Run
 from sim.scenario.model import Scenario
 from sim.world.cloud import tunnels
 
@@ -293,13 +293,6 @@ def mempool_loads(account: MachineAccount, first: int | None = None) -> list[Cla
 def bottleneck(loads: Sequence[ClassLoad]) -> ClassLoad | None:
     """Return the class that is nearest to saturation, or None if nothing was measured."""
     return max(loads, key=lambda load: load.sustained_ppm, default=None)
-
-
-def busiest_resource(run: Run, scenario: Scenario, result: ReplicateResult) -> ClassLoad | None:
-    """Return `RunLimits.busiest` of a replicate. `scenario` is the one of its point."""
-    from sim.analysis.diagnosis.limits import RunLimits
-
-    return RunLimits.of(run, scenario, result).busiest
 
 
 def records_batches(loads: Sequence[ClassLoad]) -> bool:

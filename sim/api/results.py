@@ -354,7 +354,7 @@ view = _function(Result.view)
 
 
 def _with_further_results(function: Callable[..., Comparison]) -> Callable[..., Comparison]:
-    """Let `compare(a, b, c)` mean `compare(a, [b, c])`, although metrics may stand third."""
+    """Read `compare(a, b, c)` as `compare(a, [b, c])`, although metrics may stand third."""
 
     def is_result(value: object) -> bool:
         if isinstance(value, str):

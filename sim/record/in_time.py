@@ -24,7 +24,7 @@ _USERS_OWN = frozenset(
 """The reasons for which a request is dropped because an agent is unregistered or offline."""
 
 
-class Blame(NamedTuple):
+class BlameSums(NamedTuple):
     """The sums of the table `blame` for one group of requests."""
 
     held_too_long: int = 0
@@ -42,7 +42,7 @@ class Timeliness(NamedTuple):
 
 
 def timeliness(
-    requests: RequestCounts, served: Mapping[int, int], blame: Blame, deadline_ns: int
+    requests: RequestCounts, served: Mapping[int, int], blame: BlameSums, deadline_ns: int
 ) -> Timeliness:
     """Judge a group's requests. `served` maps latency buckets to the number of served requests.
 

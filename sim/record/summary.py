@@ -19,7 +19,7 @@ import polars as pl
 from sim.record import availability, unfinished
 from sim.record.closed import ClosedTables
 from sim.record.histogram import open_quantile_ns, quantile_ns
-from sim.record.in_time import Blame, Timeliness, in_time_ppm, timeliness
+from sim.record.in_time import BlameSums, Timeliness, in_time_ppm, timeliness
 from sim.record.outcomes import GROUPS, Outcomes, RequestCounts, Tables, few, honest_tables
 from sim.record.runs import with_open_gap
 from sim.scenario.checks import DEADLINE_NS, HONEST
@@ -93,13 +93,13 @@ class Shared:
 
     def timeliness(self, kinds: tuple[str, ...]) -> Timeliness:
         """Return how many requests of some kinds were served by the deadline."""
-        sums = self._blame.filter(pl.col("kind").is_in(kinds)).select(Blame._fields).sum()
-        blame = Blame(*sums.row(0))
+        sums = self._blame.filter(pl.col("kind").is_in(kinds)).select(BlameSums._fields).sum()
+        blame = BlameSums(*sums.row(0))
         return timeliness(self.outcomes.of(*kinds), self._served(kinds), blame, self.deadline_ns)
 
     @cached_property
     def _blame(self) -> pl.DataFrame:
-        return few(self.tables("blame").group_by("kind").agg(pl.col(Blame._fields).sum()))
+        return few(self.tables("blame").group_by("kind").agg(pl.col(BlameSums._fields).sum()))
 
     def _served(self, kinds: tuple[str, ...]) -> Counter[int]:
         """Return the number of served requests of some kinds in each latency bucket."""

@@ -8,7 +8,7 @@ from typing import Any
 import polars as pl
 import pytest
 
-from sim.analysis.utilisation import busiest_resource
+from sim.analysis.diagnosis.limits import RunLimits
 from sim.engine.probe import Probe
 from sim.scenario.warnings import warnings_of
 from sim.search.capacity.resources import relief
@@ -107,7 +107,7 @@ def test_execution_limits_the_answers_and_is_the_bottleneck(tmp_path: Path) -> N
     run, asked = on_disk(tmp_path, **sections), scenario(tmp_path, **sections)
     assert served_per_s(run) == pytest.approx(10_000, rel=0.05)
     assert run.metric("transactions_committed") > 0.9 * 60_000
-    load = busiest_resource(run.run, asked, run.outcome.results[0])
+    load = RunLimits.of(run.run, asked, run.outcome.results[0]).busiest
     assert load is not None
     assert load.resource == "CPU for executing transactions"
     assert load.sustained_ppm > 900_000

@@ -471,7 +471,9 @@ def scenario_field_counts(kind: type[Any], module: str) -> bool:
         beside = "sim.scenario.exposure"
     elif kind.__module__.startswith(("sim.attacks", "sim.faults", "sim.settings.", "sim.world.")):
         beside = ".".join(kind.__module__.split(".")[:2])
-    return module.startswith(("sim.engine", "sim.monitor", "sim.faults.places", beside))
+    return module.startswith(("sim.engine", "sim.monitor", "sim.faults.places", beside)) or (
+        module == "sim.scenario.hardware"  # It divides the links for the engine.
+    )
 
 
 def excused(kind: type[Any], name: str) -> bool:

@@ -7,7 +7,7 @@ import pytest
 
 from sim.protocol.units import PPM, SECOND_NS
 from sim.record.histogram import bucket_of
-from sim.record.in_time import Blame, Timeliness, in_time_ppm, timeliness
+from sim.record.in_time import BlameSums, Timeliness, in_time_ppm, timeliness
 from sim.record.outcomes import OUTCOMES, RequestCounts
 from sim.settings.quantities import AtLeast
 
@@ -29,7 +29,7 @@ def share_ppm(
     entered = dict.fromkeys(OUTCOMES, at_the_end(0)) | {"waiting": at_the_end(waiting)}
     reasons = {reason: at_the_end(count) for reason, count in dropped.items()}
     requests = RequestCounts(20 * SECOND_NS, np.full(20, 100), entered, reasons, 0)
-    return in_time_ppm([timeliness(requests, served, Blame(*blame), deadline_s * SECOND_NS)])
+    return in_time_ppm([timeliness(requests, served, BlameSums(*blame), deadline_s * SECOND_NS)])
 
 
 def test_requests_that_are_too_young_to_judge_do_not_count_as_late() -> None:

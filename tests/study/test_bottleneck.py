@@ -12,8 +12,9 @@ import pytest
 from rich.console import Console
 
 from sim import open_run
+from sim.analysis.diagnosis.limits import RunLimits
 from sim.analysis.replicate import RunData
-from sim.analysis.utilisation import busiest_resource, class_loads
+from sim.analysis.utilisation import class_loads
 from sim.cli.capacity import show
 from sim.engine.validators.servers import Servers
 from sim.plots import run as figures
@@ -87,7 +88,7 @@ def test_the_loads_of_batches_are_those_of_hand_arithmetic(calm: tuple[Ran, Scen
 def test_an_overloaded_gateway_is_named_and_alerted(tmp_path: Path) -> None:
     """Its uplink is asked for 180 x 4 x 40,960 bit/s, one and a half times its lane."""
     done, asked = with_scenario(tmp_path, hot_gateway(360))
-    busiest = busiest_resource(done.run, asked, done.outcome.results[0])
+    busiest = RunLimits.of(done.run, asked, done.outcome.results[0]).busiest
     assert busiest is not None
     assert busiest.description == (
         "uplink for transaction batches of validator 0 (aws:us-gov-west-1): 100.0 % in use"
@@ -104,7 +105,7 @@ def test_the_batches_of_clients_are_not_taken_for_consensus(tmp_path: Path) -> N
         "clients": {"rate": "4000 /s", "batches": {"size": "50 KiB"}},
     }
     done, asked = with_scenario(tmp_path, sections)
-    busiest = busiest_resource(done.run, asked, done.outcome.results[0])
+    busiest = RunLimits.of(done.run, asked, done.outcome.results[0]).busiest
     assert busiest is not None
     assert busiest.resource == "uplink for transaction batches"
     saturated = {rule for rule in done.frame("alerts")["rule"] if rule.endswith("_saturated")}
@@ -124,7 +125,7 @@ def test_a_run_without_the_stations_of_batches_names_no_bottleneck(
     for name in ("stations", "traffic"):
         (file,) = older.glob(f"*/{name}.parquet")
         pl.read_parquet(file).filter(pl.col("lane") != "batches").write_parquet(file)
-    assert busiest_resource(open_run(older), asked, done.outcome.results[0]) is None
+    assert RunLimits.of(open_run(older), asked, done.outcome.results[0]).busiest is None
     for draw in (figures.stations, figures.traffic):
         figure = draw(RunData(open_run(older), asked))
         assert figure is not None

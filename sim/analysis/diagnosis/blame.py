@@ -18,7 +18,7 @@ import numpy as np
 import polars as pl
 
 from sim.analysis.diagnosis.conduct import Conduct
-from sim.analysis.diagnosis.course import Course
+from sim.analysis.diagnosis.course import RunCourse
 from sim.analysis.diagnosis.obstacles import Situation
 from sim.analysis.diagnosis.quorums import Obstacle, RoundTrips, needed
 from sim.analysis.diagnosis.wording import Cause
@@ -93,7 +93,7 @@ class StallCauses:
 
     def __init__(
         self,
-        course: Course,
+        course: RunCourse,
         from_ns: int,
         to_ns: int,
         *,

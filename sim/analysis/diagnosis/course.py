@@ -59,7 +59,7 @@ class Spell(NamedTuple):
         return self.kind in DOWN_KINDS
 
 
-class LinkEffect(NamedTuple):
+class EffectOnLinks(NamedTuple):
     """What the rules of one cause do to messages, by sender and receiver, and in which period."""
 
     passes: F64
@@ -67,7 +67,7 @@ class LinkEffect(NamedTuple):
     span_ns: tuple[int, int]
 
 
-class Course:
+class RunCourse:
     """What was in force in a replicate at each time."""
 
     def __init__(self, recorded: Recorded) -> None:
@@ -113,12 +113,12 @@ class Course:
         times = [self._faults["time_ns"].to_numpy(), *(spans.ravel() for spans in self._spans)]
         return np.unique(np.concatenate([each.astype(np.int64) for each in times]))
 
-    def links(self, time_ns: int) -> dict[Cause, LinkEffect]:
+    def links(self, time_ns: int) -> dict[Cause, EffectOnLinks]:
         """Return what each cause does to the links at some time.
 
         A message that is delayed only by chance, and by more than half a timer, counts as lost.
         """
-        found: dict[Cause, LinkEffect] = {}
+        found: dict[Cause, EffectOnLinks] = {}
         unshielded = np.ones((self.size, self.size))
         for cause, rule in self.rules_at(time_ns):
             matches = np.outer(self._mask(rule.sources), self._mask(rule.destinations))
@@ -128,7 +128,7 @@ class Course:
             if rule.shields:
                 applies, unshielded = applies * unshielded, unshielded * (1 - applies)
             span_ns = (rule.start_ns, rule.end_ns)
-            none = LinkEffect(np.ones(matches.shape), np.zeros(matches.shape), span_ns)
+            none = EffectOnLinks(np.ones(matches.shape), np.zeros(matches.shape), span_ns)
             passes, delays, span_ns = found.get(cause, none)
             delay_ns = rule.delay_ns + rule.jitter_ns / 2
             is_late = rule.probability_ppb < PPB and 2 * delay_ns > self.recorded.timer_ns
@@ -136,7 +136,7 @@ class Course:
                 delays = delays + applies * delay_ns
             else:
                 passes = passes * (1 - applies)
-            found[cause] = LinkEffect(passes, delays, span_ns)
+            found[cause] = EffectOnLinks(passes, delays, span_ns)
         return found
 
     @cached_property

@@ -6,7 +6,7 @@ from collections.abc import Collection
 
 import numpy as np
 
-from sim.analysis.diagnosis.course import Course, Spell
+from sim.analysis.diagnosis.course import RunCourse, Spell
 from sim.analysis.diagnosis.obstacles import ANY, kind_of_spell
 from sim.analysis.diagnosis.quorums import ROUNDING, needed
 from sim.analysis.diagnosis.stalls import stake_text
@@ -36,7 +36,7 @@ _TWO_SIGNATURES = {
 class ForkReasons:
     """The reasons for conflicting quorums whose branches parted at `from_ns`, seen at `at_ns`."""
 
-    def __init__(self, course: Course, from_ns: int, at_ns: int) -> None:
+    def __init__(self, course: RunCourse, from_ns: int, at_ns: int) -> None:
         self._course, self._at_ns = course, at_ns
         weights, quorums = course.weights([from_ns])
         self._weights: F64 = weights[0]

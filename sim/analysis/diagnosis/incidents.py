@@ -26,7 +26,7 @@ from sim.settings.quantities import SHARE
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from sim.analysis.diagnosis.course import Course
+    from sim.analysis.diagnosis.course import RunCourse
 
 MOST_PAUSES = 3
 """The number of pauses that are explained."""
@@ -79,11 +79,11 @@ class Diagnosis:
         return RunLimits.of(self.run, self.scenario, self.result)
 
     @cached_property
-    def course(self) -> Course:
+    def course(self) -> RunCourse:
         """The faults, attacks, link rules and weights over time."""
-        from sim.analysis.diagnosis.course import Course
+        from sim.analysis.diagnosis.course import RunCourse
 
-        return Course(self.recorded)
+        return RunCourse(self.recorded)
 
     @cached_property
     def incidents(self) -> list[Incident]:

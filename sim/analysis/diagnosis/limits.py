@@ -1,4 +1,4 @@
-"""Say what limits a run, which resources were full when, and what machine the run needs.
+"""The limit of a run, the resources that were full at each time, and the machine that it needs.
 
 Every command that names a bottleneck quotes this module. It reads the account of
 `sim.engine.machine_use`, and names no limit where the account shows none.

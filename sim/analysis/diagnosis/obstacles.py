@@ -13,7 +13,7 @@ from functools import cached_property
 import numpy as np
 
 from sim.analysis.diagnosis.conduct import Conduct
-from sim.analysis.diagnosis.course import Course, LinkEffect, Mask, Spell
+from sim.analysis.diagnosis.course import EffectOnLinks, Mask, RunCourse, Spell
 from sim.analysis.diagnosis.quorums import ROUNDING, Obstacle
 from sim.analysis.diagnosis.wording import Cause, shares_text, validators_text
 from sim.analysis.formatting import plural, time_text
@@ -81,7 +81,7 @@ class Situation:
 
     def __init__(
         self,
-        course: Course,
+        course: RunCourse,
         conduct: Conduct,
         weights: F64,
         *,
@@ -111,7 +111,7 @@ class Situation:
         return [each for each in found if each.matters(self._timer_ns)]
 
     @cached_property
-    def _links(self) -> dict[Cause, LinkEffect]:
+    def _links(self) -> dict[Cause, EffectOnLinks]:
         return self._course.links(self.at_ns)
 
     @cached_property
@@ -256,7 +256,7 @@ class Situation:
             clause = f"{self._who(nodes)} made the others give up views early"
             yield Obstacle(spell.cause, clause, nodes, spell.span_ns, arrives=0.0)
 
-    def _on_links(self, cause: Cause, effect: LinkEffect) -> Obstacle:
+    def _on_links(self, cause: Cause, effect: EffectOnLinks) -> Obstacle:
         passes, delays, span_ns = effect
         arrives, lossy, size = passes * passes.T, passes < 1, len(self.weights)
         changed = lossy if lossy.any() else delays > 0

@@ -11,7 +11,7 @@ import numpy as np
 import polars as pl
 
 from sim.analysis.diagnosis.blame import RAISED, USUAL_GAPS, Blame, StallCauses
-from sim.analysis.diagnosis.course import Course
+from sim.analysis.diagnosis.course import RunCourse
 from sim.analysis.diagnosis.quorums import Obstacle
 from sim.analysis.diagnosis.wording import (
     Cause,
@@ -73,7 +73,7 @@ def sentences_of(stall: StallCauses) -> Iterator[str]:
         yield from _facts(stall.part(*longest))
 
 
-def stake_text(course: Course, nodes: Sequence[int], at_ns: int) -> Iterator[str]:
+def stake_text(course: RunCourse, nodes: Sequence[int], at_ns: int) -> Iterator[str]:
     """State attackers' share of the stake, which may be far below their share of the weight."""
     epoch = course.recorded.epochs.filter(pl.col("started_ns") <= at_ns)["epoch"].tail(1).to_list()
     accounts = course.recorded.table("validators").filter(pl.col("epoch").is_in(epoch))
@@ -83,7 +83,7 @@ def stake_text(course: Course, nodes: Sequence[int], at_ns: int) -> Iterator[str
         yield f"{'They' if nodes[1:] else 'It'} held {share} of the bonded stake."
 
 
-def _described(course: Course, obstacle: Obstacle, blame: Blame) -> Iterator[str]:
+def _described(course: RunCourse, obstacle: Obstacle, blame: Blame) -> Iterator[str]:
     text = f"{obstacle.clause} ({obstacle.cause})"
     if obstacle.span_ns is not None:
         began, ended = map(instant_text, obstacle.span_ns)
@@ -132,7 +132,7 @@ def _raised_quorum(stall: StallCauses) -> Iterator[str]:
 
 
 def _late_loss(stall: StallCauses) -> Iterator[str]:
-    """Say when the quorum was lost, if that was well after the last commit."""
+    """Yield the time at which the quorum was lost, if that was well after the last commit."""
     lost_ns = min(
         (each.phase.spans_ns[0][0] for each in stall.blames if not each.leaders), default=0
     )
@@ -142,7 +142,7 @@ def _late_loss(stall: StallCauses) -> Iterator[str]:
 
 
 def _signers(stall: StallCauses) -> Iterator[str]:
-    """Say who sent no signed message in the period that the explanation describes."""
+    """Name the validators that sent no signed message in the period of the explanation."""
     conduct, weights = stall.situation.conduct, stall.situation.weights
     if not stall.conduct.is_recorded:
         yield "The run did not record who signed in this time."

@@ -1,18 +1,18 @@
-"""Say whether transactions wait because their validators are down or cut off, and not from load."""
+"""Find the validators at which transactions wait because they are down or cut off."""
 
 from __future__ import annotations
 
 import numpy as np
 import polars as pl
 
-from sim.analysis.diagnosis.course import Course
+from sim.analysis.diagnosis.course import RunCourse
 from sim.analysis.diagnosis.quorums import ROUNDING
 from sim.analysis.diagnosis.wording import Cause, listed
 from sim.analysis.formatting import plural
 from sim.record.outcomes import few
 
 
-def absent_gateways(course: Course) -> str:
+def absent_gateways(course: RunCourse) -> str:
     """Name the validators that cannot pass on transactions at the end of a run, with the causes.
 
     The result is empty unless most of the waiting transactions come from their regions.

@@ -11,7 +11,7 @@ from typing import Any
 from sim.engine.genesis import Census, census_of, validator_regions
 from sim.protocol.units import PPM
 from sim.scenario import geography
-from sim.scenario.hardware import Hardware, hardware_of
+from sim.scenario.hardware import Hardware, hardware_of, lane_bits_per_s
 from sim.scenario.model import Scenario
 from sim.scenario.offered import longitude_udeg
 from sim.scenario.recording import Record
@@ -28,7 +28,7 @@ from sim.world.agents.directory_settings import (
     RouterNodes,
 )
 from sim.world.agents.kinds import MESSAGE
-from sim.world.agents.settings import Agents, AlwaysOn, Direct, EntryGateway, Uniform
+from sim.world.agents.settings import Agents, AlwaysOn, Direct, Uniform
 from sim.world.chance import Chance
 from sim.world.crypto.costs import CostModel, load_costs
 from sim.world.crypto.suites import SIGNATURE_BYTES
@@ -74,7 +74,7 @@ def plane_parameters(
     gateways = _gateways(scenario, agents, census)
     network = scenario.network
     hardware = hardware_of(network, scenario.validators)
-    straight, spread, relay = _lanes(network, agents.next_hop, hardware)
+    straight, spread, relay = _lanes(network, agents, hardware)
     shards = _shards(agents.directory.shards, gateways, census)
     allowed = None if agents.failover is None else agents.failover.regions
     return plane.PlaneParameters(
@@ -144,20 +144,13 @@ def _sample_ppm(record: Record) -> int:
 
 
 def _lanes(
-    network: Network, hop: Direct | EntryGateway, hardware: tuple[Hardware, ...]
+    network: Network, agents: Agents, hardware: tuple[Hardware, ...]
 ) -> tuple[plane.PerNode, plane.PerNode, plane.RelayParameters | None]:
     """Divide the agents' share of each link between messages, transaction batches and relays."""
-
-    def divided(bits_per_s: int) -> tuple[int, int, int]:
-        lane = bits_per_s * (PPM - network.consensus_share_ppm) // PPM
-        spread = lane * network.dissemination_share_ppm // PPM
-        if isinstance(hop, Direct):
-            return lane - spread, spread, 0
-        onward = max(1, (lane - spread) * hop.link_share_ppm // PPM)
-        return lane - spread - onward, spread, onward
-
-    rates = (divided(each.bandwidth_bits_per_s) for each in hardware)
-    straight, spread, onward = map(_shared, zip(*rates, strict=True))
+    hop = agents.next_hop
+    rates = [lane_bits_per_s(network, agents, each.bandwidth_bits_per_s) for each in hardware]
+    lanes = (tuple(own[lane] for own in rates) for lane in ("agents", "batches", "relay"))
+    straight, spread, onward = map(_shared, lanes)
     if isinstance(hop, Direct):
         return straight, spread, None
     link = plane.Link(bits_per_s=onward)

@@ -10,7 +10,7 @@ from numpy.typing import NDArray
 from scipy.sparse.csgraph import connected_components
 
 from sim.analysis.diagnosis import Incident
-from sim.analysis.diagnosis.course import Course, Mask, Spell
+from sim.analysis.diagnosis.course import Mask, RunCourse, Spell
 from sim.analysis.diagnosis.obstacles import UNABLE
 from sim.analysis.message_trace import liars
 from sim.analysis.stats.intervals import F64
@@ -51,7 +51,7 @@ class Standing:
 
 
 def standing_of(
-    source: Source, course: Course, incidents: Sequence[Incident], moments_ns: Sequence[int]
+    source: Source, course: RunCourse, incidents: Sequence[Incident], moments_ns: Sequence[int]
 ) -> Standing:
     """Return the validators' states. If steps must be left out, those at `moments_ns` stay."""
     starts = _starts(source, course, moments_ns)
@@ -91,7 +91,7 @@ def _state_in(spell: Spell) -> int:
     return DOWN if spell.is_down else UNSIGNED if spell.kind in UNABLE else IMPAIRED
 
 
-def _sides(course: Course, now_ns: int, honest: Mask, attacking: Mask) -> list[Mask]:
+def _sides(course: RunCourse, now_ns: int, honest: Mask, attacking: Mask) -> list[Mask]:
     """Return the groups of validators that can exchange messages, directly or by relays.
 
     A link that loses only some messages counts as open. An attacker joins no groups together, but
@@ -112,7 +112,7 @@ def _sides(course: Course, now_ns: int, honest: Mask, attacking: Mask) -> list[M
     return found
 
 
-def _starts(source: Source, course: Course, moments_ns: Sequence[int]) -> NDArray[np.int64]:
+def _starts(source: Source, course: RunCourse, moments_ns: Sequence[int]) -> NDArray[np.int64]:
     """Return the times at which a state or a weight changes, or a sample if there are too many."""
 
     def inside(*times_ns: int) -> NDArray[np.int64]:

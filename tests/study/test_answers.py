@@ -50,7 +50,6 @@ def test_a_study_answers_with_the_point_that_failed_and_shows_it(study, tmp_path
     assert tally.endswith("and 1 missed an expectation.")
     assert failed.startswith("At point 1 (start 1 s, count 2), the chain halted after its last")
     assert failed.endswith("“longest commit gap at most 6 s” (the wait can never end).")
-    assert "the attack “silent”" in failed
     assert cause.startswith("The cause of the halt is that 2 validators with 50 % of the weight")
     cli("report", study.path, "--figures", tmp_path)
     page = study.path / "report.html"

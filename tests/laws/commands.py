@@ -53,7 +53,7 @@ def _agree(case: Case, run: sim.Result, outputs: Mapping[str, str], in_full: set
         stated = {int("".join(found).replace(",", "")) for found in _BLOCKS.findall(text)}
         yield stated <= {blocks}, f"{name} counts {stated} blocks, and the table {blocks}"
         for label, had in _troubles(case).items():
-            is_said = re.search(rf"\b{label}:? (at|since|from|after) ", text) is not None
+            is_said = re.search(rf"(?i)\b{label}:? (at|since|from|after) ", text) is not None
             yield is_said == had, f"{name} {'omits' if had else 'claims'} that the run {label}"
         quotes = [incident.reason for incident in diagnosis.incidents[:1]]
         if name in in_full:

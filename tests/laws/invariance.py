@@ -81,6 +81,9 @@ def an_attack_that_does_nothing_changes_nothing(case: Case, die: Die) -> Claims:
         return
     groups = (each.get("nodes", {}).get("ids", ()) for each in draft.get("adversaries", ()))
     nodes = {"ids": [die.pick(sorted(set(validators_of(draft)).difference(*groups)))]}
+    stakes = draft.settings["validators"].get("stake", {}).get("amounts", ())
+    if stakes and 3 * stakes[nodes["ids"][0]] >= sum(stakes):
+        return  # It may commit long before any honest validator, whose commit frees batches.
     attack = {"kind": die.pick(("silent", "equivocate", "double_vote")), "nodes": nodes}
     other = case.edited("idle_attack", _with_late(draft, "adversaries", attack))
     names = {*case.probe.table_digests, *other.probe.table_digests}

@@ -79,6 +79,10 @@ class RunLimits:
         """
         blocks = next((load for load in self.loads if load.station == "block"), None)
         busiest = next((load for load in self.loads if load.station != "block"), None)
+        if self._full_space and busiest and busiest.lane == WHOLE and busiest.sustained_ppm < PPM:
+            # Nothing queues at a whole part of a machine, so it cannot be what slows the blocks.
+            queued = (e for e in self.loads if e.station != "block" and e.lane != WHOLE)
+            busiest = next(queued, None)
         # A slow link fills the blocks too, so full blocks count only while no station is busy.
         if self._full_space and (busiest is None or busiest.sustained_ppm < PPM // 2):
             return self._full_space

@@ -274,7 +274,7 @@ class Situation:
             nodes = tuple(np.flatnonzero((best == 0) & (self.weights > 0)).tolist())
             way = "" if (lossy == lossy.T).all() else " in one direction"
             clause = f"{links} were cut"
-            if nodes:
+            if nodes and not arrives[np.ix_(best == 0, best > 0)].any():
                 was = "were" if nodes[1:] else "was"
                 clause = f"{self._who(nodes)} {was} cut off{way} from the rest"
         return Obstacle(cause, clause, nodes, span_ns, arrives, delays + delays.T)

@@ -12,7 +12,7 @@ from sim.analysis.formatting import DIGITS, UNRECORDED, rate_text, time_text
 from sim.protocol.units import PPM
 from sim.record.outcomes import GROUPS, OUTCOMES, RequestCounts, outcome_of
 from sim.scenario.checks import HONEST
-from sim.settings.quantities import SHARE, AtLeast
+from sim.settings.quantities import SHARE, AtLeast, Between
 
 Metrics = Mapping[str, int | None]
 
@@ -47,6 +47,8 @@ def by_attackers(metrics: Metrics, name: str) -> int:
 
 def share_text(share_ppm: int) -> str:
     """Format a share with three digits. It never rounds to 0 % or to 100 %."""
+    if isinstance(share_ppm, Between):
+        return " to ".join(dict.fromkeys(map(share_text, (int(share_ppm), share_ppm.most))))
     if 0 < share_ppm < 100:
         return "< 0.01 %"
     if 999_000 < share_ppm < PPM:
@@ -113,6 +115,9 @@ def _served(metrics: Metrics, group: str, duration_ns: int) -> str:
         text += f", {which} {latency_text(metrics, latency)}"
     if (share_ppm := metrics[f"{group}_refused_share_ppm"] or 0) >= _TELLING_PPM:
         text += f", without the {share_text(share_ppm)} refused"
+    waiting_ppm = (metrics[f"{group}_waiting"] or 0) * PPM // (metrics[f"{group}_offered"] or 1)
+    if waiting_ppm >= PPM // 4:
+        text += f"; {share_text(waiting_ppm)} still wait"
     released = metrics["messages_released"] or 0
     if group == "messages" and released * 100 > (metrics["messages_served"] or 0):
         text += f"\nthe latency includes the time for which {released:,} were held"

@@ -218,13 +218,16 @@ def overview(
 def shown_replicate(run: Run) -> StoredResult | None:
     """Return the replicate that a report shows in detail: the first with the worst verdict.
 
-    Among those, one whose chain halted or stalled comes first. Returns None if none can be read.
+    Among those, one whose chain halted or stalled comes first, and then the one that served its
+    users worst, to one per cent. Returns None if none can be read.
     """
 
-    def rank(stored: StoredResult) -> tuple[bool, int, bool]:
+    def rank(stored: StoredResult) -> tuple[bool, int, bool, int]:
         result = stored.result
         stops = (result.metrics.get(f"{state}_since_ns") for state in ("halted", "stalled"))
         has_stopped = any(since is not None for since in stops)
-        return result.state == "complete", OUTCOMES.index(result.verdict), has_stopped
+        in_time_ppm = result.metrics.get("served_in_time_ppm")
+        late = 0 if in_time_ppm is None else (1_000_000 - in_time_ppm) // 10_000
+        return result.state == "complete", OUTCOMES.index(result.verdict), has_stopped, late
 
     return max(stored_results(run), key=rank, default=None)

@@ -137,9 +137,10 @@ def _unserved(diagnosis: Diagnosis) -> str:
     requests = outcomes and outcomes.of(*GROUPS["transactions"])
     if not requests or diagnosis.stop:
         return ""
-    overdue = sum(n for age, n in requests.stuck.items() if age > diagnosis.scenario.deadline_ns)
+    overdue = requests.older_than(diagnosis.scenario.deadline_ns) if requests.is_stuck else 0
     is_stuck = overdue * PPM >= _REFUSED_PPM * max(1, requests.count("offered"))
-    since_ns = requests.end_ns - max(requests.stuck) if is_stuck else requests.behind_since_ns
+    oldest_ns = max(requests.recorded_ages, default=0)
+    since_ns = requests.end_ns - oldest_ns if is_stuck else requests.behind_since_ns
     if since_ns is None:
         return ""
     waiting = f"from {moment_text(since_ns)} on, {requests.count('waiting'):,} transactions{whose}"

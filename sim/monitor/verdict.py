@@ -34,7 +34,7 @@ from sim.scenario.checks import (
     subject,
     summary_name,
 )
-from sim.settings.quantities import DURATION, SHARE, SIZE, AtLeast
+from sim.settings.quantities import DURATION, SHARE, SIZE, AtLeast, Between
 
 NOT_TESTED = "not tested"
 OUTCOMES = ("met", NOT_TESTED, "inconclusive", "missed", "violated")
@@ -388,6 +388,10 @@ def _bounds(check: MetricCheck, metrics: Mapping[str, int | None], complete: boo
     found = f"> {figure}" if isinstance(value, AtLeast) else figure
     low = at_least is not None and value < at_least
     high = at_most is not None and value > at_most
+    if isinstance(value, Between):
+        found = f"between {figure} and {_text(check, value.most, digits=6)}"
+        if complete and at_least is not None and value.most < at_least:
+            return VerdictLine(words, "missed", found)
     halt = _halt(metrics)
     if halt and name == "longest_commit_gap_ns":
         # The last gap of a halted chain never ends, so it exceeds every upper bound.

@@ -1,19 +1,20 @@
-"""Availability as users feel it: the share of their requests that are served by a deadline.
+"""How long users wait: latencies, and the share of their requests that are served by a deadline.
 
-`sim/docs/model/outcomes.md` defines which requests are judged.
+Both include the requests that still wait at the end. `sim/docs/model/outcomes.md` defines how.
 """
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+from functools import cached_property
 from typing import NamedTuple
 
-import numpy as np
-
 from sim.protocol.units import PPM, SECOND_NS
-from sim.record.histogram import bucket_edges, quantile_ns
+from sim.record.histogram import bucket_edges, open_quantile_ns, quantile_ns
 from sim.record.outcomes import RequestCounts
-from sim.settings.quantities import AtLeast
+from sim.settings.quantities import AtLeast, Between
 
 _USERS_OWN = frozenset(
     (
@@ -22,6 +23,10 @@ _USERS_OWN = frozenset(
     )
 )
 """The reasons for which a request is dropped because an agent is unregistered or offline."""
+_CLEARLY = 1.2
+"""A time is clearly longer than another if it is this many times as long."""
+_MANY_PPM = 5_000
+"""Waits grow at the end if this share of all requests has waited longer than any before."""
 
 
 class BlameSums(NamedTuple):
@@ -32,74 +37,93 @@ class BlameSums(NamedTuple):
 
 
 class Timeliness(NamedTuple):
-    """How many requests of one group were judged, and how many of them were served in time."""
+    """How many requests of one group were judged, and how many of them are served in time.
+
+    `least` and `most` are equal unless the fate of the waiting requests cannot be estimated.
+    """
 
     judged: int
-    in_time: float
-    """An estimate, since it includes the share of the waiting requests that will be in time."""
-    is_lower_bound: bool
-    """Whether requests count as late that have not reached their deadline yet."""
+    least: float
+    most: float
 
 
-def timeliness(
-    requests: RequestCounts, served: Mapping[int, int], blame: BlameSums, deadline_ns: int
-) -> Timeliness:
-    """Judge a group's requests. `served` maps latency buckets to the number of served requests.
+@dataclass(frozen=True)
+class Waits:
+    """How long the requests of one group took, and how long the unserved ones have waited."""
 
-    A waiting request fares like the served ones that had waited as long (a Kaplan-Meier estimate),
-    so it is late if it has waited longer than all of them.
-    """
-    in_time = {b: served[b] for b in sorted(served) if bucket_edges(b)[1] <= deadline_ns}
-    waiting = max(0, requests.count("waiting"))
-    left = max(sum(in_time.values()), sum(served.values()) - blame.held_too_long)
-    admitted = left + waiting
-    # Ages are estimates. Without a margin, the oldest request of a healthy run could seem stuck.
-    margin_ns = quantile_ns(in_time, PPM // 2) or 0
-    ages_ns = [min(bucket_edges(bucket)[1] + margin_ns, deadline_ns) for bucket in in_time]
-    slowest_ns = bucket_edges(max(served, default=0))[1] + margin_ns
-    *older, overdue = _waiting_longer(requests, [*ages_ns, deadline_ns], margin_ns, slowest_ns)
-    late = 1.0
-    for count, still_waiting in zip(in_time.values(), older, strict=True):
-        late *= 1 - count / (left + still_waiting)
-        left -= count
-    lost = sum(int(n.sum()) for reason, n in requests.dropped.items() if reason not in _USERS_OWN)
-    is_open = not overdue and bool(older[-1] if older else waiting)
-    judged = admitted + lost + blame.wrongly_refused
-    if requests.behind_since_ns is not None:
-        # The served requests predict nothing about those that wait ever longer.
-        return Timeliness(judged, sum(in_time.values()), not overdue)
-    return Timeliness(judged, admitted * (1 - late), is_open)
+    requests: RequestCounts
+    served: Mapping[int, int]
+    """The number of served requests in each latency bucket."""
+    earlier_ns: int | None = None
+    """The longest latency before the last quarter of the run; None if none was served by then."""
+    has_halted: bool = False
+    """Whether the waiting requests can never be served."""
+
+    @cached_property
+    def is_falling_behind(self) -> bool:
+        """Whether waits grow at the end, so that the served requests do not predict the others."""
+        requests = self.requests
+        if self.has_halted or (requests.behind_since_ns is not None and not requests.is_stuck):
+            return True
+        if self.earlier_ns is None:
+            return False
+        record_ns = _CLEARLY * self.earlier_ns
+        are_many = requests.older_than(record_ns) * PPM >= _MANY_PPM * requests.count("offered")
+        return are_many and bucket_edges(max(self.served, default=0))[1] > record_ns
+
+    def latency_ns(self, ppm: int) -> int | None:
+        """Return a latency quantile of the admitted requests; unanswered ones count as late."""
+        ages_ns = self.requests.late_ages_ns(self.served)
+        found = open_quantile_ns(self.served, ages_ns, ppm)
+        if found is None or not self.is_falling_behind:
+            return found
+        slowest_ns = bucket_edges(max(self.served, default=0))[1]
+        as_slowest = Counter[int]()
+        for age_ns, count in ages_ns.items():
+            as_slowest[max(age_ns, slowest_ns)] += count
+        worst = open_quantile_ns(self.served, as_slowest, ppm) or 0
+        if isinstance(worst, AtLeast) and self.has_halted:
+            return worst
+        return AtLeast(found) if isinstance(worst, AtLeast) or worst > 1.05 * found else found
+
+    def timeliness(self, blame: BlameSums, deadline_ns: int) -> Timeliness:
+        """Judge the requests by a deadline.
+
+        A waiting request fares like the served ones that had waited as long (a Kaplan-Meier
+        estimate). Where these predict nothing, it may or may not be in time until its deadline.
+        """
+        requests, served = self.requests, self.served
+        in_time = {b: served[b] for b in sorted(served) if bucket_edges(b)[1] <= deadline_ns}
+        sure, overdue = sum(in_time.values()), requests.older_than(deadline_ns)
+        young = max(0, requests.count("waiting") - overdue)
+        # A message whose receiver came back after the deadline is served late or still under way.
+        missed = max(0, sum(served.values()) - sure + overdue - blame.held_too_long)
+        lost = sum(int(n.sum()) for why, n in requests.dropped.items() if why not in _USERS_OWN)
+        judged = sure + missed + young + lost + blame.wrongly_refused
+        if self.is_falling_behind:
+            # In a queue that is clearly longer than the deadline, the newest will be late too.
+            queue_ns = max(requests.backlog_ages_s[-1:], default=0) * SECOND_NS
+            is_lost = self.has_halted or queue_ns > _CLEARLY * deadline_ns
+            return Timeliness(judged, sure, sure if is_lost else sure + young)
+        # Without a margin, the oldest request of a healthy run could seem stuck.
+        margin_ns = 0 if overdue else quantile_ns(in_time, PPM // 2) or 0
+        left, late, unmatched = sure + missed, 1.0, young
+        for bucket, count in in_time.items():
+            unmatched = max(0, requests.older_than(bucket_edges(bucket)[1] + margin_ns) - overdue)
+            late *= 1 - count / (left + unmatched)
+            left -= count
+        estimate = (sure + missed + young) * (1 - late)
+        if unmatched and not overdue:
+            return Timeliness(judged, sure if unmatched > young / 2 else estimate, sure + young)
+        return Timeliness(judged, estimate, estimate)
 
 
 def in_time_ppm(groups: Iterable[Timeliness]) -> int | None:
     """Return the share of these groups' requests that was served in time; None without requests."""
-    judged, in_time, is_lower_bound = map(sum, zip(*groups, strict=True))
+    judged, least, most = map(sum, zip(*groups, strict=True))
     if not judged:
         return None
-    share_ppm = round(in_time * PPM / judged)
-    return AtLeast(share_ppm) if is_lower_bound else share_ppm
-
-
-def _waiting_longer(
-    requests: RequestCounts, ages_ns: list[int], usual_ns: int, slowest_ns: int
-) -> list[int]:
-    """Return for each age how many of the requests that wait at the end are older.
-
-    Where their ages are not recorded, they count as the newest requests, and those of one second as
-    evenly spread over it. If some would then have waited longer than any served one, they are stuck
-    while others pass them. What has been in the backlog since some time, beyond its usual size, is
-    then at least so old.
-    """
-    if stuck := requests.stuck:
-        return [sum(count for own, count in stuck.items() if own >= age) for age in ages_ns]
-    admitted = (requests.offered - requests.entered["refused"]).clip(min=0)
-    so_far = np.concatenate(([0], admitted.cumsum()))
-    edges_ns = np.minimum(np.arange(len(so_far)) * SECOND_NS, requests.end_ns)
-    since_ns = requests.end_ns - np.array([*ages_ns, usual_ns, slowest_ns])
-    newer = so_far[-1] - np.interp(since_ns, edges_ns, so_far)
-    older = requests.count("waiting") - newer
-    if older[-1] > 0:
-        backlog = np.concatenate(([0], requests.entered["waiting"].cumsum()))
-        never_left = np.minimum.accumulate(backlog[::-1])[::-1]
-        older = np.maximum(older, np.interp(since_ns, edges_ns, never_left) - newer[-2])
-    return list(older[:-2].clip(min=0).astype(np.int64).tolist())
+    least_ppm, most_ppm = round(least * PPM / judged), round(most * PPM / judged)
+    if least_ppm == most_ppm:
+        return least_ppm
+    return AtLeast(least_ppm) if most_ppm == PPM else Between(least_ppm, most_ppm)

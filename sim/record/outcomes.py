@@ -1,7 +1,7 @@
 """The outcomes of the agents' and clients' requests, second by second, read from the tables.
 
 At any time, each offered request has exactly one of the `OUTCOMES`, which
-`sim/docs/model/outcomes.md` defines. The tables count per second, so ages and start times have a
+`sim/docs/model/outcomes.md` defines. The tables count per second, so start times have a
 resolution of one second.
 """
 
@@ -18,11 +18,10 @@ from typing import TypeAlias
 import numpy as np
 import polars as pl
 
-from sim.protocol.units import SECOND_NS
-from sim.record.histogram import bucket_edges, open_quantile_ns
+from sim.protocol.units import PPM, SECOND_NS
+from sim.record.histogram import bucket_edges
 from sim.record.runs import NotRecorded
 from sim.record.tables import table_of
-from sim.settings.quantities import AtLeast
 from sim.world.chance import I64
 
 Tables: TypeAlias = Callable[[str], pl.LazyFrame]
@@ -117,7 +116,7 @@ def honest_tables(tables: Tables) -> Tables:
 def _without_attacks(tables: Tables, name: str) -> pl.LazyFrame:
     """Return a table, from whose sums those of the attackers have been subtracted."""
     if name == "waiting":
-        return tables(name).head(0)  # It does not say whose transactions wait.
+        return tables(name).filter(origin="workload")
     if name not in _WITH_ATTACKS:
         return tables(name)
     whole, table = tables(name), table_of(name)
@@ -141,7 +140,7 @@ class RequestCounts:
     released: int
     """Messages that left a store because their receivers came back."""
     recorded_ages: Mapping[int, int] = field(default_factory=dict)
-    """The number of waiting requests by age in nanoseconds, for those whose age is recorded."""
+    """The number of waiting requests by age in nanoseconds, or nothing if it is not recorded."""
 
     def count(self, outcome: str) -> int:
         """Return how many requests had an outcome when the run ended, or were `offered`."""
@@ -166,23 +165,53 @@ class RequestCounts:
         return sum(counts, np.zeros_like(self.offered))
 
     @cached_property
-    def stuck(self) -> Mapping[int, int]:
-        """The `recorded_ages`, if they show that newer requests have passed older ones."""
-        admitted = (self.offered - self.entered["refused"]).clip(min=0)
-        newest_s = int(np.searchsorted(admitted[::-1].cumsum(), self.count("waiting"))) + 1
-        is_passed = max(self.recorded_ages, default=0) > (newest_s + 1) * SECOND_NS
-        return self.recorded_ages if is_passed else {}
+    def _admitted(self) -> I64:
+        """The number of requests that were offered and not refused in each second."""
+        return (self.offered - self.entered["refused"]).clip(min=0)
+
+    @cached_property
+    def backlog_ages_s(self) -> list[float]:
+        """For each `backlog`, the seconds in which that many requests had last been admitted.
+
+        That is the age of the oldest one if they are served in order. Unlike the backlog, it does
+        not rise with the load of a network that keeps up.
+        """
+        so_far = np.concatenate(([0], self._admitted.cumsum()))
+        seconds = np.arange(len(so_far))
+        ends = slice(1, len(self.backlog) + 1)
+        return list(seconds[ends] - np.interp(so_far[ends] - self.backlog, so_far, seconds))
+
+    @cached_property
+    def is_stuck(self) -> bool:
+        """Whether newer requests have passed some that still wait, by more than a second."""
+        newest_s = int(np.searchsorted(self._admitted[::-1].cumsum(), self.count("waiting"))) + 1
+        return max(self.recorded_ages, default=0) > (newest_s + 1) * SECOND_NS
+
+    def older_than(self, age_ns: float) -> int:
+        """Return how many of the waiting requests have waited longer than `age_ns`."""
+        return sum(count for own_ns, count in self.waiting_ages_ns.items() if own_ns > age_ns)
+
+    @cached_property
+    def waiting_ages_ns(self) -> Mapping[int, int]:
+        """The number of waiting requests by age."""
+        # Clients' transactions that are committed but not confirmed yet have no recorded age.
+        none, recorded = [0] * len(self.offered), Counter(self.recorded_ages)
+        everyone, newer = (self._newest(n, none) for n in (self.count("waiting"), recorded.total()))
+        return recorded + (everyone - newer)
 
     def unanswered_ages_ns(self, failed_at_least_ns: int = 0) -> dict[int, int]:
-        """Count the admitted requests that are waiting or have failed, by age.
+        """Count the admitted requests that are waiting or have failed, by age."""
+        waiting, failures = self.count("waiting"), self.entered["failed"].tolist()
+        unanswered = self._newest(waiting, failures, failed_at_least_ns)
+        failed = unanswered - self._newest(waiting, [0] * len(failures))
+        return dict(failed + Counter(self.waiting_ages_ns))
 
-        Unless they are known to be `stuck`, they count as the newest possible ones, since a gateway
-        serves in order of arrival.
-        """
-        admitted = (self.offered - self.entered["refused"]).clip(min=0).tolist()
-        failures = self.entered["failed"].tolist()
-        ages = Counter(self.stuck)
-        waiting, failed = max(0, self.count("waiting") - ages.total()), 0
+    def _newest(
+        self, waiting: int, failures: list[int], failed_at_least_ns: int = 0
+    ) -> Counter[int]:
+        """Count requests by age as the newest possible ones, since a gateway serves in order."""
+        admitted, ages = self._admitted.tolist(), Counter[int]()
+        waiting, failed = max(0, waiting), 0
         for second in reversed(range(len(admitted))):
             age_ns = max(0, self.end_ns - (second + 1) * SECOND_NS)
             failed += failures[second]
@@ -191,7 +220,7 @@ class RequestCounts:
             waiting, failed = waiting - of_waiting, failed - of_failed
             ages[age_ns] += of_waiting
             ages[max(age_ns, failed_at_least_ns)] += of_failed
-        return dict(+ages)
+        return +ages
 
     def late_ages_ns(self, served: Mapping[int, int]) -> dict[int, int]:
         """Return the ages of unanswered requests, with failed ones counted as the slowest.
@@ -199,14 +228,6 @@ class RequestCounts:
         `served` maps latency buckets to the number of served requests.
         """
         return self.unanswered_ages_ns(bucket_edges(max(served, default=0))[1])
-
-    def latency_ns(self, served: Mapping[int, int], ppm: int) -> int | None:
-        """Return a latency quantile of the admitted requests; unanswered ones count as late.
-
-        Under an overload each request waits longer than the one before, so any value is a bound.
-        """
-        found = open_quantile_ns(served, self.late_ages_ns(served), ppm)
-        return found if found is None or self.behind_since_ns is None else AtLeast(found)
 
     @property
     def overloaded_since_ns(self) -> int | None:
@@ -217,8 +238,9 @@ class RequestCounts:
     def behind_since_ns(self) -> int | None:
         """The time from which the backlog grows until the end of the run, or None.
 
-        The backlog must grow throughout the second half of the run. The overload begins after the
-        last second at whose end no more requests were waiting than are offered per second.
+        The backlog must grow throughout the second half of the run, and its age with it. The
+        overload begins after the last second at whose end no more requests were waiting than are
+        offered per second.
         """
         waiting = self.backlog
         seconds = len(waiting)
@@ -227,9 +249,12 @@ class RequestCounts:
         half = waiting[seconds // 2 - 1 :]
         parts = min(_PARTS, len(half) - 1)
         marks = [half[(len(half) - 1) * part // parts] for part in range(parts + 1)]
-        least = int(self.offered[seconds // 2 : seconds].sum())
-        least *= _GROWS_PPM if seconds >= 2 * _PARTS else _GROWS_BRIEFLY_PPM
-        if any(b <= a for a, b in pairwise(marks)) or (marks[-1] - marks[0]) * 1_000_000 < least:
+        share = (_GROWS_PPM if seconds >= 2 * _PARTS else _GROWS_BRIEFLY_PPM) / PPM
+        least = share * int(self.offered[seconds // 2 : seconds].sum())
+        if any(b <= a for a, b in pairwise(marks)) or marks[-1] - marks[0] < least:
+            return None
+        ages_s = self.backlog_ages_s[seconds // 2 - 1 :]
+        if ages_s[-1] - ages_s[0] < share / 2 * (len(ages_s) - 1):
             return None
         usual = self.count("offered") // seconds
         if waiting[-1] <= usual:
@@ -254,9 +279,9 @@ class Outcomes:
         self._seconds = max(seconds, self._end_ns // SECOND_NS)
         self._rows = rows.partition_by(keys, as_dict=True)
         self._requests: dict[tuple[str, ...], RequestCounts] = {}
-        self._ages: dict[int, int] = {}
+        self._ages: list[tuple[str, int, int]] = []
         with suppress(NotRecorded):
-            self._ages = dict(few(tables("waiting").group_by("age_ns").agg(pl.sum("count"))).rows())
+            self._ages = few(tables("waiting").select("kind", "age_ns", "count")).rows()
 
     def of(self, *kinds: str) -> RequestCounts:
         """Return the requests of these kinds together."""
@@ -280,5 +305,8 @@ class Outcomes:
             entered[outcome_of(reason)] = entered[outcome_of(reason)] + counts
         entered["waiting"] = events["offered"] - sum(entered.values())
         released = int(events["released"].sum())
-        ages = self._ages if "transaction" in kinds else {}
+        ages = Counter[int]()
+        for kind, age_ns, count in self._ages:
+            if kind in kinds:
+                ages[age_ns] += count
         return RequestCounts(self._end_ns, events["offered"], entered, dropped, released, ages)

@@ -16,10 +16,11 @@ from typing import Any, NamedTuple, TypeAlias, TypeVar, cast
 
 import polars as pl
 
+from sim.protocol.units import SECOND_NS
 from sim.record import availability, unfinished
 from sim.record.closed import ClosedTables
-from sim.record.histogram import open_quantile_ns, quantile_ns
-from sim.record.in_time import BlameSums, Timeliness, in_time_ppm, timeliness
+from sim.record.histogram import bucket_edges, open_quantile_ns, quantile_ns
+from sim.record.in_time import BlameSums, Timeliness, Waits, in_time_ppm
 from sim.record.outcomes import GROUPS, Outcomes, RequestCounts, Tables, few, honest_tables
 from sim.record.runs import with_open_gap
 from sim.scenario.checks import DEADLINE_NS, HONEST
@@ -74,8 +75,10 @@ class Shared:
     ) -> None:
         self.tables, self.deadline_ns = tables, deadline_ns
         self.outcomes = Outcomes(tables)
-        sums = tables("latency").group_by("kind", "bucket").agg(pl.col("count").sum())
+        sums = tables("latency").group_by("kind", "bucket").agg(pl.sum("count"), pl.min("second"))
         self._latencies = sums.collect(engine="streaming").rows()
+        self._halted_since_ns = halted_since_ns
+        self._waits: dict[tuple[str, ...], Waits] = {}
         self.blocks = unfinished.block_times(tables)
         has_halted = halted_since_ns is not None
         self.stalled_since_ns = None if has_halted else unfinished.stalled_since_ns(tables)
@@ -85,29 +88,37 @@ class Shared:
     def honest(self) -> Shared:
         """The same data without the requests that attacks sent."""
         tables = honest_tables(self.tables)
-        return self if tables is self.tables else Shared(tables, deadline_ns=self.deadline_ns)
+        return (
+            self
+            if tables is self.tables
+            else Shared(tables, self._halted_since_ns, self.deadline_ns)
+        )
 
     def latency_ns(self, kinds: tuple[str, ...], ppm: int) -> int | None:
         """Return a latency quantile of the admitted requests of some kinds."""
-        return self.outcomes.of(*kinds).latency_ns(self._served(kinds), ppm)
+        return self._waits_of(kinds).latency_ns(ppm)
 
     def timeliness(self, kinds: tuple[str, ...]) -> Timeliness:
         """Return how many requests of some kinds were served by the deadline."""
         sums = self._blame.filter(pl.col("kind").is_in(kinds)).select(BlameSums._fields).sum()
         blame = BlameSums(*sums.row(0))
-        return timeliness(self.outcomes.of(*kinds), self._served(kinds), blame, self.deadline_ns)
+        return self._waits_of(kinds).timeliness(blame, self.deadline_ns)
 
     @cached_property
     def _blame(self) -> pl.DataFrame:
         return few(self.tables("blame").group_by("kind").agg(pl.col(BlameSums._fields).sum()))
 
-    def _served(self, kinds: tuple[str, ...]) -> Counter[int]:
-        """Return the number of served requests of some kinds in each latency bucket."""
-        served: Counter[int] = Counter()
-        for kind, bucket, count in self._latencies:
-            if kind in kinds:
-                served[bucket] += count
-        return served
+    def _waits_of(self, kinds: tuple[str, ...]) -> Waits:
+        if kinds not in self._waits:
+            requests, served, earlier = self.outcomes.of(*kinds), Counter[int](), []
+            for kind, bucket, count, first_second in self._latencies:
+                if kind in kinds:
+                    served[bucket] += count
+                    if first_second < requests.end_ns * 3 // 4 // SECOND_NS:
+                        earlier.append(bucket_edges(bucket)[1])
+            has_halted = self._halted_since_ns is not None and kinds == GROUPS["transactions"]
+            self._waits[kinds] = Waits(requests, served, max(earlier, default=None), has_halted)
+        return self._waits[kinds]
 
 
 @dataclass(frozen=True, slots=True)

@@ -260,6 +260,17 @@ class AtLeast(int):
     __slots__ = ()
 
 
+class Between(AtLeast):
+    """A lower bound on a value that is also known to be no greater than `most`."""
+
+    most: int
+
+    def __new__(cls, least: int, most: int = 0) -> Between:
+        value = super().__new__(cls, least)
+        value.most = most
+        return value
+
+
 class Share(float):
     """A fraction of 1 that is accepted wherever a share such as "15 %" is: `Share(0.15)`.
 

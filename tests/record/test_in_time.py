@@ -7,9 +7,9 @@ import pytest
 
 from sim.protocol.units import PPM, SECOND_NS
 from sim.record.histogram import bucket_of
-from sim.record.in_time import BlameSums, Timeliness, in_time_ppm, timeliness
+from sim.record.in_time import BlameSums, Timeliness, Waits, in_time_ppm
 from sim.record.outcomes import OUTCOMES, RequestCounts
-from sim.settings.quantities import AtLeast
+from sim.settings.quantities import AtLeast, Between
 
 FAST, SLOW = bucket_of(SECOND_NS // 10), bucket_of(8 * SECOND_NS)
 
@@ -19,17 +19,20 @@ def share_ppm(
     waiting: int = 0,
     blame: tuple[int, int] = (0, 0),
     deadline_s: int = 5,
+    has_halted: bool = False,
     **dropped: int,
 ) -> int | None:
-    """Judge a run of 20 s in which 100 requests were offered per second."""
+    """Judge a run of 20 s in which 100 requests were offered per second. The newest wait."""
 
     def at_the_end(count: int) -> np.ndarray:
         return np.array([0] * 19 + [count])
 
     entered = dict.fromkeys(OUTCOMES, at_the_end(0)) | {"waiting": at_the_end(waiting)}
     reasons = {reason: at_the_end(count) for reason, count in dropped.items()}
-    requests = RequestCounts(20 * SECOND_NS, np.full(20, 100), entered, reasons, 0)
-    return in_time_ppm([timeliness(requests, served, BlameSums(*blame), deadline_s * SECOND_NS)])
+    ages = {age * SECOND_NS // 100: 1 for age in range(waiting)}
+    requests = RequestCounts(20 * SECOND_NS, np.full(20, 100), entered, reasons, 0, ages)
+    waits = Waits(requests, served, SECOND_NS // 10, has_halted)
+    return in_time_ppm([waits.timeliness(BlameSums(*blame), deadline_s * SECOND_NS)])
 
 
 def test_requests_that_are_too_young_to_judge_do_not_count_as_late() -> None:
@@ -44,16 +47,27 @@ def test_a_request_that_was_served_after_the_deadline_is_late() -> None:
 
 
 def test_requests_behind_a_stall_are_late() -> None:
-    """Half of the requests wait. Those of the last 0.2 s are too young to judge."""
+    """Half of the requests wait. Those of the last 0.1 s are too young to judge."""
     found = share_ppm({FAST: 1_000}, waiting=1_000)
-    assert found == pytest.approx(1_000 / 1_980 * PPM, abs=500)
+    assert found == pytest.approx(1_000 / 1_990 * PPM, abs=500)
     assert not isinstance(found, AtLeast)
 
 
 def test_a_stall_that_is_younger_than_the_deadline_gives_a_lower_bound() -> None:
     found = share_ppm({FAST: 1_700}, waiting=300)
-    assert found == pytest.approx(1_700 / 1_980 * PPM, abs=500)
-    assert isinstance(found, AtLeast)
+    assert (found, type(found)) == (850_000, AtLeast)
+
+
+def test_nothing_that_waits_for_a_halted_chain_is_in_time() -> None:
+    found = share_ppm({FAST: 1_700}, waiting=300, has_halted=True)
+    assert (found, type(found)) == (850_000, int)
+
+
+def test_waits_that_grow_at_the_end_give_a_range() -> None:
+    """Of the 550 that wait, 49 are past the deadline. The others may still be in time."""
+    found = share_ppm({FAST: 1_350, bucket_of(4 * SECOND_NS): 100}, waiting=550)
+    assert isinstance(found, Between)
+    assert (found, found.most) == (725_000, 975_500)
 
 
 def test_nothing_is_in_time_if_nothing_was_served() -> None:
@@ -77,4 +91,4 @@ def test_a_held_message_excuses_no_other_and_a_wrong_refusal_counts() -> None:
 
 
 def test_groups_weigh_by_their_requests() -> None:
-    assert in_time_ppm([Timeliness(300, 300, False), Timeliness(100, 0, False)]) == 750_000
+    assert in_time_ppm([Timeliness(300, 300, 300), Timeliness(100, 0, 0)]) == 750_000

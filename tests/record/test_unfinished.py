@@ -13,6 +13,7 @@ import pytest
 from sim.analysis.stats.censored import survival
 from sim.protocol.units import SECOND_NS
 from sim.record.histogram import bucket_edges, bucket_of, open_quantile_ns, quantile_ns
+from sim.record.in_time import Waits
 from sim.record.outcomes import OUTCOMES, Outcomes, RequestCounts, Tables
 from sim.record.runs import ReplicateResult, read_result, write_result
 from sim.record.tables import table_of
@@ -163,10 +164,12 @@ def test_a_failed_request_is_late_and_a_refused_one_has_no_latency() -> None:
     served = {bucket_of(S // 10): 95}
     fast = bucket_edges(bucket_of(S // 10))[1]
     # They fail in the last second, at an age that alone would say nothing.
-    failed = messages(1, offered=[100], delivered=[95], crash=[5]).latency_ns(served, 990_000)
+    failed = Waits(messages(1, offered=[100], delivered=[95], crash=[5]), served).latency_ns(
+        990_000
+    )
     refused = messages(1, offered=[100], delivered=[95], rate_limited=[5])
     assert (failed, type(failed)) == (fast, AtLeast)
-    assert type(refused.latency_ns(served, 990_000)) is int
+    assert type(Waits(refused, served).latency_ns(990_000)) is int
     assert refused.share_ppm("refused") == 50_000
 
 
@@ -186,3 +189,12 @@ def test_an_overload_is_a_backlog_that_grows_to_the_end(
     run = messages(20, offered=[100] * 20, delivered=delivered)
     since_ns = None if since_s is None else since_s * S
     assert run.overloaded_since_ns == since_ns
+
+
+def test_a_rising_load_that_is_served_is_no_overload() -> None:
+    """Every message takes 2 s, so the backlog grows with the load, and its age does not."""
+    offered = [100 * (second + 1) for second in range(12)]
+    run = messages(12, offered=offered, delivered=[0, 0, *offered[:-2]])
+    assert run.backlog[-1] == 2_300
+    assert run.backlog_ages_s[2:] == [2.0] * 10
+    assert run.behind_since_ns is None

@@ -9,7 +9,8 @@ import pytest
 import sim
 from sim.analysis.answer import answer
 from sim.analysis.troubles import troubles_of
-from sim.settings.quantities import AtLeast
+from sim.record.outcomes import GROUPS
+from sim.settings.quantities import AtLeast, Between
 
 CUT = {"kind": "partition", "groups": [{"ids": [0, 1, 2]}, {"ids": [3]}], "at": "0 s"}
 CUT |= {"until": "8 s"}
@@ -34,7 +35,7 @@ def test_a_quarter_of_the_clients_is_not_served(fault, deadline, cause, tmp_path
     }
     run = sim.run(sim.load_scenario(scenario), tmp_path, progress=False)
     share = run.results[0].metrics["served_in_time_ppm"]
-    assert share == pytest.approx(735_000, abs=15_000)  # At most three quarters.
+    assert share == pytest.approx(750_000, abs=5_000)
     assert not isinstance(share, AtLeast)
     ((label, text),) = troubles_of(run.diagnosis())
     assert label == "unserved"
@@ -85,3 +86,63 @@ def test_one_lost_gateway_of_seven_is_seen_beside_pauses(users: str, tmp_path: P
     assert metrics["transactions_served"] / offered < metrics["served_in_time_ppm"] / 1e6
     assert metrics["served_in_time_ppm"] / 1e6 == pytest.approx(6 / 7, abs=0.05)
     assert [line.outcome for line in run.verdict.lines] == ["missed", "missed"]
+
+
+def _with_rates(rates: list[int], folder: Path, **settings) -> sim.Result:
+    """Run four validators that can check 2,000 transactions per second, at a rate per second."""
+    table = folder / "rates.csv"
+    table.write_text("time (s),value\n" + "".join(f"{s},{r}\n" for s, r in enumerate(rates)))
+    arrivals = {"kind": "table", "file": str(table), "unit": "/s"}
+    scenario = {
+        "duration": f"{len(rates)} s",
+        "protocol": {"kind": "pbft"},
+        "validators": {"count": 4, "placement": ["aws:us-east-1"]},
+        "consensus": {"min_block_interval": "100 ms"},
+        "clients": {"arrivals": arrivals, "costs": {"verify": "2 ms"}},
+        "expect": [{"metric": "served_in_time", "at_least": "99 %"}],
+    }
+    return sim.run(sim.load_scenario(scenario | settings), folder, progress=False)
+
+
+@pytest.mark.parametrize(
+    ("deadline", "kind", "verdict"), [("4 s", AtLeast, "not tested"), ("3 s", Between, "missed")]
+)
+def test_a_backlog_that_is_still_draining_is_not_called_served(deadline, kind, verdict, tmp_path):
+    """A spike of 12,000 arrives 4 s before the end. Of all 19,500, 9,000 still wait then."""
+    run = _with_rates([500] * 6 + [12_000] + [1_500] * 3, tmp_path, request_deadline=deadline)
+    stored = sim.open_run(run.path).diagnosis().result.metrics
+    assert stored["transactions_waiting"] == pytest.approx(9_000, rel=0.05)
+    assert type(stored["served_in_time_ppm"]) is kind
+    assert stored["served_in_time_ppm"] == pytest.approx(10_500 / 19_500 * 1e6, rel=0.1)
+    assert isinstance(stored["commit_latency_p99_ns"], AtLeast)
+    assert run.verdict == verdict
+
+
+def test_a_rising_load_within_the_capacity_is_served(tmp_path: Path) -> None:
+    slow = {"min_block_interval": "1 s", "timer_base": "5 s"}
+    run = _with_rates(list(range(100, 1_001, 100)), tmp_path, consensus=slow)
+    assert run.results[0].metrics["served_in_time_ppm"] == 1_000_000
+    assert run.verdict == "met"
+    assert not list(troubles_of(run.diagnosis()))
+
+
+def test_requests_that_wait_for_their_next_attempt_are_late(tmp_path: Path) -> None:
+    """The access links lose some requests, and no retry comes before the end."""
+    flow = {"arrivals": {"kind": "poisson", "rate": "2 /s"}}
+    agents = {"count": 100, "workload": {"transactions": flow, "messages": flow}}
+    access = {"share": "100 %", "delay": "10 ms", "spread": "20 ms", "loss": "4 %"}
+    agents |= {"access": [access], "retries": {"timeout": "15 s"}}
+    scenario = {
+        "duration": "10 s",
+        "request_deadline": "1 s",
+        "validators": {"count": 4, "placement": ["aws:us-east-1"]},
+        "consensus": {"min_block_interval": "100 ms"},
+        "agents": agents,
+    }
+    run = sim.run(sim.load_scenario(scenario), tmp_path, progress=False)
+    metrics, waiting = run.results[0].metrics, run.table("waiting").collect()
+    assert metrics["transactions_served_in_time_ppm"] == pytest.approx(960_000, abs=15_000)
+    for group, latency in (("transactions", "commit"), ("messages", "delivery")):
+        (kind,) = GROUPS[group]
+        assert waiting.filter(kind=kind)["count"].sum() == metrics[f"{group}_waiting"]
+        assert metrics[f"{latency}_latency_p99_ns"] > 5_000_000_000

@@ -15,7 +15,7 @@ from sim.record.outcomes import few
 def absent_gateways(course: RunCourse) -> str:
     """Name the validators that cannot pass on transactions at the end of a run, with the causes.
 
-    The result is empty unless most of the waiting transactions come from their regions.
+    The result is empty unless most of the waiting is done by transactions from their regions.
     """
     last_ns = course.recorded.end_ns - 1
     (weights,), (quorum,) = course.weights([last_ns])
@@ -31,6 +31,10 @@ def absent_gateways(course: RunCourse) -> str:
     sign = pl.col("outcome").replace_strict({"offered": 1, "retried": 0}, default=-1)
     rows = course.recorded.table("traffic").filter(lane="agents", kind="transaction")
     waiting = sign * pl.col("messages")
+    # A pause at the end makes everybody wait, but only briefly.
+    aged = course.recorded.table("waiting").filter(kind="transaction")
+    if few(aged.head(1)).height:
+        rows, waiting = aged, pl.col("age_ns").cast(pl.Float64) * pl.col("count")
     theirs = waiting.filter(pl.col("source_region").is_in(regions)).sum()
     if not absent or not few(rows.select(2 * theirs > waiting.sum())).item():
         return ""

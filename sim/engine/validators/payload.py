@@ -15,8 +15,6 @@ from sim.world.agents.kinds import NEVER, UNDER_WAY
 if TYPE_CHECKING:
     from sim.world.agents.plane import AgentPlane
 
-_MOST_READ = 100_000
-
 
 class PlanePayload:
     """Supplies validators with references to the agents' transaction batches.
@@ -39,16 +37,6 @@ class PlanePayload:
     def _advance(self, now_ns: int) -> None:
         if self._plane.now_ns < now_ns:
             self._plane.advance(now_ns, self._horizon(now_ns))
-
-    def uncommitted(self) -> list[tuple[int, int, int]]:
-        """Return the transactions of closed batches that wait, as (gateway, time offered, count).
-
-        Of very many batches, only every n-th is read, and stands for n.
-        """
-        refs = self._plane.uncommitted()
-        stride = 1 + sum([ref.tx_count for ref in refs]) // _MOST_READ
-        read = ((ref.gateway, self._plane.transactions(ref)) for ref in refs[::stride])
-        return [(gateway, sent_ns, stride) for gateway, each in read for _, sent_ns in each]
 
     def new_refs(self, validator: int, now_ns: int) -> tuple[PayloadRef, ...]:
         self._advance(now_ns)

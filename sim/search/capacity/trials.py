@@ -265,7 +265,13 @@ def backlog_growths(run: Run, *, calm: bool) -> Iterator[tuple[str, float | None
             # Latencies exclude requests that a limit refused, so count those as backlog here.
             refused = requests.over_a_limit.cumsum().tolist()
             behind = [a + b for a, b in zip(requests.backlog, refused, strict=False)]
-            yield kind, growth(requests.count("offered"), behind, calm=calm)
+            offered = requests.count("offered")
+            share = growth(offered, behind, calm=calm)
+            if share != 0 and not any(refused):
+                # A backlog also grows with a rising load that is served, but its age does not.
+                aged = [round(age_s * offered / len(behind)) for age_s in requests.backlog_ages_s]
+                share = share if growth(offered, aged, calm=calm) != 0 else 0
+            yield kind, share
 
 
 def growing_queue(run: Run, scenario: Scenario) -> str:

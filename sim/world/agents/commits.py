@@ -84,6 +84,10 @@ class Commits:
             free_messages(state, slots)
             self.freed += len(slots)
 
+    def unfreed(self) -> I64:
+        """Return the slots of the committed transactions whose rows are still in use."""
+        return np.concatenate([np.empty(0, np.int64), *self._ended])
+
     def close(self, before: int) -> None:
         """Turn the running sums into table rows if they belong to a second earlier than
         `before`."""

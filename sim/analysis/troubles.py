@@ -137,7 +137,7 @@ def _unserved(diagnosis: Diagnosis) -> str:
     requests = outcomes and outcomes.of(*GROUPS["transactions"])
     if not requests or diagnosis.stop:
         return ""
-    overdue = requests.older_than(diagnosis.scenario.deadline_ns) if requests.is_stuck else 0
+    overdue = requests.older_than(diagnosis.scenario.deadline_ns) if requests.stuck else 0
     is_stuck = overdue * PPM >= _REFUSED_PPM * max(1, requests.count("offered"))
     oldest_ns = max(requests.recorded_ages, default=0)
     since_ns = requests.end_ns - oldest_ns if is_stuck else requests.behind_since_ns

@@ -63,7 +63,7 @@ class Waits:
     def is_falling_behind(self) -> bool:
         """Whether waits grow at the end, so that the served requests do not predict the others."""
         requests = self.requests
-        if self.has_halted or (requests.behind_since_ns is not None and not requests.is_stuck):
+        if self.has_halted or (requests.behind_since_ns is not None and not requests.stuck):
             return True
         if self.earlier_ns is None:
             return False

@@ -182,10 +182,11 @@ class RequestCounts:
         return list(seconds[ends] - np.interp(so_far[ends] - self.backlog, so_far, seconds))
 
     @cached_property
-    def is_stuck(self) -> bool:
-        """Whether newer requests have passed some that still wait, by more than a second."""
+    def stuck(self) -> Counter[int]:
+        """The waiting requests that newer ones have passed by more than a second, by age."""
         newest_s = int(np.searchsorted(self._admitted[::-1].cumsum(), self.count("waiting"))) + 1
-        return max(self.recorded_ages, default=0) > (newest_s + 1) * SECOND_NS
+        ages = self.recorded_ages.items()
+        return Counter({age_ns: n for age_ns, n in ages if age_ns > (newest_s + 1) * SECOND_NS})
 
     def older_than(self, age_ns: float) -> int:
         """Return how many of the waiting requests have waited longer than `age_ns`."""
@@ -200,11 +201,13 @@ class RequestCounts:
         return recorded + (everyone - newer)
 
     def unanswered_ages_ns(self, failed_at_least_ns: int = 0) -> dict[int, int]:
-        """Count the admitted requests that are waiting or have failed, by age."""
-        waiting, failures = self.count("waiting"), self.entered["failed"].tolist()
-        unanswered = self._newest(waiting, failures, failed_at_least_ns)
-        failed = unanswered - self._newest(waiting, [0] * len(failures))
-        return dict(failed + Counter(self.waiting_ages_ns))
+        """Count the admitted requests that are waiting or have failed, by age.
+
+        Those that are not `stuck` have their ages in whole seconds, which all releases record.
+        """
+        waiting = self.count("waiting") - self.stuck.total()
+        others = self._newest(waiting, self.entered["failed"].tolist(), failed_at_least_ns)
+        return dict(others + self.stuck)
 
     def _newest(
         self, waiting: int, failures: list[int], failed_at_least_ns: int = 0

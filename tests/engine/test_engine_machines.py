@@ -184,7 +184,7 @@ def test_a_curve_names_the_leaders_uplink(tmp_path: Path) -> None:
     scenario = clients("hotstuff", "validators.count=16", "clients.costs={}", "duration=12 s")
     curves = sim.curve(scenario, points=3, replicates=1, workers=0, out=tmp_path, progress=False)
     ((_, text),) = curves.summary()
-    assert "the limit is the leader's uplink during its own views" in text
+    assert "The limit is the leader's uplink during its own views" in text
 
 
 def test_a_lane_that_limits_an_idle_link_is_named_with_its_share() -> None:

@@ -246,7 +246,7 @@ def test_wrong_arguments_are_all_named():
         explore("pbfd")
     with pytest.raises(ValueError, match=r"missing\.py` is not a file"):
         explore("missing.py:Mine")
-    with pytest.raises(ValueError, match=r"FILE\.py:Lane"):
+    with pytest.raises(ValueError, match="Lane` is not a subclass"):
         explore(Lane)
 
 

@@ -54,7 +54,7 @@ def recount(read: Read, *, halted: bool = False) -> dict[str, int | None]:
         part = done if kind == "message" else found["transactions_committed"]
         found[share] = part * 1_000_000 // offered if offered else None
     found["messages_delivered"] = count("message", "delivered")
-    for name, (ends, open_ones) in _latencies(read, chain, agents, ended).items():
+    for name, (ends, open_ones) in _latencies(read, chain, agents, ended, halted).items():
         for p, q in (("p50", 0.5), ("p99", 0.99)):
             found[f"{name}_{p}_ns"] = quantile(ends, open_ones, q)
     times = pl.concat([pl.Series([0]), chain["committed_ns"].sort()])
@@ -76,7 +76,7 @@ def _gap(committed_ns: pl.Series, ended_ns: int) -> int:
 
 
 def _latencies(
-    read: Read, chain: pl.DataFrame, agents: pl.DataFrame, ended: int
+    read: Read, chain: pl.DataFrame, agents: pl.DataFrame, ended: int, halted: bool
 ) -> dict[str, tuple[pl.DataFrame, pl.DataFrame]]:
     """Return by latency what ended (time, n), and the ages of what had not (time, n)."""
     none = pl.DataFrame(schema={"time": pl.Int64, "n": pl.Int64})
@@ -97,7 +97,11 @@ def _latencies(
     found = {"block_latency": (blocks, pl.DataFrame(waits, schema=none.schema, orient="row"))}
     for name, kind in (("commit_latency", "transaction"), ("delivery_latency", "message")):
         served = edges.filter(pl.col("kind") == kind).select("time", "n")
-        ages = _open(agents, ended, kind, max(served["time"], default=0))
+        slowest = max(served["time"], default=0)
+        recorded = read("waiting").filter(kind=kind).select("age_ns", "count").rows()
+        ages = list(_open(agents, ended, kind, slowest, recorded))
+        if halted and kind == "transaction":
+            ages = [(max(age, slowest), n) for age, n in ages]
         found[name] = (served, pl.DataFrame(ages, schema=none.schema, orient="row"))
     return found
 
@@ -108,10 +112,13 @@ REFUSED = (
 )
 
 
-def _open(agents: pl.DataFrame, ended: int, kind: str, slowest: int) -> Iterator[tuple[int, int]]:
+def _open(
+    agents: pl.DataFrame, ended: int, kind: str, slowest: int, recorded: list[tuple[int, int]]
+) -> Iterator[tuple[int, int]]:
     """Yield (age, how many) of the admitted that wait or have failed: the newest that fit.
 
-    What has failed is later than the `slowest` that was served.
+    What has failed is later than the `slowest` that was served. A request that is over a second
+    older than the newest ones would be has its `recorded` age.
     """
     rows = agents.filter(pl.col("kind") == kind)
 
@@ -129,8 +136,14 @@ def _open(agents: pl.DataFrame, ended: int, kind: str, slowest: int) -> Iterator
     room = {second: max(0, n - refused.get(second, 0)) for second, n in offered.items()}
     held = total("stored") - total("released") - sum(expired.values())
     waiting = total("offered") - total("delivered") - total("dropped") - held
+    last, newest_s = max(room, default=0), 1
+    while newest_s <= last and sum(n for s, n in room.items() if s > last - newest_s) < waiting:
+        newest_s += 1
+    stuck = [(age, n) for age, n in recorded if age > (newest_s + 1) * 10**9]
+    yield from stuck
+    waiting -= sum(n for _, n in stuck)
     lost = [(second, n, slowest) for second, n in sorted(failed.items(), reverse=True)]
-    for latest, wanted, least in [(max(room, default=0), waiting, 0), *lost]:
+    for latest, wanted, least in [(last, waiting, 0), *lost]:
         for second in sorted(room, reverse=True):
             if second <= latest and wanted and room[second]:
                 taken = min(wanted, room[second])

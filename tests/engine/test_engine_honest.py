@@ -153,9 +153,20 @@ def test_clients_are_served_in_time_until_the_chain_stops(tmp_path: Path) -> Non
 
 def test_a_wait_that_has_not_reached_the_deadline_cannot_be_judged(tmp_path: Path) -> None:
     expect = [{"metric": "served_in_time", "at_least": "99 %"}]
-    done = on_disk(tmp_path, clients=CLIENTS, duration="4 s", faults=[HALT], expect=expect)
+    pause = HALT | {"until": "5 s"}
+    done = on_disk(tmp_path, clients=CLIENTS, duration="4 s", faults=[pause], expect=expect)
     assert isinstance(done.metric("served_in_time_ppm"), AtLeast)
     assert done.verdict == "not tested"
+
+
+def test_requests_that_wait_for_a_halted_chain_are_late_at_once(tmp_path: Path) -> None:
+    """The chain halts for good after half of the run, so about half of the requests are served."""
+    expect = [{"metric": "served_in_time", "at_least": "99 %"}]
+    done = on_disk(tmp_path, clients=CLIENTS, duration="4 s", faults=[HALT], expect=expect)
+    served_ppm = done.metric("served_in_time_ppm")
+    assert not isinstance(served_ppm, AtLeast)
+    assert 450_000 < served_ppm < 500_000
+    assert done.verdict == "missed"
 
 
 def test_a_region_has_its_own_share_under_the_stated_deadline(tmp_path: Path) -> None:

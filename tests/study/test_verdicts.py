@@ -234,7 +234,7 @@ def test_each_point_has_its_verdict_and_all_tables_fit(
 
 
 def test_the_report_of_an_ever_worse_network_draws_what_had_not_ended(tmp_path: Path) -> None:
-    fewer = ["duration=4s", "sweep={grid: {faults.0.nodes.random: [1, 5]}}"]
+    fewer = ["duration=6s", "sweep={grid: {faults.0.nodes.random: [1, 5]}}"]
     fewer.append("expect=[{metric: commit_latency_p50, at_most: 2 s}]")
     done = run(load_scenario(SCENARIOS / "faults" / "ever_more_down.yaml", fewer), tmp_path)
     section = study_section(open_run(done.path))

@@ -47,11 +47,11 @@ if TYPE_CHECKING:
     from sim.api.running import Interrupted, resume_study, run, run_study, sweep
     from sim.api.scenarios import Scenario, load_scenario
     from sim.docs.lookup import explain
-    from sim.record.runs import RunError
+    from sim.record.folder.runs import RunError
     from sim.search.capacity.search import Capacity, capacity, open_capacity
+    from sim.search.explore.flaws import flaws
     from sim.search.explore.portfolio import Explored, explore
-    from sim.search.flaws import flaws
-    from sim.search.prices.table import price_attacks
+    from sim.search.worst.prices.table import price_attacks
     from sim.search.worst.search import Worst, worst
     from sim.settings.errors import ScenarioErrors
     from sim.settings.quantities import Share
@@ -132,11 +132,11 @@ _HOMES = {
     "sim.api.running": ("Interrupted", "resume_study", "run", "run_study", "sweep"),
     "sim.api.scenarios": ("Scenario", "load_scenario"),
     "sim.docs.lookup": ("explain",),
-    "sim.record.runs": ("RunError",),
+    "sim.record.folder.runs": ("RunError",),
     "sim.search.capacity.search": ("Capacity", "capacity", "open_capacity"),
     "sim.search.explore.portfolio": ("Explored", "explore"),
-    "sim.search.flaws": ("flaws",),
-    "sim.search.prices.table": ("price_attacks",),
+    "sim.search.explore.flaws": ("flaws",),
+    "sim.search.worst.prices.table": ("price_attacks",),
     "sim.search.worst.search": ("Worst", "worst"),
     "sim.settings.errors": ("ScenarioErrors",),
     "sim.settings.quantities": ("Share",),

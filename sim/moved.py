@@ -8,6 +8,7 @@ from importlib.machinery import ModuleSpec
 from types import ModuleType
 
 MOVED = {
+    "sim.record.outcomes": "sim.record.metrics.outcomes",
     "sim.study.agent_plane": "sim.engine.agents.parameters",
     "sim.study.baselines": "sim.experiments.protocols",
     "sim.study.bench": "sim.experiments.bench",
@@ -36,9 +37,9 @@ MOVED = {
     "sim.study.fuzz.draw": "sim.search.fuzz.generate",
     "sim.study.fuzz.probe": "sim.search.fuzz.probe",
     "sim.study.fuzz.shrink": "sim.search.fuzz.shrink",
-    "sim.study.fuzz.text": "sim.search.fuzz.text",
+    "sim.study.fuzz.text": "sim.search.text",
     "sim.study.gallery": "sim.plots.attacks",
-    "sim.study.headlines": "sim.analysis.headlines",
+    "sim.study.headlines": "sim.analysis.story.headlines",
     "sim.study.healing": "sim.experiments.partition_recovery",
     "sim.study.limits": "sim.experiments.target_timings",
     "sim.study.lookup_times": "sim.analysis.lookup_times",
@@ -67,7 +68,7 @@ MOVED = {
     "sim.study.targets": "sim.experiments.targets",
     "sim.study.theory": "sim.analysis.stats.theory",
     "sim.study.timeline": "sim.analysis.timeline",
-    "sim.study.troubles": "sim.analysis.troubles",
+    "sim.study.troubles": "sim.analysis.story.troubles",
     "sim.study.validation": "sim.experiments.validation",
     "sim.study.validation.figures": "sim.experiments.validation.plots",
     "sim.study.validation.parts": "sim.experiments.validation.components",

@@ -59,7 +59,7 @@ _BROKEN = re.compile(r"[\udc80-\udcff]")
 
 
 @dataclass(frozen=True, slots=True)
-class Flaw:
+class TextProblem:
     """A reason why a file cannot be read as text, with its line and column, counted from 1."""
 
     line: int
@@ -73,7 +73,7 @@ class Flaw:
 class TextError(ValueError):
     """A file is not text, or its encoding is not certain."""
 
-    def __init__(self, *flaws: Flaw) -> None:
+    def __init__(self, *flaws: TextProblem) -> None:
         super().__init__("\n".join(str(flaw) for flaw in flaws))
         self.flaws = flaws
 
@@ -88,7 +88,7 @@ def read_text(path: str | os.PathLike[str], most: int) -> str:
     if stat.S_ISDIR(mode):
         raise IsADirectoryError(errno.EISDIR, os.strerror(errno.EISDIR), os.fspath(path))
     if stat.S_ISCHR(mode) or stat.S_ISBLK(mode) or stat.S_ISSOCK(mode):
-        raise TextError(Flaw(1, 1, "a device or a socket, not a file"))
+        raise TextError(TextProblem(1, 1, "a device or a socket, not a file"))
     # Without O_NONBLOCK, opening a pipe that has no writer would block forever.
     handle = os.open(path, os.O_RDONLY | getattr(os, "O_NONBLOCK", 0) | getattr(os, "O_BINARY", 0))
     with open(handle, "rb") as file:
@@ -96,7 +96,7 @@ def read_text(path: str | os.PathLike[str], most: int) -> str:
         content += file.read(_WIDEST * (most + 1) + 1)
     text = decoded(content) if len(content) <= _WIDEST * (most + 1) else None
     if text is None or len(text) > most:
-        raise TextError(Flaw(1, 1, f"longer than {most} characters"))
+        raise TextError(TextProblem(1, 1, f"longer than {most} characters"))
     return text
 
 
@@ -112,7 +112,7 @@ def _first_of_pipe(handle: int) -> bytes:
             break
         time.sleep(0.1)
     else:
-        raise TextError(Flaw(1, 1, "a pipe to which nobody writes"))
+        raise TextError(TextProblem(1, 1, "a pipe to which nobody writes"))
     os.set_blocking(handle, True)
     return content
 
@@ -130,7 +130,7 @@ def decoded(content: bytes) -> str:
         if encoding == "utf-8":
             raise TextError(*_broken_lines(content)) from None
         line, column = _place(content[: error.start].decode(encoding))
-        flaw = Flaw(
+        flaw = TextProblem(
             line, column, f"begins as {encoding.upper()} text, but is not valid from here on"
         )
         raise TextError(flaw) from None
@@ -150,11 +150,11 @@ def python_text(content: bytes) -> str:
 def _refuse_binary(content: bytes) -> None:
     kind = next((kind for begin, kind in KINDS if content.startswith(begin)), None)
     if kind is not None:
-        raise TextError(Flaw(1, 1, f"{kind}, not a text file"))
+        raise TextError(TextProblem(1, 1, f"{kind}, not a text file"))
     null = content.find(b"\0")
     if null >= 0:
         place = _place(content[:null].decode("utf-8", "replace"))
-        raise TextError(Flaw(*place, "a null byte: this is not a text file"))
+        raise TextError(TextProblem(*place, "a null byte: this is not a text file"))
 
 
 def _place(before: str) -> tuple[int, int]:
@@ -163,16 +163,18 @@ def _place(before: str) -> tuple[int, int]:
     return len(lines), len(lines[-1]) + 1
 
 
-def _broken_lines(content: bytes) -> list[Flaw]:
+def _broken_lines(content: bytes) -> list[TextProblem]:
     """Return a flaw for the first invalid byte of each line, with possible readings of its word."""
-    flaws: list[Flaw] = []
+    flaws: list[TextProblem] = []
     for number, line in enumerate(LINE_END.split(content.decode("utf-8", "surrogateescape")), 1):
         broken = _BROKEN.search(line)
         if broken is None:
             continue
         if len(flaws) == _MOST_LINES:
             flaws.append(
-                Flaw(number, broken.start() + 1, "not UTF-8 text; further lines are not listed")
+                TextProblem(
+                    number, broken.start() + 1, "not UTF-8 text; further lines are not listed"
+                )
             )
             break
         begin = max(line.rfind(blank, 0, broken.start()) for blank in " \t,;") + 1
@@ -181,7 +183,7 @@ def _broken_lines(content: bytes) -> list[Flaw]:
         was = f"; this word is {readings}" if readings else ""
         byte = ord(broken[0]) - 0xDC00
         flaws.append(
-            Flaw(
+            TextProblem(
                 number,
                 broken.start() + 1,
                 f"not UTF-8 text: byte {byte:02X} comes from an older code page{was}. Save the "

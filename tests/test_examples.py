@@ -94,7 +94,7 @@ def begin(*_: object, **__: object) -> None:
 LONG_WORK: dict[str, tuple[str, object]] = {
     "run": ("sim.engine.run.run", begin),
     # The run of the example is complete, which `resume` notices before it begins its work.
-    "resume": ("sim.record.runs.check_resumable", begin),
+    "resume": ("sim.record.folder.runs.check_resumable", begin),
     "evidence": ("sim.export.report.controls.write_evidence", begin),
     "capacity": ("sim.search.capacity.trials.run_study", begin),
     "plan": ("sim.search.capacity.trials.run_study", begin),
@@ -111,7 +111,7 @@ LONG_WORK: dict[str, tuple[str, object]] = {
     "fuzz": ("sim.search.fuzz.campaign.search", begin),
     "shrink": ("sim.search.fuzz.campaign.probe", begin),
     "explore": ("sim.search.explore.portfolio._Search.run", begin),
-    "flaws": ("sim.search.flaws.explore", begin),
+    "flaws": ("sim.search.explore.flaws.explore", begin),
     "live": ("sim.live.comparison.compare", begin),
     "bench": ("sim.experiments.bench.bench", begin),
     "compile": ("sim.compiled.build.build", begin),

@@ -29,12 +29,12 @@ from sim.analysis.results import (
     shown_name,
 )
 from sim.analysis.stats.intervals import Interval, paired_interval
-from sim.record.outcomes import FLOODS
-from sim.record.runs import Run, RunError
-from sim.record.summary import RunMetric
-from sim.scenario.checks import HONEST
+from sim.record.folder.runs import Run, RunError
+from sim.record.metrics.outcomes import FLOODS
+from sim.record.metrics.summary import RunMetric
 from sim.scenario.model import Scenario
-from sim.scenario.sweep import value_text
+from sim.scenario.sections.checks import HONEST
+from sim.scenario.sections.sweep import value_text
 from sim.settings.fields import to_plain
 
 _HEADS = ("metric", "pairs", "A", "B", "B - A", "relative")

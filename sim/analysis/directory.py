@@ -8,7 +8,7 @@ from dataclasses import dataclass
 import polars as pl
 
 from sim.protocol.units import SECOND_NS
-from sim.record.runs import ReplicateResult, Run
+from sim.record.folder.runs import ReplicateResult, Run
 
 HOTTEST = 5
 """The number of hosts that a summary names."""

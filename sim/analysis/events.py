@@ -10,7 +10,7 @@ import polars as pl
 
 from sim.analysis.frames import in_real_units
 from sim.analysis.replicate import RunData
-from sim.record.runs import RunError
+from sim.record.folder.runs import RunError
 
 
 @dataclass(frozen=True, slots=True)

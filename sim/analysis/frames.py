@@ -23,11 +23,11 @@ from sim.analysis.results import (
     results_of,
     shown_name,
 )
-from sim.record.asked import described
-from sim.record.histogram import bucket_edges
-from sim.record.runs import Run, RunError
-from sim.record.summary import METRICS
-from sim.record.tables import NO_ID, TABLES
+from sim.record.folder.runs import Run, RunError
+from sim.record.metrics.asked import described
+from sim.record.metrics.histogram import bucket_edges
+from sim.record.metrics.summary import METRICS
+from sim.record.tables.definitions import NO_ID, TABLES
 from sim.scenario.rules.rulebook import hint
 from sim.settings.quantities import BANDWIDTH, DURATION, FINE_SHARE, RATE, SHARE, SIZE, AtLeast
 

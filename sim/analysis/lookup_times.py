@@ -8,8 +8,8 @@ import polars as pl
 
 from sim.analysis.results import results_of
 from sim.protocol.units import PPM
-from sim.record.histogram import quantile_ns
-from sim.record.runs import Run
+from sim.record.folder.runs import Run
+from sim.record.metrics.histogram import quantile_ns
 
 _P99_PPM = 990_000
 _READS = ("message", "lookup_id", "lookup_capability")

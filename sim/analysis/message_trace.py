@@ -13,7 +13,7 @@ from typing import Any, Literal, NamedTuple, TypeAlias
 import polars as pl
 
 from sim.analysis.replicate import RunData
-from sim.record.runs import Run
+from sim.record.folder.runs import Run
 from sim.scenario.model import Scenario
 
 Kind: TypeAlias = Literal[

@@ -14,7 +14,7 @@ from sim.analysis.frames import check_place
 from sim.analysis.results import stored_scenario
 from sim.analysis.stats.intervals import F64
 from sim.protocol.units import SECOND_NS
-from sim.record.runs import Run, RunError, read_result
+from sim.record.folder.runs import Run, RunError, read_result
 from sim.scenario.model import Scenario
 from sim.settings.quantities import DURATION
 

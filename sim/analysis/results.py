@@ -10,14 +10,14 @@ from functools import cached_property
 
 from sim.analysis.stats.intervals import Interval, mean_interval, measured
 from sim.monitor.verdict import OUTCOMES
-from sim.record.asked import described
-from sim.record.outcomes import FLOODS, GROUPS
-from sim.record.runs import ReplicateResult, Run, RunError, StoredResult, read_result
-from sim.record.summary import METRICS, RunMetric
-from sim.scenario.checks import HONEST, MetricCheck, summary_name
-from sim.scenario.load import load_scenario
+from sim.record.folder.runs import ReplicateResult, Run, RunError, StoredResult, read_result
+from sim.record.metrics.asked import described
+from sim.record.metrics.outcomes import FLOODS, GROUPS
+from sim.record.metrics.summary import METRICS, RunMetric
+from sim.scenario.loading.load import load_scenario
 from sim.scenario.model import Scenario
 from sim.scenario.rules.rulebook import hint
+from sim.scenario.sections.checks import HONEST, MetricCheck, summary_name
 from sim.settings.errors import ScenarioErrors
 from sim.settings.quantities import AtLeast
 
@@ -70,7 +70,7 @@ class Results:
         found = [result.metrics for result in self.of_point(point).values()]
         if any(metric not in figures for figures in found):
             return "not recorded"
-        return "> " * any(isinstance(figures[metric], AtLeast) for figures in found)
+        return "> " if any(isinstance(figures[metric], AtLeast) for figures in found) else ""
 
     def values(self, point: int, metric: str) -> list[float | None]:
         """Return a metric of a point's complete replicates, in order; None if unmeasured."""

@@ -20,8 +20,8 @@ from sim.analysis.stats.intervals import F64
 from sim.analysis.utilisation import per_server, station_loads
 from sim.engine.validators.servers import Servers
 from sim.protocol.units import SECOND_NS
-from sim.record.outcomes import Outcomes, Tables, has_attack_traffic, honest_tables
-from sim.record.runs import NotRecorded, RunError, read_result
+from sim.record.folder.runs import NotRecorded, RunError, read_result
+from sim.record.metrics.outcomes import Outcomes, Tables, has_attack_traffic, honest_tables
 from sim.settings.quantities import AtLeast
 from sim.world.chance import I64
 

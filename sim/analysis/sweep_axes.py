@@ -18,10 +18,10 @@ from sim.analysis.results import (
     stored_scenario,
 )
 from sim.analysis.stats.intervals import Interval
-from sim.record.runs import Run
-from sim.record.summary import RunMetric
+from sim.record.folder.runs import Run
+from sim.record.metrics.summary import RunMetric
 from sim.scenario.model import Scenario
-from sim.scenario.sweep import Grid, Sobol, Zip, value_text
+from sim.scenario.sections.sweep import GridDesign, Sobol, Zip, value_text
 from sim.settings.quantities import DIMENSIONS, Dimension, QuantityError
 
 MOST_METRICS = 4
@@ -141,7 +141,7 @@ def brief(texts: Sequence[str]) -> list[str]:
 def axes_of(scenario: Scenario) -> tuple[Axis, ...]:
     """Return the axes of a grid, or the first setting of a zip. Other scenarios have none."""
     sweep = scenario.sweep
-    if isinstance(sweep, Grid):
+    if isinstance(sweep, GridDesign):
         return tuple(axis(path, values) for path, values in sweep.axes)
     if isinstance(sweep, Zip):
         path, values = sweep.axes[0]

@@ -9,7 +9,7 @@ from typing import Any
 
 import polars as pl
 
-from sim.record.runs import Run, RunError
+from sim.record.folder.runs import Run, RunError
 
 BASELINE_COMMITS = 5
 """The least number of commits before an attack from which a usual gap is derived."""

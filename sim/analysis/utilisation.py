@@ -21,7 +21,7 @@ from sim.engine.machine_use import WARM_UP_SHARE as WARM_UP_SHARE
 from sim.engine.machine_use import MachineAccount, ResourceUse
 from sim.engine.validators.servers import LEADER, WHOLE, Servers
 from sim.protocol.units import PPM, SECOND_NS
-from sim.record.runs import Run
+from sim.record.folder.runs import Run
 from sim.scenario.model import Scenario
 from sim.world.cloud import tunnels
 

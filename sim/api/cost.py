@@ -12,7 +12,7 @@ from sim.analysis.cost import difference
 from sim.analysis.cost.bill import PriceSource
 from sim.analysis.cost.prices import price_table
 from sim.plots import cost as plots
-from sim.record.runs import Run, RunError, open_run
+from sim.record.folder.runs import Run, RunError, open_run
 
 if TYPE_CHECKING:
     from matplotlib.figure import Figure

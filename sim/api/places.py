@@ -11,11 +11,11 @@ import numpy as np
 import polars as pl
 
 from sim.scenario.geography import paths_between, region_at, region_named, region_names
-from sim.scenario.load import scenario_of
+from sim.scenario.loading.load import scenario_of
 from sim.scenario.model import Scenario
-from sim.scenario.protocols import Regional
 from sim.scenario.rules.faults import homes
-from sim.scenario.sections import Network
+from sim.scenario.sections.chain import NetworkSettings
+from sim.scenario.sections.protocols import Regional
 from sim.settings.spellings import hint
 from sim.world.network.latency_tables import LatencyTable
 from sim.world.network.paths import FIRST_EDITION, KINDS, LATEST_EDITION
@@ -56,11 +56,11 @@ def regions(
     ).fill_nan(None)
 
 
-def _network(scenario: Any, edition: int | None) -> tuple[Network, Sequence[str]]:
+def _network(scenario: Any, edition: int | None) -> tuple[NetworkSettings, Sequence[str]]:
     """Return the network that is asked about, and its regions."""
     if edition not in (None, FIRST_EDITION, LATEST_EDITION):
         raise ValueError(f"there is no edition {edition}; use {FIRST_EDITION} or {LATEST_EDITION}")
-    network, listed = Network(), list(region_names(Network()))
+    network, listed = NetworkSettings(), list(region_names(NetworkSettings()))
     if scenario is not None:
         loaded = scenario_of(scenario)
         of_agents = loaded.agents.placement.regions if loaded.agents else ()
@@ -72,7 +72,7 @@ def _network(scenario: Any, edition: int | None) -> tuple[Network, Sequence[str]
     return network, list(dict.fromkeys(listed))
 
 
-def _known(network: Network, text: str) -> str:
+def _known(network: NetworkSettings, text: str) -> str:
     name = region_named(network, text)
     if name is None:
         near = hint(text, region_names(network), "`creto-sim regions` lists the regions")
@@ -80,7 +80,7 @@ def _known(network: Network, text: str) -> str:
     return name
 
 
-def _places(network: Network, names: Sequence[str]) -> pl.DataFrame:
+def _places(network: NetworkSettings, names: Sequence[str]) -> pl.DataFrame:
     places = [region_at(network, name) for name in names]
     kinds = paths_between(network, names).kind
     others = kinds[~np.eye(len(names), dtype=np.bool_)].reshape(len(names), len(names) - 1)

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from sim.analysis.cost.prices import price_table
 from sim.api.reports import report
-from sim.scenario.load import scenario_of
+from sim.scenario.loading.load import scenario_of
 from sim.scenario.model import Scenario
 from sim.search.plan.planner import make_plan
 from sim.search.plan.request import request_of

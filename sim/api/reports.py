@@ -11,8 +11,8 @@ from sim.api.plan_page import plan_page
 from sim.export.report.page import NAME, filled, write_report
 from sim.plots.catalogue import save_plots
 from sim.plots.style import save_figure, svg
-from sim.record.runs import Run, open_run
-from sim.record.store import write_text
+from sim.record.folder.runs import Run, open_run
+from sim.record.folder.store import write_text
 from sim.search.capacity.answer import Capacity
 from sim.search.capacity.resources import amount_text
 from sim.search.capacity.store import is_capacity, open_capacity

@@ -8,7 +8,7 @@ from collections.abc import Callable, Sequence
 from sim.api.running import ScenarioLike, sweep
 from sim.api.scenarios import load_scenario
 from sim.experiments.resilience import Resilience
-from sim.record.runs import RunError
+from sim.record.folder.runs import RunError
 from sim.study.runner import StudyProgress, WorkerPool
 
 __all__ = ["Resilience", "resilience"]

@@ -18,16 +18,16 @@ from sim.analysis import frames
 from sim.analysis.card import Card, Displayed
 from sim.analysis.compare import Comparison
 from sim.analysis.diagnosis import Diagnosis, diagnose
-from sim.analysis.overview import default_metrics, result_card
 from sim.analysis.result_frame import ResultFrame
 from sim.analysis.results import stored_results, stored_scenario
+from sim.analysis.story.overview import default_metrics, result_card
 from sim.analysis.timeline import timeline_frame
 from sim.api.scenarios import Scenario, load_scenario
 from sim.engine.run import RunOutcome, verdict_of
 from sim.monitor.verdict import Verdict, VerdictLine, by_point
 from sim.plots import catalogue
-from sim.record import runs
-from sim.record.runs import ReplicateResult, Run, RunError
+from sim.record.folder import runs
+from sim.record.folder.runs import ReplicateResult, Run, RunError
 from sim.settings.quantities import DURATION
 
 if TYPE_CHECKING:

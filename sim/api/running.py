@@ -17,7 +17,7 @@ from sim.api.scenarios import load_scenario
 from sim.engine import run as engine
 from sim.engine.phases import Phase
 from sim.engine.run import Detail, Progress, RunOutcome
-from sim.record.runs import Run
+from sim.record.folder.runs import Run
 from sim.scenario.model import Scenario
 from sim.study import runner
 from sim.study.progress import RunStatus, StudyStatus

@@ -11,10 +11,11 @@ from typing import Any, Literal
 from sim.analysis.card import Card, Displayed, title_of
 from sim.attacks.kinds import Attack
 from sim.faults.kinds import AnyFault
-from sim.scenario import load, model, removal
-from sim.scenario.outline import outline, size_of
-from sim.scenario.own import seen_from
-from sim.scenario.warnings import warnings_of
+from sim.scenario import model
+from sim.scenario.loading import load, removal
+from sim.scenario.loading.own import seen_from
+from sim.scenario.notes.outline import outline, size_of
+from sim.scenario.notes.warnings import warnings_of
 from sim.settings.document import written
 from sim.settings.errors import ScenarioErrors
 from sim.settings.fields import kinds_of, to_plain

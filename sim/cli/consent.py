@@ -22,8 +22,8 @@ NoCode = Annotated[
 
 def ask_for_consent(path: Path, no_code: bool, *, checkpoints: bool = False) -> None:
     """Raise UsageError if the user does not allow the code in a run to be executed."""
-    from sim.record.runs import open_run
-    from sim.record.stored_scenario import code_of, recorded_scenario
+    from sim.record.folder.runs import open_run
+    from sim.record.folder.stored_scenario import code_of, recorded_scenario
 
     run = open_run(path)
     code = code_of(run, recorded_scenario(run), checkpoints=checkpoints)

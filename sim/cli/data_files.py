@@ -17,7 +17,7 @@ def write_data(
     screen: Console, data: pl.DataFrame, file: Path, draw: Callable[[], Figure] | None
 ) -> None:
     """Write a frame as Parquet and its figure beside it, and print the files' names."""
-    from sim.record.store import write_frame
+    from sim.record.folder.store import write_frame
 
     file.parent.mkdir(parents=True, exist_ok=True)
     write_frame(file, data)

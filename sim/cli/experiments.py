@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from sim.experiments.base import ShortTable
     from sim.experiments.recovery import Ranking
     from sim.experiments.targets import TargetRow
-    from sim.record.runs import Run
+    from sim.record.folder.runs import Run
     from sim.scenario.model import Scenario
 
 app = typer.Typer()
@@ -195,7 +195,7 @@ def targets(
     could not be checked, which is shown as "open".
     """
     from sim.experiments.targets import exit_code, target_rows, write
-    from sim.record.runs import open_run
+    from sim.record.folder.runs import open_run
 
     _refuse_clashes(
         skip_agents, {"--run": run, "--dht-run": dht_run, "--dht-scenario": dht_scenario}
@@ -223,7 +223,7 @@ def _simulated(
 ) -> Iterator[Run | None]:
     """Simulate each planned scenario into its place in `runs`, and then yield all the runs."""
     from sim.engine.run import run
-    from sim.record.runs import open_run
+    from sim.record.folder.runs import open_run
 
     for place, each in enumerate(planned):
         if each is not None:

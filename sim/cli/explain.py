@@ -74,7 +74,7 @@ def _print_entry(screen: Console, entry: Entry) -> None:
     if entry.rows:
         screen.line()
     for name, text, *facts in entry.rows:
-        notes = (f"  ({'default: ' * fact.startswith('`')}{fact})" for fact in facts)
+        notes = (f"  ({'default: ' if fact.startswith('`') else ''}{fact})" for fact in facts)
         screen.out(f"  {name.strip('`')}", style="bold", end="")
         screen.out("".join(notes).replace("`", ""))
         print_hanging(screen, "      ", text)

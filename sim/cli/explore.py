@@ -137,7 +137,7 @@ def explore(
             chosen, nodes, views, seed, paced=paced, monitors=monitors, epoch_blocks=epoch_blocks
         )
     except ValueError as error:
-        raise UsageError(f"{'--paced: ' * paced}{error}") from None
+        raise UsageError(f"{'--paced: ' if paced else ''}{error}") from None
     return _with_one(network, faults, minutes or (1 if random else inf), out, random=random)
 
 
@@ -155,7 +155,7 @@ def _with_all(protocol: dict[str, Any], minutes: float, out: Path, **options: An
     try:
         found = search(protocol, minutes, progress=screen, **options)
     except ValueError as error:
-        raise UsageError(f"{'--paced: ' * options['paced']}{error}") from None
+        raise UsageError(f"{'--paced: ' if options['paced'] else ''}{error}") from None
     screen.print(model_text(found.model))
     screen.print(found.effort())
     if found.counterexample is not None:
@@ -260,7 +260,7 @@ def _show_counterexample(screen: Console, told: Telling, out: Path) -> None:
     story, before = Table("round", "validators: event", box=None, pad_edge=False), 0
     for number, is_fault, text in told.lines:
         line = Text(f"! {text}", "bold") if is_fault else Text(text)
-        story.add_row(f"{number:>5}" * (number != before), line)
+        story.add_row((f"{number:>5}" if number != before else ""), line)
         before = number
     screen.print(story)
     for sentence in told.conclusion():

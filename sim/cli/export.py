@@ -41,7 +41,7 @@ def evidence(
     is not a certification.
     """
     from sim.export.report.controls import DISCLAIMER, FRAMEWORKS, write_evidence
-    from sim.record.runs import open_run
+    from sim.record.folder.runs import open_run
 
     if framework is not None and framework not in FRAMEWORKS:
         raise UsageError(f"--framework {framework}: expected one of {', '.join(FRAMEWORKS)}")
@@ -107,8 +107,8 @@ def metrics(
     values, so the replicate is simulated again, and its tables are compared with those of the run.
     """
     from sim.export import openmetrics
-    from sim.record.runs import open_run
-    from sim.record.stored_scenario import check_simulated
+    from sim.record.folder.runs import open_run
+    from sim.record.folder.stored_scenario import check_simulated
 
     opened = open_run(run)
     check_simulated(opened)
@@ -163,7 +163,7 @@ def export(
     from sim.export.deploy.checks import CHECKS
     from sim.export.deploy.measured import measured_use, pilot_limits, stored_limits
     from sim.live.deployed import only_simulated
-    from sim.record.runs import open_run
+    from sim.record.folder.runs import open_run
 
     loaded = load(scenario, overrides)
     limits = None if run is None else stored_limits(loaded, open_run(run))

@@ -15,7 +15,7 @@ from sim.cli.terminal import console
 from sim.study.progress import live_line, with_elapsed
 
 if TYPE_CHECKING:
-    from sim.search.flaws import FlawSearch
+    from sim.search.explore.flaws import FlawSearch
 
 app = typer.Typer()
 
@@ -50,8 +50,8 @@ def flaws(
     The exit code is 1 if a flaw is missed, or if a mended twin raises an alarm. Each search is one
     row of the Parquet file that is written.
     """
-    from sim.search.flaws import flaws as score_of
-    from sim.search.flaws import known_flaws
+    from sim.search.explore.flaws import flaws as score_of
+    from sim.search.explore.flaws import known_flaws
 
     try:
         chosen = [flaw.name for flaw in known_flaws(names or ())]

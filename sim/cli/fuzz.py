@@ -110,7 +110,7 @@ def fuzz(
 
 def _show(parts: dict[str, Any] | None, seed: int, number: int) -> int:
     from sim.search.fuzz.around import draw_around
-    from sim.search.fuzz.text import scenario_text
+    from sim.search.text import scenario_text
 
     print_data(scenario_text(draw_around(parts, seed, number)))
     return MET
@@ -216,7 +216,7 @@ def shrink(
     ] = None,
 ) -> None:
     """Minimise a scenario that breaks an invariant, by delta debugging."""
-    from sim.scenario.load import load_scenario
+    from sim.scenario.loading.load import load_scenario
     from sim.search.fuzz.campaign import failure_of, reduced, save
     from sim.search.fuzz.shrink import MOST_PROBES
 

@@ -130,7 +130,7 @@ def live(
     seed.
     """
     from sim.live.plan import LiveError
-    from sim.scenario.load import load_scenario
+    from sim.scenario.loading.load import load_scenario
 
     if os.name != "posix":
         raise UsageError("real processes need Linux or macOS")
@@ -196,8 +196,8 @@ def _collect(scenario: Scenario, folder: Path, out: Path) -> int:
 
 def _compare(loaded: Scenario, links: LinkMode, hosts: Path | None, save: Path | None) -> int:
     from sim.live.comparison import compare, without_links
-    from sim.live.plan import LivePlan, Machine, read_machines
-    from sim.scenario.own import seen_from
+    from sim.live.plan import LiveHost, LivePlan, read_machines
+    from sim.scenario.loading.own import seen_from
     from sim.settings.document import written
     from sim.settings.fields import to_plain
 
@@ -214,7 +214,7 @@ def _compare(loaded: Scenario, links: LinkMode, hosts: Path | None, save: Path |
         done_s = min(length_ns, time.monotonic_ns() - began_ns) / 1e9
         return f"{name}: {done_s:.0f} of {length_ns / 1e9:g} s" if length_ns else name
 
-    machines = read_machines(hosts) if hosts else (Machine(),)
+    machines = read_machines(hosts) if hosts else (LiveHost(),)
     plan = LivePlan(loaded, machines[: loaded.validators.count], links is LinkMode.EMULATED)
     with live_line(screen, line):
         both = compare(plan, lambda name, ns: phases.append((name, ns, time.monotonic_ns())))
@@ -250,7 +250,11 @@ def _warnings(both: SideBySide) -> Iterator[str]:
 def _cell(value: float | None, unit: str) -> str:
     from sim.settings.quantities import AtLeast
 
-    return "none" if value is None else "> " * isinstance(value, AtLeast) + amount(value, unit, 3)
+    return (
+        "none"
+        if value is None
+        else ("> " if isinstance(value, AtLeast) else "") + amount(value, unit, 3)
+    )
 
 
 def _print(screen: Console, both: SideBySide, links: LinkMode) -> None:

@@ -82,7 +82,7 @@ def calibrate(
     samples: Annotated[int, typer.Option(min=20, help="Signatures to time for each suite.")] = 200,
 ) -> None:
     """Time this machine's signatures and write a cost table for scenarios."""
-    from sim.record.store import write_text
+    from sim.record.folder.store import write_text
     from sim.world.crypto.costs import calibrate as measure
     from sim.world.crypto.costs import costs_text
 

@@ -48,7 +48,7 @@ def published(
     more than 25 % off is marked as a miss, which does not change the exit code.
     """
     from sim.experiments.published import TOLERANCE, TooFewBlocks, compare, compare_quirks, select
-    from sim.scenario.library import shipped
+    from sim.scenario.loading.library import shipped
 
     if quirks and overrides:
         raise UsageError("--quirks takes no --set: its model reads few of the settings")

@@ -20,7 +20,7 @@ from sim.study.progress import run_progress
 
 if TYPE_CHECKING:
     from sim.analysis.message_trace import Scene, Stretch
-    from sim.record.runs import Run
+    from sim.record.folder.runs import Run
     from sim.study.replay import ReplayComparison
 
 app = typer.Typer()
@@ -76,8 +76,8 @@ def replay(
     differ. The command prints each event with the state of every validator, lists the messages,
     and draws a space-time diagram (which needs the extra `report`).
     """
-    from sim.record.runs import open_run
-    from sim.record.stored_scenario import check_simulated
+    from sim.record.folder.runs import open_run
+    from sim.record.folder.stored_scenario import check_simulated
     from sim.study.replay import compare_replay
     from sim.study.replay import replay as run_again
 

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
     from sim.engine.run import RunOutcome
     from sim.monitor.verdict import VerdictLine
-    from sim.record.runs import Run
+    from sim.record.folder.runs import Run
     from sim.scenario.model import Scenario
 
 app = typer.Typer()
@@ -48,10 +48,10 @@ Json = Annotated[bool, typer.Option("--json", help="Print the data as JSON inste
 
 def print_glance(screen: Console, outcome: RunOutcome, scenario: Scenario | None) -> None:
     """Print the answer of a run or study that has just ended, its troubles and its main figures."""
-    from sim.analysis.answer import answer, answer_of
-    from sim.analysis.headlines import Headlines
     from sim.analysis.results import is_single, shown_replicate
-    from sim.record.runs import open_run
+    from sim.analysis.story.answer import answer, answer_of
+    from sim.analysis.story.headlines import Headlines
+    from sim.record.folder.runs import open_run
 
     if scenario is None or not any(result.tables for result in outcome.results):
         return
@@ -72,7 +72,7 @@ def _print_answer(screen: Console, sentences: Sequence[str]) -> None:
 
 def print_study_troubles(screen: Console, run: Run, scenario: Scenario | None) -> None:
     """Print in how many runs of a study the chain forked, halted, stalled or was overloaded."""
-    from sim.analysis.troubles import study_troubles
+    from sim.analysis.story.troubles import study_troubles
 
     if scenario is not None:
         _print_labelled(screen, study_troubles(run, scenario))
@@ -88,8 +88,8 @@ def print_verdict(screen: Console, outcome: RunOutcome) -> None:
 
     The last line has the time and memory that the run took, and its digest.
     """
-    from sim.analysis.expectations import with_remarks
-    from sim.analysis.overview import ENDINGS
+    from sim.analysis.story.expectations import with_remarks
+    from sim.analysis.story.overview import ENDINGS
     from sim.monitor.verdict import tally
 
     verdict, is_one = outcome.verdict, len(outcome.results) == 1
@@ -179,7 +179,7 @@ def show(
         raise UsageError("--table needs --csv or --json")
     if csv or json or Path(scenario).is_dir() or Path(scenario).name == "latest":
         from sim.analysis.frames import frame_of
-        from sim.record.runs import open_run
+        from sim.record.folder.runs import open_run
 
         if any((Path(scenario) / name).exists() for name in ("plan.json", "request.json")):
             _show_search(Path(scenario), csv, json)
@@ -190,7 +190,7 @@ def show(
         else:
             _show_run(run, metric or (), confidence)
         return
-    from sim.scenario.load import load_scenario
+    from sim.scenario.loading.load import load_scenario
 
     text = load_scenario(find(scenario), set_ or (), seed, replicates).to_yaml()
     if sys.stdout.isatty():
@@ -227,16 +227,16 @@ def _print_frame(frame: pl.DataFrame, csv: bool) -> None:
 
 
 def _show_run(run: Run, metrics: Sequence[str], confidence: float) -> None:
-    from sim.analysis.answer import answer
-    from sim.analysis.expectations import verdict_lines
-    from sim.analysis.overview import (
+    from sim.analysis.results import is_single, readable_scenario
+    from sim.analysis.story.answer import answer
+    from sim.analysis.story.expectations import verdict_lines
+    from sim.analysis.story.overview import (
         checkpoint_count,
         first_directory_lines,
         first_headlines,
         left_out,
         sobol_table,
     )
-    from sim.analysis.results import is_single, readable_scenario
 
     screen = console()
     screen.out(f"{run.path}: {run.state}, {run.verdict}")
@@ -267,7 +267,7 @@ def _show_run(run: Run, metrics: Sequence[str], confidence: float) -> None:
 
 def print_points(screen: Console, run: Run, metrics: Sequence[str], confidence: float) -> None:
     """Print the means of each point, and what is missing from them."""
-    from sim.analysis.overview import ENDINGS, left_out, point_table
+    from sim.analysis.story.overview import ENDINGS, left_out, point_table
 
     _print_table(screen, point_table(run, metrics, confidence, ROWS), 4)
     for line in left_out(run):
@@ -332,7 +332,7 @@ def compare(
     have no measured metric in common.
     """
     from sim.analysis.compare import compare as compare_runs
-    from sim.record.runs import open_run
+    from sim.record.folder.runs import open_run
 
     _check_format(csv, json)
     first, second, *further = map(open_run, (a, b, *(more or ())))

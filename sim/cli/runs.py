@@ -128,7 +128,7 @@ def _until_stopped(work: Callable[[], RunOutcome]) -> tuple[RunOutcome, int]:
 
 def _refuse_too_large(scenario: Scenario) -> None:
     """Raise UsageError for a run whose estimated memory is far above this machine's."""
-    from sim.scenario.estimate import memory_excess
+    from sim.scenario.notes.estimate import memory_excess
 
     if (excess := memory_excess(scenario)) is not None:
         raise UsageError(f"{excess}; --ignore-memory runs it anyway")
@@ -150,7 +150,7 @@ def resume(
     Complete replicates are kept if their tables still have the recorded digests. The others resume
     from their checkpoints. A checkpoint can execute code, so resume only runs that you trust.
     """
-    from sim.record.runs import check_resumable, open_run
+    from sim.record.folder.runs import check_resumable, open_run
     from sim.study.runner import resume_study
 
     asked = options.workers_of(workers, scheduler, time_limit, attempts)
@@ -176,7 +176,7 @@ def _supervise(
     `words` are the options that a later `resume` should repeat.
     """
     from sim.analysis.results import is_single, readable_scenario
-    from sim.record.runs import open_run
+    from sim.record.folder.runs import open_run
     from sim.study.workers import ExecutorLost
 
     screen = console()
@@ -222,8 +222,8 @@ def print_banner(screen: Console, scenario: Scenario) -> None:
     The box has the scenario's question without the explanations that follow it.
     """
     from sim.engine.untested import foreseen
-    from sim.scenario.data_notes import data_notes
-    from sim.scenario.warnings import warnings_of
+    from sim.scenario.notes.data_notes import data_notes
+    from sim.scenario.notes.warnings import warnings_of
 
     notes = [printable(note) for note in data_notes(scenario)]
     warnings = [f"warning: {warning}" for warning in warnings_of(scenario)]
@@ -253,7 +253,7 @@ def _print_quietly(outcome: RunOutcome, words: Sequence[str] = ()) -> None:
 def _print_end(
     screen: Console, outcome: RunOutcome, scenario: Scenario | None, words: Sequence[str] = ()
 ) -> None:
-    from sim.scenario.estimate import compile_advice
+    from sim.scenario.notes.estimate import compile_advice
 
     if scenario is not None and (advice := compile_advice(scenario, outcome.cpu_ns / 1e9)):
         screen.out(advice, style="yellow")

@@ -30,8 +30,8 @@ from sim.cli.options import Overrides
 from sim.cli.terminal import console, plural, print_data
 from sim.escapes import printable
 from sim.extras import install_command
-from sim.scenario import library
-from sim.scenario.library import (
+from sim.scenario.loading import library
+from sim.scenario.loading.library import (
     FOLDER,
     files_of,
     find_folder,
@@ -78,8 +78,8 @@ def load(
     replicates: int | None = None,
 ) -> Scenario:
     """Load a scenario by path or name. Raises UsageError if this machine has too little memory."""
-    from sim.scenario.estimate import memory_shortage
-    from sim.scenario.load import load_scenario
+    from sim.scenario.loading.load import load_scenario
+    from sim.scenario.notes.estimate import memory_shortage
     from sim.world.memory import machine_memory_bytes
 
     path = find(scenario)
@@ -95,8 +95,8 @@ def parts_of(protocol: str) -> dict[str, Any]:
 
     For a scenario file, the user-defined attacks, faults and monitors that it names are included.
     """
-    from sim.scenario import own
-    from sim.scenario.protocols import Protocol
+    from sim.scenario.loading import own
+    from sim.scenario.sections.protocols import Protocol
     from sim.settings.errors import ScenarioErrors
     from sim.settings.fields import kinds_of, to_plain
     from sim.settings.own import OwnKind, is_own
@@ -133,7 +133,7 @@ def print_found(screen: Console, scenario: str) -> None:
 
 def size_of(scenario: Scenario, *, needs: bool = True) -> str:
     """Return the size of a scenario in one line, importing the model only when it is called."""
-    from sim.scenario import outline
+    from sim.scenario.notes import outline
 
     return outline.size_of(scenario, needs=needs)
 
@@ -171,11 +171,11 @@ def check(
 def _print_checked(screen: Console, name: str, loaded: Scenario) -> int:
     """Print what `check` says of a valid scenario, and return its exit code."""
     from sim.engine.untested import foreseen
-    from sim.scenario.data_notes import data_notes
-    from sim.scenario.inputs import input_files
-    from sim.scenario.offered import offered
-    from sim.scenario.stake_notes import file_notes
-    from sim.scenario.warnings import warnings_of
+    from sim.scenario.loading.inputs import input_files
+    from sim.scenario.notes.data_notes import data_notes
+    from sim.scenario.notes.offered import offered
+    from sim.scenario.notes.stake_notes import file_notes
+    from sim.scenario.notes.warnings import warnings_of
 
     code = MET
     traffic = "".join(f"about {count:,} {what}, " for what, count in offered(loaded).items())
@@ -217,7 +217,7 @@ def list_(
 
 def _list(screen: Console, folder: Path) -> int:
     """Print the title, question and size of each scenario in a folder, then its subfolders."""
-    from sim.scenario.load import load_scenario
+    from sim.scenario.loading.load import load_scenario
     from sim.settings.errors import ScenarioErrors
 
     inside = subfolders(folder)
@@ -320,7 +320,7 @@ def new(
     data = validators or latency
     if sum(map(bool, (notebook, protocol, data))) > 1:
         own = "--validators" if validators else "--latency"
-        first, second, *_ = ["--notebook"] * notebook + ["--protocol"] * bool(protocol) + [own]
+        first, second, *_ = ["--notebook"] * notebook + (["--protocol"] if protocol else []) + [own]
         raise UsageError(f"{first} and {second} cannot be combined; use one at a time")
     if (measures or unit or places) and latency is None:
         raise UsageError("--measures, --unit and --places describe --latency; name that file")
@@ -334,7 +334,7 @@ def new(
         file = file.with_name(f"{file.name}.ipynb")
     file = file if file.suffix else file.with_name(f"{file.name}.yaml")
     if data is not None:
-        from sim.scenario.own_network import network_text
+        from sim.scenario.files.own_network import network_text
 
         text = network_text(
             file.parent, validators, latency, measures=measures, unit=unit, coordinates=places

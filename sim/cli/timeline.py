@@ -18,7 +18,7 @@ from sim.cli.terminal import WIDE, console, figures, table
 if TYPE_CHECKING:
     import polars as pl
 
-    from sim.record.runs import Run
+    from sim.record.folder.runs import Run
 
 app = typer.Typer()
 
@@ -49,7 +49,7 @@ def timeline(
     --threats, the exit code is 1 if a scenario does not meet its expectations.
     """
     from sim.analysis.timeline import timeline_frame
-    from sim.record.runs import open_run
+    from sim.record.folder.runs import open_run
 
     if bool(runs) == (threats is not None):
         raise UsageError("name either runs, or a folder of scenarios with --threats")
@@ -70,7 +70,7 @@ def timeline(
 def _run_folder(screen: Console, folder: Path, out: Path, missed: list[str]) -> list[Run]:
     """Run every scenario of a folder; add those that miss their expectations to `missed`."""
     from sim.engine.run import run
-    from sim.record.runs import open_run
+    from sim.record.folder.runs import open_run
 
     files = files_in(folder)
     # All files are checked first, so that a mistake in the last one wastes no runs.

@@ -23,7 +23,7 @@ def verify(run: options.RunFolder, no_code: NoCode = False) -> int:
     run's copy of an input file, has changed since the run. It is also 3 if the tables differ and
     the run was made with other versions of creto-sim, Python or a library.
     """
-    from sim.record.runs import open_run
+    from sim.record.folder.runs import open_run
     from sim.study import verify as study
 
     first = open_run(run)

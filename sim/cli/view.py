@@ -37,7 +37,7 @@ def view(
     the validators. It is one HTML file, and works offline. This command needs the extra `view`.
     """
     from sim.export.viewer.page import write_viewer
-    from sim.record.runs import open_run
+    from sim.record.folder.runs import open_run
 
     from_ns = None if from_ is None else duration_ns("--from", from_)
     to_ns = None if to is None else duration_ns("--to", to)

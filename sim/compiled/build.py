@@ -31,7 +31,7 @@ _ENTRIES_FILE = "entries.c"
 _ARRAYS = "vecs"
 """The folder of mypyc's C files for `vec`."""
 _FLAGS = ("-fwrapv", "-fno-strict-aliasing", "-fvisibility=hidden", "-DNDEBUG", "-g0")
-_ELF_FLAGS = ("-fno-plt", "-fno-semantic-interposition") * (sys.platform == "linux")
+_ELF_FLAGS = ("-fno-plt", "-fno-semantic-interposition") if sys.platform == "linux" else ()
 """Nearly every line calls into Python; these flags make the calls direct instead of via the PLT."""
 _LINES_SHOWN = 20
 

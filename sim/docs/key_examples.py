@@ -10,7 +10,7 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
-from sim.docs.keys import OWN, Key, Schema, item_schema
+from sim.docs.keys import OWN, DocumentedKey, Schema, item_schema
 
 _WIDTH = 76
 
@@ -31,14 +31,14 @@ def data_files() -> dict[str, str]:
     return _stated()["files"]
 
 
-def _look_up(table: str, key: Key, shortest: int = 1) -> Any:
+def _look_up(table: str, key: DocumentedKey, shortest: int = 1) -> Any:
     """Return a table's entry for the longest suffix of a key's path, or None if it has none."""
     steps = ["", *key.path.split(".")]
     ends = (".".join(steps[first:]) for first in range(len(steps) - shortest + 1))
     return next((_stated()[table][end] for end in ends if end in _stated()[table]), None)
 
 
-def value_of(key: Key) -> Any:
+def value_of(key: DocumentedKey) -> Any:
     """Return a value for a key: the stated one, else its default, else the simplest that fits."""
     has_default = key.default not in (None, [], {})
     if key.is_kind:
@@ -61,7 +61,7 @@ def _simplest(schema: Schema) -> Any:
     return schema.get("const", schema.get("minimum", schema.get("type") == "boolean" or "example"))
 
 
-def _map(key: Key, schema: Schema) -> dict[str, Any]:
+def _map(key: DocumentedKey, schema: Schema) -> dict[str, Any]:
     """Return the keys that a map needs beyond those of the base scenario."""
     if key.parent is None:
         return {}
@@ -73,7 +73,7 @@ def _map(key: Key, schema: Schema) -> dict[str, Any]:
     return needed | (_look_up("inside", key) or {})
 
 
-def _around(key: Key, value: Any) -> Any:
+def _around(key: DocumentedKey, value: Any) -> Any:
     """Return the value of a key's parent in which the key has `value`."""
     parent = key.parent
     assert parent is not None
@@ -88,7 +88,7 @@ def _around(key: Key, value: Any) -> Any:
     return value
 
 
-def example_of(key: Key) -> dict[str, Any]:
+def example_of(key: DocumentedKey) -> dict[str, Any]:
     """Return the part of a scenario that sets a key, with the other settings that it depends on."""
     value, needs = value_of(key), dict[str, Any]()
     while key.parent is not None:

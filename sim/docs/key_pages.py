@@ -8,7 +8,7 @@ from typing import Any
 
 from sim.docs.entries import Entry, anchor, code, first_sentence, paragraphs, sentence
 from sim.docs.key_examples import as_yaml, example_of, inline, value_of
-from sim.docs.keys import Key, root
+from sim.docs.keys import DocumentedKey, root
 
 COMMON = {
     "adversaries.silent.nodes": "selection of validators",
@@ -24,7 +24,7 @@ COMMON = {
 OWN_PAGES = {"faults": "faults.md", "adversaries": "attacks.md"}
 
 
-def entry_of(key: Key, links: Mapping[str, str] | None = None) -> Entry:
+def entry_of(key: DocumentedKey, links: Mapping[str, str] | None = None) -> Entry:
     """Return the entry of a key or a kind. `links` describes the maps of its children by name."""
     links = links or {}
     heads: tuple[str, ...] = ("Key", "Description", "Default")
@@ -50,7 +50,7 @@ def entry_of(key: Key, links: Mapping[str, str] | None = None) -> Entry:
     )
 
 
-def _maps_of(key: Key) -> str:
+def _maps_of(key: DocumentedKey) -> str:
     """Describe the maps that a key takes by their kinds or their keys."""
     if key.has_kinds:
         return f"a map whose `kind` is one of {code(*key.children)}"
@@ -58,7 +58,7 @@ def _maps_of(key: Key) -> str:
     return f"a map with one of the keys {code(*choices)}" if choices else "a map"
 
 
-def _default(key: Key, *, with_example: bool = True) -> str:
+def _default(key: DocumentedKey, *, with_example: bool = True) -> str:
     """Return a key's default, or for a key without one, whether it is required and an example."""
     if key.default is not None:
         is_section = isinstance(key.default, dict) and len(key.maps) == 1
@@ -73,7 +73,7 @@ class KeyPages:
     """Lays out the sections of the pages, so that a map that many keys take is described once."""
 
     def __init__(self) -> None:
-        self._homes: dict[Key, str] = {}
+        self._homes: dict[DocumentedKey, str] = {}
         self._titles = {root().at(path): title for path, title in COMMON.items()}
         self._described: dict[str, str] = {}
         for key in self._titles:
@@ -84,13 +84,13 @@ class KeyPages:
         """Return the sections of one page."""
         return paragraphs(*self._sections(page))
 
-    def _place(self, key: Key, page: str) -> None:
+    def _place(self, key: DocumentedKey, page: str) -> None:
         page = self._homes[key] = OWN_PAGES.get(key.path, page)
         for child in key.children.values():
             if child.is_kind or (child.children and self._home_of(child) is None):
                 self._place(child, page)
 
-    def _home_of(self, key: Key) -> Key | None:
+    def _home_of(self, key: DocumentedKey) -> DocumentedKey | None:
         """Return the key whose section describes the maps that `key` takes, if there is one."""
         if key in self._homes:
             return key
@@ -101,18 +101,18 @@ class KeyPages:
                 return other
         return None
 
-    def _heading(self, key: Key) -> str:
+    def _heading(self, key: DocumentedKey) -> str:
         if key in self._titles:
             return sentence(self._titles[key]).rstrip(".")
         if key.parent in self._titles:
             return code(key.name)
         return code(key.path) if key.parent else "Top level"
 
-    def _target(self, key: Key, page: str) -> str:
+    def _target(self, key: DocumentedKey, page: str) -> str:
         home = self._homes[key]
         return ("" if home == page else home) + anchor(self._heading(key))
 
-    def _link(self, key: Key, page: str) -> str:
+    def _link(self, key: DocumentedKey, page: str) -> str:
         """Return the words for a key's maps, as a link to their section."""
         home = self._home_of(key)
         assert home is not None
@@ -142,7 +142,7 @@ class KeyPages:
             heading = f"{'##' if is_main else '###'} {self._heading(key)}"
             yield replace(entry, **changes).markdown(heading)
 
-    def _without_repeats(self, kind: Key, entry: Entry, page: str) -> dict[str, Any]:
+    def _without_repeats(self, kind: DocumentedKey, entry: Entry, page: str) -> dict[str, Any]:
         """Replace the rows that an earlier kind of the same key has too by links to that kind."""
         assert kind.parent is not None
         rows, earlier = [], dict[str, list[str]]()
@@ -153,7 +153,7 @@ class KeyPages:
                 rows.append(row)
             else:
                 earlier.setdefault(first, []).append(
-                    row[0] + " (required)" * ("required" in row[2])
+                    row[0] + (" (required)" if "required" in row[2] else "")
                 )
         facts = [(f"Keys as in {link}", ", ".join(names)) for link, names in earlier.items()]
         return {"rows": rows, "facts": facts}

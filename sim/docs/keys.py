@@ -27,12 +27,12 @@ _MOST_CHOICES = 16
 
 
 @dataclass(frozen=True, eq=False)
-class Key:
+class DocumentedKey:
     """A key of a scenario file, or one kind of the maps that a key can hold."""
 
     name: str
     schema: Schema
-    parent: Key | None = None
+    parent: DocumentedKey | None = None
     owner: Schema | None = None
     """The schema of the map that has this key. A kind has none."""
     text: str = ""
@@ -70,11 +70,11 @@ class Key:
         return self.default is None and self.name in (self.owner or {}).get("required", ())
 
     @cached_property
-    def children(self) -> dict[str, Key]:
+    def children(self) -> dict[str, DocumentedKey]:
         """The kinds that the key can hold, or else the keys of its map."""
         if self.has_kinds:
             return {
-                name: Key(name, each, self, text=each.get("description", ""))
+                name: DocumentedKey(name, each, self, text=each.get("description", ""))
                 for each in self.maps
                 for name in _kind_names(each)
             }
@@ -83,7 +83,7 @@ class Key:
             del names["kind"]
         return {name: self._child(name) for name in names}
 
-    def _child(self, name: str) -> Key:
+    def _child(self, name: str) -> DocumentedKey:
         owners = [each for each in self.maps if name in each["properties"]]
         schema, *others = (each["properties"][name] for each in owners)
         text, default = schema.get("description", ""), schema.get("default")
@@ -92,15 +92,15 @@ class Key:
             default = self.default.get(name, default)
         if len(self.maps) > 1 and len(owners) == 1 and name == next(iter(owners[0]["properties"])):
             text = f"{owners[0].get('description', '')} {text}"
-        return Key(name, schema, self, owners[0], text, default, tuple(others))
+        return DocumentedKey(name, schema, self, owners[0], text, default, tuple(others))
 
-    def descendants(self) -> Iterator[Key]:
+    def descendants(self) -> Iterator[DocumentedKey]:
         """Yield all keys and kinds below this one, parents first."""
         for child in self.children.values():
             yield child
             yield from child.descendants()
 
-    def at(self, path: str) -> Key:
+    def at(self, path: str) -> DocumentedKey:
         """Return the key at a dotted path below this one."""
         first, _, rest = path.partition(".")
         return self.children[first].at(rest) if rest else self.children[first]
@@ -123,7 +123,7 @@ class Key:
 
 
 @cache
-def root() -> Key:
+def root() -> DocumentedKey:
     """Return the top level of a scenario file."""
     schema = json.loads(committed_text(), parse_float=Decimal)
     # The schema requires little, because a file may take the rest from the one that it extends.
@@ -135,7 +135,7 @@ def root() -> Key:
             if item.default is item.default_factory is MISSING
         ]
     schema["required"].remove("name")
-    return Key("", schema)
+    return DocumentedKey("", schema)
 
 
 def _maps(schema: Schema) -> Iterator[Schema]:

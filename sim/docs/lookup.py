@@ -12,7 +12,7 @@ from typing import NamedTuple
 from sim.docs import result_entries
 from sim.docs.entries import Entry, code, first_sentence, paragraphs
 from sim.docs.key_pages import entry_of
-from sim.docs.keys import Key, root
+from sim.docs.keys import DocumentedKey, root
 
 _MOST_SHOWN = 3
 """Up to this many entries are shown in full. More are listed by name."""
@@ -111,12 +111,12 @@ def _candidates() -> Iterator[_Candidate]:
             yield _Candidate(names, partial(replace, entry))
 
 
-def _without_kinds(key: Key) -> str:
+def _without_kinds(key: DocumentedKey) -> str:
     """Return the path of a key as `--set` takes it, which leaves out the kinds above the key."""
     steps = [key.name]
     while key.parent is not None and key.parent.parent is not None:
         key = key.parent
-        steps += [key.name] * (not key.is_kind)
+        steps += [key.name] if not key.is_kind else []
     return ".".join(reversed(steps))
 
 

@@ -28,10 +28,10 @@ from sim.experiments.partition_recovery import measure_healing
 from sim.experiments.phase_diagram import measure_phase
 from sim.experiments.protocols import measure_protocols
 from sim.experiments.validation.systems import growths
-from sim.record.runs import Run, open_run
-from sim.record.store import write_frame, write_text
-from sim.scenario.library import shipped
-from sim.scenario.load import load_scenario
+from sim.record.folder.runs import Run, open_run
+from sim.record.folder.store import write_frame, write_text
+from sim.scenario.loading.library import shipped
+from sim.scenario.loading.load import load_scenario
 from sim.scenario.model import Scenario
 from sim.search.capacity.search import capacity
 from sim.search.plan.result import ANSWER, REQUEST

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from sim.docs.entries import Entry, code, sentence
-from sim.record.summary import METRICS, RunMetric
-from sim.record.tables import TABLES, Column, Table
-from sim.scenario.alerts import shipped_rules
-from sim.scenario.checks import DIMENSION, measured_name
+from sim.record.metrics.summary import METRICS, RunMetric
+from sim.record.tables.definitions import TABLES, Column, TableDefinition
+from sim.scenario.sections.alerts import shipped_rules
+from sim.scenario.sections.checks import DIMENSION, measured_name
 from sim.settings import alerting
 from sim.settings.fields import to_plain
 
@@ -32,12 +32,13 @@ def tables() -> list[Entry]:
     return [_table(table) for table in TABLES.values()]
 
 
-def _table(table: Table) -> Entry:
+def _table(table: TableDefinition) -> Entry:
     detail = table.detail != "rounds"
     return Entry(
         name=table.name,
         category="table",
-        text=table.meaning + f" It is recorded from `record.detail: {table.detail}` on." * detail,
+        text=table.meaning
+        + (f" It is recorded from `record.detail: {table.detail}` on." if detail else ""),
         heads=("Column", "Description", "Type"),
         rows=[(code(each.name), _meaning(each), _type(each)) for each in table.columns],
     )
@@ -58,11 +59,11 @@ def columns() -> list[Entry]:
 
 
 def _meaning(column: Column) -> str:
-    return sentence(column.meaning) + f" Values: {code(*column.values)}." * bool(column.values)
+    return sentence(column.meaning) + (f" Values: {code(*column.values)}." if column.values else "")
 
 
 def _type(column: Column) -> str:
-    parts = (_TYPES[column.dtype], _MERGED[column.merge], "not in digests" * column.wall)
+    parts = (_TYPES[column.dtype], _MERGED[column.merge], ("not in digests" if column.wall else ""))
     return ", ".join(filter(None, parts))
 
 
@@ -123,7 +124,7 @@ def alert_metrics() -> list[Entry]:
         Entry(
             name=metric.name,
             category="metric for alert rules",
-            text=sentence(metric.meaning) + f" Needs {code(metric.part)}." * bool(metric.part),
+            text=sentence(metric.meaning) + (f" Needs {code(metric.part)}." if metric.part else ""),
             facts=[
                 ("Type", "counter" if metric.counter else f"gauge ({metric.dimension})"),
                 ("One series per", metric.label or "run"),

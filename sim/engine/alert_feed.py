@@ -14,7 +14,7 @@ import numpy as np
 
 from sim.engine.row_stream import RowStream
 from sim.engine.validators.chain_rows import ChainRows
-from sim.engine.validators.impairment import Machine
+from sim.engine.validators.impairment import ImpairedValidator
 from sim.engine.validators.node import Node
 from sim.engine.validators.servers import Servers
 from sim.monitor.alerts import GRID_NS, AlertEvaluator, Sample
@@ -22,9 +22,9 @@ from sim.monitor.monitors import Monitors
 from sim.protocol.chain import Chain
 from sim.protocol.types import Block
 from sim.protocol.units import PPM
-from sim.record.histogram import bucket_edges
-from sim.scenario.alerts import block_interval_ns
+from sim.record.metrics.histogram import bucket_edges
 from sim.scenario.model import Scenario
+from sim.scenario.sections.alerts import block_interval_ns
 from sim.settings.alerting import METRIC
 from sim.world.agents.kinds import KINDS, REASONS, STATION_CLASSES
 
@@ -244,7 +244,7 @@ class AlertFeed:
 
     def _struck(self, nodes: Sequence[Node]) -> None:
         """Set the metrics of impaired disks, unreachable key services and signing delays."""
-        struck = [node.validator for node in nodes if isinstance(node.validator, Machine)]
+        struck = [node.validator for node in nodes if isinstance(node.validator, ImpairedValidator)]
         self.gauge("disks_struck", sum(not core.disk.sound for core in struck))
         self.gauge("keys_out_of_reach", sum(core.unsigned > 0 for core in struck))
         before, took_ns = self._signed, sum(core.signing_ns for core in struck)

@@ -6,9 +6,9 @@ from collections.abc import Container
 
 from sim.engine.machine_use import MachineAccount
 from sim.engine.validators.servers import LEADER
-from sim.record.asked import asked_metric
-from sim.record.summary import Metrics
-from sim.scenario.checks import UTILISATIONS, MetricCheck, ShareCheck, summary_name
+from sim.record.metrics.asked import asked_metric
+from sim.record.metrics.summary import Metrics
+from sim.scenario.sections.checks import UTILISATIONS, MetricCheck, ShareCheck, summary_name
 from sim.settings.labels import labelled
 
 _NO_SERVERS = ("admission", "shared core")

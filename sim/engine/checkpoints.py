@@ -25,11 +25,11 @@ from sim.compiled.finder import core
 from sim.engine.build import Replicate
 from sim.engine.image import DamagedImage, read_image, write_image
 from sim.engine.own_code import own_modules
+from sim.record.folder.runs import RunError
+from sim.record.folder.signatures import sign_checkpoint
+from sim.record.folder.store import write_json
 from sim.record.machine import cpu_time_ns
-from sim.record.recorder import Recorder
-from sim.record.runs import RunError
-from sim.record.signatures import sign_checkpoint
-from sim.record.store import write_json
+from sim.record.tables.recorder import Recorder
 from sim.scenario.model import Scenario
 from sim.settings.own import forget_used_files
 from sim.settings.own_state import restore, state_of

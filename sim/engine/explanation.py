@@ -11,7 +11,7 @@ from sim.monitor.base import Violation
 from sim.monitor.progress import Liveness
 from sim.monitor.stall import explain_stall
 from sim.monitor.verdict import Explanation
-from sim.scenario.fault_model import excuse
+from sim.scenario.notes.fault_model import excuse
 
 _RULES_NAMED = 6
 
@@ -22,7 +22,7 @@ def explanation_of(world: Replicate, violations: Sequence[Violation]) -> Explana
     why = "" if first_ns is None else excuse(world.scenario, first_ns)
     rules = _unused_rules(world)
     unused = ", ".join(rules[:_RULES_NAMED])
-    unused += f" and {len(rules) - _RULES_NAMED:,} more" * (len(rules) > _RULES_NAMED)
+    unused += f" and {len(rules) - _RULES_NAMED:,} more" if len(rules) > _RULES_NAMED else ""
     return Explanation(why, _stall(world, violations), unused and f"{unused} never applied")
 
 

@@ -11,14 +11,14 @@ from sim.engine.persistence import EarlierRun
 from sim.engine.validators.protocol_parameters import ledger_parameters
 from sim.faults.places import in_place
 from sim.protocol.ledger import GenesisAccount, Ledger
-from sim.record.recorder import Sink
-from sim.record.tables import table_of
-from sim.scenario.exposure import genesis_stakes
+from sim.record.tables.definitions import table_of
+from sim.record.tables.recorder import Sink
 from sim.scenario.hardware import hardware_of
 from sim.scenario.model import Scenario
-from sim.scenario.stake_notes import voting_weights
+from sim.scenario.notes.exposure import genesis_stakes
+from sim.scenario.notes.stake_notes import voting_weights
+from sim.scenario.sections.validators import DEALT_STAKES, Validators
 from sim.scenario.sybils import with_newcomers
-from sim.scenario.validators import DEALT_STAKES, Validators
 from sim.settings.labels import LabelColumns, labelled
 from sim.settings.selection import (
     ByCount,

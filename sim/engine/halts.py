@@ -19,12 +19,12 @@ from sim.engine.build import Replicate
 from sim.engine.faults.resolve import fault_injections
 from sim.engine.faults.rollouts import RolloutState
 from sim.engine.validators.node import Node, core_of
-from sim.faults.machine import Disk
+from sim.faults.machine import FaultyDisk
 from sim.protocol.hosting.replica import Replica
 from sim.protocol.types import EpochParameters
 from sim.protocol.units import PPM
 from sim.protocol.validator import Validator
-from sim.record.summary import Standing
+from sim.record.metrics.summary import ChainState
 from sim.settings.own import is_own
 from sim.world.network.links import CORRUPT, DROP, FOREVER_NS, PPB, LinkRule, LinkRules, stopped
 
@@ -32,7 +32,7 @@ _BLOCKS_IN_FLIGHT = 3
 """Votes that were sent before a quorum was lost can still commit at most this many blocks."""
 
 
-def standing(world: Replicate) -> Standing:
+def standing(world: Replicate) -> ChainState:
     """Return how much weight can still sign together, and whether the chain has halted."""
     losses = _Losses(world)
     groups = _connected(world, losses)
@@ -40,7 +40,7 @@ def standing(world: Replicate) -> Standing:
     signing, quorum, epoch = max(shares, key=lambda each: each[0] - each[1])
     halted = signing < quorum and _is_final(world, epoch, losses)
     total, since_ns = epoch.weights.total, world.chain_rows.last_commit_ns
-    return Standing(signing * PPM // total, quorum * PPM // total, since_ns if halted else None)
+    return ChainState(signing * PPM // total, quorum * PPM // total, since_ns if halted else None)
 
 
 class _PermanentFaults:
@@ -53,7 +53,7 @@ class _PermanentFaults:
     def __init__(self) -> None:
         self.down: set[int] = set()
         self.without_keys: set[int] = set()
-        self.disks: defaultdict[int, Disk] = defaultdict(lambda: Disk(0))
+        self.disks: defaultdict[int, FaultyDisk] = defaultdict(lambda: FaultyDisk(0))
 
     def crash(self, node: int, *, on: bool, amnesia: bool = False) -> None:
         (self.down.add if on else self.down.discard)(node)
@@ -61,7 +61,7 @@ class _PermanentFaults:
     def stop_signing(self, node: int, *, on: bool) -> None:
         (self.without_keys.add if on else self.without_keys.discard)(node)
 
-    def disk(self, node: int) -> Disk:
+    def disk(self, node: int) -> FaultyDisk:
         return self.disks[node]
 
     def by_region(self, nodes: tuple[int, ...]) -> list[tuple[int, ...]]:

@@ -22,7 +22,7 @@ import numpy as np
 from sim.compiled.finder import blank, is_native
 from sim.protocol.fork_detector import NODE_FIELDS, TreeNode
 from sim.protocol.types import PayloadRef, Vote
-from sim.record.store import whole_file
+from sim.record.folder.store import whole_file
 from sim.world.pages import fresh_bytes
 
 _CHUNK = 1 << 18

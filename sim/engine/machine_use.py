@@ -20,9 +20,9 @@ import polars as pl
 from sim.engine.genesis import validator_regions
 from sim.engine.validators.servers import LEADER, WHOLE, Servers
 from sim.protocol.units import PPM, SECOND_NS
-from sim.record.outcomes import Tables
-from sim.record.runs import NotRecorded
-from sim.record.tables import table_of
+from sim.record.folder.runs import NotRecorded
+from sim.record.metrics.outcomes import Tables
+from sim.record.tables.definitions import table_of
 from sim.scenario.model import Scenario
 
 WARM_UP_SHARE = 0.2

@@ -10,8 +10,8 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from sim.record.folder.runs import replicate_folder
 from sim.record.rocks import FOLDER, Kept, RocksStore, StoreError
-from sim.record.runs import replicate_folder
 from sim.scenario.model import Scenario
 from sim.settings.input_files import as_input
 from sim.world.compliance.merkle import MerkleTree

@@ -15,11 +15,11 @@ from sim.engine.garbage import rare_collections
 from sim.engine.run import TICK_NS, is_large, judged, recording_of
 from sim.monitor.base import Violation
 from sim.monitor.verdict import Verdict
-from sim.record.closed import ClosedTables
-from sim.record.digests import TableDigest, replicate_digest, run_digest
 from sim.record.forks import refuse_broken_fork
-from sim.record.recorder import MemoryRecorder, Sink
-from sim.record.steps import end_step, stepped
+from sim.record.tables.closed import ClosedTables
+from sim.record.tables.digests import TableDigest, replicate_digest, run_digest
+from sim.record.tables.recorder import MemoryRecorder, Sink
+from sim.record.tables.steps import end_step, stepped
 from sim.scenario.model import Scenario
 
 

@@ -26,9 +26,9 @@ from sim.protocol.hosting.replica import Replica
 from sim.protocol.ledger import Ledger
 from sim.protocol.types import EpochParameters
 from sim.protocol.validator import Validator
-from sim.scenario import protocols
 from sim.scenario.hardware import hardware_of
 from sim.scenario.model import Scenario
+from sim.scenario.sections import protocols
 from sim.settings.own import forget_used_files
 from sim.world.chance import Chance
 from sim.world.crypto.costs import CostModel, load_costs

@@ -6,7 +6,7 @@ from collections import defaultdict
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, TypeAlias
 
-from sim.record.recorder import Sink
+from sim.record.tables.recorder import Sink
 
 Listeners: TypeAlias = defaultdict[str, list[Callable[[Any], None]]]
 """The listeners of each table."""

@@ -15,7 +15,7 @@ from sim.engine.faults.resolve import fault_injections
 from sim.engine.genesis import Census, census_of
 from sim.faults.base import TimedFault, ValidatorFault
 from sim.scenario.model import Scenario
-from sim.scenario.protocols import Creto
+from sim.scenario.sections.protocols import Creto
 from sim.world.chance import Chance
 
 if TYPE_CHECKING:
@@ -48,8 +48,8 @@ def foreseen(scenario: Scenario) -> list[str]:
     points = scenario.points()
     runs = list(islice(product(range(scenario.replicates), points), _RUNS_FORESEEN))
     for number, point in runs:
-        where = f" at point {point.index}" * (len(points) > 1)
-        where += f" in replicate {number}" * (scenario.replicates > 1)
+        where = f" at point {point.index}" if len(points) > 1 else ""
+        where += f" in replicate {number}" if scenario.replicates > 1 else ""
         for sentence in _foreseen(point.scenario, number):
             found.setdefault(sentence, []).append(where)
     return [text if len(at) == len(runs) else f"{text}, first{at[0]}" for text, at in found.items()]

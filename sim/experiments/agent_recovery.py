@@ -12,7 +12,7 @@ import numpy as np
 
 from sim.engine.agents.parameters import plane_of
 from sim.protocol.units import PPM
-from sim.record.availability import LEFT_BEHIND
+from sim.record.metrics.availability import LEFT_BEHIND
 from sim.scenario.model import Scenario
 from sim.world.agents.kinds import GRID_NS
 from sim.world.agents.population import Neighbours

@@ -15,11 +15,11 @@ from sim.analysis.replicate import RunData
 from sim.engine.run import run
 from sim.plots.attacks import attack_table, attackers, owned_share
 from sim.protocol.units import SECOND_NS
-from sim.record.runs import open_run
-from sim.record.unfinished import commits_ns
-from sim.scenario.checks import Safety
-from sim.scenario.load import scenario_of
+from sim.record.folder.runs import open_run
+from sim.record.metrics.unfinished import commits_ns
+from sim.scenario.loading.load import scenario_of
 from sim.scenario.model import Scenario
+from sim.scenario.sections.checks import Safety
 from sim.settings.quantities import AtLeast
 
 

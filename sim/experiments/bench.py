@@ -28,11 +28,11 @@ from sim.engine.reference.plane import Reference
 from sim.engine.run import Progress, rare_collections, run
 from sim.protocol.units import SECOND_NS
 from sim.record.machine import peak_memory_bytes
-from sim.record.recorder import NullRecorder
-from sim.scenario.load import load_scenario
+from sim.record.tables.recorder import NullRecorder
+from sim.scenario.loading.load import load_scenario
 from sim.scenario.model import Scenario
-from sim.scenario.protocols import Pbft
-from sim.scenario.sections import Consensus, EqualStake
+from sim.scenario.sections.chain import Consensus, EqualStake
+from sim.scenario.sections.protocols import PbftSettings
 from sim.settings.selection import Random
 from sim.world.chance import Chance
 
@@ -204,7 +204,7 @@ def measure_pbft(
 ) -> ConsensusSpeed:
     """Measure PBFT with the same placement, which sends n^2 prepares and commits per block."""
     patient = Consensus(timer_base_ns=10 * SECOND_NS)
-    asked = validators_alone(validators, consensus=patient, protocol=Pbft(kind="pbft"))
+    asked = validators_alone(validators, consensus=patient, protocol=PbftSettings(kind="pbft"))
     equal = replace(asked.validators, stake=EqualStake())
     return measure_validators(replace(asked, validators=equal), seconds, warm_up_s)
 

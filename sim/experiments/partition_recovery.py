@@ -25,10 +25,10 @@ from sim.protocol.pacemaker import ConsensusParameters, healing_ns
 from sim.protocol.types import ValidatorId
 from sim.protocol.units import PPM
 from sim.protocol.validator import Validator
-from sim.record.recorder import NullRecorder
-from sim.scenario.checks import Safety
+from sim.record.tables.recorder import NullRecorder
 from sim.scenario.model import Scenario
-from sim.scenario.sections import Consensus, Network, Validators
+from sim.scenario.sections.chain import Consensus, NetworkSettings, Validators
+from sim.scenario.sections.checks import Safety
 from sim.settings.fields import Placement
 from sim.settings.selection import Ids, IdsEnd
 
@@ -135,7 +135,7 @@ def _scenario(length_ns: int, down: tuple[int, ...], seed: int) -> Scenario:
         question="When is the next commit?",
         seed=seed,
         duration_ns=healed_ns + PATIENCE_NS,
-        network=Network(bandwidth_bits_per_s=10**9),
+        network=NetworkSettings(bandwidth_bits_per_s=10**9),
         validators=Validators(
             count=VALIDATORS, placement=Placement(("aws:us-gov-west-1", "aws:us-gov-east-1"))
         ),

@@ -29,10 +29,10 @@ from sim.monitor.binomial import interval_ppm
 from sim.protocol.adaptive_quorum import LEVELS, quorum_weight
 from sim.protocol.types import WEIGHT_UNIT
 from sim.protocol.units import SECOND_NS
-from sim.record.recorder import NullRecorder
-from sim.scenario.checks import Safety
+from sim.record.tables.recorder import NullRecorder
 from sim.scenario.model import Scenario
-from sim.scenario.sections import Consensus, Network, Quorum, Validators
+from sim.scenario.sections.chain import Consensus, NetworkSettings, Quorum, Validators
+from sim.scenario.sections.checks import Safety
 from sim.settings.fields import Placement
 from sim.settings.selection import Random
 
@@ -211,7 +211,7 @@ def scenario(unit: DiagramTask) -> Scenario:
         question="Does it break?",
         seed=unit.seed,
         duration_ns=DURATION_NS,
-        network=Network(bandwidth_bits_per_s=10**9),
+        network=NetworkSettings(bandwidth_bits_per_s=10**9),
         validators=Validators(
             count=unit.validators, placement=Placement(("aws:us-gov-west-1",)), candidates=None
         ),

@@ -19,20 +19,20 @@ from sim.engine.probe import Probe
 from sim.experiments.axes import plain_numbers, protocol_look
 from sim.experiments.base import ShortTable, short_table
 from sim.plots.style import new_figure, style
-from sim.record.recorder import NullRecorder
-from sim.scenario.checks import Safety
+from sim.record.tables.recorder import NullRecorder
 from sim.scenario.model import Scenario
-from sim.scenario.protocols import (
+from sim.scenario.sections.chain import Consensus, Crypto, NetworkSettings, Validators, Workers
+from sim.scenario.sections.checks import Safety
+from sim.scenario.sections.protocols import (
     CRETO,
     Constant,
-    HotStuff,
-    Pbft,
+    HotStuffSettings,
+    PbftSettings,
     Protocol,
-    Simplex,
-    Streamlet,
-    Tendermint,
+    SimplexSettings,
+    StreamletSettings,
+    TendermintSettings,
 )
-from sim.scenario.sections import Consensus, Crypto, Network, Validators, Workers
 from sim.settings.fields import Placement
 from sim.world.crypto.costs import load_costs
 from sim.world.crypto.suites import SIGNATURE_BYTES
@@ -43,11 +43,11 @@ if TYPE_CHECKING:
 SIZES = (4, 8, 16, 32, 64, 128, 256, 512)
 PROTOCOLS: tuple[Protocol, ...] = (
     CRETO,
-    HotStuff(kind="hotstuff"),
-    Pbft(kind="pbft"),
-    Tendermint(kind="tendermint"),
-    Streamlet(kind="streamlet"),
-    Simplex(kind="simplex"),
+    HotStuffSettings(kind="hotstuff"),
+    PbftSettings(kind="pbft"),
+    TendermintSettings(kind="tendermint"),
+    StreamletSettings(kind="streamlet"),
+    SimplexSettings(kind="simplex"),
 )
 WARM_UP_BLOCKS = 3
 """The number of commits before the first one that is measured."""
@@ -187,7 +187,7 @@ def measured_commits(asked: Scenario, commits: int, step_ns: int) -> CommitTimes
 def scenario(protocol: Protocol, validators: int, plan: ProtocolComparison) -> Scenario:
     """Return the scenario in which a protocol is measured."""
     timer_ns = TIMER_NS
-    if isinstance(protocol, Streamlet):
+    if isinstance(protocol, StreamletSettings):
         timer_ns = epoch_ns(validators, plan.delay_ns)
     return Scenario(
         schema_version="creto-sim/1",
@@ -195,7 +195,7 @@ def scenario(protocol: Protocol, validators: int, plan: ProtocolComparison) -> S
         title="Protocols side by side",
         question="What does a block cost?",
         seed=plan.seed,
-        network=Network(
+        network=NetworkSettings(
             bandwidth_bits_per_s=BANDWIDTH_BITS_PER_S,
             loss_ppb=0,
             delays=Constant(kind="constant", delay_ns=plan.delay_ns),

@@ -22,11 +22,11 @@ from sim.engine.probe import Probe
 from sim.engine.validators.clients import ClientPayload
 from sim.experiments.published_quirks import QUIRKS, Model
 from sim.protocol.types import Block, BlockId, PayloadRef
-from sim.record.recorder import NullRecorder
-from sim.scenario.library import shipped
-from sim.scenario.load import load_scenario
+from sim.record.tables.recorder import NullRecorder
+from sim.scenario.loading.library import shipped
+from sim.scenario.loading.load import load_scenario
 from sim.scenario.model import Scenario
-from sim.scenario.sections import Star
+from sim.scenario.sections.chain import Star
 
 TOLERANCE = 0.25
 _MS = 1_000_000
@@ -54,7 +54,7 @@ _OF_COMETBFT: dict[str, dict[str, Any]] = {
 
 
 @dataclass(frozen=True)
-class Deployment:
+class PublishedDeployment:
     """One published configuration. `ms` has the results of the authors' runs, by metric."""
 
     system: str
@@ -129,10 +129,12 @@ class TooFewBlocks(ValueError):
     """A run has committed too little for a mean."""
 
 
-def deployments() -> list[Deployment]:
+def deployments() -> list[PublishedDeployment]:
     """Return all published deployments."""
     systems = tomllib.loads(Path(__file__).with_suffix(".toml").read_text("utf-8"))
-    return [Deployment(name, **one) for name in systems for one in systems[name]["deployments"]]
+    return [
+        PublishedDeployment(name, **one) for name in systems for one in systems[name]["deployments"]
+    ]
 
 
 def measure(scenario: Scenario) -> dict[str, float]:
@@ -184,7 +186,11 @@ def measure(scenario: Scenario) -> dict[str, float]:
 
 
 def compare(
-    deployment: Deployment, folder: Path, changes: Sequence[str] = (), *, stepwise: bool = False
+    deployment: PublishedDeployment,
+    folder: Path,
+    changes: Sequence[str] = (),
+    *,
+    stepwise: bool = False,
 ) -> list[Row]:
     """Simulate a deployment without and with all causes of latency, or stepwise adding each."""
     runs: dict[str, list[dict[str, float]]] = {}
@@ -209,7 +215,10 @@ def compare(
 
 
 def model(
-    deployment: Deployment, scenario: Scenario, quirks: Sequence[str] = QUIRKS, stretch: int = 1
+    deployment: PublishedDeployment,
+    scenario: Scenario,
+    quirks: Sequence[str] = QUIRKS,
+    stretch: int = 1,
 ) -> dict[str, float]:
     """Run a deployment's scenario in the small model of its authors' implementation."""
     if deployment.chain is None:
@@ -219,7 +228,9 @@ def model(
     return nodes.run(scenario.duration_ns // _WARM_UP_PARTS, scenario.duration_ns)
 
 
-def compare_quirks(deployment: Deployment, folder: Path, *, stepwise: bool = False) -> list[Row]:
+def compare_quirks(
+    deployment: PublishedDeployment, folder: Path, *, stepwise: bool = False
+) -> list[Row]:
     """Model a deployment without and with its implementation's quirks, or stepwise adding each."""
     scenarios = deployment.scenarios(folder, len(deployment.causes))
     runs = {
@@ -236,7 +247,7 @@ def compare_quirks(deployment: Deployment, folder: Path, *, stepwise: bool = Fal
     return rows
 
 
-def select(names: Sequence[str] = (), *, quirks: bool = False) -> list[Deployment]:
+def select(names: Sequence[str] = (), *, quirks: bool = False) -> list[PublishedDeployment]:
     """Return the deployments with these names or prefixes, or all. Raises ValueError for others."""
     known = [one for one in deployments() if one.chain or not quirks]
     chosen = {} if names else {one.name: one for one in known}

@@ -23,11 +23,11 @@ from sim.faults.kinds import RegionOutage
 from sim.protocol.adaptive_quorum import quorum_weight
 from sim.protocol.types import Block
 from sim.protocol.units import PPM
-from sim.record.recorder import NullRecorder
-from sim.scenario.checks import Safety
-from sim.scenario.exposure import genesis_weights
-from sim.scenario.load import scenario_of
+from sim.record.tables.recorder import NullRecorder
+from sim.scenario.loading.load import scenario_of
 from sim.scenario.model import Scenario
+from sim.scenario.notes.exposure import genesis_weights
+from sim.scenario.sections.checks import Safety
 from sim.settings.distributions import Known
 from sim.world.chance import Chance
 from sim.world.cloud.recovery import BY_ITS_END, BY_ITSELF, Episode, episode

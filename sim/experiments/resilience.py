@@ -21,13 +21,13 @@ from sim.analysis.formatting import rounded, time_text
 from sim.engine.resolved import resolve
 from sim.protocol.adaptive_quorum import TOP_LEVEL, quorum_weight
 from sim.protocol.units import SECOND_NS
-from sim.record.runs import ReplicateResult
-from sim.scenario.data_notes import latency_warnings
+from sim.record.folder.runs import ReplicateResult
+from sim.scenario.files.roster import RosterPlacement
 from sim.scenario.model import Scenario
-from sim.scenario.protocols import Creto
-from sim.scenario.roster import RosterPlacement
-from sim.scenario.stake_notes import stake_warnings
-from sim.scenario.validators import DEALT_STAKES
+from sim.scenario.notes.data_notes import latency_warnings
+from sim.scenario.notes.stake_notes import stake_warnings
+from sim.scenario.sections.protocols import Creto
+from sim.scenario.sections.validators import DEALT_STAKES
 from sim.settings.quantities import DURATION, AtLeast, plural
 from sim.world.chance import Chance
 from sim.world.network.paths import NEARBY_KM
@@ -214,7 +214,7 @@ class Resilience(Displayed):
             )
             if len(halting) <= _NAMED or grouping.by != VALIDATOR:
                 text += f": {'; '.join(self._name(grouping, g) for g in halting[:_NAMED])}"
-                text += f"; and {len(halting) - _NAMED:,} more" * (len(halting) > _NAMED)
+                text += f"; and {len(halting) - _NAMED:,} more" if len(halting) > _NAMED else ""
         else:
             text = f"not even all {count:,}"
         if grouping.unknown_weight:
@@ -223,7 +223,7 @@ class Resilience(Displayed):
 
     def _table(self) -> TextTable:
         heads = ["lost", "chain", "nodes", "weight"]
-        heads += ["blocks/s", *["tx/s"] * self._is_loaded, "p50", "p99"] * bool(self.measured)
+        heads += ["blocks/s", *["tx/s"] * self._is_loaded, "p50", "p99"] if self.measured else []
         rows = [["nothing", *self._cells(_NOBODY)]] if self.measured else []
         width = _NAME_WIDTH if self.measured else _WIDE_NAME
         for grouping in self.groupings:

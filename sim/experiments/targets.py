@@ -21,10 +21,10 @@ from sim.analysis.stats.intervals import quantile_interval
 from sim.experiments import recovery, target_timings
 from sim.experiments.recovery import RPO_NS, RTO_NS
 from sim.protocol.units import PPM
+from sim.record.folder.runs import Run
+from sim.record.folder.store import write_frame, write_json
 from sim.record.machine import platform_facts, versions
-from sim.record.runs import Run
-from sim.record.store import write_frame, write_json
-from sim.scenario.load import load_scenario, scenario_of
+from sim.scenario.loading.load import load_scenario, scenario_of
 from sim.scenario.model import Scenario
 from sim.world.agents.directory_settings import OneHop
 from sim.world.crypto.suites import available_suites

@@ -18,8 +18,8 @@ from sim.engine.phases import Phase
 from sim.engine.run import Progress, ReplicateIndex, graceful, replicate
 from sim.escapes import label_value
 from sim.monitor.alerts import GRID_NS, Sample, exported_name, exported_value
-from sim.record.runs import Run, RunError
-from sim.record.stored_scenario import scenario_to_simulate
+from sim.record.folder.runs import Run, RunError
+from sim.record.folder.stored_scenario import scenario_to_simulate
 from sim.scenario.model import Scenario
 from sim.settings.alerting import METRICS, Metric
 

@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Annotated, ClassVar, Literal, NamedTuple, Protocol, TypeAlias
 
-from sim.faults.machine import Disk
+from sim.faults.machine import FaultyDisk
 from sim.settings.distributions import Distribution, Instant
 from sim.settings.fields import Text, settings
 from sim.settings.own import ClassName, ClassSettings
@@ -57,7 +57,7 @@ class System(Protocol):
         If `on` is False, undo both.
         """
 
-    def disk(self, node: int) -> Disk:
+    def disk(self, node: int) -> FaultyDisk:
         """Return a validator's disk."""
 
     def stop_signing(self, node: int, *, on: bool) -> None:

@@ -11,7 +11,7 @@ from sim.protocol.units import PPM
 from sim.world.chance import mix
 
 
-class Disk:
+class FaultyDisk:
     """The disk of one validator. `key` seeds the random numbers that decide which writes fail."""
 
     __slots__ = ("_failing", "_filled", "_free_ns", "_key", "_slow", "_writes")

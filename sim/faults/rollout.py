@@ -185,7 +185,7 @@ class Rollout(Fault):
                 system.slow(node, self.bad_version.factor_micro, on=on)
 
 
-class Step(NamedTuple):
+class RolloutStep(NamedTuple):
     """The start (`on`) or end of some validators' downtime, or of their time on a bad version."""
 
     what: Literal["restart", "bad_version"]
@@ -225,18 +225,18 @@ class RolloutProgress:
             return None
         return self.waves[0].up_ns + bad.noticed_after_ns
 
-    def stop(self, wave: Wave) -> list[Step]:
+    def stop(self, wave: Wave) -> list[RolloutStep]:
         """Stop a wave, unless the rollout has been aborted."""
         if self.called_off:
             return []
         self._stopped.append(wave)
-        return [Step("restart", wave.nodes, on=True)]
+        return [RolloutStep("restart", wave.nodes, on=True)]
 
-    def start(self, wave: Wave) -> list[Step]:
+    def start(self, wave: Wave) -> list[RolloutStep]:
         """Start a stopped wave, with the old version if the rollout has been aborted."""
         if wave not in self._stopped:
             return []
-        up = Step("restart", wave.nodes, on=False)
+        up = RolloutStep("restart", wave.nodes, on=False)
         if self.called_off:
             return [up]
         self.reached.update(dict.fromkeys(wave.nodes))
@@ -245,18 +245,18 @@ class RolloutProgress:
             return []
         self._new.append(wave)
         self.running.update(dict.fromkeys(wave.nodes))
-        return [up, Step("bad_version", wave.nodes, on=True)] if self._slow else [up]
+        return [up, RolloutStep("bad_version", wave.nodes, on=True)] if self._slow else [up]
 
-    def call_off(self) -> list[Step]:
+    def call_off(self) -> list[RolloutStep]:
         """Abort the rollout, and stop the validators that run the new version."""
         self.called_off = True
         self.running.clear()
         slow = self._new if self._slow else []
         return [
-            *(Step("bad_version", wave.nodes, on=False) for wave in slow),
-            *(Step("restart", wave.nodes, on=True) for wave in self._new),
+            *(RolloutStep("bad_version", wave.nodes, on=False) for wave in slow),
+            *(RolloutStep("restart", wave.nodes, on=True) for wave in self._new),
         ]
 
-    def back(self) -> list[Step]:
+    def back(self) -> list[RolloutStep]:
         """Start the old version on the validators that an abort stopped or that never came up."""
-        return [Step("restart", wave.nodes, on=False) for wave in (*self.dead, *self._new)]
+        return [RolloutStep("restart", wave.nodes, on=False) for wave in (*self.dead, *self._new)]

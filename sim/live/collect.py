@@ -23,12 +23,12 @@ from sim.live.records import FILE, SCHEMA
 from sim.monitor.verdict import Verdict, VerdictLine
 from sim.protocol.types import PayloadRef
 from sim.protocol.units import SECOND_NS
-from sim.record.recorder import Recorder
-from sim.record.runs import ReplicateResult, write_result
-from sim.record.summary import metrics_of
-from sim.record.tables import table_of
+from sim.record.folder.runs import ReplicateResult, write_result
+from sim.record.metrics.summary import metrics_of
+from sim.record.tables.definitions import table_of
+from sim.record.tables.recorder import Recorder
 from sim.scenario.model import Scenario
-from sim.scenario.protocols import is_chained
+from sim.scenario.sections.protocols import is_chained
 from sim.settings.quantities import plural
 
 log = logging.getLogger("creto-sim")

@@ -26,12 +26,12 @@ from sim.live.plan import LiveError, LivePlan, obstacles
 from sim.live.process import PACE_NS, ProcessReport
 from sim.protocol.types import QC, Block, BlockId
 from sim.protocol.units import SECOND_NS
-from sim.record.recorder import NullRecorder
-from sim.record.summary import METRICS
-from sim.record.tables import table_of
+from sim.record.metrics.summary import METRICS
+from sim.record.tables.definitions import table_of
+from sim.record.tables.recorder import NullRecorder
 from sim.scenario.model import Scenario
-from sim.scenario.protocols import Constant
-from sim.scenario.sections import Process
+from sim.scenario.sections.protocols import Constant
+from sim.scenario.sections.validators import ProcessCosts
 from sim.settings.quantities import AtLeast
 
 LOOPBACK_NS = 50_000
@@ -119,7 +119,7 @@ def without_links(scenario: Scenario) -> Scenario:
     return replace(scenario, network=replace(scenario.network, delays=delays, loss_ppb=0, **wide))
 
 
-def measured_costs(reports: Sequence[ProcessReport], cores: int) -> Process:
+def measured_costs(reports: Sequence[ProcessReport], cores: int) -> ProcessCosts:
     """Return the mean CPU time of each step of a real validator, such as verifying a signature.
 
     CPU time that belongs to no step counts as `receive`.
@@ -131,14 +131,14 @@ def measured_costs(reports: Sequence[ProcessReport], cores: int) -> Process:
     # Take the lower quartile: the short waits are those for the disk alone. The simulation adds the
     # waits for a core itself.
     waits = sorted(wait for each in reports for wait in each.stored_ns) or [0]
-    return Process(
+    return ProcessCosts(
         cores=cores,
         storage_ns=round(waits[len(waits) // 4], -3),
         **dict.fromkeys(_STEPS, 0) | means,
     )
 
 
-def _pace(world: Replicate, process: Process, reports: Sequence[ProcessReport]) -> None:
+def _pace(world: Replicate, process: ProcessCosts, reports: Sequence[ProcessReport]) -> None:
     """Make each simulated CPU follow the speed at which the real one verified signatures."""
     cores = process.cores or len(reports)
     for core in range(cores):

@@ -17,8 +17,8 @@ from typing import Any, NamedTuple
 from sim.live.node import HOST
 from sim.live.plan import SIMULATED_CLIENTS, LiveError
 from sim.scenario.model import Scenario
-from sim.scenario.recording import Record
-from sim.scenario.sections import Star
+from sim.scenario.sections.chain import Star
+from sim.scenario.sections.recording import Record
 from sim.settings.fields import to_plain
 from sim.settings.input_files import InputPath
 from sim.settings.own import OwnKind

@@ -34,7 +34,7 @@ from sim.protocol.events import (
     TimerFired,
 )
 from sim.protocol.types import PayloadRef
-from sim.record.store import sync_folder, write_json
+from sim.record.folder.store import sync_folder, write_json
 
 LOG_BYTES = 8 << 20
 """A snapshot is taken once the log is longer than this, and than the last snapshot."""

@@ -14,7 +14,7 @@ from multiprocessing.connection import Connection, wait
 from typing import Any
 
 from sim.live.host import HELLO, PATIENCE_S
-from sim.live.plan import LiveError, LivePlan, Machine
+from sim.live.plan import LiveError, LiveHost, LivePlan
 from sim.live.process import ProcessReport
 
 _LEAD_NS = 200_000_000
@@ -25,7 +25,7 @@ _PINGS = 8
 class _RemoteHost:
     """A host process and the pipes to it. The process ends when the pipes close."""
 
-    def __init__(self, machine: Machine) -> None:
+    def __init__(self, machine: LiveHost) -> None:
         command = [*(machine.command or [sys.executable]), "-P", "-m", "sim.live.host"]
         self.name = f"{machine.address} ({shlex.join(command)})"
         (theirs_in, ours_out), (ours_in, theirs_out) = os.pipe(), os.pipe()

@@ -44,7 +44,7 @@ from sim.protocol.limits import Limits
 from sim.protocol.messages import BlocksRequest, BlocksResponse, Message, wire_size_bytes
 from sim.protocol.types import Operation
 from sim.protocol.words import Again, Word
-from sim.record.recorder import NullRecorder
+from sim.record.tables.recorder import NullRecorder
 from sim.world.agents.kinds import NEVER
 from sim.world.crypto.signer import Signer
 from sim.world.crypto.signing import Signatures

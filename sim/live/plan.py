@@ -33,7 +33,7 @@ class LiveError(Exception):
     """A live run cannot start or continue. Each line of the message is one reason."""
 
 
-class Machine(NamedTuple):
+class LiveHost(NamedTuple):
     """The address at which validators listen, and the command that starts Python there.
 
     Without a command, this Python is used.
@@ -51,7 +51,7 @@ class LivePlan:
     """
 
     scenario: Scenario
-    machines: tuple[Machine, ...] = (Machine(),)
+    machines: tuple[LiveHost, ...] = (LiveHost(),)
     holds_back: bool = True
 
     @property
@@ -76,7 +76,9 @@ def obstacles(scenario: Scenario) -> Iterator[str]:
     for key in SIMULATED_CLIENTS:
         stated[f"clients.{key}"] = getattr(scenario.clients, key, None)
     for key in filter(stated.get, stated):
-        yield f"{key}: can only be simulated" + "; use `clients` instead" * (key == "agents")
+        yield f"{key}: can only be simulated" + (
+            "; use `clients` instead" if key == "agents" else ""
+        )
     if scenario.signatures and scenario.signatures.kind not in ("ml-dsa-87", "ed25519"):
         yield "signatures: real processes sign with ml-dsa-87 or ed25519"
     if scenario.consensus.dissemination.kind != "star":
@@ -105,7 +107,7 @@ def downtimes(resolved: ResolvedScenario) -> list[list[tuple[int, int]]]:
     return found
 
 
-def read_machines(file: Path) -> tuple[Machine, ...]:
+def read_machines(file: Path) -> tuple[LiveHost, ...]:
     """Read a file with an address and a command per line. Raises LiveError with all its errors."""
     raw = file.read_bytes()
     wide = raw[:2] in (b"\xff\xfe", b"\xfe\xff")
@@ -117,7 +119,7 @@ def read_machines(file: Path) -> tuple[Machine, ...]:
                 address = ipaddress.ip_address(words[0])
                 if address.is_global or address.is_unspecified or address.is_multicast:
                     raise ValueError(f"{address} is not a loopback or private unicast address")
-                machines.append(Machine(str(address), tuple(words[1:])))
+                machines.append(LiveHost(str(address), tuple(words[1:])))
         except ValueError as error:
             errors.append(f"{file}:{number}:{len(text) - len(text.lstrip()) + 1}: {error}")
     if errors or not machines:

@@ -362,7 +362,7 @@ class ValidatorService(Surroundings):
     def _readiness(self) -> tuple[bool, str]:
         """Return whether the validator takes part in the network, and a sentence on its state."""
         height, silent = self.state.height, ", ".join(map(str, self._awaited()))
-        peers = f"; no heartbeat from validator {silent}" * bool(silent)
+        peers = f"; no heartbeat from validator {silent}" if silent else ""
         if self._refusals().keys() & {"wrong_greeting", "other_start"} and silent:
             peers += "; a peer has another scenario, list of peers, or start of the network"
         if not self.has_started:

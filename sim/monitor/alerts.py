@@ -219,7 +219,7 @@ def promql(rule: AlertRule) -> str:
         below = f"clamp_min(sum({_grown(exported_name(rule.per), rule.window_ns)}), 1)"
         # Both sides are summed over all validators that are scraped.
         by = f" by ({metric.label})" if metric.label else ""
-        text = f"sum({text}){by} /{' on() group_left()' * bool(by)} {below}"
+        text = f"sum({text}){by} /{' on() group_left()' if by else ''} {below}"
     sign = ">" if rule.when == "above" else "<"
     dimension = dimension_of(rule.metric, rule.per)
     return f"{text} {sign} {exported_value(dimension, threshold_of(rule))}"

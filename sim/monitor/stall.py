@@ -49,7 +49,8 @@ def explain_stall(cores: Mapping[int, Any], name: Namer = short_name) -> list[st
 def _listed(ids: Iterable[int]) -> str:
     ordered = sorted(ids)
     more = f" and {len(ordered) - _MOST_IDS} more" if len(ordered) > _MOST_IDS else ""
-    return f"validator{'s' * (len(ordered) > 1)} {', '.join(map(str, ordered[:_MOST_IDS]))}{more}"
+    noun = "validators" if len(ordered) > 1 else "validator"
+    return f"{noun} {', '.join(map(str, ordered[:_MOST_IDS]))}{more}"
 
 
 def _grouped(facts: Iterable[tuple[int, str]], singular: str, plural: str) -> list[str]:

@@ -20,11 +20,11 @@ from typing import Any, NamedTuple
 from sim.monitor.base import Violation
 from sim.monitor.binomial import upper_bound_ppm
 from sim.monitor.progress import Liveness as LivenessMonitor
-from sim.scenario.checks import (
+from sim.scenario.sections.checks import (
     CountCheck,
     DurationCheck,
     Level,
-    Liveness,
+    LivenessCheck,
     MetricCheck,
     Safety,
     ShareCheck,
@@ -179,7 +179,7 @@ def judge(
             case Safety():
                 expected |= SAFETY if check.safety == "held" else CONFLICT
                 lines.append(_safety(check, violations, complete))
-            case Liveness():
+            case LivenessCheck():
                 expected.add(LivenessMonitor.name)
                 lines.append(_liveness(check, violations, complete, _halt(metrics)))
             case Level():
@@ -201,9 +201,9 @@ def judge(
                 lines[index] = VerdictLine(words, NOT_TESTED, f"{found}, but {why}")
     explanation = explanation or Explanation()
     for index, check in enumerate(checks):
-        if isinstance(check, Safety | Liveness):
+        if isinstance(check, Safety | LivenessCheck):
             lines[index] = _explained(
-                lines[index], explanation, is_live=isinstance(check, Liveness)
+                lines[index], explanation, is_live=isinstance(check, LivenessCheck)
             )
     for violation in violations:
         if violation.monitor not in expected:
@@ -226,8 +226,8 @@ def _needs_speed(check: Any) -> bool:
 
     A run does not slow down for an overloaded machine, so it cannot show that these are met.
     """
-    if isinstance(check, Safety | Level | Liveness):
-        return isinstance(check, Liveness)
+    if isinstance(check, Safety | Level | LivenessCheck):
+        return isinstance(check, LivenessCheck)
     at_least, at_most = bounds(check)
     if check.metric.endswith(_ACHIEVED):
         return at_least is not None
@@ -257,7 +257,7 @@ def _why_untested(
     if coverage.absent:
         first, *more = coverage.absent
         return f"without {first}" + (f" and {len(more)} more" if more else "")
-    if not isinstance(check, Liveness):
+    if not isinstance(check, LivenessCheck):
         return "the run was shortened" if coverage.shortened and outcome != "met" else ""
     signing, quorum = (metrics.get(f"{name}_weight_ppm") or 0 for name in ("signing", "quorum"))
     stopped = metrics.get("stalled_since_ns") is not None or signing < quorum
@@ -282,7 +282,7 @@ def _is_settled(
             return outcome == "met" and check.safety == "violated"
         case Level():
             return outcome == "met" and check.level.returned is None
-        case Liveness():
+        case LivenessCheck():
             return outcome != "met"
     if outcome == "met":
         return shortened and _bounds(check, metrics, complete=False).outcome == "met"
@@ -329,7 +329,7 @@ def _halt(metrics: Mapping[str, int | None]) -> str:
 
 
 def _liveness(
-    check: Liveness, violations: Sequence[Violation], complete: bool, halt: str
+    check: LivenessCheck, violations: Sequence[Violation], complete: bool, halt: str
 ) -> VerdictLine:
     within_ns, after_ns = check.liveness.commit_within_ns, check.liveness.after_ns or 0
     words = f"a commit within {DURATION.format(within_ns)}"
@@ -461,7 +461,9 @@ def combine(verdicts: Sequence[Verdict], wanted: int = 0) -> Verdict:
     is_short = len(verdicts) < wanted
     if len(verdicts) == 1 and not is_short:
         return verdicts[0]
-    outcome = _worst([verdict.outcome for verdict in verdicts] + ["inconclusive"] * is_short)
+    outcome = _worst(
+        [verdict.outcome for verdict in verdicts] + (["inconclusive"] if is_short else [])
+    )
     found = f"only {len(verdicts):,} of {wanted:,} replicates ran; " if is_short else ""
     lines = [VerdictLine("every replicate meets it", outcome, found + bound_line(verdicts))]
     alike: dict[tuple[str, str], list[tuple[int, str]]] = {}

@@ -13,7 +13,7 @@ from sim.plots.attacks import attackers_weight, block_tree, owned_share
 from sim.plots.catalogue import RUN_PLOTS, plot_of
 from sim.plots.prices import attack_prices
 from sim.plots.study import draw_indices
-from sim.record.runs import Run
+from sim.record.folder.runs import Run
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes

@@ -15,7 +15,7 @@ from sim.analysis.replicate import RunData
 from sim.plots.over_time import EVENT_COLOURS
 from sim.plots.style import COLOURS, FAINT, INK, literal, new_figure, style
 from sim.protocol.units import PPM
-from sim.record.runs import Run, RunError, restored_metrics
+from sim.record.folder.runs import Run, RunError, restored_metrics
 from sim.settings.quantities import AtLeast
 
 if TYPE_CHECKING:

@@ -18,16 +18,16 @@ import sim.plots.study as of_study
 from sim.analysis import series, study_frames
 from sim.analysis.events import event_spans
 from sim.analysis.frames import csv_text
-from sim.analysis.overview import default_metrics
 from sim.analysis.replicate import RunData
 from sim.analysis.results import is_single, metric_of, plain_name, shown_replicate
+from sim.analysis.story.overview import default_metrics
 from sim.analysis.sweep_axes import Study, is_sobol
 from sim.plots.attacks import block_frame, block_tree
 from sim.plots.over_time import events
 from sim.plots.registry import registry
 from sim.plots.style import save_figure
-from sim.record.runs import Run, RunError
-from sim.record.summary import METRICS
+from sim.record.folder.runs import Run, RunError
+from sim.record.metrics.summary import METRICS
 from sim.scenario.rules.rulebook import hint
 
 if TYPE_CHECKING:

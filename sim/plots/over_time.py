@@ -46,7 +46,7 @@ def figure_over_time(data: RunData, panels: int, ax: Axes | None) -> tuple[Figur
         rows = rows[: _MOST_ROWS - 1]
         rest = len(found) - sum(map(len, rows))
         rows.append([(EventLane("", f"and {rest} more: see the plot of events", "fault", ()), 0.0)])
-    heights = [_ROW_INCHES * len(rows)] * bool(rows) + [_PANELS_INCHES / panels] * panels
+    heights = ([_ROW_INCHES * len(rows)] if rows else []) + [_PANELS_INCHES / panels] * panels
     size = (4.7, 1 + sum(heights))
     figure, axes = new_figure(
         data.caption, len(heights), size=size, ax=ax, heights=heights, sharex=True

@@ -88,7 +88,7 @@ def consensus(data: RunData, ax: Axes | None = None) -> Figure | None:
         return None
     epochs = series.quorums(data)  # A run that was collected from real validators has none.
     figure, (latencies, *below) = figure_over_time(data, 1 if epochs.is_empty() else 2, ax)
-    and_quorum = " and quorum" * len(below)
+    and_quorum = " and quorum" if below else ""
     stages = (
         ("until_committed_s", "until a quorum has committed", KIND_COLOURS["block"]),
         ("until_certified_s", "until certified", COLOURS[6]),
@@ -121,7 +121,7 @@ def consensus(data: RunData, ax: Axes | None = None) -> Figure | None:
     if few := len(starts) <= 100:
         quorums.plot(starts, quorum, "|", color=INK, markersize=6)
     quorums.set(ylim=(62, 87), yticks=[67, 75, 82], ylabel="quorum (%)")
-    data.time_axis(quorums, "; ticks mark epochs" * few)
+    data.time_axis(quorums, ("; ticks mark epochs" if few else ""))
     return figure
 
 

@@ -28,7 +28,7 @@ from sim.plots.style import (
     new_figure,
     style,
 )
-from sim.record.summary import RunMetric
+from sim.record.metrics.summary import RunMetric
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
@@ -172,7 +172,7 @@ def replicates(study: Study, metric: RunMetric, ax: Axes | None = None) -> Figur
         axes.plot(values, [place - 0.25] * len(values), "|", color=COLOURS[6], ms=6)
     is_bound = any(study.results.mark(point, metric.name) == "> " for point in means)
     axes.set_xlabel(f"{_label(metric, unit)}; dot: mean, ticks: replicates")
-    axes.set_title(_title(metric) + " (lower bounds)" * is_bound)
+    axes.set_title(_title(metric) + (" (lower bounds)" if is_bound else ""))
     return figure
 
 

@@ -18,7 +18,7 @@ from tempfile import TemporaryDirectory
 from typing import Any, NamedTuple
 
 from sim.extras import missing_library
-from sim.record.runs import RunError
+from sim.record.folder.runs import RunError
 
 FOLDER = "store"
 FAMILIES = ("audit", "reputation", "stake")

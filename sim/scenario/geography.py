@@ -14,8 +14,8 @@ from functools import cache
 
 import numpy as np
 
-from sim.scenario.protocols import Constant, Normal, Regional
-from sim.scenario.sections import Coordinates, Network
+from sim.scenario.sections.chain import Coordinates, NetworkSettings
+from sim.scenario.sections.protocols import Constant, Normal, Regional
 from sim.settings.table_files import TableErrors, folded, remembered
 from sim.world.network.latency_tables import (
     LatencyTable,
@@ -24,17 +24,17 @@ from sim.world.network.latency_tables import (
     place_name,
     read_latencies,
 )
-from sim.world.network.paths import KINDS, Paths, built_in
+from sim.world.network.paths import KINDS, PlaceMatrix, built_in
 from sim.world.network.regions import Region, custom_region, known_regions, point_of
 from sim.world.network.tables import NetworkTables, tables_of, uniform_tables
 
 
-def region_names(network: Network) -> tuple[str, ...]:
+def region_names(network: NetworkSettings) -> tuple[str, ...]:
     """Return the table's places, the scenario's own regions and the built-in ones. Never raises."""
     return tuple(dict.fromkeys((*_table_places(network), *network.regions, *known_regions())))
 
 
-def region_named(network: Network, text: str) -> str | None:
+def region_named(network: NetworkSettings, text: str) -> str | None:
     """Return the region that a text names in any spelling, or None. Never raises.
 
     A city stands for the first built-in commercial region in it. If the table of latencies cannot
@@ -55,7 +55,7 @@ def region_named(network: Network, text: str) -> str | None:
     return next(own, None) or _cities().get(folded(text))
 
 
-def region_at(network: Network | _Links, name: str) -> Region | None:
+def region_at(network: NetworkSettings | _Links, name: str) -> Region | None:
     """Return a region with its coordinates, or None if it has none."""
     if known := known_regions().get(name):
         return known
@@ -65,13 +65,13 @@ def region_at(network: Network | _Links, name: str) -> Region | None:
     return point_of(name) or (located(delays, name) if isinstance(delays, LatencyTable) else None)
 
 
-def paths_between(network: Network, names: Sequence[str]) -> Paths:
+def paths_between(network: NetworkSettings, names: Sequence[str]) -> PlaceMatrix:
     """Return the RTTs between regions, if they depend on the regions. Do not change the result."""
     assert isinstance(network.delays, Regional | LatencyTable)
     return _paths(_Links(network.delays, network.regions, tuple(names)))
 
 
-def network_tables(network: Network, names: Sequence[str]) -> NetworkTables:
+def network_tables(network: NetworkSettings, names: Sequence[str]) -> NetworkTables:
     """Return the delays and losses between regions, in the order given."""
     delays, loss_ppb = network.delays, network.loss_ppb
     if isinstance(delays, Constant):
@@ -82,7 +82,7 @@ def network_tables(network: Network, names: Sequence[str]) -> NetworkTables:
     return tables_of(names, paths_between(network, names), loss_ppb)
 
 
-def mean_round_trip_ns(network: Network, homes: Sequence[str]) -> float:
+def mean_round_trip_ns(network: NetworkSettings, homes: Sequence[str]) -> float:
     """Return the mean RTT between two nodes, given the region of each node."""
     delays = network.delays
     if isinstance(delays, Constant | Normal):
@@ -92,7 +92,7 @@ def mean_round_trip_ns(network: Network, homes: Sequence[str]) -> float:
     return float(shares @ paths_between(network, list(counts)).p50_ns @ shares)
 
 
-def links_by_kind(network: Network, homes: Sequence[str]) -> dict[str, float]:
+def links_by_kind(network: NetworkSettings, homes: Sequence[str]) -> dict[str, float]:
     """Return the share of the links between nodes whose RTT is of each kind, largest first."""
     if isinstance(network.delays, Constant | Normal) or len(homes) < 2:
         return {}
@@ -113,7 +113,7 @@ class _Links:
 
 
 @remembered
-def _paths(links: _Links) -> Paths:
+def _paths(links: _Links) -> PlaceMatrix:
     if isinstance(links.delays, Regional):
         return built_in([region_at(links, name) for name in links.names], links.delays.edition)
     table = read_latencies(links.delays)
@@ -121,7 +121,7 @@ def _paths(links: _Links) -> Paths:
     return filled_paths(table, links.names, places)
 
 
-def _table_places(network: Network) -> tuple[str, ...]:
+def _table_places(network: NetworkSettings) -> tuple[str, ...]:
     if isinstance(network.delays, LatencyTable):
         with suppress(TableErrors):
             return read_latencies(network.delays).names

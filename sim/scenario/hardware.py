@@ -7,9 +7,9 @@ from functools import cache
 from itertools import zip_longest
 
 from sim.protocol.units import PPM
-from sim.scenario.roster import RosterEntry
-from sim.scenario.sections import Network
-from sim.scenario.validators import Validators
+from sim.scenario.files.roster import RosterEntry
+from sim.scenario.sections.chain import NetworkSettings
+from sim.scenario.sections.validators import Validators
 from sim.world.agents.settings import Agents, EntryGateway
 from sim.world.cloud.machines import EVERYWHERE, Machine, machine_named, machine_types
 from sim.world.cloud.settings import entry_at
@@ -28,7 +28,7 @@ class Hardware:
     """The cores that all its workers and servers share, if the scenario states them."""
 
 
-def hardware_of(network: Network, validators: Validators) -> tuple[Hardware, ...]:
+def hardware_of(network: NetworkSettings, validators: Validators) -> tuple[Hardware, ...]:
     """Return the hardware of every identity: genesis validators first, then candidates."""
     entries = () if validators.roster is None else validators.roster.entries
     by_place, types = dict(validators.machine or ()), validators.machine_types
@@ -41,7 +41,10 @@ def hardware_of(network: Network, validators: Validators) -> tuple[Hardware, ...
 
 
 def _hardware(
-    network: Network, validators: Validators, entry: RosterEntry | None, machine: Machine | None
+    network: NetworkSettings,
+    validators: Validators,
+    entry: RosterEntry | None,
+    machine: Machine | None,
 ) -> Hardware:
     """Return one validator's hardware. Its row in the file comes first, then its machine type."""
     bits_per_s, cores = (entry.bandwidth_bits_per_s, entry.cores) if entry else (None, None)
@@ -56,7 +59,9 @@ def _hardware(
     return Hardware(bits_per_s, consensus, agents, machine, cores)
 
 
-def lane_bits_per_s(network: Network, agents: Agents | None, bits_per_s: int) -> dict[str, int]:
+def lane_bits_per_s(
+    network: NetworkSettings, agents: Agents | None, bits_per_s: int
+) -> dict[str, int]:
     """Divide a link among the lanes `consensus`, `batches`, `agents` and `relay`."""
     rest = bits_per_s * (PPM - network.consensus_share_ppm) // PPM
     # The batches of clients have all that consensus leaves. Agents divide it once more.

@@ -13,26 +13,26 @@ from typing import Annotated, Any, Literal, NamedTuple, TypeAlias
 
 from sim.attacks.kinds import Attack
 from sim.faults.kinds import AnyFault
-from sim.scenario.alerts import Alerts, block_interval_ns, rules_in_force
-from sim.scenario.checks import DEADLINE_NS, Check, DurationCheck, Safety
-from sim.scenario.lockstep import Lockstep
-from sim.scenario.placing import complete_validators
-from sim.scenario.protocols import CRETO, Clients, OwnMonitor, Protocol
-from sim.scenario.recording import STANDARD, Record
+from sim.scenario.files.placing import complete_validators
 from sim.scenario.rules.applied import broken_rules
 from sim.scenario.rules.rulebook import inside
-from sim.scenario.sections import (
+from sim.scenario.sections.alerts import Alerts, block_interval_ns, rules_in_force
+from sim.scenario.sections.chain import (
     Consensus,
     Crypto,
-    Ledger,
-    Network,
-    Operation,
+    LedgerSettings,
+    NetworkSettings,
+    OperationSettings,
     Quorum,
     Validators,
     Weights,
 )
-from sim.scenario.sweep import Sweep, set_path, value_text, values_at
-from sim.scenario.until import Until
+from sim.scenario.sections.checks import DEADLINE_NS, Check, DurationCheck, Safety
+from sim.scenario.sections.lockstep import Lockstep
+from sim.scenario.sections.protocols import CRETO, Clients, OwnMonitor, Protocol
+from sim.scenario.sections.recording import STANDARD, Record
+from sim.scenario.sections.sweep import Sweep, set_path, value_text, values_at
+from sim.scenario.sections.until import Until
 from sim.settings.alerting import AlertRule
 from sim.settings.document import written
 from sim.settings.errors import Finding, Path
@@ -43,7 +43,7 @@ from sim.world.cloud.settings import Clouds
 from sim.world.compliance.settings import Compliance
 from sim.world.crypto.schemes import Scheme
 
-__all__ = ["Network", "Point", "Scenario", "checked_points", "validate"]
+__all__ = ["NetworkSettings", "Point", "Scenario", "checked_points", "validate"]
 
 DURATION_NS = 60_000_000_000
 
@@ -78,7 +78,7 @@ class Scenario:
     tested. Default: not shortened."""
     record: Record = STANDARD
     """How much detail the run records in its tables."""
-    network: Network = Network()
+    network: NetworkSettings = NetworkSettings()
     """Bandwidth, delay and loss of the links between validators."""
     validators: Validators
     """The validators at genesis, and candidates that may join later."""
@@ -90,9 +90,9 @@ class Scenario:
     """How stake, reputation and uptime combine into voting weight."""
     quorum: Quorum = Quorum()
     """When the quorum rises from 67 % to 75 % or 82 %, and when it comes back down."""
-    ledger: Ledger = Ledger()
+    ledger: LedgerSettings = LedgerSettings()
     """Rules for staking, slashing, jail and reputation."""
-    operations: tuple[Operation, ...] = ()
+    operations: tuple[OperationSettings, ...] = ()
     """Changes of stake and membership that validators' operators submit during the run."""
     crypto: Crypto = Crypto()
     """Whether signatures are modelled or real, and how much CPU time they take."""

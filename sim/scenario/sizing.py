@@ -13,11 +13,11 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 
 from sim.protocol.units import SECOND_NS
-from sim.scenario.estimate import view_s
 from sim.scenario.hardware import Hardware, hardware_of
 from sim.scenario.model import Scenario
-from sim.scenario.offered import offered, online_share
-from sim.scenario.state_sync import application_bytes
+from sim.scenario.notes.estimate import view_s
+from sim.scenario.notes.offered import offered, online_share
+from sim.scenario.sections.state_sync import application_bytes
 from sim.settings.quantities import plural
 from sim.world.agents.settings import Messages, Transactions
 from sim.world.cloud.machines import GIB, Disk, Machine, machine_types
@@ -274,7 +274,7 @@ def fleet_lines(groups: Iterable[MachineGroup]) -> list[str]:
     for group in groups:
         counts[group.machine, group.is_assumed] += group.count
     return [
-        f"{count} x {machine.name} ({machine.description}){', assumed' * is_assumed}"
+        f"{count} x {machine.name} ({machine.description}){', assumed' if is_assumed else ''}"
         if machine
         else f"{count} x a machine of unknown type"
         for (machine, is_assumed), count in counts.items()

@@ -8,7 +8,7 @@ from typing import Any, TypeVar
 
 from sim.attacks.sybils import Sybils
 from sim.protocol.units import PPM
-from sim.scenario.validators import Candidates, Validators
+from sim.scenario.sections.validators import Candidates, Validators
 from sim.settings.fields import Placement
 
 T = TypeVar("T")

@@ -13,9 +13,9 @@ from numpy.typing import NDArray
 
 from sim.settings.fields import Text, decimal, rate, settings
 from sim.settings.quantities import DURATION, RATE, plural
-from sim.settings.table_files import Table, folded, read_table, remembered
+from sim.settings.table_files import CellTable, folded, read_table, remembered
 from sim.settings.table_numbers import header_unit
-from sim.settings.table_times import Clock, DatedFile
+from sim.settings.table_times import DatedFile, TimeReader
 
 NS_NHZ = 10**18
 """The product of a time in nanoseconds and a rate in nanohertz that equals one arrival."""
@@ -115,7 +115,7 @@ def read_load(source: LoadTable) -> LoadProfile:
     """Return the rates of a table's window in simulated time. Raises TableErrors."""
     table = read_table(source, ROLES)
     column = table.need("time")
-    clock = Clock(table, source, [column])
+    clock = TimeReader(table, source, [column])
     series = _series(table, source, column, clock)
     edges_ns = np.unique(np.concatenate([each.edges_ns for each in series]))
     first_ns, last_ns = int(edges_ns[0]), int(edges_ns[-1])
@@ -134,8 +134,8 @@ def read_load(source: LoadTable) -> LoadProfile:
     rates_nhz = np.rint(rates_nhz * ((source.scale_micro or 10**6) / 10**6))
     if rates_nhz.max() > MOST_NHZ:
         table.fail(f"the rate reaches {rates_nhz.max() / 1e9:,.0f} /s; at most 10,000,000 /s")
-    origin = f"{source.short_name} {window}" + f", the sum of {len(series)} series" * (
-        len(series) > 1
+    origin = f"{source.short_name} {window}" + (
+        f", the sum of {len(series)} series" if len(series) > 1 else ""
     )
     if gaps := sum(each.gaps for each in series):
         origin += f" (the rate before a gap holds through it; the table has {plural(gaps, 'gap')})"
@@ -146,7 +146,7 @@ def read_load(source: LoadTable) -> LoadProfile:
     return profile
 
 
-def _series(table: Table, source: LoadTable, column: str, clock: Clock) -> list[_Steps]:
+def _series(table: CellTable, source: LoadTable, column: str, clock: TimeReader) -> list[_Steps]:
     """Return the rates of each series of a table."""
     times_ns = np.array([-1 if time is None else time for time in clock.times_ns(column)], np.int64)
     named = table.find("series")
@@ -173,7 +173,7 @@ def _series(table: Table, source: LoadTable, column: str, clock: Clock) -> list[
     return found
 
 
-def _values(table: Table, source: LoadTable) -> tuple[NDArray[np.float64], str | None]:
+def _values(table: CellTable, source: LoadTable) -> tuple[NDArray[np.float64], str | None]:
     """Return the values, with rates in nanohertz, and their `unit`."""
     column = table.find("value")
     if column is None:

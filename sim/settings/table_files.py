@@ -1,9 +1,9 @@
 """The one reader of the tables that scenarios name: latencies, validators, load, prices, incidents.
 
-`read_table` finds the header below any title rows and returns a `Table` of text cells. The caller
-asks for columns by role, such as "stake", and for their cells as text, numbers or quantities. Bad
-cells are collected, so that `Table.check` reports all of them at once. Polars is imported only when
-a table is read.
+`read_table` finds the header below any title rows and returns a `CellTable` of text cells. The
+caller asks for columns by role, such as "stake", and for their cells as text, numbers or
+quantities. Bad cells are collected, so that `CellTable.check` reports all of them at once. Polars
+is imported only when a table is read.
 """
 
 from __future__ import annotations
@@ -73,7 +73,7 @@ class TableErrors(ScenarioErrors):
     """All errors of a table. The column of an error counts cells, not characters."""
 
 
-class Table:
+class CellTable:
     """The cells of a table below its header, and the errors found in them so far."""
 
     def __init__(self, source: TableFile, roles: Roles, grid: Grid) -> None:
@@ -237,7 +237,7 @@ class Table:
         """Raise TableErrors if any error was noted."""
         if self._errors:
             more = [_error(self.source, 0, 0, f"and {self._unlisted:,} more errors")]
-            raise TableErrors(sorted(self._errors) + more * bool(self._unlisted))
+            raise TableErrors(sorted(self._errors) + (more if self._unlisted else []))
 
     def fail(self, message: str) -> NoReturn:
         """Raise TableErrors with an error of the whole file, and those noted so far."""
@@ -252,7 +252,7 @@ class Table:
             self._errors.append(_error(self.source, line, column, message))
 
     def _listed(self) -> str:
-        return f"columns: {', '.join(self.headers[:12])}{', ...' * (len(self.headers) > 12)}"
+        return f"columns: {', '.join(self.headers[:12])}{', ...' if len(self.headers) > 12 else ''}"
 
     def _series(self, columns: Columns) -> pl.Series:
         import numpy as np
@@ -304,7 +304,7 @@ class Table:
         return numbers.shown_marks(digits.filter(units.is_null()))
 
 
-def read_table(source: TableFile, roles: Roles, *, within: Sequence[str] = ()) -> Table:
+def read_table(source: TableFile, roles: Roles, *, within: Sequence[str] = ()) -> CellTable:
     """Return the table in a file. Raises TableErrors.
 
     `within` lists the keys under which a JSON object may hold the table, at any depth.
@@ -313,7 +313,7 @@ def read_table(source: TableFile, roles: Roles, *, within: Sequence[str] = ()) -
     unknown = [role for role in source.columns or () if role not in roles]
     if unknown or path.content is None:
         problems = [f"`columns` has no role `{role}`; {hint(role, roles)}" for role in unknown]
-        problems += [path.problem or "a folder, not a file"] * (path.content is None)
+        problems += [path.problem or "a folder, not a file"] if path.content is None else []
         raise TableErrors([_error(source, 0, 0, problem) for problem in problems])
     try:
         grid = grid_of(
@@ -329,7 +329,7 @@ def read_table(source: TableFile, roles: Roles, *, within: Sequence[str] = ()) -
         raise TableErrors(flaws) from None
     if not grid.rows:
         raise TableErrors([_error(source, 0, 0, "the file is empty")])
-    return Table(source, roles, grid)
+    return CellTable(source, roles, grid)
 
 
 def remembered(read: Callable[[Source], Result]) -> Callable[[Source], Result]:

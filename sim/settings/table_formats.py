@@ -19,7 +19,7 @@ from itertools import islice, pairwise
 from typing import Any, Literal, NoReturn, TypeAlias
 
 from sim.settings.input_files import MAX_BYTES, printable_columns
-from sim.text import LINE_END, Flaw, TextError, decoded
+from sim.text import LINE_END, TextError, TextProblem, decoded
 
 MAX_ROWS = 1_000_000
 MAX_COLUMNS = 2_048
@@ -95,7 +95,7 @@ def grid_of(
 
 
 def _refuse(message: str, line: int = 0, column: int = 0) -> NoReturn:
-    raise TextError(Flaw(line, column, message))
+    raise TextError(TextProblem(line, column, message))
 
 
 def _check_size(rows: int, columns: int) -> None:
@@ -273,7 +273,7 @@ def _sheet_cell(text: str | None, value: float | None, flag: bool | None) -> str
     if not text or value is None or flag is None or not _PLAIN_NUMBER.fullmatch(text):
         return text or ""
     text = text if float(text) == value else f"{value:.15g}"
-    return text + "0" * (text[-4:-3] == ".")
+    return text + ("0" if text[-4:-3] == "." else "")
 
 
 def _json(text: str, sheet: str | None, within: Sequence[str]) -> Grid:

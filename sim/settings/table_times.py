@@ -12,7 +12,7 @@ from zoneinfo import ZoneInfo
 
 from sim.settings.fields import Text, decimal, settings
 from sim.settings.quantities import DURATION
-from sim.settings.table_files import Table, TableErrors, TableFile
+from sim.settings.table_files import CellTable, TableErrors, TableFile
 from sim.settings.table_numbers import header_unit
 
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
@@ -48,13 +48,13 @@ class DatedFile(TableFile):
         return elapsed_ns * 10**6 // (self.speed_micro or 10**6)
 
 
-class Clock:
+class TimeReader:
     """Reads the times in some columns of a table as nanoseconds, and notes the bad ones.
 
     Times count from 1970, unless the table has plain numbers with a unit, such as `time (s)`.
     """
 
-    def __init__(self, table: Table, source: DatedFile, columns: Sequence[str]) -> None:
+    def __init__(self, table: CellTable, source: DatedFile, columns: Sequence[str]) -> None:
         self._table = table
         self._zone = _zone(table, source.time_zone)
         self._is_calendar = True
@@ -169,7 +169,7 @@ def _unix_scale(number: Decimal) -> int:
     return next((10**power for power in (9, 6, 3) if number * 10**power < 10**19), 1)
 
 
-def _zone(table: Table, name: str | None) -> tzinfo:
+def _zone(table: CellTable, name: str | None) -> tzinfo:
     try:
         return UTC if name in (None, "UTC") else ZoneInfo(str(name))
     except (KeyError, ValueError, OSError):

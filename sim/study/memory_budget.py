@@ -6,8 +6,8 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from sim.cgroups import within_free_memory
-from sim.scenario.estimate import least_memory_bytes
 from sim.scenario.model import Scenario
+from sim.scenario.notes.estimate import least_memory_bytes
 from sim.world.memory import machine_memory_bytes
 
 OVER_LEAST = 5.0

@@ -24,10 +24,8 @@ from sim.engine.run import (
 )
 from sim.engine.stopping import honour_sigterm
 from sim.monitor.verdict import by_point
-from sim.record.forks import refuse_broken_fork
-from sim.record.machine import cpu_time_ns
-from sim.record.own_files import changes
-from sim.record.runs import (
+from sim.record.folder.own_files import changes
+from sim.record.folder.runs import (
     Run,
     RunError,
     RunWriter,
@@ -36,8 +34,10 @@ from sim.record.runs import (
     open_run,
     read_result,
 )
-from sim.record.stored_scenario import scenario_to_simulate
-from sim.scenario.load import scenario_of
+from sim.record.folder.stored_scenario import scenario_to_simulate
+from sim.record.forks import refuse_broken_fork
+from sim.record.machine import cpu_time_ns
+from sim.scenario.loading.load import scenario_of
 from sim.scenario.model import Scenario
 from sim.study.schedule import InHand as InHand
 from sim.study.schedule import StudyProgress as StudyProgress
@@ -271,7 +271,7 @@ def intact_replicates(run: Run, scenario: Scenario) -> dict[tuple[int, int], Sto
 
 
 def _intact(run: Run, point: int, number: int, expected: str) -> StoredResult | None:
-    from sim.record.compare import damaged_tables
+    from sim.record.folder.compare import damaged_tables
 
     try:
         stored = read_result(run.folder(point, number))

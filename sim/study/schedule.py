@@ -17,9 +17,9 @@ from sim.engine.own_code import installed_kinds
 from sim.engine.run import ReplicateIndex, verdict_of
 from sim.monitor.verdict import Verdict
 from sim.protocol.units import PPM
-from sim.record.runs import ReplicateResult, RunWriter, StoredResult
+from sim.record.folder.runs import ReplicateResult, RunWriter, StoredResult
 from sim.scenario.model import Scenario
-from sim.scenario.until import LEAST_PILOT, Until
+from sim.scenario.sections.until import LEAST_PILOT, Until
 from sim.settings.own import installed_digest
 from sim.study.dask_cluster import DaskSlots
 from sim.study.memory_budget import MemoryBudget

@@ -10,11 +10,15 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from sim.record.compare import TableDifference, check_digests, compare_digests
+from sim.record.folder.compare import TableDifference, check_digests, compare_digests
+from sim.record.folder.own_files import changes
+from sim.record.folder.runs import Run, RunError, open_run
+from sim.record.folder.stored_scenario import (
+    check_simulated,
+    recorded_scenario,
+    scenario_to_simulate,
+)
 from sim.record.machine import changed_versions
-from sim.record.own_files import changes
-from sim.record.runs import Run, RunError, open_run
-from sim.record.stored_scenario import check_simulated, recorded_scenario, scenario_to_simulate
 
 HASH_SEED = "4211"
 """PYTHONHASHSEED of the second run. It differs from the usual values, which are random or zero."""

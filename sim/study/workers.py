@@ -40,7 +40,7 @@ class TaskError(Exception):
     """Says in one sentence why a task has no result. Unlike some errors, it can be pickled."""
 
 
-class Source(Protocol[T, Gathered]):
+class TaskSource(Protocol[T, Gathered]):
     """Provides tasks and receives their results, both in the supervising thread."""
 
     def next(self) -> T | None:
@@ -71,7 +71,7 @@ class Supervisor(Generic[T, R]):
     Tasks must be hashable and distinct. The slots are left open.
     """
 
-    source: Source[T, R]
+    source: TaskSource[T, R]
     slots: Sequence[WorkerSlot]
     work: Callable[[T], R]
     time_limit_s: float | None = None
@@ -252,7 +252,7 @@ class Limits:
 
 
 def supervise(
-    source: Source[T, R],
+    source: TaskSource[T, R],
     slots: Sequence[WorkerSlot],
     work: Callable[[T], R],
     *,

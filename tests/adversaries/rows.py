@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from sim.record.recorder import NullRecorder
+from sim.record.tables.recorder import NullRecorder
 
 
 class Rows(NullRecorder):

@@ -36,7 +36,7 @@ from sim.protocol.types import (
     Vote,
     digest,
 )
-from sim.scenario.load import load_scenario
+from sim.scenario.loading.load import load_scenario
 from sim.settings.errors import ScenarioErrors
 from sim.settings.selection import up_to_share
 from sim.world.crypto.signer import FORGED

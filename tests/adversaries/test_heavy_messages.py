@@ -17,7 +17,7 @@ from sim.protocol.effects import Broadcast, Send
 from sim.protocol.limits import Limits
 from sim.protocol.messages import BlocksRequest, LateVotes, VoteMessage
 from sim.protocol.types import Vote
-from sim.scenario.load import load_scenario
+from sim.scenario.loading.load import load_scenario
 from sim.world.crypto.signer import FORGED
 from tests.adversaries.effects import owned
 from tests.engine.worlds import MS, SECOND, ran

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 import sim
-from sim.search.prices.arithmetic import Market
+from sim.search.worst.prices.arithmetic import Market
 
 BY_STAKE = {"weights.stake": "100 %", "weights.reputation": "0 %", "weights.uptime": "0 %"}
 

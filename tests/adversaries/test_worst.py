@@ -12,8 +12,8 @@ from typer.testing import CliRunner
 import sim
 from sim.cli.main import app
 from sim.engine.probe import Probe
-from sim.scenario.exposure import genesis_stakes
-from sim.search.worst.networks import Network, full_network, small_network
+from sim.scenario.notes.exposure import genesis_stakes
+from sim.search.worst.networks import CalmNetwork, full_network, small_network
 from sim.search.worst.plans import EVERYBODY, VICTIM, Space, alone, space_of
 from sim.search.worst.request import WorstRequest
 from sim.search.worst.trial import Job, run_job
@@ -47,7 +47,7 @@ def search(scenario: Any, out: Path, goal: str = "halt", **more: Any) -> sim.Wor
     return sim.worst(scenario, goal, **{"out": out, "workers": 0, "progress": False, **more})
 
 
-def space_for(network: Network, goal: str, *powers: str) -> Space:
+def space_for(network: CalmNetwork, goal: str, *powers: str) -> Space:
     request = WorstRequest(
         goal=goal, stake_ppm=None, powers=powers, seed=1, trials=1, seeds=1, small=12
     )

@@ -15,7 +15,7 @@ import numpy as np
 import pytest
 
 from sim.protocol.types import PayloadRef
-from sim.record import histogram
+from sim.record.metrics import histogram
 from sim.world.agents import changes, kinds
 from sim.world.agents import parameters as p
 from sim.world.agents import settings as s

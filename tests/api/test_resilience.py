@@ -12,7 +12,7 @@ from typer.testing import CliRunner
 import sim
 from sim.cli.main import app
 from sim.experiments.resilience import Measured
-from sim.scenario.warnings import warnings_of
+from sim.scenario.notes.warnings import warnings_of
 from sim.settings.quantities import AtLeast
 
 FILE = """\

@@ -18,8 +18,8 @@ from typer.testing import CliRunner, Result
 from sim.cli.exit_codes import command_line
 from sim.cli.main import app
 from sim.compiled import cache
-from sim.record.runs import open_run
-from sim.scenario.load import load_scenario
+from sim.record.folder.runs import open_run
+from sim.scenario.loading.load import load_scenario
 
 ROOT = Path(__file__).parents[2]
 SMALL = """\
@@ -43,7 +43,7 @@ HEAVY = (
     "ruamel",
     "simpy",
     "networkx",
-    "sim.scenario.load",
+    "sim.scenario.loading.load",
     "sim.engine",
     "sim.record",
 )

@@ -12,9 +12,9 @@ import pytest
 from typer.testing import CliRunner
 
 import sim
-from sim.analysis.answer import answer
-from sim.analysis.expectations import remark
-from sim.analysis.requests import share_text
+from sim.analysis.story.answer import answer
+from sim.analysis.story.expectations import remark
+from sim.analysis.story.requests import share_text
 from sim.cli.main import app
 from sim.export.report.page import render
 from tests.monitor.test_accountability import FORK, TWINS

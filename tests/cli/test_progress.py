@@ -13,7 +13,7 @@ from rich.console import Console
 
 from sim.engine.phases import Phase, phases
 from sim.engine.run import Progress, run
-from sim.scenario.load import load_scenario
+from sim.scenario.loading.load import load_scenario
 from sim.study import progress
 from sim.study.progress import Pace
 

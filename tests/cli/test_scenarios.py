@@ -14,9 +14,9 @@ from typer.testing import CliRunner, Result
 from sim.cli import scenarios
 from sim.cli.main import app
 from sim.docs import starters
-from sim.record.runs import open_run
-from sim.scenario.load import load_scenario
-from sim.scenario.warnings import warnings_of
+from sim.record.folder.runs import open_run
+from sim.scenario.loading.load import load_scenario
+from sim.scenario.notes.warnings import warnings_of
 
 ROOT = Path(__file__).parents[2]
 SHIPPED = ROOT / "scenarios"
@@ -112,7 +112,7 @@ def test_an_installed_package_has_them_inside(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     shutil.copytree(SHIPPED, tmp_path / "sim" / "scenarios")
-    monkeypatch.setattr("sim.scenario.library._PACKAGE", tmp_path / "sim")
+    monkeypatch.setattr("sim.scenario.loading.library._PACKAGE", tmp_path / "sim")
     monkeypatch.chdir(tmp_path)
     assert scenarios.find("smoke") == tmp_path / "sim" / "scenarios" / "smoke.yaml"
 

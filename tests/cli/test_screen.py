@@ -13,7 +13,7 @@ from sim.cli import runs
 from sim.cli.terminal import amount, interval
 from sim.engine.run import RunOutcome
 from sim.monitor.verdict import Verdict, VerdictLine
-from sim.scenario.load import load_scenario
+from sim.scenario.loading.load import load_scenario
 
 ROOT = Path(__file__).parents[2]
 
@@ -27,7 +27,7 @@ def _console(width: int, *, terminal: bool) -> tuple[Console, io.StringIO]:
 def _tell(monkeypatch: pytest.MonkeyPatch, size: str, warning: str) -> None:
     """Make every scenario have this size and this one warning."""
     monkeypatch.setattr(runs, "size_of", lambda scenario: size)
-    monkeypatch.setattr("sim.scenario.warnings.warnings_of", lambda scenario: [warning])
+    monkeypatch.setattr("sim.scenario.notes.warnings.warnings_of", lambda scenario: [warning])
 
 
 def _outcome(state: str = "complete") -> RunOutcome:

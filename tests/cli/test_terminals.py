@@ -13,10 +13,10 @@ import pytest
 from typer.testing import CliRunner, Result
 
 from sim.cli.main import app
-from sim.record.folders import folder_name
-from sim.record.runs import open_run
-from sim.scenario.load import load_scenario
-from sim.scenario.naming import own_name
+from sim.record.folder.naming import folder_name
+from sim.record.folder.runs import open_run
+from sim.scenario.loading.load import load_scenario
+from sim.scenario.loading.naming import own_name
 
 ROOT = Path(__file__).parents[2]
 TITLE = "Prüfung \u2013 测试 [eu] :on: ±"

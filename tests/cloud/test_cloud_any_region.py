@@ -11,7 +11,7 @@ from sim import load_scenario, open_run, run
 from sim.engine.build import build
 from sim.experiments.recovery import losses
 from sim.faults.kinds import ProviderOutage
-from sim.record.recorder import NullRecorder
+from sim.record.tables.recorder import NullRecorder
 
 FILE = Path(__file__).parents[2] / "scenarios" / "clouds" / "lose_any_region.yaml"
 S = 10**9

@@ -16,7 +16,7 @@ from sim.cli.main import app
 from sim.export.deploy.dashboards import dashboards, prometheus_rules
 from sim.export.openmetrics import Figures, exposition, figures, metrics_of
 from sim.monitor.alerts import PREFIX, exported
-from sim.record.runs import Run, RunError
+from sim.record.folder.runs import Run, RunError
 from sim.scenario.model import Scenario
 from sim.settings.alerting import METRICS
 from tests.compliance.worlds import AUDIT, DATA, PEOPLE, SERVICE, world

@@ -19,7 +19,7 @@ from sim.export.deploy.dashboards import dashboards, prometheus_rules
 from sim.export.deploy.plans import PlanRefused, deployment, write
 from sim.export.deploy.zones import zone_ids
 from sim.monitor.alerts import exported_name, promql
-from sim.scenario.load import load_scenario
+from sim.scenario.loading.load import load_scenario
 from sim.scenario.model import Scenario
 from sim.settings.alerting import METRICS
 from sim.world.cloud.deployment import CloudDeployment

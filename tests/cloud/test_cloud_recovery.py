@@ -25,7 +25,7 @@ from sim.experiments.recovery import (
     recoveries,
     standing,
 )
-from sim.scenario.load import load_scenario
+from sim.scenario.loading.load import load_scenario
 from sim.settings.distributions import Fixed
 from sim.world.chance import Chance
 from sim.world.cloud.recovery import (

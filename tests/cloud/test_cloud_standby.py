@@ -11,8 +11,8 @@ import pytest
 
 from sim import load_scenario, open_run, run
 from sim.engine.build import Replicate, build
-from sim.record.recorder import NullRecorder
-from sim.record.runs import Run
+from sim.record.folder.runs import Run
+from sim.record.tables.recorder import NullRecorder
 from sim.settings.errors import ScenarioErrors
 from sim.world.cloud.replication import ReplicatedRecord, Stream
 from tests.cloud.lost_regions import EAST, VIRGINIA, WEST, S, fixed, lost, sections

@@ -11,7 +11,7 @@ from typer.testing import CliRunner
 
 import sim
 from sim.cli.main import app
-from sim.record.runs import Run
+from sim.record.folder.runs import Run
 from sim.scenario.schema import schema
 from tests.release.facts import differences, read
 from tests.release.interface import promised

@@ -17,7 +17,7 @@ from sim.cli.explore import SYMMETRIC
 from sim.cli.main import app
 from sim.compiled import build, cache
 from sim.compiled.finder import CompiledModuleFinder, prefer_interpreted
-from sim.scenario.protocols import Protocol
+from sim.scenario.sections.protocols import Protocol
 from sim.search.explore.network import SmallNetwork
 from sim.settings.fields import kinds_of
 from sim.settings.own import is_own

@@ -19,7 +19,7 @@ from sim.export.report.controls import (
     summary,
 )
 from sim.export.report.page import render
-from sim.record.runs import RunError
+from sim.record.folder.runs import RunError
 from sim.world.compliance import breach_register
 from tests.compliance.worlds import DATA, PEOPLE, world
 from tests.engine.worlds import SECOND, Ran, on_disk

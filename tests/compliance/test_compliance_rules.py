@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from sim.scenario.load import load_scenario
+from sim.scenario.loading.load import load_scenario
 from sim.settings.errors import ScenarioErrors
 from sim.world.compliance.access_controller import POLICIES
 from tests.compliance.worlds import DATA, PEOPLE, PLACES, SERVICE

@@ -200,7 +200,7 @@ def test_the_monitors_speak_of_what_passes_silently() -> None:
 def test_a_change_without_an_insider_breaks_the_invariant(tmp_path: Path) -> None:
     """A bug that changed a record would be found like an insider, and be a violation."""
     from sim.engine.build import build
-    from sim.record.recorder import NullRecorder
+    from sim.record.tables.recorder import NullRecorder
     from sim.world.compliance import tampering
     from tests.engine.worlds import scenario
 

@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 
 from sim.engine.persistence import checked_log
+from sim.record.folder.runs import RunError
 from sim.record.rocks import FOLDER, Kept, RocksStore, StoreError
-from sim.record.runs import RunError
 from sim.settings.errors import ScenarioErrors
 from sim.world.compliance.merkle import MerkleTree
 from tests.compliance.worlds import AUDIT, PEOPLE, PLACES, world

@@ -13,9 +13,9 @@ from sim.analysis.utilisation import station_loads
 from sim.export.deploy import plans
 from sim.scenario import sizing
 from sim.scenario.hardware import hardware_of
-from sim.scenario.load import load_scenario
+from sim.scenario.loading.load import load_scenario
 from sim.scenario.model import Scenario
-from sim.scenario.warnings import warnings_of
+from sim.scenario.notes.warnings import warnings_of
 
 WEST, EAST, AZURE = "aws:us-gov-west-1", "aws:us-gov-east-1", "az:usgovtexas"
 LOAD = {"clients": {"rate": "1000 /s", "size": "1 kB"}}

@@ -6,7 +6,7 @@ import gzip
 import random
 from pathlib import Path
 
-from sim.scenario.load import load_scenario
+from sim.scenario.loading.load import load_scenario
 from sim.scenario.model import Scenario
 
 

@@ -14,8 +14,8 @@ from sim.export.deploy.dashboards import dashboards
 from sim.export.deploy.kubernetes import _files
 from sim.export.deploy.plans import write
 from sim.live.deployed import network_id, only_simulated
-from sim.scenario.library import FOLDER
-from sim.scenario.load import load_scenario
+from sim.scenario.loading.library import FOLDER
+from sim.scenario.loading.load import load_scenario
 from tests.deploy.large_scenarios import with_table
 from tests.support.programs import output_of, program
 

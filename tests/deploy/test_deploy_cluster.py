@@ -17,7 +17,7 @@ import pytest
 from sim.export.deploy.dashboards import ONLY_ONCE_SEEN, ONLY_SIMULATED
 from sim.export.deploy.plans import deployment, write
 from sim.live.collect import collect
-from sim.scenario.load import load_scenario
+from sim.scenario.loading.load import load_scenario
 from sim.world.cloud.machines import machine_types
 from tests.deploy.containers import Pods, build_image
 from tests.deploy.control_plane import ControlPlane, node

@@ -12,8 +12,8 @@ import yaml
 import sim
 from sim.analysis.diagnosis import Cause, Diagnosis, diagnose
 from sim.analysis.diagnosis.quorums import needed
-from sim.analysis.troubles import troubles_of
-from sim.record.runs import open_run
+from sim.analysis.story.troubles import troubles_of
+from sim.record.folder.runs import open_run
 from tests.laws.case import drawn_case
 
 BASE = {

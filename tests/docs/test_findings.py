@@ -10,7 +10,7 @@ import pytest
 import sim
 from sim.docs.findings import measure
 from sim.docs.findings.__main__ import main
-from sim.docs.findings.measure import CLOSED, REPAIRED, SPECIFIED, Grid
+from sim.docs.findings.measure import CLOSED, REPAIRED, SPECIFIED, FindingsGrid
 from sim.docs.findings.page import DATA, PAGE, page_text
 
 REMAKE = "run python -m sim.docs.findings"
@@ -34,7 +34,9 @@ def test_the_readme_quotes_the_stored_prices() -> None:
 
 def test_the_data_covers_the_grid_and_respects_the_arithmetic() -> None:
     prices = pl.read_parquet(DATA / "prices.parquet")
-    cells = [(t, name, goal) for t, name, _, a in Grid.shipped().cells() for goal in a["goals"]]
+    cells = [
+        (t, name, goal) for t, name, _, a in FindingsGrid.shipped().cells() for goal in a["goals"]
+    ]
     assert prices.select("table", "design", "goal").rows() == cells, REMAKE
     assert prices.filter(pl.col("stake") < pl.col("arithmetic")).is_empty()
     assert prices.filter(goal="halt unslashed")["lost"].max() == 0
@@ -55,7 +57,7 @@ def test_the_data_bears_out_the_words_of_the_page() -> None:
 @pytest.mark.parametrize("design", [SPECIFIED, REPAIRED])
 def test_new_runs_give_the_stored_prices(design: str, tmp_path: Path) -> None:
     goals = ["halt", "fork", "slow"]
-    again = sim.price_attacks(Grid.shipped().designs()[design], goals, out=tmp_path)
+    again = sim.price_attacks(FindingsGrid.shipped().designs()[design], goals, out=tmp_path)
     assert again["stake"].to_list() == [stake(design, goal) for goal in goals], REMAKE
 
 
@@ -70,7 +72,7 @@ def test_a_tiny_grid_gives_a_page(tmp_path: Path, monkeypatch: pytest.MonkeyPatc
         }
     )
     fixed = tiny.set({"quorum.adaptive": False})
-    grid = Grid(tiny, fixed, ("Fixed quorum",), (CLOSED,), seeds=1, load_s=1, partition_s=2)
+    grid = FindingsGrid(tiny, fixed, ("Fixed quorum",), (CLOSED,), seeds=1, load_s=1, partition_s=2)
     for part in (measure.prices, measure.costs, measure.reverts):
         part(grid, print).write_parquet(f"{part.__name__}.parquet")
     text = page_text(tmp_path)

@@ -13,9 +13,9 @@ import typer
 
 from sim.cli.main import GROUPS, app
 from sim.docs.key_examples import as_yaml, base, data_files, example_of, merged
-from sim.docs.keys import Key, root
+from sim.docs.keys import DocumentedKey, root
 from sim.docs.pages import COMMAND, MANUAL, generated_pages
-from sim.scenario.load import load_scenario
+from sim.scenario.loading.load import load_scenario
 from sim.scenario.model import Scenario, validate
 from sim.scenario.schema import classes_in
 from sim.settings.fields import to_plain, yaml_key
@@ -39,9 +39,9 @@ def pages() -> dict[str, str]:
 
 
 @pytest.fixture(scope="module")
-def keys() -> list[Key]:
+def keys() -> list[DocumentedKey]:
     """Return every key and kind, but those of a map that many keys take only once."""
-    distinct: dict[object, Key] = {}
+    distinct: dict[object, DocumentedKey] = {}
     for key in root().descendants():
         distinct.setdefault(
             key.path if key.path.count(".") < 3 else (id(key.schema), key.name), key
@@ -61,13 +61,15 @@ def test_every_field_of_the_settings_is_on_a_page(pages: dict[str, str]) -> None
     assert not [name for name in sorted(names) if f"| `{name}` |" not in text]
 
 
-def test_every_key_has_an_example_that_is_valid(keys: list[Key]) -> None:
+def test_every_key_has_an_example_that_is_valid(keys: list[DocumentedKey]) -> None:
     errors = {key.path: validate(merged(base(), example_of(key)))[1] for key in keys}
     assert len(errors) > 1000
     assert not {path: found for path, found in errors.items() if found}, REMEDY
 
 
-def test_the_printed_examples_load_as_the_page_says(keys: list[Key], tmp_path: Path) -> None:
+def test_the_printed_examples_load_as_the_page_says(
+    keys: list[DocumentedKey], tmp_path: Path
+) -> None:
     (tmp_path / "base.yaml").write_text(as_yaml(base()), "utf-8")
     file = tmp_path / "example.yaml"
     for key in keys:

@@ -10,7 +10,7 @@ import pytest
 
 from sim.engine.build import Replicate
 from sim.protocol.types import Block, PayloadRef
-from sim.record.recorder import NullRecorder
+from sim.record.tables.recorder import NullRecorder
 from sim.world.agents.kinds import TRANSACTION
 from tests.engine.worlds import AGENTS, EAST, SECOND, WEST, Ran, crash, ran, world
 

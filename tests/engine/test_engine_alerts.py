@@ -9,8 +9,8 @@ import polars as pl
 import pytest
 
 from sim import load_scenario, open_run, run
-from sim.scenario.alerts import rules_in_force, shipped_rules
-from sim.scenario.load import ScenarioErrors
+from sim.scenario.loading.load import ScenarioErrors
+from sim.scenario.sections.alerts import rules_in_force, shipped_rules
 from sim.settings.alerting import METRICS
 from tests.adversaries.effects import owned
 from tests.adversaries.test_threats import THREATS

@@ -19,7 +19,7 @@ from sim.engine.validators.draws import FEW
 from sim.engine.validators.pacing import Pacing
 from sim.engine.validators.peer_limits import limits_of
 from sim.engine.validators.transport import MessageTrace
-from sim.record.recorder import NullRecorder
+from sim.record.tables.recorder import NullRecorder
 from tests.engine.worlds import EAST, EUROPE, MS, WEST, crash, scenario
 from tests.release.validator_worlds import owned
 from tests.release.world import during

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from sim import load_scenario
-from sim.analysis.headlines import headlines
+from sim.analysis.story.headlines import headlines
 from sim.scenario.rules.protocol import ON_WORDS
 from tests.engine.worlds import AGENTS, SECOND, Ran, crash, on_disk, ran
 from tests.shared_runs import shared_run

@@ -9,8 +9,8 @@ import pytest
 
 import sim
 from sim.engine import build
-from sim.record.compare import check_digests
-from sim.record.histogram import bucket_edges
+from sim.record.folder.compare import check_digests
+from sim.record.metrics.histogram import bucket_edges
 from tests.engine.worlds import AGENTS, EAST, EUROPE, SECOND, WEST, crash, ran
 
 TRANSACTION_BYTES = 5_120

@@ -11,7 +11,7 @@ import numpy as np
 import pytest
 
 import sim
-from sim.analysis.headlines import headlines
+from sim.analysis.story.headlines import headlines
 from sim.engine import checkpoints
 from sim.engine.image import read_image, write_image
 from sim.engine.run import ReplicateIndex, StopRequest, replicate, run

@@ -10,7 +10,7 @@ import pytest
 
 from sim.analysis.diagnosis.limits import RunLimits
 from sim.engine.probe import Probe
-from sim.scenario.warnings import warnings_of
+from sim.scenario.notes.warnings import warnings_of
 from sim.search.capacity.resources import relief
 from tests.engine.worlds import MS, SECOND, Ran, on_disk, ran, scenario
 

@@ -9,8 +9,8 @@ import pytest
 
 from sim.engine.genesis import stakes
 from sim.engine.resolved import resolve
-from sim.scenario.exposure import unavailable_ppm
-from sim.scenario.sections import Crypto
+from sim.scenario.notes.exposure import unavailable_ppm
+from sim.scenario.sections.chain import Crypto
 from sim.world.chance import Chance
 from sim.world.crypto.costs import costs_text, load_costs
 from sim.world.crypto.suites import available_suites

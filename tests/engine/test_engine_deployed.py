@@ -10,7 +10,7 @@ import numpy as np
 import pytest
 
 from sim.experiments.published import measure
-from sim.scenario.load import ScenarioErrors
+from sim.scenario.loading.load import ScenarioErrors
 from sim.world.network.mesh import UNREACHED, PeerGraph
 from sim.world.network.tcp import SEGMENT_BYTES, Connection
 from tests.engine.worlds import MS, SECOND, ran, scenario

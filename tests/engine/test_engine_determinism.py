@@ -12,8 +12,8 @@ import pytest
 
 from sim.engine import run as engine_run
 from sim.engine.run import run
-from sim.record.runs import open_run
-from sim.scenario.load import load_scenario
+from sim.record.folder.runs import open_run
+from sim.scenario.loading.load import load_scenario
 from tests.engine.worlds import BUSY, Ran, on_disk, scenario, scenario_text, written
 
 ROOT = Path(__file__).parents[2]
@@ -21,7 +21,7 @@ ROOT = Path(__file__).parents[2]
 PROGRAM = """
 import sys
 from sim.engine.run import run
-from sim.scenario.load import load_scenario
+from sim.scenario.loading.load import load_scenario
 print(run(load_scenario(sys.argv[1]), sys.argv[2]).digest)
 """
 

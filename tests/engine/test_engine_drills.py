@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from sim import load_scenario, open_run, run
-from sim.scenario.alerts import shipped_rules
+from sim.scenario.sections.alerts import shipped_rules
 from tests.adversaries.test_threats import THREATS
 from tests.engine.test_engine_alerts import FIRES, HEALTHY
 from tests.shared_runs import shared_run

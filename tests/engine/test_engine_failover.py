@@ -9,11 +9,11 @@ import polars as pl
 import pytest
 
 from sim import load_scenario
-from sim.analysis.answer import answer
-from sim.analysis.headlines import headlines
+from sim.analysis.story.answer import answer
+from sim.analysis.story.headlines import headlines
 from sim.experiments.agent_recovery import AgentExposure
 from sim.experiments.recovery import meets, places, recoveries, summary
-from sim.record.availability import Availability, by_region, overall
+from sim.record.metrics.availability import Availability, by_region, overall
 from sim.settings.errors import ScenarioErrors
 from sim.settings.quantities import AtLeast
 from tests.engine.worlds import EAST, MS, SECOND, WEST, Ran, on_disk, ran, scenario

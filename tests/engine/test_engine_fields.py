@@ -433,9 +433,9 @@ def scenario_field_counts(kind: type[Any], module: str) -> bool:
     once a scenario is loaded.
     """
     beside = "-"
-    if kind.__module__ == "sim.scenario.checks":
-        beside = "sim.scenario.checks"
-    elif kind.__module__ == "sim.scenario.alerts":
+    if kind.__module__ == "sim.scenario.sections.checks":
+        beside = "sim.scenario.sections.checks"
+    elif kind.__module__ == "sim.scenario.sections.alerts":
         beside = "sim.scenario.alert"
     elif kind.__name__ in (
         "Pbft",
@@ -446,15 +446,15 @@ def scenario_field_counts(kind: type[Any], module: str) -> bool:
         "Tusk",
         "OwnProtocol",
     ):
-        beside = "sim.scenario.protocols"
+        beside = "sim.scenario.sections.protocols"
     elif kind.__name__.startswith("Own"):
         beside = "sim.settings.own"
     elif kind.__name__ in ("Network", "Coordinates", "Regional", "Constant", "Normal"):
         beside = "sim.scenario.geography"
     elif kind.__name__ == "Numbers":
-        beside = "sim.scenario.script"
+        beside = "sim.scenario.sections.script"
     elif kind.__name__ == "Clients":
-        beside = "sim.scenario.protocols"
+        beside = "sim.scenario.sections.protocols"
     elif kind.__name__ in (
         "Validators",
         "Workers",
@@ -468,7 +468,7 @@ def scenario_field_counts(kind: type[Any], module: str) -> bool:
         if module.removeprefix("sim.scenario.") in named:
             return True
     elif kind.__name__ in STAKES + PLACES:
-        beside = "sim.scenario.exposure"
+        beside = "sim.scenario.notes.exposure"
     elif kind.__module__.startswith(("sim.attacks", "sim.faults", "sim.settings.", "sim.world.")):
         beside = ".".join(kind.__module__.split(".")[:2])
     return module.startswith(("sim.engine", "sim.monitor", "sim.faults.places", beside)) or (

@@ -9,8 +9,8 @@ import pytest
 
 from sim.engine import checkpoints
 from sim.engine.run import run
-from sim.record.runs import open_run
-from sim.record.store import write_frame
+from sim.record.folder.runs import open_run
+from sim.record.folder.store import write_frame
 from sim.study.runner import resume_study
 from tests.study.studies import study
 

@@ -13,7 +13,7 @@ import sim
 from sim.cli.main import app
 from sim.engine.halts import standing
 from sim.export.report.page import render
-from sim.record.summary import Standing
+from sim.record.metrics.summary import ChainState
 from tests.engine.worlds import (
     AGENTS,
     EAST,
@@ -57,7 +57,7 @@ def cut(*more: dict[str, Any]) -> dict[str, Any]:
     return {"network": {"rules": [*more, {"kind": "drop", "between": [{"ids": [0, 1]}, TWO]}]}}
 
 
-def stood(folder: Path, *, has_stopped: bool = True, **sections: Any) -> Standing:
+def stood(folder: Path, *, has_stopped: bool = True, **sections: Any) -> ChainState:
     """Return how the chain stands after two of the scenario's five seconds."""
     built = world(folder, **sections)
     built.start()

@@ -16,10 +16,10 @@ from sim.analysis.replicate import RunData
 from sim.analysis.results import metric_of
 from sim.plots import run as plots
 from sim.protocol.units import PPM
-from sim.record.outcomes import Outcomes
-from sim.record.runs import NotRecorded
-from sim.record.tables import TABLES
-from sim.scenario.checks import HONEST
+from sim.record.folder.runs import NotRecorded
+from sim.record.metrics.outcomes import Outcomes
+from sim.record.tables.definitions import TABLES
+from sim.scenario.sections.checks import HONEST
 from sim.settings.errors import ScenarioErrors
 from sim.settings.quantities import AtLeast
 from tests.engine.worlds import AGENTS, EAST, SECOND, WEST, Ran, on_disk, scenario

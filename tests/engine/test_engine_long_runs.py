@@ -8,16 +8,16 @@ import pytest
 from polars.testing import assert_frame_equal
 
 import sim
-from sim.analysis.headlines import headlines
 from sim.analysis.message_trace import Stretch
 from sim.analysis.replicate import RunData
 from sim.analysis.series import utilisation
+from sim.analysis.story.headlines import headlines
 from sim.analysis.utilisation import class_loads
 from sim.plots import run as figures
-from sim.record.digests import canonical
-from sim.record.steps import STEPPED
-from sim.record.tables import table_of
-from sim.scenario.offered import offered
+from sim.record.tables.definitions import table_of
+from sim.record.tables.digests import canonical
+from sim.record.tables.steps import STEPPED
+from sim.scenario.notes.offered import offered
 from sim.study.replay import compare_replay, replay
 
 SCENARIOS = Path(__file__).resolve().parents[2] / "scenarios"

@@ -15,7 +15,7 @@ from sim.cli.main import app
 from sim.engine.machine_use import MachineAccount
 from sim.engine.probe import Probe
 from sim.engine.validators.servers import Servers
-from sim.record.closed import ClosedTables
+from sim.record.tables.closed import ClosedTables
 from sim.scenario.model import Scenario
 from sim.search.capacity.resources import relief
 

@@ -9,13 +9,13 @@ from typing import Any
 import polars as pl
 import pytest
 
-from sim.analysis.headlines import headlines
+from sim.analysis.story.headlines import headlines
 from sim.engine.build import Replicate
 from sim.engine.run import ReplicateIndex, StopRequest, replicate
 from sim.export.report.page import render
-from sim.record.outcomes import GROUPS, OUTCOMES, Outcomes, outcome_of
-from sim.record.tables import table_of
-from sim.record.unfinished import backlog
+from sim.record.metrics.outcomes import GROUPS, OUTCOMES, Outcomes, outcome_of
+from sim.record.metrics.unfinished import backlog
+from sim.record.tables.definitions import table_of
 from sim.settings.quantities import AtLeast
 from sim.world.agents.kinds import KINDS, REASONS
 from tests.engine.worlds import EAST, SECOND, WEST, Ran, crash, on_disk, scenario

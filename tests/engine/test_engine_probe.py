@@ -10,8 +10,8 @@ import pytest
 from sim.engine.build import Replicate
 from sim.engine.probe import Probe
 from sim.engine.run import run
-from sim.record.recorder import NullRecorder
-from sim.record.runs import open_run
+from sim.record.folder.runs import open_run
+from sim.record.tables.recorder import NullRecorder
 from tests.engine.worlds import AGENTS, BUSY, MS, SECOND, scenario
 
 WINDOW = {"from": "500 ms", "to": "1 s", "detail": "messages"}

@@ -19,7 +19,7 @@ import pytest
 from sim.engine.build import Replicate
 from sim.engine.run import run
 from sim.monitor.verdict import EXIT_CODES
-from sim.record.runs import Run, open_run
+from sim.record.folder.runs import Run, open_run
 from tests.engine.worlds import SECOND, on_disk, scenario, scenario_text, written
 from tests.study.studies import wait_until
 
@@ -34,7 +34,7 @@ PROGRAM = """
 import sys
 import sim.engine.run
 from sim.engine.run import run
-from sim.scenario.load import load_scenario
+from sim.scenario.loading.load import load_scenario
 
 if len(sys.argv) > 3:
     sim.engine.run.TICK_NS = int(sys.argv[3])

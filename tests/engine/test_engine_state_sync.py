@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from sim.analysis.headlines import headlines
+from sim.analysis.story.headlines import headlines
 from sim.engine.run import ReplicateIndex, StopRequest, replicate
 from sim.engine.validators.protocol_parameters import consensus_parameters
 from sim.protocol.ledger import LedgerState

@@ -18,11 +18,11 @@ from sim.engine.build import Replicate, build
 from sim.engine.probe import Probe
 from sim.engine.run import RunOutcome, run
 from sim.monitor.verdict import Verdict
-from sim.record.digests import TableDigest
-from sim.record.recorder import NullRecorder, Recorder
-from sim.record.runs import Run, open_run
-from sim.record.tables import table_of
-from sim.scenario.load import load_scenario
+from sim.record.folder.runs import Run, open_run
+from sim.record.tables.definitions import table_of
+from sim.record.tables.digests import TableDigest
+from sim.record.tables.recorder import NullRecorder, Recorder
+from sim.scenario.loading.load import load_scenario
 from sim.scenario.model import Scenario
 
 MS = 1_000_000

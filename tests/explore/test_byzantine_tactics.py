@@ -15,7 +15,7 @@ from sim.search.explore.schedule import BYZANTINE, STABLE, Step
 from sim.search.explore.script_rules import drop
 from sim.search.explore.sight import Sight, Slot
 from sim.search.explore.synchrony import Staggering
-from sim.search.explore.tactics import Powers
+from sim.search.explore.tactics import AdversaryPowers
 from sim.search.explore.watched import CONFLICT
 
 FLAWS = Path(__file__).parents[2] / "scenarios/flaws"
@@ -30,7 +30,7 @@ def attacked(small, tactic, liars, seed, faults=(), begin=1, heal=40, **rates):
     story = (*(Step(1, BYZANTINE, (me,)) for me in liars), *faults, Step(heal, STABLE))
     course = small.course(story)
     course.sight = Sight(course.nodes)
-    powers = Powers(small.tolerated, liars, small.timer_rounds, small.most_delay)
+    powers = AdversaryPowers(small.tolerated, liars, small.timer_rounds, small.most_delay)
     attacker = tactic(Random(seed), course.sight, powers)
     vars(attacker).update(rates)
     course.adversary = lambda: attacker.steps() if begin <= course.number < heal - 20 else ()

@@ -6,10 +6,10 @@ from pathlib import Path
 import pytest
 
 from sim.cli.scenarios import parts_of
-from sim.scenario.load import load_scenario
+from sim.scenario.loading.load import load_scenario
 from sim.search.explore.counterexample import Telling
 from sim.search.explore.judging import is_real
-from sim.search.explore.lanes import STRATEGIES, Lane, Request
+from sim.search.explore.lanes import STRATEGIES, ExploreRequest, Lane
 from sim.search.explore.leaders import honest_leaders
 from sim.search.explore.network import SmallNetwork
 from sim.search.explore.portfolio import explore
@@ -86,7 +86,7 @@ def test_a_livelock_that_needs_no_rotation_counts_in_a_pipelined_protocol():
 
 
 def test_the_verdict_warns_of_a_livelock_that_needs_rotation(monkeypatch):
-    request = Request({"kind": "hotstuff"}, (4,), 1, False, STRATEGIES[1:2])
+    request = ExploreRequest({"kind": "hotstuff"}, (4,), 1, False, STRATEGIES[1:2])
     monkeypatch.setattr("sim.search.explore.lanes.random_story", lambda *_: SIEGE_BY_1)
     lane = Lane(request, 0)
     lane.sample(lambda: bool(lane.covered.schedules))

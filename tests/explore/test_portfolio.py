@@ -10,13 +10,13 @@ from typer.testing import CliRunner
 from sim.cli.main import app
 from sim.cli.scenarios import parts_of
 from sim.engine.build import build
-from sim.scenario.load import load_scenario
+from sim.scenario.loading.load import load_scenario
 from sim.scenario.model import validate
 from sim.search.explore.counterexample import Telling
-from sim.search.explore.coverage import Coverage
+from sim.search.explore.coverage import RuleCoverage
 from sim.search.explore.guided import TimedSearch
 from sim.search.explore.judging import shortened
-from sim.search.explore.lanes import Lane, Request
+from sim.search.explore.lanes import ExploreRequest, Lane
 from sim.search.explore.network import SmallNetwork
 from sim.search.explore.portfolio import explore
 from sim.search.explore.schedule import BYZANTINE, CUTS, RULE, SIEGE, STABLE, Step, fault_count
@@ -42,7 +42,7 @@ def network(kind, size=4):
 
 def drawn(small, number):
     """Yield schedules of the event-timed and the guided strategy, each with its violation."""
-    search = TimedSearch(small, Random(1), Coverage(None))
+    search = TimedSearch(small, Random(1), RuleCoverage(None))
     for turn in range(number):
         course, broke = search.guided() if turn % 2 else search.afresh()
         yield tuple(sorted(course.story, key=lambda step: step.round)), broke
@@ -50,7 +50,7 @@ def drawn(small, number):
 
 def covered(kind, schedules, number=0):
     """Play a number of schedules, which unlike a time limit gives the same on every machine."""
-    lane = Lane(Request(parts_of(str(kind))["protocol"], (4,), 1, False, DRAWN), number)
+    lane = Lane(ExploreRequest(parts_of(str(kind))["protocol"], (4,), 1, False, DRAWN), number)
     played = count()
     lane.sample(lambda: next(played) >= schedules)
     return lane.covered

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from sim.faults.machine import Disk, LocalClock
+from sim.faults.machine import FaultyDisk, LocalClock
 from sim.world.crypto.key_service import KeyService
 from sim.world.network.regions import provider_of, spread_over_zones, zones_of
 from tests.engine.worlds import MS, SECOND
@@ -61,7 +61,7 @@ def test_true_time_is_the_first_at_which_it_is_shown(
 
 
 def test_writes_queue_on_a_slow_disk() -> None:
-    disk = Disk(1)
+    disk = FaultyDisk(1)
     assert disk.sound
     assert disk.write(5) == 5
     disk.slow(40, on=True)
@@ -75,7 +75,7 @@ def test_writes_queue_on_a_slow_disk() -> None:
 
 
 def test_a_share_of_the_writes_fails_and_all_do_on_a_full_disk() -> None:
-    disk = Disk(99)
+    disk = FaultyDisk(99)
     disk.fail(250_000, on=True)
     disk.fail(100_000, on=True)
     failed = sum(disk.write(i) is None for i in range(10_000))

@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from sim.scenario.load import ScenarioErrors, load_scenario
+from sim.scenario.loading.load import ScenarioErrors, load_scenario
 from sim.scenario.model import Scenario
-from sim.scenario.warnings import warnings_of
+from sim.scenario.notes.warnings import warnings_of
 
 HEAD = """\
 schema: creto-sim/1

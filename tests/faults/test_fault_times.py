@@ -15,7 +15,7 @@ from sim.engine.faults.resolve import fault_injections
 from sim.engine.genesis import Census
 from sim.faults.base import Injection, Span
 from sim.faults.kinds import KmsOutage
-from sim.faults.rollout import BadVersion, Canary, Rollout, RolloutProgress, Step, Wave
+from sim.faults.rollout import BadVersion, Canary, Rollout, RolloutProgress, RolloutStep, Wave
 from sim.scenario.model import Scenario
 from sim.settings.distributions import (
     Distribution,
@@ -246,12 +246,12 @@ def gone(course: RolloutProgress, waves_up: int, stopped: int = 0) -> RolloutPro
     return course
 
 
-def restart(*nodes: int, on: bool) -> Step:
-    return Step("restart", nodes, on)
+def restart(*nodes: int, on: bool) -> RolloutStep:
+    return RolloutStep("restart", nodes, on)
 
 
-def slow(*nodes: int, on: bool) -> Step:
-    return Step("bad_version", nodes, on)
+def slow(*nodes: int, on: bool) -> RolloutStep:
+    return RolloutStep("bad_version", nodes, on)
 
 
 def test_a_version_that_is_called_off_goes_no_further() -> None:

@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 from sim.attacks.base import Delayed
-from sim.engine.validators.impairment import Machine
-from sim.faults.machine import Disk
+from sim.engine.validators.impairment import ImpairedValidator
+from sim.faults.machine import FaultyDisk
 from sim.protocol.effects import Broadcast, Dropped, NoVote, Persist, Send, SetTimer
 from sim.protocol.events import Event, MessageReceived, Restarted, Started, TimerFired
 from sim.protocol.messages import BlocksRequest, Proposal, TimeoutMessage, VoteMessage
@@ -47,17 +47,17 @@ def script() -> Script:
 
 
 @pytest.fixture
-def computer(script: Script) -> Machine:
-    return Machine(script, ME, Disk(7), Signatures(None, 0).needs_signature)
+def computer(script: Script) -> ImpairedValidator:
+    return ImpairedValidator(script, ME, FaultyDisk(7), Signatures(None, 0).needs_signature)
 
 
-def test_a_sound_computer_changes_nothing(computer: Machine, script: Script) -> None:
+def test_a_sound_computer_changes_nothing(computer: ImpairedValidator, script: Script) -> None:
     script.says = [FIRST, vote(1), SetTimer((1, 1, "view"), 9)]
     assert computer.handle(EVENT, 4) is script.says
     assert script.heard == [(EVENT, 4)]
 
 
-def test_what_cannot_be_written_is_not_said(computer: Machine, script: Script) -> None:
+def test_what_cannot_be_written_is_not_said(computer: ImpairedValidator, script: Script) -> None:
     """Not even again, without a write of its own; once it can be, it is written first."""
     request = Send(1, BlocksRequest(b"wanted", 1, 1))
     computer.disk.fail(1_000_000, on=True)
@@ -72,7 +72,9 @@ def test_what_cannot_be_written_is_not_said(computer: Machine, script: Script) -
     assert computer.handle(EVENT, 40) == [SECOND, vote(2)]
 
 
-def test_what_was_not_written_is_forgotten_in_a_crash(computer: Machine, script: Script) -> None:
+def test_what_was_not_written_is_forgotten_in_a_crash(
+    computer: ImpairedValidator, script: Script
+) -> None:
     computer.disk.fail(1_000_000, on=True)
     script.says = [FIRST, vote(1)]
     computer.handle(EVENT, 10)
@@ -82,7 +84,7 @@ def test_what_was_not_written_is_forgotten_in_a_crash(computer: Machine, script:
 
 
 def test_statements_wait_for_a_slow_disk_and_nothing_else_does(
-    computer: Machine, script: Script
+    computer: ImpairedValidator, script: Script
 ) -> None:
     """What was handed in before is durable before what comes after it leaves."""
     request, timer = Send(1, BlocksRequest(b"wanted", 1, 1)), SetTimer((1, 1, "view"), 9)
@@ -105,7 +107,7 @@ def test_statements_wait_for_a_slow_disk_and_nothing_else_does(
 
 
 def test_a_quota_delays_statements_and_never_reorders_them(
-    computer: Machine, script: Script
+    computer: ImpairedValidator, script: Script
 ) -> None:
     """One message that is both sent and broadcast is signed once."""
     slow = KeyService(10 * 10**9, 1, 5)
@@ -122,7 +124,9 @@ def test_a_quota_delays_statements_and_never_reorders_them(
     assert computer.handle(EVENT, 100_000_005) is script.says
 
 
-def test_without_keys_nothing_of_its_own_leaves(computer: Machine, script: Script) -> None:
+def test_without_keys_nothing_of_its_own_leaves(
+    computer: ImpairedValidator, script: Script
+) -> None:
     of_another = Send(1, VoteMessage(Vote(1, 1, b"block", ME + 1, b"signed")))
     computer.unsigned = 2
     script.says = [FIRST, vote(1), of_another]
@@ -134,14 +138,14 @@ def test_without_keys_nothing_of_its_own_leaves(computer: Machine, script: Scrip
     assert computer.handle(EVENT, 0) is script.says
 
 
-def test_a_core_lives_by_its_own_clock(computer: Machine, script: Script) -> None:
+def test_a_core_lives_by_its_own_clock(computer: ImpairedValidator, script: Script) -> None:
     computer.clock.change(1_000, 500, 1_000_000, on=True)
     script.says = [SetTimer((1, 1, "view"), 400)]
     assert computer.handle(EVENT, 1_100) == [SetTimer((1, 1, "view"), 200)]
     assert script.heard == [(EVENT, 1_700)]
 
 
-def test_a_full_disk_has_no_room_for_blocks(computer: Machine, script: Script) -> None:
+def test_a_full_disk_has_no_room_for_blocks(computer: ImpairedValidator, script: Script) -> None:
     proposal = MessageReceived(1, Proposal(None), True)  # type: ignore[arg-type]
     computer.disk.fill(on=True)
     (lost,) = computer.handle(proposal, 0)

@@ -7,7 +7,7 @@ import pytest
 
 import sim
 from sim.engine.probe import Probe
-from sim.scenario.fault_model import excesses
+from sim.scenario.notes.fault_model import excesses
 from sim.search.fuzz.generate import heals_in_time
 from sim.settings.fields import to_plain
 

@@ -9,7 +9,7 @@ from sim.engine.probe import Probe
 from sim.engine.validators.script import Director, slot_of
 from sim.protocol.effects import Broadcast, Send
 from sim.protocol.words import Again, Missing
-from sim.scenario.script import NEVER, Numbers
+from sim.scenario.sections.script import NEVER, Numbers
 from sim.settings.errors import ScenarioErrors
 from sim.settings.fields import to_plain
 

@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from sim.scenario.load import load_scenario
+from sim.scenario.loading.load import load_scenario
 from sim.search.fuzz.campaign import search
 from sim.search.fuzz.probe import INTERNAL_ERROR, probe
 from sim.settings.fields import to_plain

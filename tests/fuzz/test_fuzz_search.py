@@ -12,7 +12,7 @@ from typer.testing import CliRunner
 
 from sim.cli.main import app
 from sim.monitor.binomial import upper_bound_ppm
-from sim.scenario.load import load_scenario
+from sim.scenario.loading.load import load_scenario
 from sim.scenario.model import validate
 from sim.search.fuzz import campaign
 from sim.search.fuzz.campaign import failure_of, search
@@ -20,7 +20,7 @@ from sim.search.fuzz.generate import FEATURES, draw, heals_in_time
 from sim.search.fuzz.options import ALL_REJOIN
 from sim.search.fuzz.probe import INTERNAL_ERROR, probe
 from sim.search.fuzz.shrink import candidates, shrink, without_defaults
-from sim.search.fuzz.text import scenario_text
+from sim.search.text import scenario_text
 from sim.settings.fields import to_plain
 
 SMALL: dict[str, Any] = {

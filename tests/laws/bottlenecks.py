@@ -6,7 +6,7 @@ from sim.analysis.diagnosis.limits import RunLimits
 from sim.analysis.utilisation import SATURATED_PPM, ClassLoad
 from sim.engine.machine_use import MachineAccount
 from sim.search.capacity.resources import Relief, relief
-from sim.search.fuzz.die import Die
+from sim.search.die import Die
 from sim.settings.fields import to_plain
 from tests.laws.case import Case
 from tests.laws.draft import Draft

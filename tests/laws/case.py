@@ -12,7 +12,7 @@ import polars as pl
 
 import sim
 from sim.engine.probe import Probe
-from sim.scenario.load import Scenario, ScenarioErrors, from_values
+from sim.scenario.loading.load import Scenario, ScenarioErrors, from_values
 from tests.laws.draft import Draft
 from tests.laws.generate import drafts
 

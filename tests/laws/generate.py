@@ -11,8 +11,8 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from sim.scenario.rules.protocol import ON_WORDS
+from sim.search.die import Die, Settings, milliseconds, time_text
 from sim.search.fuzz import generate as fuzz
-from sim.search.fuzz.die import Die, Settings, milliseconds, time_text
 from sim.settings.document import read_document
 from sim.world.chance import Chance
 from tests.laws.draft import Draft

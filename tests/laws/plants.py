@@ -26,7 +26,7 @@ from sim.engine.validators.clients import ClientPayload
 from sim.engine.validators.machine_rows import MachineRows
 from sim.export.viewer import page as viewer
 from sim.faults.kinds import Crash, Partition, Throttle
-from sim.record import outcomes
+from sim.record.metrics import outcomes
 from sim.scenario import geography
 from sim.search.capacity import resources
 from sim.world.cloud.tunnels import Tunnel

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from sim.engine.probe import Probe
-from sim.scenario.load import load_scenario
+from sim.scenario.loading.load import load_scenario
 from tests.laws.__main__ import campaign
 from tests.laws.case import drawn_case
 from tests.laws.lawbook import RUNS, examine, laws

@@ -17,8 +17,8 @@ from sim.engine.validators.protocol_parameters import consensus_parameters, ledg
 from sim.protocol.effects import Committed, Observation, Rejected, ViewChanged
 from sim.protocol.ledger import GenesisAccount
 from sim.protocol.types import Block, Operation, PayloadRef
-from sim.record.recorder import NullRecorder
-from sim.scenario.load import load_scenario
+from sim.record.tables.recorder import NullRecorder
+from sim.scenario.loading.load import load_scenario
 from sim.scenario.model import Scenario
 from tests.live.cluster import ClusterPlan, run_cluster
 

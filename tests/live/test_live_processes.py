@@ -16,7 +16,7 @@ from sim import load_scenario
 from sim.cli.main import app
 from sim.live.comparison import measured_costs, real
 from sim.live.launch import run_live
-from sim.live.plan import LiveError, Machine, read_machines
+from sim.live.plan import LiveError, LiveHost, read_machines
 from sim.live.process import ProcessReport
 from sim.protocol.rules import AuthorError
 from sim.world.crypto.ed25519 import Ed25519Suite
@@ -127,7 +127,7 @@ def test_what_cannot_run_is_refused_all_at_once(tmp_path):
     with pytest.raises(LiveError, match=r"hosts:1:1: .*\n.*hosts:2:3: .*\n.*hosts:3:1: "):
         read_machines(tmp_path / "hosts")
     with pytest.raises(LiveError, match="did not start"):
-        run_live(replace(plan(4, 0, True, 1), machines=(Machine(command=("false",)),)))
+        run_live(replace(plan(4, 0, True, 1), machines=(LiveHost(command=("false",)),)))
 
 
 def words(process):

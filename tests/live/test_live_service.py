@@ -16,7 +16,7 @@ import pytest
 from typer.testing import CliRunner
 
 import sim
-from sim.analysis.answer import answer
+from sim.analysis.story.answer import answer
 from sim.cli.main import app
 from sim.engine.resolved import resolve
 from sim.export.report.page import render
@@ -32,7 +32,7 @@ from sim.live.records import Records
 from sim.live.service import ValidatorService
 from sim.live.wire import dial
 from sim.protocol.events import Started, TimerFired
-from sim.scenario.load import load_scenario
+from sim.scenario.loading.load import load_scenario
 from sim.world.chance import Chance
 from tests.support.programs import PATIENCE_S, free_ports, get
 

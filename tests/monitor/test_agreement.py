@@ -20,7 +20,7 @@ from sim.protocol.chain import Chain as FinalChain
 from sim.protocol.effects import Committed, Forked
 from sim.protocol.gate import Gate, VerifiedQC, VerifiedTC
 from sim.protocol.types import QC
-from sim.scenario.checks import Safety
+from sim.scenario.sections.checks import Safety
 from tests.engine.worlds import SECOND, crash, ran, world
 from tests.monitor.test_monitors import ROOT, Chain, commit
 from tests.protocol.harness import MS, Network

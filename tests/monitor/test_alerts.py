@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from sim.monitor.alerts import GRID_NS, OPEN, AlertEvaluator, exported, exported_name, promql
-from sim.scenario.alerts import rules_in_force
+from sim.scenario.sections.alerts import rules_in_force
 from sim.settings.alerting import (
     METRIC,
     METRICS,

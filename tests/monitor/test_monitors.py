@@ -35,7 +35,7 @@ from sim.protocol.types import (
     Vote,
     WeightTable,
 )
-from sim.record.recorder import Recorder
+from sim.record.tables.recorder import Recorder
 
 N = 4
 HONEST = 0b0111

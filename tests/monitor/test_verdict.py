@@ -14,13 +14,13 @@ from sim.monitor.base import MonitorContext, Violation
 from sim.monitor.binomial import interval_ppm, upper_bound_ppm
 from sim.monitor.monitors import Monitors
 from sim.monitor.verdict import CONFLICT, Verdict, VerdictLine, bound_line, by_point, combine, judge
-from sim.scenario.checks import (
+from sim.scenario.sections.checks import (
     CountCheck,
     DurationCheck,
     Level,
     LevelCourse,
-    Liveness,
     LivenessBound,
+    LivenessCheck,
     Safety,
     ShareCheck,
     SizeCheck,
@@ -28,7 +28,7 @@ from sim.scenario.checks import (
 )
 
 HELD = Safety(safety="held")
-LIVE = Liveness(liveness=LivenessBound(commit_within_ns=10**9))
+LIVE = LivenessCheck(liveness=LivenessBound(commit_within_ns=10**9))
 
 
 def broken(monitor: str) -> Violation:

@@ -17,7 +17,7 @@ from sim.protocol.messages import Proposal, TimeoutMessage, VoteMessage
 from sim.protocol.safety import SafetyRules
 from sim.protocol.types import QC, TC, Block, BlockId, EpochParameters, Timeout, Vote, WeightTable
 from sim.protocol.validator import Validator
-from sim.scenario.checks import Safety
+from sim.scenario.sections.checks import Safety
 from tests.engine.worlds import crash, ran
 
 ROOT = b"\x07" * 32

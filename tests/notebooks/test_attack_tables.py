@@ -10,9 +10,9 @@ import pytest
 import sim
 from sim.engine.compliance.staff import PLAYBOOKS
 from sim.export.report.page import content
-from sim.record.runs import restored_metrics
-from sim.record.summary import CONTAINED_CAUSES
-from sim.record.unfinished import longest_wait_ns
+from sim.record.folder.runs import restored_metrics
+from sim.record.metrics.summary import CONTAINED_CAUSES
+from sim.record.metrics.unfinished import longest_wait_ns
 from sim.settings.quantities import AtLeast
 from tests.notebooks.test_figures import words
 from tests.notebooks.test_notebooks import NOTEBOOKS, _run

@@ -18,7 +18,7 @@ from sim import load_scenario, open_run
 from sim.docs.notebook_data import CAPACITY, FOLDER, FRAMES, PLAN, RUNS, execute, main, simulate
 from sim.docs.starters import notebook_text, notebooks
 from sim.experiments.validation import suite
-from sim.record.runs import Run
+from sim.record.folder.runs import Run
 from sim.study.runner import WorkerPool
 
 ROOT = Path(__file__).resolve().parent.parent.parent

@@ -12,7 +12,7 @@ from typer.testing import CliRunner
 import sim
 from sim.cli.main import app
 from sim.cli.scenarios import parts_of
-from sim.record.runs import RunError
+from sim.record.folder.runs import RunError
 from sim.search.fuzz.around import draw_around
 from sim.search.fuzz.campaign import search
 from sim.search.fuzz.probe import probe

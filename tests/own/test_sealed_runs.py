@@ -17,10 +17,10 @@ from sim.engine.probe import Probe
 from sim.engine.run import ReplicateIndex, StopRequest, replicate
 from sim.engine.run import run as simulate
 from sim.protocol.rules import AuthorError
-from sim.record.runs import RunError, open_run
-from sim.record.stored_scenario import code_of, recorded_scenario
-from sim.scenario.load import load_scenario
-from sim.scenario.own import seen_from
+from sim.record.folder.runs import RunError, open_run
+from sim.record.folder.stored_scenario import code_of, recorded_scenario
+from sim.scenario.loading.load import load_scenario
+from sim.scenario.loading.own import seen_from
 from sim.settings.document import written
 from sim.settings.errors import ScenarioErrors
 from sim.settings.fields import to_plain

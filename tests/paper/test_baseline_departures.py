@@ -15,7 +15,7 @@ import sim
 from sim.protocol.baselines.tendermint import Precommit, Prevote
 from sim.protocol.effects import SetTimer
 from sim.protocol.words import Certificate, Word
-from sim.scenario.sections import Consensus
+from sim.scenario.sections.chain import Consensus
 from tests.protocol.baselines.cluster import KINDS, Cluster
 from tests.protocol.harness import MS
 

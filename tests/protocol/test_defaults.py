@@ -11,7 +11,7 @@ from sim.protocol.adaptive_quorum import QuorumParameters
 from sim.protocol.ledger_state import LedgerParameters
 from sim.protocol.pacemaker import ConsensusParameters
 from sim.protocol.weighted_voting import WeightParameters
-from sim.scenario.sections import Consensus, Quorum, Weights
+from sim.scenario.sections.chain import Consensus, Quorum, Weights
 
 
 def defaults(kind: type) -> dict[str, Any]:

@@ -11,16 +11,16 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from sim.record import digests as module
-from sim.record.digests import TableHash, canonical, digest_rows
-from sim.record.tables import TABLES, Table
+from sim.record.tables import digests as module
+from sim.record.tables.definitions import TABLES, TableDefinition
+from sim.record.tables.digests import TableHash, canonical, digest_rows
 
 WORDS = st.text("aäz\U0001d537", max_size=2)
 SMALL = st.integers(-3, 3)
 WIDE = st.integers(-(2**63), 2**63 - 1)
 
 
-def values_of(table: Table, integers: st.SearchStrategy[int]) -> st.SearchStrategy[Any]:
+def values_of(table: TableDefinition, integers: st.SearchStrategy[int]) -> st.SearchStrategy[Any]:
     by_dtype = {
         "int": integers,
         "uint": st.integers(0, 2**64 - 1),
@@ -38,7 +38,7 @@ def values_of(table: Table, integers: st.SearchStrategy[int]) -> st.SearchStrate
     return st.lists(st.tuples(*columns), max_size=25)
 
 
-def twin(table: Table, rows: list[tuple[Any, ...]]) -> list[tuple[Any, ...]]:
+def twin(table: TableDefinition, rows: list[tuple[Any, ...]]) -> list[tuple[Any, ...]]:
     """Canonical form the slow way: a dict of keys, then a sort by codes."""
 
     def codes(row: tuple[Any, ...]) -> tuple[Any, ...]:

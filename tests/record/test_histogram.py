@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from sim.record.histogram import (
+from sim.record.metrics.histogram import (
     BUCKETS,
     bucket_edges,
     bucket_of,

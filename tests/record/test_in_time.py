@@ -6,9 +6,9 @@ import numpy as np
 import pytest
 
 from sim.protocol.units import PPM, SECOND_NS
-from sim.record.histogram import bucket_of
-from sim.record.in_time import BlameSums, Timeliness, Waits, in_time_ppm
-from sim.record.outcomes import OUTCOMES, RequestCounts
+from sim.record.metrics.histogram import bucket_of
+from sim.record.metrics.in_time import BlameSums, Timeliness, Waits, in_time_ppm
+from sim.record.metrics.outcomes import OUTCOMES, RequestCounts
 from sim.settings.quantities import AtLeast, Between
 
 FAST, SLOW = bucket_of(SECOND_NS // 10), bucket_of(8 * SECOND_NS)

@@ -10,9 +10,9 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from sim.record import locks
-from sim.record.locks import LockHeld, RunLock, lock_is_held
-from sim.record.runs import RunError, RunWriter, open_run
+from sim.record.folder import locks
+from sim.record.folder.locks import LockHeld, RunLock, lock_is_held
+from sim.record.folder.runs import RunError, RunWriter, open_run
 
 
 @pytest.fixture(autouse=True)

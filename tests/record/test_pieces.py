@@ -9,9 +9,9 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from sim.record.digests import canonical, digest_rows
-from sim.record.pieces import TablePart, TableWriter
-from sim.record.tables import TABLES
+from sim.record.tables.definitions import TABLES
+from sim.record.tables.digests import canonical, digest_rows
+from sim.record.tables.pieces import TablePart, TableWriter
 
 TABLE = TABLES["latency"]
 
@@ -61,7 +61,7 @@ def test_a_piece_that_fails_is_not_hashed_twice(tmp_path: Path, monkeypatch) -> 
     writer = fed(tmp_path, frames[:-1])
     writer.add(TablePart.of(TABLE, frames[-1]))
     with monkeypatch.context() as broken:
-        broken.setattr("sim.record.pieces.write_frame", lambda *_: 1 // 0)
+        broken.setattr("sim.record.tables.pieces.write_frame", lambda *_: 1 // 0)
         with pytest.raises(ZeroDivisionError):
             writer.write_ahead()
     assert_whole(writer, tmp_path, frames)

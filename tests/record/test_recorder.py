@@ -12,9 +12,9 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from sim.record.digests import digest_rows
-from sim.record.recorder import PARTS, NullRecorder, Recorder, RecordError
-from sim.record.tables import DETAILS, TABLES, Table
+from sim.record.tables.definitions import DETAILS, TABLES, TableDefinition
+from sim.record.tables.digests import digest_rows
+from sim.record.tables.recorder import PARTS, NullRecorder, Recorder, RecordError
 
 VOCABULARIES = {"region": ["here", "there"], "kind": ["message", "transaction"], "reason": [""]}
 
@@ -23,7 +23,7 @@ def view(time_ns: int, **other: Any) -> dict[str, Any]:
     return {"time_ns": time_ns, "node": 3, "epoch": 0, "view": 1, "reason": "timeout"} | other
 
 
-def example_row(table: Table) -> dict[str, Any]:
+def example_row(table: TableDefinition) -> dict[str, Any]:
     by_dtype = {"int": 1, "uint": 2**64 - 1, "id": bytes(range(32)), "label": "word"}
     return {c.name: c.values[-1] if c.values else by_dtype[c.dtype] for c in table.columns}
 
@@ -36,7 +36,9 @@ def counted(second: int, bucket: int, count: int) -> dict[str, int]:
 @pytest.mark.parametrize(
     "table", [t for name, t in TABLES.items() if name != "runs"], ids=lambda t: t.name
 )
-def test_every_table_takes_a_row_and_stores_its_dtypes(tmp_path: Path, table: Table) -> None:
+def test_every_table_takes_a_row_and_stores_its_dtypes(
+    tmp_path: Path, table: TableDefinition
+) -> None:
     recorder = Recorder(tmp_path / "r", detail="messages")
     recorder.append_row(table.name, **example_row(table))
     digests = recorder.close()
@@ -194,7 +196,7 @@ def test_a_part_that_fails_in_its_thread_fails_the_recorder(
         for i in range(100):
             recorder.append_row("views", **view(i))
 
-    monkeypatch.setattr("sim.record.recorder.write_frame", no_space)
+    monkeypatch.setattr("sim.record.tables.recorder.write_frame", no_space)
     recorder = Recorder(tmp_path / "r", buffer_rows=100, vocabularies=VOCABULARIES)
     fill()
     recorder._writer.submit(int).result()

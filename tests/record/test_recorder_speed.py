@@ -9,7 +9,7 @@ import numpy as np
 import pytest
 
 from sim.record.machine import peak_memory_bytes
-from sim.record.recorder import Recorder
+from sim.record.tables.recorder import Recorder
 
 pytestmark = pytest.mark.benchmark
 

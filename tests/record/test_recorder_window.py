@@ -9,9 +9,9 @@ import numpy as np
 import polars as pl
 import pytest
 
-from sim.record.recorder import Recorder, Window
-from sim.record.tables import DETAILS, TABLES
-from sim.scenario.load import ScenarioErrors
+from sim.record.tables.definitions import DETAILS, TABLES
+from sim.record.tables.recorder import Recorder, Window
+from sim.scenario.loading.load import ScenarioErrors
 from tests.engine.worlds import scenario
 
 VIEW = {"node": 1, "epoch": 1, "view": 2, "reason": "certificate"}

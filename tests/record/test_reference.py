@@ -6,12 +6,12 @@ import re
 
 import pytest
 
-from sim.record.summary import METRICS
-from sim.record.tables import DETAILS, TABLES, Table
+from sim.record.metrics.summary import METRICS
+from sim.record.tables.definitions import DETAILS, TABLES, TableDefinition
 
 
 @pytest.mark.parametrize("table", TABLES.values(), ids=lambda t: t.name)
-def test_a_table_is_sound(table: Table) -> None:
+def test_a_table_is_sound(table: TableDefinition) -> None:
     assert table.detail in DETAILS
     assert len(set(table.names)) == len(table.names)
     assert table.keys

@@ -12,9 +12,7 @@ from typing import Any
 import polars as pl
 import pytest
 
-from sim.record.digests import replicate_digest, run_digest
-from sim.record.recorder import Recorder
-from sim.record.runs import (
+from sim.record.folder.runs import (
     ReplicateResult,
     RunError,
     RunWriter,
@@ -22,6 +20,8 @@ from sim.record.runs import (
     portable,
     replicate_folder,
 )
+from sim.record.tables.digests import replicate_digest, run_digest
+from sim.record.tables.recorder import Recorder
 
 DIGEST = "ab12cd34" * 8
 VIEW: dict[str, Any] = {"node": 3, "epoch": 0, "view": 1, "reason": "timeout"}
@@ -210,8 +210,8 @@ def _child(tmp_path: Path, body: str) -> subprocess.CompletedProcess[str]:
         import os, resource, signal, sys
         from pathlib import Path
         import numpy as np
-        from sim.record.recorder import Recorder
-        from sim.record.runs import RunWriter
+        from sim.record.tables.recorder import Recorder
+        from sim.record.folder.runs import RunWriter
         writer = RunWriter.start(Path(sys.argv[1]), scenario_name="s", scenario_text="a: b\\n",
                                  scenario_digest="ab" * 32, seed=1, detail="blocks", command=[])
         print(writer.path, flush=True)
@@ -285,7 +285,7 @@ def test_a_disk_that_is_full_to_the_last_byte_still_takes_the_manifest(
     def no_space(*_: Any, **__: Any) -> None:
         raise OSError(28, "No space left on device")
 
-    monkeypatch.setattr("sim.record.runs.write_frame", no_space)
+    monkeypatch.setattr("sim.record.folder.runs.write_frame", no_space)
     writer.finish("failed", error=OSError(28, "No space left on device"))
     run = open_run(writer.path)
     assert run.state == "failed"
@@ -306,7 +306,7 @@ def test_a_run_that_cannot_start_leaves_nothing(
     def no_space(*_: Any) -> None:
         raise OSError(28, "No space left on device")
 
-    monkeypatch.setattr("sim.record.runs.write_json", no_space)
+    monkeypatch.setattr("sim.record.folder.runs.write_json", no_space)
     with pytest.raises(OSError, match="No space left"):
         start(tmp_path)
     assert list((tmp_path / "seven_nodes").iterdir()) == []
@@ -329,7 +329,7 @@ def test_an_error_in_the_run_is_the_one_that_is_told(
     assert told.manifest["error"] == "ZeroDivisionError: the bug itself"
     assert told.table("views").collect()["time_ns"].to_list() == [4]
     # Nor does a disk that refuses the last flush take its place.
-    monkeypatch.setattr("sim.record.recorder.write_frame", lambda *_: 1 // 0)
+    monkeypatch.setattr("sim.record.tables.recorder.write_frame", lambda *_: 1 // 0)
     other = Recorder(tmp_path / "other")
     other.append_row("views", time_ns=4, **VIEW)
     other.__exit__(ValueError, ValueError("first"), None)

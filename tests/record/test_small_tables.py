@@ -10,10 +10,10 @@ from pathlib import Path
 import polars as pl
 import pytest
 
-from sim.record.digests import SMALL_ROWS
-from sim.record.recorder import PARTS, Recorder
-from sim.record.summary import metrics_of
-from sim.record.tables import TABLES
+from sim.record.metrics.summary import metrics_of
+from sim.record.tables.definitions import TABLES
+from sim.record.tables.digests import SMALL_ROWS
+from sim.record.tables.recorder import PARTS, Recorder
 from tests.record.test_recorder import example_row
 
 NAMES = [name for name in TABLES if name != "runs"]

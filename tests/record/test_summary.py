@@ -9,13 +9,13 @@ from typing import Any
 import polars as pl
 import pytest
 
-from sim.record.compare import check_digests, compare_digests
-from sim.record.histogram import bucket_of
-from sim.record.recorder import Recorder
-from sim.record.runs import ReplicateResult, Run, RunWriter, open_run
-from sim.record.summary import METRICS, Standing, epoch_levels, metrics_of
-from sim.record.tables import TABLES
-from sim.scenario.checks import BATCH_METRICS, COUNT_METRICS, DURATION_METRICS
+from sim.record.folder.compare import check_digests, compare_digests
+from sim.record.folder.runs import ReplicateResult, Run, RunWriter, open_run
+from sim.record.metrics.histogram import bucket_of
+from sim.record.metrics.summary import METRICS, ChainState, epoch_levels, metrics_of
+from sim.record.tables.definitions import TABLES
+from sim.record.tables.recorder import Recorder
+from sim.scenario.sections.checks import BATCH_METRICS, COUNT_METRICS, DURATION_METRICS
 
 DEFAULTS = {"int": 0, "uint": 0, "id": "0" * 64, "label": ""}
 
@@ -247,7 +247,7 @@ def test_every_metric_counts_what_it_says(tmp_path: Path, detail: str) -> None:
         lost_messages=0,
         routing_ppm=(5, 6),
         messages_expiring=1,
-        standing=Standing(750_000, 670_000, None),
+        standing=ChainState(750_000, 670_000, None),
     )
     assert {metrics.pop(name) for name in OPTIONAL} == {None}
     # No row is an attacker's. The shares served in time have tests of their own.

@@ -12,12 +12,12 @@ import pytest
 
 from sim.analysis.stats.censored import survival
 from sim.protocol.units import SECOND_NS
-from sim.record.histogram import bucket_edges, bucket_of, open_quantile_ns, quantile_ns
-from sim.record.in_time import Waits
-from sim.record.outcomes import OUTCOMES, Outcomes, RequestCounts, Tables
-from sim.record.runs import ReplicateResult, read_result, write_result
-from sim.record.tables import table_of
-from sim.record.unfinished import backlog, block_times, longest_gap_ns, stalled_since_ns
+from sim.record.folder.runs import ReplicateResult, read_result, write_result
+from sim.record.metrics.histogram import bucket_edges, bucket_of, open_quantile_ns, quantile_ns
+from sim.record.metrics.in_time import Waits
+from sim.record.metrics.outcomes import OUTCOMES, Outcomes, RequestCounts, Tables
+from sim.record.metrics.unfinished import backlog, block_times, longest_gap_ns, stalled_since_ns
+from sim.record.tables.definitions import table_of
 from sim.settings.quantities import AtLeast
 
 S = SECOND_NS

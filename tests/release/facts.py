@@ -14,7 +14,7 @@ from typing import Any, TypeAlias
 import polars as pl
 
 from sim import load_scenario, open_run, run
-from sim.record.runs import Run
+from sim.record.folder.runs import Run
 from tests.release.world import World
 
 ROOT = Path(__file__).resolve().parents[2]

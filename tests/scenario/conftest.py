@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from sim.scenario.load import ScenarioErrors, load_scenario
+from sim.scenario.loading.load import ScenarioErrors, load_scenario
 from sim.scenario.model import Scenario
 
 MINIMAL = """\

@@ -12,7 +12,7 @@ from typer.testing import CliRunner
 from sim import load_scenario
 from sim.cli.main import app
 from sim.cli.scenarios import find
-from sim.scenario.estimate import compile_advice, estimate, estimate_text, view_s
+from sim.scenario.notes.estimate import compile_advice, estimate, estimate_text, view_s
 from tests.engine.worlds import EAST, EUROPE, WEST, on_disk, scenario
 
 
@@ -52,7 +52,7 @@ def test_runs_that_were_measured_with_compiled_validators(
     tmp_path: Path,
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr("sim.scenario.estimate.core", lambda: "compiled")
+    monkeypatch.setattr("sim.scenario.notes.estimate.core", lambda: "compiled")
     asked = scenario(
         tmp_path,
         duration=f"{seconds} s",
@@ -83,7 +83,7 @@ def test_memory_of_runs_with_agents_that_were_measured(name, settings, mib) -> N
 
 
 def test_what_is_large_or_long_is_said(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("sim.scenario.estimate.machine_memory_bytes", lambda: 4 << 30)
+    monkeypatch.setattr("sim.scenario.notes.estimate.machine_memory_bytes", lambda: 4 << 30)
     for setting, words in (
         ("validators.count=5000", r"\d+ [hd] of CPU and \d+ GiB \(this machine has only 4 GiB\)"),
         ("duration=10 h", r"\d+ min of CPU and \d+ MiB,"),
@@ -94,7 +94,7 @@ def test_what_is_large_or_long_is_said(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def test_a_run_far_above_the_memory_is_refused_unless_asked_for(tmp_path, monkeypatch) -> None:
-    monkeypatch.setattr("sim.scenario.estimate.machine_memory_bytes", lambda: 100 << 20)
+    monkeypatch.setattr("sim.scenario.notes.estimate.machine_memory_bytes", lambda: 100 << 20)
     scenario(tmp_path, duration="500 ms")
     command = ["run", str(tmp_path / "case.yaml"), "--out", str(tmp_path / "out")]
     refused = CliRunner().invoke(app, command)
@@ -120,15 +120,15 @@ def test_a_run_far_above_the_memory_is_refused_unless_asked_for(tmp_path, monkey
 def test_compiling_is_advised_where_it_saves_half_a_minute(
     name, core, switch, spent_s, saving, monkeypatch
 ) -> None:
-    monkeypatch.setattr("sim.scenario.estimate.core", lambda: core)
+    monkeypatch.setattr("sim.scenario.notes.estimate.core", lambda: core)
     monkeypatch.setenv("CRETO_SIM_COMPILED", switch)
     advice = compile_advice(load_scenario(find(name)), spent_s)
     assert advice == (saving and f"`creto-sim compile`, run once, would have saved {saving} of CPU")
 
 
 def test_run_prints_that_advice_before_the_path(tmp_path, monkeypatch) -> None:
-    monkeypatch.setattr("sim.scenario.estimate._WORTH_SAVING_S", 0)
-    monkeypatch.setattr("sim.scenario.estimate.core", lambda: "interpreted")
+    monkeypatch.setattr("sim.scenario.notes.estimate._WORTH_SAVING_S", 0)
+    monkeypatch.setattr("sim.scenario.notes.estimate.core", lambda: "interpreted")
     monkeypatch.delenv("CRETO_SIM_COMPILED")
     scenario(tmp_path, duration="500 ms")
     result = CliRunner().invoke(app, ["run", str(tmp_path / "case.yaml"), "--out", str(tmp_path)])

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from sim.scenario.load import ScenarioErrors, load_scenario
+from sim.scenario.loading.load import ScenarioErrors, load_scenario
 from sim.settings.document import MAX_CHARACTERS
 from sim.text import TextError, decoded
 

@@ -11,7 +11,7 @@ import pytest
 import sim
 from sim.engine.faults.resolve import fault_injections
 from sim.engine.resolved import resolve
-from sim.scenario.data_notes import data_notes
+from sim.scenario.notes.data_notes import data_notes
 from sim.world.chance import Chance
 
 VALIDATORS = """name,region,hoster

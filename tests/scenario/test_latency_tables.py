@@ -15,9 +15,9 @@ from typer.testing import CliRunner
 import sim
 from sim.cli.main import app
 from sim.engine.agents.parameters import network_tables
-from sim.scenario.data_notes import data_notes, latency_warnings
 from sim.scenario.geography import region_named
-from sim.scenario.sections import Network
+from sim.scenario.notes.data_notes import data_notes, latency_warnings
+from sim.scenario.sections.chain import NetworkSettings
 from sim.world.latency_buckets import bucket_of
 from sim.world.network import regions
 from sim.world.network.jitter import shape_table
@@ -230,7 +230,7 @@ def test_two_places_in_one_town_are_close(edition: int | None, rtt_ms: float) ->
 
 def test_places_are_found_in_any_spelling() -> None:
     spelled = ["us-east1", "US-EAST-1", "São Paulo", "Frankfurt", "Ashburn", "us-east-1 rack 2"]
-    assert [region_named(Network(), text) for text in spelled] == [
+    assert [region_named(NetworkSettings(), text) for text in spelled] == [
         *("gcp:us-east1", "aws:us-east-1", "aws:sa-east-1", "aws:eu-central-1", "aws:us-east-1"),
         None,
     ]

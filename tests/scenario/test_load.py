@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from sim.scenario.load import ScenarioErrors, load_scenario
+from sim.scenario.loading.load import ScenarioErrors, load_scenario
 from sim.scenario.model import Scenario
 
 Load = Callable[..., Scenario]

@@ -11,9 +11,9 @@ import polars as pl
 import pytest
 
 import sim
-from sim.scenario.data_notes import data_notes
-from sim.scenario.offered import offered
-from sim.scenario.warnings import warnings_of
+from sim.scenario.notes.data_notes import data_notes
+from sim.scenario.notes.offered import offered
+from sim.scenario.notes.warnings import warnings_of
 from sim.search.capacity.resources import turned
 from sim.settings.load_tables import NS_NHZ, LoadProfile
 

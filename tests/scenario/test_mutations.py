@@ -12,8 +12,8 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from sim.scenario.load import ScenarioErrors, load_scenario
-from sim.scenario.sweep import value_text
+from sim.scenario.loading.load import ScenarioErrors, load_scenario
+from sim.scenario.sections.sweep import value_text
 from sim.settings.document import read_document
 from sim.settings.errors import ScenarioError
 

@@ -13,7 +13,7 @@ from ruamel.yaml import YAML
 
 from sim import escapes
 from sim.cli.terminal import console
-from sim.scenario.load import load_scenario
+from sim.scenario.loading.load import load_scenario
 from sim.text import python_text
 from sim.world.crypto.costs import costs_text, load_costs
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from sim.scenario.load import load_scenario
+from sim.scenario.loading.load import load_scenario
 from sim.settings.errors import ScenarioErrors
 from tests.engine.worlds import AGENTS, scenario_text, written
 

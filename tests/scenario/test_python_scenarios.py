@@ -13,8 +13,8 @@ import pytest
 from sim.api.scenarios import Scenario, load_scenario
 from sim.engine.genesis import Census
 from sim.engine.run import run
-from sim.record.runs import open_run
-from sim.scenario import library, load
+from sim.record.folder.runs import open_run
+from sim.scenario.loading import library, load
 from sim.settings import selection
 from sim.settings.errors import ScenarioErrors
 from sim.settings.quantities import SHARE

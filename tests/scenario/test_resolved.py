@@ -15,7 +15,7 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from sim.scenario.load import load_scenario
+from sim.scenario.loading.load import load_scenario
 from sim.scenario.model import Scenario
 from sim.settings.fields import to_plain
 
@@ -169,7 +169,7 @@ def test_the_digest_does_not_know_how_it_was_written(
 
 def test_digests_agree_between_processes() -> None:
     code = (
-        "from sim.scenario.load import load_scenario;"
+        "from sim.scenario.loading.load import load_scenario;"
         "print(load_scenario('scenarios/million_agents.yaml').digest)"
     )
     elsewhere = subprocess.run(

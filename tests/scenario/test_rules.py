@@ -7,13 +7,13 @@ from pathlib import Path
 
 import pytest
 
-from sim.record.summary import METRICS as MEASURED
-from sim.scenario.checks import METRICS, measured_name
-from sim.scenario.exposure import liveness_limit_ppm, safety_limit_ppm
-from sim.scenario.load import load_scenario
+from sim.record.metrics.summary import METRICS as MEASURED
+from sim.scenario.loading.load import load_scenario
 from sim.scenario.model import Scenario
-from sim.scenario.offered import offered
-from sim.scenario.warnings import warnings_of
+from sim.scenario.notes.exposure import liveness_limit_ppm, safety_limit_ppm
+from sim.scenario.notes.offered import offered
+from sim.scenario.notes.warnings import warnings_of
+from sim.scenario.sections.checks import METRICS, measured_name
 
 ROOT = Path(__file__).parents[2]
 TEN = ["validators={count: 10, placement: [aws:us-gov-west-1]}"]

@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 
-from sim.scenario.load import load_scenario
+from sim.scenario.loading.load import load_scenario
 from sim.scenario.model import Scenario
 from sim.scenario.schema import COMMENT, classes_in, committed_text, schema, schema_text
 from sim.settings.fields import Marker, marker_of, members_of, yaml_key

@@ -9,7 +9,7 @@ import sim
 from sim.analysis.results import metric_of, results_of
 from sim.analysis.utilisation import station_loads
 from sim.engine.probe import Probe
-from sim.record.runs import RunError, open_run
+from sim.record.folder.runs import RunError, open_run
 from sim.scenario.model import validate
 
 EAST, EUROPE = "aws:us-east-1", "aws:eu-central-1"

@@ -18,7 +18,7 @@ import xlsxwriter
 from sim.settings import table_formats
 from sim.settings.input_files import frame_input
 from sim.settings.quantities import BANDWIDTH, DURATION, RATE
-from sim.settings.table_files import Table, TableErrors, TableFile, read_table, remembered
+from sim.settings.table_files import CellTable, TableErrors, TableFile, read_table, remembered
 from sim.settings.table_numbers import header_unit
 
 ROLES = {"city": ("city", "place"), "stake": ("stake", "power"), "rtt": ("rtt",)}
@@ -33,7 +33,7 @@ def _in_empty_folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
 
 
-def table(content: str | bytes, **keys: Any) -> Table:
+def table(content: str | bytes, **keys: Any) -> CellTable:
     Path("t.csv").write_bytes(content.encode() if isinstance(content, str) else content)
     return read_table(TableFile(file="t.csv", **keys), ROLES, within=("validators",))
 

@@ -13,10 +13,10 @@ import pytest
 
 import sim
 from sim.engine.probe import Probe
+from sim.scenario.files.validator_file import whole_units
 from sim.scenario.hardware import hardware_of
-from sim.scenario.stake_notes import file_notes, over_a_third
-from sim.scenario.validator_file import whole_units
-from sim.scenario.warnings import warnings_of
+from sim.scenario.notes.stake_notes import file_notes, over_a_third
+from sim.scenario.notes.warnings import warnings_of
 
 HOSTED = """\
 name,stake,hoster,city,country,coords

@@ -15,7 +15,7 @@ from typing import Any
 
 import psutil
 
-from sim.scenario.load import load_scenario
+from sim.scenario.loading.load import load_scenario
 from sim.scenario.model import Scenario
 from tests.engine.worlds import scenario_text, written
 

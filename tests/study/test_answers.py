@@ -9,7 +9,7 @@ import pytest
 from typer.testing import CliRunner
 
 import sim
-from sim.analysis.answer import answer
+from sim.analysis.story.answer import answer
 from sim.cli.main import app
 
 CAPACITY = Path(__file__).parents[2] / "notebooks/data/capacity"

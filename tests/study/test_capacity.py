@@ -16,11 +16,11 @@ from sim import load_scenario, open_run
 from sim.analysis.utilisation import WARM_UP_SHARE, class_loads
 from sim.cli.main import main
 from sim.plots.style import save_figure
-from sim.record.runs import RunError
-from sim.scenario.checks import CountCheck, Safety, ShareCheck
+from sim.record.folder.runs import RunError
 from sim.scenario.hardware import Hardware, hardware_of
 from sim.scenario.model import Scenario
-from sim.scenario.offered import offered
+from sim.scenario.notes.offered import offered
+from sim.scenario.sections.checks import CountCheck, Safety, ShareCheck
 from sim.search.capacity.edge import find_edge
 from sim.search.capacity.plot import draw
 from sim.search.capacity.resources import (

@@ -15,7 +15,7 @@ import sim
 from sim.cli.main import app
 from sim.scenario.model import Scenario
 from sim.search.curve import runs
-from sim.search.curve.knee import Point, is_knee_coarse, knee_of, next_loads, saturated
+from sim.search.curve.knee import CurvePoint, is_knee_coarse, knee_of, next_loads, saturated
 from sim.search.curve.measured import read_points
 from sim.search.curve.samples import Sample
 from sim.search.curve.testbeds import Testbed as Bed
@@ -40,10 +40,10 @@ def queue(load: float, capacity: float, idle_ms: float = 100, served: float = 1)
     return Sample(load, committed, latencies, "CPU", committed / capacity, [])
 
 
-def traced(model: Callable[[float], Sample], start: float, wanted: int) -> list[Point]:
-    points, loads = list[Point](), [start]
+def traced(model: Callable[[float], Sample], start: float, wanted: int) -> list[CurvePoint]:
+    points, loads = list[CurvePoint](), [start]
     while loads:
-        points += [Point(load, (model(load),)) for load in loads]
+        points += [CurvePoint(load, (model(load),)) for load in loads]
         points.sort(key=lambda point: point.load)
         loads = next_loads(points, wanted)
     return points
@@ -62,10 +62,10 @@ def test_the_loads_go_from_idle_to_past_saturation(start: float, served: float) 
 
 
 def test_noise_in_the_latency_does_not_hide_the_knee() -> None:
-    def point(load: float) -> Point:
-        return Point(load, (queue(load, 240_000, 360 if load == 150_000 else 390),))
+    def point(load: float) -> CurvePoint:
+        return CurvePoint(load, (queue(load, 240_000, 360 if load == 150_000 else 390),))
 
-    points, loads = list[Point](), [100_000.0, 150_000, 155_000, 254_000, 440_000]
+    points, loads = list[CurvePoint](), [100_000.0, 150_000, 155_000, 254_000, 440_000]
     while loads:
         points = sorted([*points, *map(point, loads)], key=lambda each: each.load)
         loads = next_loads(points, 0)
@@ -198,8 +198,8 @@ def test_equal_knees_do_not_hide_a_capacity_that_is_too_high(
 
 
 def test_a_knee_between_distant_points_is_rough() -> None:
-    def points(*loads: float) -> list[Point]:
-        return [Point(load, (queue(load, 50_000),)) for load in loads]
+    def points(*loads: float) -> list[CurvePoint]:
+        return [CurvePoint(load, (queue(load, 50_000),)) for load in loads]
 
     assert is_knee_coarse(points(2_500, 25_000, 62_000))
     assert not is_knee_coarse(points(2_500, 25_000, 48_000, 62_000))

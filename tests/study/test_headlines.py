@@ -12,12 +12,12 @@ from click.testing import Result
 from typer.testing import CliRunner
 
 from sim import load_scenario, open_run
-from sim.analysis.headlines import headlines
 from sim.analysis.results import results_of
+from sim.analysis.story.headlines import headlines
 from sim.cli.main import app
-from sim.record.compare import damaged_tables
-from sim.record.runs import ReplicateResult, RunError
-from sim.record.unfinished import ended_ns
+from sim.record.folder.compare import damaged_tables
+from sim.record.folder.runs import ReplicateResult, RunError
+from sim.record.metrics.unfinished import ended_ns
 from sim.settings.quantities import AtLeast
 from tests.engine.worlds import AGENTS, SECOND, WEST, Ran, on_disk, scenario
 from tests.record.test_summary import small_run

@@ -14,15 +14,15 @@ import sim
 from sim.analysis.cost.prices import price_table
 from sim.cli.main import main
 from sim.engine.machine_use import MachineAccount
-from sim.record.closed import ClosedTables
-from sim.record.runs import RunError
-from sim.scenario.checks import CountCheck
-from sim.scenario.offered import offered
+from sim.record.folder.runs import RunError
+from sim.record.tables.closed import ClosedTables
+from sim.scenario.notes.offered import offered
+from sim.scenario.sections.checks import CountCheck
 from sim.search.plan import pauses, tolerance
-from sim.search.plan.loads import MEMORY, Work, busiest, limits_of
+from sim.search.plan.loads import MEMORY, MachineWork, busiest, limits_of
 from sim.search.plan.request import request_of
 from sim.search.plan.runs import PlanCallbacks
-from sim.search.plan.sizing import Needs, offers
+from sim.search.plan.sizing import MachineNeeds, offers
 from sim.search.plan.variants import (
     at_demand,
     changes,
@@ -159,9 +159,9 @@ def test_offline_agents_of_a_lost_region_cannot_be_reached(job):
 def test_spare_bandwidth_is_shared_and_not_all_given_to_consensus(job, validators):
     """A gateway sends 0.75 Gbit/s of batches, which is 0.5 % of the pilot's lane."""
     made = shaped(job, validators, relays=True)
-    work = [Work("uplink", "batches", 0, "aws:us-east-1", 0.005, 1, 1)]
+    work = [MachineWork("uplink", "batches", 0, "aws:us-east-1", 0.005, 1, 1)]
     types = offers(made, price_table())
-    for each in Needs(made, [work], 0.1, has_losses=False).candidates(types, 0, 0):
+    for each in MachineNeeds(made, [work], 0.1, has_losses=False).candidates(types, 0, 0):
         own = each.deployment
         rate = machine_types()[dict(own.machines)["aws"]].bandwidth_bits_per_s
         lane = rate * (1e6 - own.consensus_share_ppm) * own.dissemination_share_ppm / 1e12
@@ -173,9 +173,11 @@ def test_spare_bandwidth_is_shared_and_not_all_given_to_consensus(job, validator
 def test_every_stage_of_a_gateway_gets_twice_the_servers_that_it_keeps_busy(job):
     relaying = sim.load_scenario("million_agents", ["agents.next_hop={kind: entry_gateway}"])
     busy = {"ingress": 5.2, "egress": 0.1, "shard": 1.96, "relay": 40}
-    work = [Work(name, "agents", 0, "aws:us-east-1", n, 1, 1) for name, n in busy.items()]
+    work = [MachineWork(name, "agents", 0, "aws:us-east-1", n, 1, 1) for name, n in busy.items()]
     made = shaped(relaying, 14, relays=True)
-    found = Needs(made, [work], 0.1, has_losses=False).candidates(offers(made, price_table()), 0, 0)
+    found = MachineNeeds(made, [work], 0.1, has_losses=False).candidates(
+        offers(made, price_table()), 0, 0
+    )
     candidate = next(each for each in found if each.cores == 16)
     assert "too few cores" in candidate.shortage
     changed = {key: new for key, _, new in changes(made, deployed(made, candidate.deployment))}

@@ -22,7 +22,7 @@ from sim.analysis.message_trace import (
 from sim.cli.main import app
 from sim.plots.spacetime import draw
 from sim.plots.style import save_figure
-from sim.record.runs import Run, RunError, open_run
+from sim.record.folder.runs import Run, RunError, open_run
 from sim.study.replay import compare_replay, first_violation, replay
 from tests.engine.worlds import BUSY, MS, SECOND, Ran, crash, on_disk
 

@@ -32,8 +32,8 @@ from sim.export.report.page import (
 from sim.plots import over_time as figures
 from sim.plots.registry import registry
 from sim.plots.style import svg
-from sim.record.histogram import bucket_edges
-from sim.record.runs import Run, open_run
+from sim.record.folder.runs import Run, open_run
+from sim.record.metrics.histogram import bucket_edges
 from tests.study.browsers import problems_in
 
 ROOT = Path(__file__).resolve().parents[2]

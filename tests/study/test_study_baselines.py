@@ -10,7 +10,7 @@ from typer.testing import CliRunner
 
 from sim.cli.main import app
 from sim.experiments.protocols import MS, PROTOCOLS, ProtocolComparison, epoch_ns, measure
-from sim.scenario.protocols import Protocol
+from sim.scenario.sections.protocols import Protocol
 
 KINDS = [protocol.kind for protocol in PROTOCOLS]
 

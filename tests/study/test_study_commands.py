@@ -18,7 +18,7 @@ from sim.cli.main import app
 from sim.cli.results import supervision_line
 from sim.cli.terminal import amount
 from sim.engine.run import Progress, ReplicateIndex
-from sim.record.runs import RunError, open_run
+from sim.record.folder.runs import RunError, open_run
 from sim.study import units
 from sim.study.progress import Pace, phase_of, runs_done, study_line, study_progress
 from sim.study.runner import InHand, StudyProgress, WorkerPool, run_study

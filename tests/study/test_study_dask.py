@@ -14,7 +14,7 @@ from typing import Any
 
 import pytest
 
-from sim.record.runs import open_run
+from sim.record.folder.runs import open_run
 from sim.study.runner import WorkerPool, resume_study, run_study
 from sim.study.workers import ExecutorLost, dask_slots
 from tests.study.studies import silent_address, start, study, study_file

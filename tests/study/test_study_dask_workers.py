@@ -12,7 +12,7 @@ import pytest
 
 import sim
 from sim.engine.run import run
-from sim.record.runs import open_run
+from sim.record.folder.runs import open_run
 from sim.study import dask_cluster
 from sim.study.runner import WorkerPool, resume_study, run_study
 from sim.study.workers import ExecutorLost

@@ -19,7 +19,7 @@ from sim.export.report.page import render
 from sim.export.report.study import study_section
 from sim.plots.study import curves, differences, heat_map, met, sensitivity
 from sim.plots.style import svg
-from sim.record.runs import Run
+from sim.record.folder.runs import Run
 from sim.study.runner import WorkerPool
 from tests.study.browsers import problems_in
 from tests.study.studies import study

@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from sim.record.runs import open_run
+from sim.record.folder.runs import open_run
 from sim.study.runner import WorkerPool, resume_study, run_study
 from tests.study.studies import kill, start, study, study_file, wait_until, whole_units, workers_of
 

@@ -26,10 +26,10 @@ from sim.analysis.stats.steady import (
     overlapping_batch_means,
     steady_mean,
 )
-from sim.record.runs import RunError, open_run
-from sim.scenario.load import load_scenario
-from sim.scenario.sweep import sobol_design
-from sim.scenario.until import Until
+from sim.record.folder.runs import RunError, open_run
+from sim.scenario.loading.load import load_scenario
+from sim.scenario.sections.sweep import sobol_design
+from sim.scenario.sections.until import Until
 from sim.study.runner import WorkerPool, next_target, run_study
 from sim.world.chance import Chance
 from tests.study.studies import study, study_file

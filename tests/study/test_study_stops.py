@@ -17,7 +17,7 @@ from sim.engine import checkpoints
 from sim.engine.build import Replicate
 from sim.engine.run import run
 from sim.engine.stopping import graceful
-from sim.record.runs import open_run
+from sim.record.folder.runs import open_run
 from sim.study import units
 from sim.study.memory_budget import MemoryBudget
 from sim.study.runner import WorkerPool, resume_study, run_study

@@ -13,8 +13,8 @@ from typer.main import get_command
 from sim.analysis.results import overview, results_of
 from sim.cli.main import app
 from sim.engine.run import RunOutcome, run
-from sim.record.locks import lock_is_held
-from sim.record.runs import RunError, open_run
+from sim.record.folder.locks import lock_is_held
+from sim.record.folder.runs import RunError, open_run
 from sim.study.runner import STAGING, StudyProgress, WorkerPool, resume_study, run_study
 from tests.study.studies import kill, start, study, study_file, wait_until, whole_units, workers_of
 

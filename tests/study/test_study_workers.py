@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from sim.record.runs import open_run
-from sim.scenario.estimate import least_memory_bytes
+from sim.record.folder.runs import open_run
+from sim.scenario.notes.estimate import least_memory_bytes
 from sim.study import runner as sweep
 from sim.study.runner import StudyProgress, WorkerPool, run_study
 from sim.study.workers import OVER_LEAST, MemoryBudget, available_memory_bytes, cores

@@ -25,8 +25,8 @@ from sim.experiments.target_timings import (
     weigh,
 )
 from sim.experiments.targets import TargetRow, agent_rows, exit_code, recovery_rows, write
-from sim.record.histogram import quantile_ns
-from sim.record.runs import Run
+from sim.record.folder.runs import Run
+from sim.record.metrics.histogram import quantile_ns
 from sim.scenario.model import Scenario
 
 ROOT = Path(__file__).resolve().parent.parent.parent

@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 
 import sim
-from sim.analysis.answer import answer
-from sim.analysis.troubles import troubles_of
-from sim.record.outcomes import GROUPS
+from sim.analysis.story.answer import answer
+from sim.analysis.story.troubles import troubles_of
+from sim.record.metrics.outcomes import GROUPS
 from sim.settings.quantities import AtLeast, Between
 
 CUT = {"kind": "partition", "groups": [{"ids": [0, 1, 2]}, {"ids": [3]}], "at": "0 s"}

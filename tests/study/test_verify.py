@@ -10,7 +10,7 @@ from typer.testing import CliRunner
 
 import sim
 from sim.cli.main import app
-from sim.record.runs import open_run
+from sim.record.folder.runs import open_run
 from sim.study.verify import NotVerifiable, verify
 
 SCENARIO = """

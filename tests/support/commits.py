@@ -1,6 +1,6 @@
 """A recorder that keeps only the rows of the table `commits`."""
 
-from sim.record.recorder import NullRecorder
+from sim.record.tables.recorder import NullRecorder
 
 
 class Commits(NullRecorder):

@@ -13,20 +13,20 @@ import polars as pl
 from sim.analysis.card import Card, Displayed, TextTable, title_of
 from sim.analysis.cost import lines as items
 from sim.analysis.cost.disk import DiskUse, disk_use
-from sim.analysis.cost.lines import ITEMS, MONTH_S, TRAFFIC, Line
+from sim.analysis.cost.lines import ITEMS, MONTH_S, TRAFFIC, BillLine
 from sim.analysis.cost.prices import COLUMNS, HOURS_PER_MONTH, Prices, price_table, unknown_names
 from sim.analysis.cost.usage import Usage, complete_replicates, measured
 from sim.analysis.diagnosis.limits import RunLimits
 from sim.analysis.formatting import plural, rounded
 from sim.analysis.frames import check_place
 from sim.analysis.results import results_of, stored_scenario
-from sim.record.runs import Run, RunError
+from sim.record.folder.runs import Run, RunError
 from sim.scenario import sizing
 from sim.scenario.model import Scenario
 from sim.scenario.sizing import MachineGroup
 
 PriceSource: TypeAlias = Prices | str | os.PathLike[str] | None
-GROUPINGS: dict[str, Callable[[Line], str]] = {
+GROUPINGS: dict[str, Callable[[BillLine], str]] = {
     "item": lambda line: line.item,
     "region": lambda line: line.region,
     "traffic": lambda line: line.detail if line.item.startswith("egress") else "all other items",
@@ -37,20 +37,20 @@ _LEFT_OUT = "load balancers, NAT and VPN services, Kubernetes, logs, support, ta
 
 def dollars(usd: float) -> str:
     """Format an amount in whole dollars, or in cents if it is small: `$1,234`, `$0.42`."""
-    return f"{'-' * (usd < 0)}${abs(usd):,.{2 if 0 < abs(usd) < 100 else 0}f}"
+    return f"{'-' if usd < 0 else ''}${abs(usd):,.{2 if 0 < abs(usd) < 100 else 0}f}"
 
 
-def priced_usd(lines: Iterable[Line]) -> float:
+def priced_usd(lines: Iterable[BillLine]) -> float:
     """Return the sum of the lines that have a price."""
     return sum(line.usd or 0.0 for line in lines)
 
 
-def amount_text(lines: Sequence[Line]) -> str:
+def amount_text(lines: Sequence[BillLine]) -> str:
     """Format the sum of some lines so that a missing price never reads as zero."""
     missing = sum(line.usd is None for line in lines)
     if lines and missing == len(lines):
         return "no price"
-    return f"{'> ' * bool(missing)}{dollars(priced_usd(lines))}"
+    return f"{'> ' if missing else ''}{dollars(priced_usd(lines))}"
 
 
 @dataclass(frozen=True, slots=True, repr=False)
@@ -63,7 +63,7 @@ class Bill(Displayed):
     scenario: Scenario
     usage: Usage
     machines: tuple[MachineGroup, ...]
-    lines: tuple[Line, ...]
+    lines: tuple[BillLine, ...]
     disk: DiskUse
     warnings: tuple[str, ...] = ()
 
@@ -88,11 +88,11 @@ class Bill(Displayed):
         millions = self.usage.transactions_per_s * MONTH_S / 1e6
         return self.total_usd / millions if millions else None
 
-    def grouped(self, by: str = "item") -> dict[str, list[Line]]:
+    def grouped(self, by: str = "item") -> dict[str, list[BillLine]]:
         """Return the lines by `item` in the order of a bill, or by `region` or `traffic`."""
         if by not in GROUPINGS:
             raise ValueError(f"by={by!r}: expected one of {', '.join(GROUPINGS)}")
-        groups = defaultdict[str, list[Line]](list)
+        groups = defaultdict[str, list[BillLine]](list)
         for line in self.lines:
             groups[GROUPINGS[by](line)].append(line)
         dearest = sorted(groups, key=lambda name: -priced_usd(groups[name]))
@@ -151,7 +151,9 @@ class Bill(Displayed):
     def notes(self) -> list[str]:
         """Sentences on the prices, and on what the bill leaves out."""
         dates = sorted(tier.date for line in self.lines for tier in line.tiers if tier.date)
-        notes = [sizing.ASSUMED] * any(g.is_assumed and bool(g.machine) for g in self.machines)
+        notes = (
+            [sizing.ASSUMED] if any(g.is_assumed and bool(g.machine) for g in self.machines) else []
+        )
         if self.disk.growth_bytes_per_day:
             kept = f"The disks keep only {self.disk.retention} of the chain."
             notes.append(f"{kept} {self.disk.price_of_a_day}".strip())
@@ -161,7 +163,7 @@ class Bill(Displayed):
         if self.assumed_usd:
             share = self.assumed_usd / self.total_usd
             notes.append(f"Assumed prices, which have no source, make up {share:.0%} of the total.")
-        backups = "backups, key services, " * (self.scenario.clouds is None)
+        backups = "backups, key services, " if self.scenario.clouds is None else ""
         return [note.replace("%", " %") for note in notes] + [
             f"Not included: {backups}{_LEFT_OUT}."
         ]
@@ -178,7 +180,7 @@ class Bill(Displayed):
         }
         further = [plural(count, name) for name, count in others.items() if count]
         roles = f"for {plural(validators, 'validator')}, plus {' and '.join(further)}"
-        return sizing.fleet_lines(self.machines) + [roles] * bool(further)
+        return sizing.fleet_lines(self.machines) + ([roles] if further else [])
 
     def table(self, by: str = "item") -> TextTable:
         """Return the amounts by `item`, `region` or `traffic`, with their total."""
@@ -188,7 +190,13 @@ class Bill(Displayed):
             share = f"{100 * usd / self.total_usd:.0f} %" if usd else ""
             amount = _quantity(lines) if by != "region" and name != "total" else ""
             rows.append((name, amount, amount_text(lines), share, dollars(assumed) * (assumed > 0)))
-        heads = (by, "quantity" * (by != "region"), "per month", "share", "at assumed prices")
+        heads = (
+            by,
+            ("quantity" if by != "region" else ""),
+            "per month",
+            "share",
+            "at assumed prices",
+        )
         return TextTable(heads, rows)
 
     def card(self) -> Card:
@@ -206,7 +214,7 @@ class Bill(Displayed):
         )
 
 
-def _quantity(lines: Sequence[Line]) -> str:
+def _quantity(lines: Sequence[BillLine]) -> str:
     """Return the summed quantity of lines in words, or nothing if their units differ."""
     if any(line.unit != lines[0].unit for line in lines):
         return ""
@@ -244,12 +252,12 @@ def priced(scenario: Scenario, usage: Usage, prices: PriceSource = None) -> Bill
     return Bill(scenario, usage, tuple(groups), tuple(lines), disk, tuple(warnings))
 
 
-def _missing(lines: Sequence[Line]) -> Iterator[str]:
+def _missing(lines: Sequence[BillLine]) -> Iterator[str]:
     lacking = [line for line in lines if line.usd is None]
     if lacking:
         what = ", ".join(dict.fromkeys(line.item for line in lacking))
         regions = list(dict.fromkeys(line.region for line in lacking))
-        more = f" and {plural(len(regions) - 3, 'other region')}" * (len(regions) > 3)
+        more = f" and {plural(len(regions) - 3, 'other region')}" if len(regions) > 3 else ""
         yield (
             f"The total lacks {plural(len(lacking), 'line')} without a price: {what} in "
             f"{', '.join(regions[:3])}{more}. Add the prices in a table of your own."
@@ -261,7 +269,7 @@ def _missing(lines: Sequence[Line]) -> Iterator[str]:
         )
 
 
-def _unused(prices: Prices, scenario: Scenario, lines: Sequence[Line]) -> Iterator[str]:
+def _unused(prices: Prices, scenario: Scenario, lines: Sequence[BillLine]) -> Iterator[str]:
     """Report the rows of a user's table with unknown names, and a table that changes nothing."""
     if unknown := unknown_names(prices, scenario):
         yield (

@@ -52,6 +52,6 @@ def machine_table(frame: pl.DataFrame) -> TextTable:
     if "usd_per_hour" in frame.columns:
         heads.append("per month")
         for row, (usd, is_assumed) in zip(rows, frame[:, -2:].iter_rows(), strict=True):
-            row.append(dollars(round(usd * HOURS_PER_MONTH, 2)) + " *" * is_assumed)
+            row.append(dollars(round(usd * HOURS_PER_MONTH, 2)) + (" *" if is_assumed else ""))
         notes += ["* The price is an assumption."] * frame["price_is_assumed"].any()
     return TextTable(heads, rows, notes=notes)

@@ -10,10 +10,10 @@ import polars as pl
 from sim.analysis.card import Card, Displayed, TextTable
 from sim.analysis.compare import changed_settings
 from sim.analysis.cost.bill import Bill, amount_text, dollars, priced_usd
-from sim.analysis.cost.lines import ITEMS, Line
+from sim.analysis.cost.lines import ITEMS, BillLine
 
 
-def _whole_usd(lines: Sequence[Line]) -> float | None:
+def _whole_usd(lines: Sequence[BillLine]) -> float | None:
     return None if any(line.usd is None for line in lines) else priced_usd(lines)
 
 
@@ -25,7 +25,7 @@ def _change(before: float | None, after: float | None) -> tuple[str, str]:
         return "$0", ""
     percent = round(100 * (after / before - 1)) if before else 0
     share = f"{percent:+,} %" if percent else ""
-    return "+" * (after > before) + dollars(after - before), share
+    return ("+" if after > before else "") + dollars(after - before), share
 
 
 @dataclass(frozen=True, slots=True, repr=False)
@@ -46,7 +46,7 @@ class BillDifference(Displayed):
         """The settings in which the two scenarios differ, one on each line."""
         return changed_settings(self.a.scenario, self.b.scenario)
 
-    def _pairs(self, by: str) -> dict[str, tuple[list[Line], list[Line]]]:
+    def _pairs(self, by: str) -> dict[str, tuple[list[BillLine], list[BillLine]]]:
         a, b = self.a.grouped(by), self.b.grouped(by)
         names = sorted(a | b, key=ITEMS.index) if by == "item" else list(a | b)
         return {name: (a.get(name, []), b.get(name, [])) for name in names}
@@ -78,5 +78,5 @@ class BillDifference(Displayed):
             warnings=[(f"warning {side}", text) for side, each in sides for text in each.warnings],
             lines=[("changes", self.changes or "none: the settings are the same"), *totals],
             table=self.table(),
-            footer=" ".join([*own, *["Both:"] * bool(own and shared), *shared]),
+            footer=" ".join([*own, *(["Both:"] if own and shared else []), *shared]),
         )

@@ -92,7 +92,7 @@ def disk_use(
         retention += f" ({span_text(scenario.consensus.store_blocks / growth.blocks_per_s)})"
     if disk.retention_ns is not None:
         retention = span_text(disk.retention_ns / SECOND_NS)
-        retention += " without transaction batches" * (not disk.payload)
+        retention += " without transaction batches" if not disk.payload else ""
     retained = growth.bytes_per_s if disk.payload else growth.block_bytes_per_s
     full_after_s = None
     if kept > size:

@@ -40,7 +40,7 @@ TRAFFIC = {
 
 
 @dataclass(frozen=True, slots=True)
-class Line:
+class BillLine:
     """What one region pays for one thing in a month.
 
     `detail` is the machine type or the kind of traffic, and `to` the region that receives a
@@ -81,9 +81,11 @@ class Line:
         return tier.source or ": ".join(filter(None, ("assumption", tier.note)))
 
 
-def _line(item: str, region: str, detail: str, amount: float, kind: str, prices: Prices) -> Line:
+def _line(
+    item: str, region: str, detail: str, amount: float, kind: str, prices: Prices
+) -> BillLine:
     tiers = prices.find(kind, region)
-    return Line(item, region, detail, amount, mean_usd(tiers, amount), kind, tiers)
+    return BillLine(item, region, detail, amount, mean_usd(tiers, amount), kind, tiers)
 
 
 def _with_standbys(
@@ -102,18 +104,18 @@ def _with_standbys(
 
 def machine_lines(
     scenario: Scenario, groups: Sequence[MachineGroup], prices: Prices
-) -> Iterator[Line]:
+) -> Iterator[BillLine]:
     """Yield the machines of validators, candidates and warm standbys, which run all month."""
     for region, group, is_standby in _with_standbys(scenario, groups):
         machine, hours = group.machine, group.count * HOURS_PER_MONTH
         tiers = prices.find("machine", region, type=machine.type) if machine else ()
-        detail = (machine.name if machine else "unknown type") + ", standby" * is_standby
-        yield Line(MACHINES, region, detail, hours, mean_usd(tiers, hours), "machine", tiers)
+        detail = (machine.name if machine else "unknown type") + (", standby" if is_standby else "")
+        yield BillLine(MACHINES, region, detail, hours, mean_usd(tiers, hours), "machine", tiers)
 
 
 def storage_lines(
     scenario: Scenario, groups: Sequence[MachineGroup], usage: Usage, prices: Prices
-) -> Iterator[Line]:
+) -> Iterator[BillLine]:
     """Yield the disks, and their backups if the scenario has the section `clouds`.
 
     Backups are incremental: the first holds all that a disk keeps, and each later one what was
@@ -133,7 +135,7 @@ def storage_lines(
             yield _line(BACKUPS, region, "chain", stored, "backup", prices)
 
 
-def key_lines(scenario: Scenario, usage: Usage, prices: Prices) -> Iterator[Line]:
+def key_lines(scenario: Scenario, usage: Usage, prices: Prices) -> Iterator[BillLine]:
     """Yield the keys and signatures of the regions in which a key service signs."""
     for region, count in Counter(scenario.validators.regions()).items():
         if custody_of(scenario.clouds, region) is not None:
@@ -142,7 +144,7 @@ def key_lines(scenario: Scenario, usage: Usage, prices: Prices) -> Iterator[Line
             yield _line(KEYS, region, "signatures", signatures, "signature", prices)
 
 
-def transfer_lines(scenario: Scenario, usage: Usage, prices: Prices) -> Iterator[Line]:
+def transfer_lines(scenario: Scenario, usage: Usage, prices: Prices) -> Iterator[BillLine]:
     """Yield the bytes that leave a zone, by the region that sends them.
 
     Bytes to another provider or to agents cross the internet. Both count toward the same tiers.
@@ -168,7 +170,7 @@ def transfer_lines(scenario: Scenario, usage: Usage, prices: Prices) -> Iterator
             kind = {ZONES: "zone", REGIONS: "region"}.get(item, "internet")
             whole = internet[region] if kind == "internet" else amount
             tiers = tuple(t for t in prices.find(kind, region, to) if t.above_gib < whole)
-            yield Line(item, region, detail, amount, mean_usd(tiers, whole), kind, tiers, to)
+            yield BillLine(item, region, detail, amount, mean_usd(tiers, whole), kind, tiers, to)
 
 
 def _provider(region: str) -> str:

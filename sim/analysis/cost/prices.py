@@ -19,7 +19,7 @@ from typing import TypeAlias
 from sim.scenario.model import Scenario
 from sim.scenario.sizing import runs_in
 from sim.settings.spellings import hint
-from sim.settings.table_files import Table, TableFile, read_table
+from sim.settings.table_files import CellTable, TableFile, read_table
 from sim.world.cloud.machines import Machine, machine_types
 from sim.world.network.regions import known_regions
 
@@ -128,7 +128,7 @@ def unknown_names(prices: Prices, scenario: Scenario) -> list[str]:
         f"`{name}` ({hint(name, sorted(known), '', cutoff=0.8)})".removesuffix(" ()")
         for name, known in islice(unknown.items(), _MOST_NAMED)
     ]
-    return named + [f"{len(unknown) - len(named)} more"] * (len(unknown) > len(named))
+    return named + ([f"{len(unknown) - len(named)} more"] if len(unknown) > len(named) else [])
 
 
 def mean_usd(tiers: Tiers, amount: float) -> float | None:
@@ -212,7 +212,7 @@ def _place(text: str) -> str:
     return re.sub(r"^azure\b", "az", text.lower())
 
 
-def _texts(table: Table, role: str) -> Sequence[str]:
+def _texts(table: CellTable, role: str) -> Sequence[str]:
     column = table.find(role)
     return [text or "" for text in table.texts(column)] if column else [""] * len(table)
 

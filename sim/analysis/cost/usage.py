@@ -13,7 +13,7 @@ from sim.analysis.replicate import RunData
 from sim.analysis.results import results_of
 from sim.engine.machine_use import MachineAccount
 from sim.protocol.units import PPM, SECOND_NS
-from sim.record.runs import Run, RunError
+from sim.record.folder.runs import Run, RunError
 from sim.scenario.sizing import Growth
 
 K = TypeVar("K")

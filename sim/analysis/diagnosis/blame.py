@@ -26,7 +26,7 @@ from sim.analysis.formatting import time_text
 from sim.analysis.utilisation import ClassLoad
 from sim.engine.validators.pauses import PAUSE_TIMERS
 from sim.protocol.units import PPM
-from sim.record.outcomes import few
+from sim.record.metrics.outcomes import few
 
 _TIMER = Cause("setting", -1, "consensus.timer_base")
 RAISED = Cause("setting", -1, "quorum.adaptive")

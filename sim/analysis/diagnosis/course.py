@@ -25,7 +25,7 @@ from sim.engine.faults.resolve import fault_injections, fault_key, link_rules
 from sim.engine.genesis import census_of, validator_regions
 from sim.faults.base import Injection
 from sim.faults.kinds import Incidents, LinkFault, Outage, Partition
-from sim.record.outcomes import few
+from sim.record.metrics.outcomes import few
 from sim.scenario.geography import network_tables
 from sim.world.chance import Chance
 from sim.world.network.links import DUPLICATE, FOREVER_NS, PPB, LinkRule, NodeGroup

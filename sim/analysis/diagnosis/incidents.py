@@ -19,7 +19,7 @@ from sim.analysis.replicate import RunData
 from sim.engine.validators.pauses import PAUSE_TIMERS
 from sim.protocol.adaptive_quorum import LEVELS
 from sim.protocol.units import PPM
-from sim.record.runs import ReplicateResult, Run, RunError, read_result
+from sim.record.folder.runs import ReplicateResult, Run, RunError, read_result
 from sim.scenario.model import Scenario
 from sim.settings.quantities import SHARE
 

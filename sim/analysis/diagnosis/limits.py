@@ -25,7 +25,7 @@ from sim.analysis.utilisation import (
 from sim.engine.machine_use import MachineAccount, MachineUse
 from sim.engine.validators.servers import LEADER, WHOLE, Servers
 from sim.protocol.units import PPM, SECOND_NS
-from sim.record.runs import ReplicateResult, Run, RunError
+from sim.record.folder.runs import ReplicateResult, Run, RunError
 from sim.scenario.model import Scenario
 from sim.settings.quantities import BANDWIDTH, SHARE, SIZE
 

@@ -10,9 +10,9 @@ import numpy as np
 import polars as pl
 
 from sim.analysis.replicate import RunData
-from sim.record.outcomes import few
-from sim.record.runs import NotRecorded, RunError
-from sim.record.tables import table_of
+from sim.record.folder.runs import NotRecorded, RunError
+from sim.record.metrics.outcomes import few
+from sim.record.tables.definitions import table_of
 
 
 class Recorded:

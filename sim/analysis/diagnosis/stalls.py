@@ -22,7 +22,7 @@ from sim.analysis.diagnosis.wording import (
     validators_text,
 )
 from sim.analysis.formatting import plural
-from sim.record.outcomes import few
+from sim.record.metrics.outcomes import few
 
 _SIGNALS = {"byzantine": "proven offences", "missed": "missed votes"}
 _REGIONS_NAMED = 3

@@ -9,7 +9,7 @@ from sim.analysis.diagnosis.course import RunCourse
 from sim.analysis.diagnosis.quorums import ROUNDING
 from sim.analysis.diagnosis.wording import Cause, listed
 from sim.analysis.formatting import plural
-from sim.record.outcomes import few
+from sim.record.metrics.outcomes import few
 
 
 def absent_gateways(course: RunCourse) -> str:

@@ -15,9 +15,9 @@ import polars as pl
 from numpy.typing import ArrayLike, NDArray
 
 from sim.analysis.stats.intervals import F64, Interval, checked
-from sim.record.histogram import bucket_edges
-from sim.record.outcomes import Outcomes
-from sim.record.runs import Run
+from sim.record.folder.runs import Run
+from sim.record.metrics.histogram import bucket_edges
+from sim.record.metrics.outcomes import Outcomes
 
 
 @dataclass(frozen=True, slots=True)

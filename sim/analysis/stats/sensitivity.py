@@ -13,8 +13,8 @@ from numpy.typing import ArrayLike
 
 from sim.analysis.results import metric_of, results_of, stored_scenario
 from sim.analysis.stats.intervals import F64, Interval, checked
-from sim.record.runs import Run, RunError
-from sim.scenario.sweep import Sobol
+from sim.record.folder.runs import Run, RunError
+from sim.scenario.sections.sweep import Sobol
 from sim.world.chance import Chance
 
 

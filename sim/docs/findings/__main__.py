@@ -9,11 +9,11 @@ from __future__ import annotations
 import sys
 from collections.abc import Sequence
 
-from sim.docs.findings.measure import Grid, costs, prices, reverts
+from sim.docs.findings.measure import FindingsGrid, costs, prices, reverts
 from sim.docs.findings.page import DATA, PAGE, page_text
 from sim.docs.notebook_data import execute
 from sim.experiments.examples import NOTEBOOKS
-from sim.record.store import write_frame, write_text
+from sim.record.folder.store import write_frame, write_text
 
 _MEASURED = {"prices": prices, "costs": costs, "reverts": reverts}
 
@@ -25,7 +25,7 @@ def main(parts: Sequence[str]) -> None:
         raise SystemExit(f"{', '.join(unknown)}: choose from {', '.join(known)}")
     for part, measure in _MEASURED.items():
         if part in (parts or known):
-            write_frame(DATA / f"{part}.parquet", measure(Grid.shipped(), print))
+            write_frame(DATA / f"{part}.parquet", measure(FindingsGrid.shipped(), print))
     if "page" in (parts or known):
         write_text(PAGE, page_text(DATA))
         notebook = NOTEBOOKS / "12_findings.ipynb"

@@ -13,10 +13,10 @@ from sim.api.scenarios import Scenario, load_scenario
 from sim.engine.probe import Probe
 from sim.engine.validators.node import Chained
 from sim.protocol.units import PPM, SECOND_NS
-from sim.search.prices.arithmetic import Market
-from sim.search.prices.attacks import GOALS
-from sim.search.prices.table import price_attacks
 from sim.search.worst.networks import full_network, small_network
+from sim.search.worst.prices.arithmetic import Market
+from sim.search.worst.prices.attacks import GOALS
+from sim.search.worst.prices.table import price_attacks
 from sim.search.worst.request import SMALL
 
 SPECIFIED, REPAIRED, CLOSED = "As specified", "Repaired", "Registration closed"
@@ -55,7 +55,7 @@ _LONG_EPOCH = 1_000
 
 
 @dataclass(frozen=True, slots=True)
-class Grid:
+class FindingsGrid:
     """What is measured. `main` and `repaired` are the two designs that the findings contrast."""
 
     main: Scenario
@@ -69,7 +69,7 @@ class Grid:
     partition_s: int = 120
 
     @classmethod
-    def shipped(cls) -> Grid:
+    def shipped(cls) -> FindingsGrid:
         return cls(load_scenario("million_agents"), load_scenario("designs/repaired"))
 
     def designs(self) -> dict[str, Scenario]:
@@ -89,7 +89,7 @@ class Grid:
             yield "full size", name, scenario, {"goals": FULL_SIZE_GOALS, **full}
 
 
-def prices(grid: Grid, say: Callable[[str], None]) -> pl.DataFrame:
+def prices(grid: FindingsGrid, say: Callable[[str], None]) -> pl.DataFrame:
     """Price every goal on every design. The runs are kept in `results/`, and are not repeated."""
     frames = []
     for table, name, scenario, arguments in grid.cells():
@@ -99,7 +99,7 @@ def prices(grid: Grid, say: Callable[[str], None]) -> pl.DataFrame:
     return pl.concat(frames)
 
 
-def costs(grid: Grid, say: Callable[[str], None]) -> pl.DataFrame:
+def costs(grid: FindingsGrid, say: Callable[[str], None]) -> pl.DataFrame:
     """Run the start of the scenario on each design, and return its speed and largest weight."""
     rows = []
     for name, scenario in grid.designs().items():
@@ -122,7 +122,7 @@ def costs(grid: Grid, say: Callable[[str], None]) -> pl.DataFrame:
     return pl.DataFrame(rows)
 
 
-def reverts(grid: Grid, say: Callable[[str], None]) -> pl.DataFrame:
+def reverts(grid: FindingsGrid, say: Callable[[str], None]) -> pl.DataFrame:
     """Fork the small network and heal it, under each reaction to conflicting commits."""
     network, rows = small_network(full_network(grid.main), grid.small), []
     market = Market(network.calm, is_open=False)

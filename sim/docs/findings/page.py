@@ -13,7 +13,7 @@ from sim.docs.entries import code, table
 from sim.docs.findings.measure import ASSUMPTIONS, MAIN_GOALS, REMEDIES, REPAIRED, SPECIFIED
 from sim.docs.notebook_data import FOLDER
 from sim.docs.pages import MANUAL
-from sim.search.prices.attacks import GOALS
+from sim.search.worst.prices.attacks import GOALS
 
 DATA, PAGE = FOLDER / "findings", MANUAL / "model" / "findings.md"
 _TITLES = {

@@ -7,7 +7,7 @@ interpreted. The results are the same.
 from __future__ import annotations
 
 from sim.scenario.model import Scenario
-from sim.scenario.offered import offered
+from sim.scenario.notes.offered import offered
 from sim.world.agents.directory_settings import OneHop, Routing
 from sim.world.agents.kinds import GRID_NS
 from sim.world.kernels.cache import is_compiled

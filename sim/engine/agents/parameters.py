@@ -13,10 +13,10 @@ from sim.protocol.units import PPM
 from sim.scenario import geography
 from sim.scenario.hardware import Hardware, hardware_of, lane_bits_per_s
 from sim.scenario.model import Scenario
-from sim.scenario.offered import longitude_udeg
-from sim.scenario.recording import Record
+from sim.scenario.notes.offered import longitude_udeg
 from sim.scenario.rules.agents import DEFAULT_ALPHA
-from sim.scenario.sections import Network
+from sim.scenario.sections.chain import NetworkSettings
+from sim.scenario.sections.recording import Record
 from sim.world.agents import kinds
 from sim.world.agents import parameters as plane
 from sim.world.agents.directory_settings import (
@@ -144,7 +144,7 @@ def _sample_ppm(record: Record) -> int:
 
 
 def _lanes(
-    network: Network, agents: Agents, hardware: tuple[Hardware, ...]
+    network: NetworkSettings, agents: Agents, hardware: tuple[Hardware, ...]
 ) -> tuple[plane.PerNode, plane.PerNode, plane.RelayParameters | None]:
     """Divide the agents' share of each link between messages, transaction batches and relays."""
     hop = agents.next_hop

@@ -6,7 +6,7 @@ from typing import Any
 
 import numpy as np
 
-from sim.record.recorder import Sink
+from sim.record.tables.recorder import Sink
 from sim.world.agents.kinds import DELIVERED, KINDS, QUESTIONS, REASONS, STATION_CLASSES
 from sim.world.agents.tables import COPY_KINDS, REGIONS, Drained
 

@@ -17,7 +17,7 @@ from sim.engine.genesis import Census
 from sim.engine.validators.driver import Driver
 from sim.monitor.monitors import Monitors
 from sim.protocol.validator import Validator
-from sim.record.recorder import Sink
+from sim.record.tables.recorder import Sink
 from sim.scenario.model import Scenario
 from sim.world.agents.kinds import GRID_NS
 from sim.world.agents.parameters import Assault

@@ -20,7 +20,7 @@ from sim.engine.validators.driver import Driver
 from sim.monitor.monitors import Monitors
 from sim.protocol.hosting.replica import Replica
 from sim.protocol.validator import Validator
-from sim.record.recorder import Sink
+from sim.record.tables.recorder import Sink
 from sim.scenario.model import Scenario
 from sim.settings.own import instance
 from sim.world.chance import Chance

@@ -18,9 +18,9 @@ from sim.attacks.twins import Twins
 from sim.engine.faults.resolve import members_of
 from sim.engine.genesis import census_of, stakes
 from sim.scenario.model import Scenario
-from sim.scenario.sections import Operation
+from sim.scenario.sections.chain import OperationSettings
+from sim.scenario.sections.validators import ListedStake
 from sim.scenario.sybils import evenly, groups_of, seats_taken, stakes_of, with_newcomers
-from sim.scenario.validators import ListedStake
 from sim.settings.selection import Ids, IdsEnd
 from sim.world.chance import Chance
 
@@ -61,7 +61,7 @@ def _with_identities(scenario: Scenario, groups: list[Sybils], chance: Chance) -
             numbered[group] = Newcomers(ids=tuple(range(first, first + group.identities)))
             first += group.identities
             operations += [
-                Operation(kind="register", validator=who, amount=amounts[group], at_ns=0)
+                OperationSettings(kind="register", validator=who, amount=amounts[group], at_ns=0)
                 for who in numbered[group].ids
             ]
 

@@ -18,7 +18,7 @@ from sim.engine.validators.node import Chained
 from sim.protocol.ledger import Ledger
 from sim.protocol.types import Block, BlockId, EpochParameters, PayloadRef
 from sim.protocol.units import PPM
-from sim.record.summary import Metrics
+from sim.record.metrics.summary import Metrics
 from sim.settings.quantities import AtLeast
 from sim.settings.selection import AnyEnd
 

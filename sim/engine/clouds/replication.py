@@ -29,7 +29,7 @@ from sim.protocol.effects import PersistentState
 from sim.protocol.messages import BlocksResponse, wire_size_bytes
 from sim.protocol.types import Block
 from sim.protocol.units import SECOND_NS
-from sim.record.recorder import Sink
+from sim.record.tables.recorder import Sink
 from sim.world.chance import begin, proceed
 from sim.world.cloud.recovery import Stages
 from sim.world.cloud.replication import ReplicatedRecord, Stream

@@ -10,7 +10,7 @@ from sim.engine.clouds.standby import Standby
 from sim.engine.faults.injector import FaultInjector
 from sim.engine.validators.chain_rows import ChainRows
 from sim.engine.validators.transport import Transport
-from sim.record.recorder import Sink
+from sim.record.tables.recorder import Sink
 from sim.scenario.model import Scenario
 from sim.settings.distributions import Known
 from sim.world.cloud.recovery import Stages

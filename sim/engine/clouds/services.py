@@ -16,7 +16,7 @@ from typing import Any, NamedTuple
 
 from sim.faults.base import Injection
 from sim.protocol.units import SECOND_NS
-from sim.record.recorder import Sink
+from sim.record.tables.recorder import Sink
 from sim.settings.distributions import Distribution
 from sim.world.chance import Chance
 from sim.world.cloud.custody import Custody, custody_of

@@ -36,7 +36,7 @@ from sim.protocol.messages import BlocksRequest, BlocksResponse, wire_size_bytes
 from sim.protocol.sync import ANYTHING, answer
 from sim.protocol.types import Block
 from sim.protocol.validator import Validator
-from sim.record.recorder import Sink
+from sim.record.tables.recorder import Sink
 from sim.world.chance import mix
 from sim.world.cloud.recovery import Stages
 from sim.world.crypto.suites import SIGNATURE_BYTES

@@ -14,8 +14,8 @@ from simpy.events import URGENT
 
 from sim.engine.resolved import ResolvedScenario
 from sim.protocol.units import SECOND_NS
-from sim.record.recorder import Sink
-from sim.record.tables import table_of
+from sim.record.tables.definitions import table_of
+from sim.record.tables.recorder import Sink
 from sim.world.agents.changes import TunnelWaits
 from sim.world.agents.kinds import GRID_NS
 from sim.world.agents.tables import NOT_MEASURED

@@ -17,7 +17,7 @@ from sim.engine.resolved import ResolvedScenario
 from sim.engine.validators.node import Node
 from sim.engine.validators.transport import Transport
 from sim.protocol.units import SECOND_NS
-from sim.record.recorder import Sink
+from sim.record.tables.recorder import Sink
 from sim.world.chance import Chance, mix
 from sim.world.compliance.access_controller import AccessController
 from sim.world.compliance.audit_logger import AuditLogger, LogUnwritable, Outcome

@@ -10,8 +10,8 @@ from functools import singledispatchmethod
 from typing import Any
 
 from sim.engine.compliance.context import ALLOWED, REFUSED, ComplianceContext, CompliancePart
-from sim.engine.compliance.personal_data import Subjects, name_of
-from sim.engine.compliance.staff import Incidents, Staff
+from sim.engine.compliance.personal_data import DataSubjects, name_of
+from sim.engine.compliance.staff import OpenIncidents, Staff
 from sim.protocol.units import SECOND_NS
 from sim.world.compliance import settings
 from sim.world.compliance.audit_logger import LogUnwritable
@@ -29,8 +29,8 @@ class Events(CompliancePart):
         self,
         context: ComplianceContext,
         staff: Staff,
-        incidents: Incidents,
-        subjects: Subjects | None,
+        incidents: OpenIncidents,
+        subjects: DataSubjects | None,
     ) -> None:
         super().__init__(context)
         self._staff = staff
@@ -87,10 +87,10 @@ class Events(CompliancePart):
             self._access.revoke(event.service, "processor", self._env.now)
 
     @_begin.register
-    def _begin_deployment(self, event: settings.Deployment) -> None:
+    def _begin_deployment(self, event: settings.SoftwareDeployment) -> None:
         self._env.process(self._deploy(event))
 
-    def _deploy(self, event: settings.Deployment) -> Generator[Any, Any, None]:
+    def _deploy(self, event: settings.SoftwareDeployment) -> Generator[Any, Any, None]:
         deployer = self._staff.on_duty("deployer")
         target, stage = ("Deployment", event.version), {"stage": event.stage}
         if (

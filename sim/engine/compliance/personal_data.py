@@ -80,7 +80,7 @@ class Request:
     """Rows of an erased subject that can still be read."""
 
 
-class Subjects(CompliancePart):
+class DataSubjects(CompliancePart):
     """The data subjects of a run, with their rows and requests.
 
     `evasion(replica, token)` returns how a replica's operator evades an erasure, or "" if it obeys.
@@ -338,7 +338,7 @@ class Processing(CompliancePart):
         self._manager = manager
         self._staff = staff
         self.row_of: Callable[[int, str, int], int]
-        """See `Subjects.row_of`."""
+        """See `DataSubjects.row_of`."""
         self._home = data.regions[0]
         self._heard_ns = dict.fromkeys(data.regions, 0)
         """For each replica, the time up to which it has received all consents."""

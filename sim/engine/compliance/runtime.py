@@ -22,8 +22,8 @@ from sim.engine.compliance.context import (
 )
 from sim.engine.compliance.events import Events
 from sim.engine.compliance.insiders import Insiders
-from sim.engine.compliance.personal_data import REQUESTS, Processing, Subjects
-from sim.engine.compliance.staff import LOG, Incidents, Staff
+from sim.engine.compliance.personal_data import REQUESTS, DataSubjects, Processing
+from sim.engine.compliance.staff import LOG, OpenIncidents, Staff
 from sim.engine.compliance.tree_heads import TreeHeads
 from sim.engine.genesis import Census
 from sim.engine.resolved import ResolvedScenario
@@ -31,8 +31,8 @@ from sim.engine.validators.transport import Transport
 from sim.monitor.compliance import AuditLogIntact, ErasureComplete
 from sim.monitor.monitors import Monitors
 from sim.protocol.units import PPM
-from sim.record.recorder import Sink
 from sim.record.rocks import RocksStore
+from sim.record.tables.recorder import Sink
 from sim.settings.selection import ByCount, Random
 from sim.world.agents.kinds import (
     ALL_REGISTRATIONS,
@@ -134,11 +134,11 @@ class ComplianceRuntime(CompliancePart):
             "rotate_key": lambda cause, who: self._rotate_key(keeper),
             "make_room": lambda cause, who: self._archive(),
         }
-        self.incidents = Incidents(context, self.staff, effects, keeper)
-        self.subjects: Subjects | None = None
+        self.incidents = OpenIncidents(context, self.staff, effects, keeper)
+        self.subjects: DataSubjects | None = None
         if data is not None and manager is not None:
             self._processing = Processing(context, data, manager, self.staff)
-            self.subjects = Subjects(
+            self.subjects = DataSubjects(
                 context,
                 data,
                 manager,

@@ -212,7 +212,7 @@ class Staff(CompliancePart):
             self.act(person.name, "grant_role", ("Role", "operator"))
 
 
-class Incidents(CompliancePart):
+class OpenIncidents(CompliancePart):
     """The incidents of a run. At most one is open for each cause and subject.
 
     `effects` gives what a step does besides being recorded. `keeper` is the validator whose key is

@@ -18,14 +18,14 @@ from sim.engine.faults.on_plane import PlaneFaults
 from sim.engine.loop import Loop
 from sim.engine.validators.clients import ClientPayload
 from sim.engine.validators.driver import Driver
-from sim.engine.validators.impairment import Machine
+from sim.engine.validators.impairment import ImpairedValidator
 from sim.engine.validators.node import Node
 from sim.faults.base import Injection
-from sim.faults.machine import Disk, switch
+from sim.faults.machine import FaultyDisk, switch
 from sim.monitor.base import NOBODY
 from sim.protocol.units import PPM
 from sim.protocol.validator import Validator
-from sim.record.recorder import Sink
+from sim.record.tables.recorder import Sink
 from sim.world.agents.changes import NodeDown, NodeUp, ServiceRate
 from sim.world.chance import Chance
 from sim.world.crypto.key_service import KeyService
@@ -108,7 +108,7 @@ class FaultInjector:
         self._slow: defaultdict[int, list[int]] = defaultdict(list)
         self._throttled: defaultdict[int, list[int]] = defaultdict(list)
         self._rates = [node.links[0].bits_per_s for node in self.nodes]
-        self._machines: dict[int, Machine] = {}
+        self._machines: dict[int, ImpairedValidator] = {}
         self._services: dict[tuple[object, ...], list[KeyService]] = {}
 
     def schedule(self, injections: list[Injection], duration_ns: int) -> None:
@@ -118,7 +118,7 @@ class FaultInjector:
                 self.env.at(when_ns, self._due, (injection, begins), URGENT)
 
     def add_machines(self, injections: list[Injection]) -> None:
-        """Wrap validators in a `Machine`, which has a clock, a disk and keys, where one is needed.
+        """Give a clock, a disk and keys (`ImpairedValidator`) to the validators that need them.
 
         A validator needs one if a machine fault affects it, or if its keys are in a key service.
         """
@@ -135,10 +135,10 @@ class FaultInjector:
     def _add_machine(self, index: int) -> None:
         node = self.nodes[index]
         attacked = node.attacked
-        machine = self._machines[index] = Machine(
+        machine = self._machines[index] = ImpairedValidator(
             node.validator if attacked is None else attacked.host,
             index,
-            Disk(self._chance.key(f"validators/disk/{index}")),
+            FaultyDisk(self._chance.key(f"validators/disk/{index}")),
             self._driver.signatures.needs_signature,
         )
         if attacked is None:
@@ -253,7 +253,7 @@ class FaultInjector:
         for purpose, local_ns in dues.items():
             self._driver.move_timer(node, purpose, max(now, clock.true_ns(local_ns)))
 
-    def disk(self, node: int) -> Disk:
+    def disk(self, node: int) -> FaultyDisk:
         return self._machines[node].disk
 
     def stop_signing(self, node: int, *, on: bool) -> None:

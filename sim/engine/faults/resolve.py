@@ -16,7 +16,7 @@ from sim.faults.base import AgentTargets, Injection, OwnFault, Span, ValidatorFa
 from sim.faults.kinds import Incidents, LinkFault, OnLinks, Outage, Partition
 from sim.faults.places import in_place, members, names_of, places_of
 from sim.faults.rollout import Rollout
-from sim.scenario.incidents import IncidentSetting, injections_of
+from sim.scenario.files.incidents import IncidentSetting, injections_of
 from sim.scenario.model import Scenario
 from sim.settings.own import instance
 from sim.settings.selection import End, RunningVersion

@@ -20,11 +20,11 @@ from sim.engine.genesis import Census
 from sim.engine.validators.chain_rows import ChainRows
 from sim.engine.validators.driver import Driver
 from sim.faults.base import Injection
-from sim.faults.rollout import Rollout, RolloutProgress, Step, Wave
+from sim.faults.rollout import Rollout, RolloutProgress, RolloutStep, Wave
 from sim.monitor.alerts import GRID_NS
 from sim.monitor.monitors import Monitors
 from sim.protocol.units import PPM
-from sim.record.recorder import Sink
+from sim.record.tables.recorder import Sink
 from sim.scenario.model import Scenario
 
 _NEVER = -1
@@ -134,7 +134,7 @@ class Rollouts:
 
     # -- steps --------------------------------------------------------------------------------
 
-    def _carry_out(self, state: RolloutState, steps: Sequence[Step]) -> None:
+    def _carry_out(self, state: RolloutState, steps: Sequence[RolloutStep]) -> None:
         for what, nodes, on in steps:
             injection = Injection(state.settings, state.index, nodes, what)
             self._injector.carry_out(injection, begins=on)

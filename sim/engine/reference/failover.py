@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 
 @dataclass(slots=True)
-class Search:
+class GatewaySearch:
     """An agent's search for a new gateway."""
 
     due_ns: int
@@ -33,7 +33,7 @@ class FailoverReference:
     def __init__(self, plane: Reference) -> None:
         self.plane, self.p, self.people = plane, plane.p, plane.people
         self.neighbours = plane.registry.neighbours
-        self.searches: dict[int, Search] = {}
+        self.searches: dict[int, GatewaySearch] = {}
         self.counts: list[tuple[int, int, int]] = []
         """The (region, online, cut off) of the last time step."""
 
@@ -71,7 +71,7 @@ class FailoverReference:
                 continue
             if agent not in self.searches:
                 due_ns = boundary_ns + rules.detection_ns + self._jitter_ns(rules, agent, 2 * step)
-                self.searches[agent] = Search(due_ns, min(rules.timeout_ns, rules.max_ns))
+                self.searches[agent] = GatewaySearch(due_ns, min(rules.timeout_ns, rules.max_ns))
             search = self.searches[agent]
             if search.due_ns <= boundary_ns + GRID_NS:
                 self._register(agent, search, step)
@@ -83,7 +83,7 @@ class FailoverReference:
         bits = mix(self.plane.keys["failover_wait"], agent, draw)
         return bits % rules.jitter_ns if rules.jitter_ns else 0
 
-    def _register(self, agent: int, search: Search, step: int) -> None:
+    def _register(self, agent: int, search: GatewaySearch, step: int) -> None:
         """Send a registration to a random gateway of the next region in the agent's order."""
         groups = self.neighbours.refuges[int(self.people.region[agent])]
         group = groups[search.sent % len(groups)]

@@ -79,7 +79,7 @@ class Message:
 
 
 @dataclass(eq=False, slots=True)
-class Job:
+class QueuedJob:
     """A unit of work for a queue with servers. `owner` is a message, a query or a batch."""
 
     ident: int
@@ -119,13 +119,13 @@ class ReferenceStation:
         """Whether it serves copies of transaction batches, which have rows of their own."""
         self.workers = 1
         """How many workers each of its jobs keeps busy."""
-        self.admit: Callable[[Job, int], int | None] | None = None
-        self.arriving: list[Job] = []
-        self.waiting: deque[Job] = deque()
-        self.serving: list[Job] = []
+        self.admit: Callable[[QueuedJob, int], int | None] | None = None
+        self.arriving: list[QueuedJob] = []
+        self.waiting: deque[QueuedJob] = deque()
+        self.serving: list[QueuedJob] = []
         self.called = False
 
-    def serve(self, job: Job) -> simpy.Event:
+    def serve(self, job: QueuedJob) -> simpy.Event:
         """Return an event that succeeds when the job is done, or fails with Lost."""
         job.arrived_ns = self.env.now
         job.done = self.env.event()
@@ -156,7 +156,7 @@ class ReferenceStation:
         if len(arriving) > 1:
             self.ledgers.note("simultaneous_arrivals")
 
-    def _refusal(self, job: Job) -> int | None:
+    def _refusal(self, job: QueuedJob) -> int | None:
         if self.down[self.node]:
             return GATEWAY_DOWN
         reason = self.admit(job, self.node) if self.admit else None
@@ -168,7 +168,7 @@ class ReferenceStation:
             return self.full
         return None
 
-    def _start(self, job: Job) -> None:
+    def _start(self, job: QueuedJob) -> None:
         service_ns = max(1, job.work_ns * self.factor_ppm // PPM)
         waited_ns = self.env.now - job.arrived_ns
         self.ledgers.station(self, served=1, busy=service_ns, waited=waited_ns)
@@ -185,7 +185,7 @@ class ReferenceStation:
         self.serving.append(job)
         self.env.timeout(service_ns).callbacks.append(lambda _: self._end(job))
 
-    def _end(self, job: Job) -> None:
+    def _end(self, job: QueuedJob) -> None:
         if job in self.serving:
             self.serving.remove(job)
             if self.link_column is not None:

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 import simpy
 
-from sim.engine.reference.parts import Job, Lost, Message, at_priority
+from sim.engine.reference.parts import Lost, Message, QueuedJob, at_priority
 from sim.protocol.types import PayloadRef
 from sim.world.agents import draws
 from sim.world.agents.kernels.copies import pull_attempt
@@ -256,7 +256,9 @@ class PayloadReference:
         """Queue a copy on an uplink. Copies of a batch that are queued together go in `rank`
         order."""
         up_ns = -(-batch.size_bytes * 8 * 10**9 // self.uplink_bps[sender])
-        return self.plane.stations.copy_uplink[sender].serve(Job(batch.uid, rank, up_ns, batch))
+        return self.plane.stations.copy_uplink[sender].serve(
+            QueuedJob(batch.uid, rank, up_ns, batch)
+        )
 
     def _cross(
         self, batch: TransactionBatch, sender: int, receiver: int, number: int, kind: int
@@ -276,7 +278,7 @@ class PayloadReference:
             crossing_ns = self.plane.crossing_ns(sender, receiver, batch.uid, number, "copy")
             yield self.env.timeout(crossing_ns)
             yield self.plane.stations.copy_downlink[receiver].serve(
-                Job(batch.uid, 0, down_ns, batch)
+                QueuedJob(batch.uid, 0, down_ns, batch)
             )
         except Lost as loss:
             self.plane.ledgers.note("copy_lost")
@@ -287,7 +289,7 @@ class PayloadReference:
     def _check(self, batch: TransactionBatch, node: int) -> simpy.Event:
         """Have a validator's workers verify a batch, sharing its signatures among them."""
         work_ns = -(-len(batch.members) // self.workers[node]) * self.p.verify_ns
-        return self.plane.stations.copy_cpu[node].serve(Job(batch.uid, 0, work_ns, batch))
+        return self.plane.stations.copy_cpu[node].serve(QueuedJob(batch.uid, 0, work_ns, batch))
 
     def _keep(self, batch: TransactionBatch, node: int) -> Steps:
         """Verify the signatures of a received batch, after which the validator holds it."""

@@ -17,11 +17,11 @@ from sim.engine.reference.lanes import MeterReference
 from sim.engine.reference.parts import (
     Cache,
     Clock,
-    Job,
     Ledgers,
     Lost,
     Message,
     Query,
+    QueuedJob,
     ReferenceLinks,
     at_priority,
 )
@@ -71,9 +71,9 @@ from sim.world.network.tables import NetworkTables
 Steps = Generator[simpy.Event, Any, None]
 
 
-def job(m: Message, station: Workers) -> Job:
+def job(m: Message, station: Workers) -> QueuedJob:
     """Return a message as a unit of work for a queue with servers."""
-    return Job(m.ident, m.attempt, work_ns(station, m.size), m)
+    return QueuedJob(m.ident, m.attempt, work_ns(station, m.size), m)
 
 
 class Reference:
@@ -377,7 +377,7 @@ class Reference:
     def _registered(self, agent: int) -> bool:
         return self.env.now < int(self.people.lease_until_ns[agent])
 
-    def _admit(self, job: Job, node: int) -> int | None:
+    def _admit(self, job: QueuedJob, node: int) -> int | None:
         """Check a message's registration on arrival, and then the gateway's rate limit (GCRA)."""
         m = job.owner
         self.ledgers.machine(self.env.now, node, tables.FROM_USERS_BYTES, m.size)

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 import simpy
 
 from sim.engine.reference.dht import DhtReference
-from sim.engine.reference.parts import Job, Lost, Message, Query, at_priority
+from sim.engine.reference.parts import Lost, Message, Query, QueuedJob, at_priority
 from sim.world.agents import kinds, tables
 from sim.world.agents.changes import CopiesLost, LinkChange
 from sim.world.agents.draws import jittered, scaled
@@ -145,7 +145,9 @@ class RegistryReference:
             else:
                 yield from self.dht.find(query, gateway)
             host = query.host
-            yield plane.stations.shard[host].serve(Job(ident, attempt, self._work_ns(), query))
+            yield plane.stations.shard[host].serve(
+                QueuedJob(ident, attempt, self._work_ns(), query)
+            )
             yield from self._act(query, host)
             back_ns = 0
             if host != gateway:

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 import simpy
 
-from sim.engine.reference.parts import Job, Lost, Message, OpenBatch, at_priority
+from sim.engine.reference.parts import Lost, Message, OpenBatch, QueuedJob, at_priority
 from sim.world.agents import draws
 from sim.world.agents.kinds import CRASH
 from sim.world.agents.parameters import per_node
@@ -71,12 +71,12 @@ class TransitReference:
         bits = batch.size_bytes * 8 * 10**9
         try:
             up = -(-bits // self.bps[0][gateway])
-            yield self.uplink[gateway].serve(Job(m, attempt, up, batch))
+            yield self.uplink[gateway].serve(QueuedJob(m, attempt, up, batch))
             self.plane.ledgers.batch(batch, self.env.now, self.second, (gateway, host))
             crossing_ns = self.plane.crossing_ns(gateway, host, m, attempt, self.way)
             yield self.env.timeout(crossing_ns)
             down = -(-bits // self.bps[1][host])
-            yield self.downlink[host].serve(Job(m, attempt, down, batch))
+            yield self.downlink[host].serve(QueuedJob(m, attempt, down, batch))
         except Lost as loss:
             for event in batch.members:
                 event.fail(Lost(loss.reason))

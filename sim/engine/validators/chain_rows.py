@@ -38,7 +38,7 @@ from sim.protocol.types import QC, TC, Block, BlockId, EpochParameters, Evidence
 from sim.protocol.units import PPM, SECOND_NS
 from sim.protocol.weighted_voting import effective_cap_ppm
 from sim.protocol.words import Certificate
-from sim.record.tables import NO_ID, table_of
+from sim.record.tables.definitions import NO_ID, table_of
 from sim.world.recent import Recent
 
 _SETTLED_AFTER = 64

@@ -12,13 +12,13 @@ from operator import itemgetter
 
 from sim.engine.resolved import ResolvedScenario
 from sim.engine.row_stream import RowStream
-from sim.engine.validators.client_copies import Batch, BatchCopies
+from sim.engine.validators.client_copies import BatchCopies, ClientBatch
 from sim.engine.validators.client_queues import InlinePayload, QueuedPayload
 from sim.engine.validators.clients import ClientPayload
 from sim.engine.validators.node import Node
 from sim.engine.validators.transport import Transport
 from sim.protocol.types import Block, EpochParameters, PayloadRef
-from sim.scenario.protocols import ClientBatches, Clients
+from sim.scenario.sections.protocols import ClientBatches, Clients
 from sim.settings.load_tables import NS_NHZ
 from sim.world.agents.kinds import NEVER
 from sim.world.chance import mix
@@ -87,7 +87,7 @@ class BatchedPayload(QueuedPayload):
     def _period_ns(self, now_ns: int) -> int:
         return min(self._wait_ns(now_ns, self._most), self._age_ns)
 
-    def _await(self, batch: Batch, validator: int) -> int:
+    def _await(self, batch: ClientBatch, validator: int) -> int:
         return self._copies.awaited_ns(batch, validator)
 
     def commit(self, block: Block, now_ns: int) -> None:
@@ -101,7 +101,7 @@ class BatchedPayload(QueuedPayload):
         super().close_second(now_ns)
         self.queued_bytes = self._copies.close_second(now_ns)
 
-    def _answered_ns(self, batch: Batch, now_ns: int) -> int:
+    def _answered_ns(self, batch: ClientBatch, now_ns: int) -> int:
         """Return the earliest time at which a gateway has the acknowledgements that it awaits.
 
         That is NEVER if those that are sent, and the copies that are under way, are too few.

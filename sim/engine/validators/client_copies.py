@@ -18,7 +18,7 @@ from sim.engine.validators.traffic import Flow
 from sim.engine.validators.transport import Transport
 from sim.protocol.types import PayloadRef
 from sim.protocol.units import SECOND_NS
-from sim.scenario.protocols import Tcp
+from sim.scenario.sections.protocols import Tcp
 from sim.world.agents.kinds import NEVER
 from sim.world.chance import begin, mix, proceed
 from sim.world.network.links import added_ns, stopped
@@ -31,7 +31,7 @@ _POLL_NS: Final = 10_000_000
 """The least time after which a validator looks again for a batch whose arrival is not known."""
 
 
-class Batch:
+class ClientBatch:
     """Consecutive transactions of one gateway, and which validators hold them."""
 
     def __init__(self, ref: PayloadRef, validators: int, now_ns: int) -> None:
@@ -55,8 +55,8 @@ class _Route:
 
     def __init__(self, copies: BatchCopies, source: Node, target: Node) -> None:
         self.copies, self.source, self.target = copies, source, target
-        self.owed: deque[tuple[Batch, Flow]] = deque()
-        self.unanswered: list[Batch] = []
+        self.owed: deque[tuple[ClientBatch, Flow]] = deque()
+        self.unanswered: list[ClientBatch] = []
         """The batches from `target` that `source` has not been able to acknowledge yet."""
         self.connection: Connection | None = None
         self.has_turn = False
@@ -71,7 +71,7 @@ class _Copy(QueuedEvent):
     __slots__ = ("batch", "bits", "flow", "is_intact", "left_ns", "lives", "pair", "route")
 
     def __init__(
-        self, route: _Route, batch: Batch, flow: Flow, pair: int, left_ns: int, bits: int
+        self, route: _Route, batch: ClientBatch, flow: Flow, pair: int, left_ns: int, bits: int
     ) -> None:
         self.route = route
         self.batch = batch
@@ -115,7 +115,7 @@ class BatchCopies:
         self._leaving: list[tuple[int, Flow, int, int]] = []
         """The copies that leave after this second: the time, kind, pair of regions and size."""
 
-    def spread(self, batch: Batch) -> None:
+    def spread(self, batch: ClientBatch) -> None:
         """Send a new batch from its gateway to all other validators."""
         me, first = batch.gateway, self._first
         batch.key = begin(mix(self._key, me), batch.ref.first)
@@ -154,7 +154,7 @@ class BatchCopies:
         if turns:
             self._queue.at(lane.free_ns - _WINDOW_NS // 2, self._send_owed, source)
 
-    def _send(self, route: _Route, batch: Batch, flow: Flow) -> None:
+    def _send(self, route: _Route, batch: ClientBatch, flow: Flow) -> None:
         """Put a copy on its sender's uplink. It does not overtake an earlier one of its route."""
         source, target, transport = route.source, route.target, self._transport
         now, size, to = self._queue.now_ns, batch.size_bytes, target.id
@@ -301,7 +301,7 @@ class BatchCopies:
         route.owed = deque(sorted(route.owed, key=lambda owed: owed[0].ref.first))
         self._take_turn(route)
 
-    def awaited_ns(self, batch: Batch, validator: int) -> int:
+    def awaited_ns(self, batch: ClientBatch, validator: int) -> int:
         """Return when a validator should look again for a batch that it needs and lacks.
 
         It pulls the batch from another holder if its gateway cannot deliver it.
@@ -314,7 +314,7 @@ class BatchCopies:
             return max(due_ns, now + 1)
         return now + max(_POLL_NS, self._medians_ns[route.source.region][route.target.region])
 
-    def _pull(self, batch: Batch, asker: Node) -> None:
+    def _pull(self, batch: ClientBatch, asker: Node) -> None:
         """Request a batch from the nearest holder that can be reached in both directions."""
         now, medians_ns = self._queue.now_ns, self._medians_ns[asker.region]
         holders = [node for node in self._nodes if batch.held_ns[node.id] <= now]
@@ -328,7 +328,7 @@ class BatchCopies:
                 return
         batch.due_ns[asker.id] = now + TIMEOUT_MARGIN_NS
 
-    def _answer_pull(self, request: tuple[_Route, Batch]) -> None:
+    def _answer_pull(self, request: tuple[_Route, ClientBatch]) -> None:
         route, batch = request
         if route.source.up and route.target.up:
             self._send(route, batch, self._pulled)

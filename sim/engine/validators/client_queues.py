@@ -11,13 +11,13 @@ from collections.abc import Iterable
 
 from sim.engine.resolved import ResolvedScenario
 from sim.engine.row_stream import RowStream
-from sim.engine.validators.client_copies import Batch
+from sim.engine.validators.client_copies import ClientBatch
 from sim.engine.validators.client_work import Intake, Stage, TransactionCosts
 from sim.engine.validators.clients import BLOCKS_AHEAD, ClientPayload
 from sim.engine.validators.stations import EXECUTION, StationRows, StationSums
 from sim.protocol.types import Block, PayloadRef
 from sim.scenario.hardware import hardware_of
-from sim.scenario.protocols import Clients
+from sim.scenario.sections.protocols import Clients
 from sim.scenario.sybils import with_newcomers
 from sim.settings.load_tables import NS_NHZ
 from sim.world.agents.kinds import NEVER
@@ -60,7 +60,7 @@ class QueuedPayload(ClientPayload):
         """The most batches of one validator that may be uncommitted."""
         self._closed, self._refused = [0] * len(nodes), [0] * len(nodes)
         """By validator: the transactions that are in batches, and the refusals that have rows."""
-        self._open: list[dict[int, Batch]] = [{} for _ in nodes]
+        self._open: list[dict[int, ClientBatch]] = [{} for _ in nodes]
         """Batches that are not committed, by validator and first transaction."""
 
     def _intake(self, validator: int, now_ns: int) -> Intake:
@@ -69,11 +69,11 @@ class QueuedPayload(ClientPayload):
         intake.update(now_ns, (self._submitted(now_ns) + count - 1 - validator) // count)
         return intake
 
-    def _cut(self, gateway: int, end: int, now_ns: int) -> Batch:
+    def _cut(self, gateway: int, end: int, now_ns: int) -> ClientBatch:
         """Close a gateway's next batch, which ends before its transaction `end`."""
         first, self._closed[gateway] = self._closed[gateway], end
         ref = PayloadRef(gateway, first, end - 1, (end - first) * self._clients.size_bytes)
-        batch = self._open[gateway][first] = Batch(ref, len(self._nodes), now_ns)
+        batch = self._open[gateway][first] = ClientBatch(ref, len(self._nodes), now_ns)
         return batch
 
     def _check(self, validator: int, transactions: int, now_ns: int) -> int:
@@ -83,11 +83,11 @@ class QueuedPayload(ClientPayload):
         cpu = self._intake(validator, now_ns).cpu
         return cpu.serve(now_ns, transactions * self._costs.check_ns)
 
-    def _batch_of(self, ref: PayloadRef) -> Batch | None:
+    def _batch_of(self, ref: PayloadRef) -> ClientBatch | None:
         known = 0 <= ref.gateway < len(self._open) and self._open[ref.gateway].get(ref.first)
         return known if known and known.ref == ref else None
 
-    def _batches_of(self, refs: Iterable[PayloadRef]) -> list[Batch]:
+    def _batches_of(self, refs: Iterable[PayloadRef]) -> list[ClientBatch]:
         return [batch for batch in map(self._batch_of, refs) if batch]
 
     def ready_ns(self, validator: int, refs: tuple[PayloadRef, ...], now_ns: int) -> int:
@@ -102,7 +102,7 @@ class QueuedPayload(ClientPayload):
                 return NEVER
         return ready
 
-    def _await(self, batch: Batch, validator: int) -> int:
+    def _await(self, batch: ClientBatch, validator: int) -> int:
         """Return the earliest time at which a validator may hold a batch that it lacks."""
         return NEVER
 
@@ -181,7 +181,7 @@ class InlinePayload(QueuedPayload):
             refs += [batch.ref for batch in batches.values() if batch.held_ns[gateway] <= until_ns]
         return tuple(refs)
 
-    def _receive(self, validator: int, batches: list[Batch], now_ns: int) -> None:
+    def _receive(self, validator: int, batches: list[ClientBatch], now_ns: int) -> None:
         """Have a validator check those of some batches that are new to it."""
         if new := [batch for batch in batches if batch.held_ns[validator] == NEVER]:
             done_ns = self._check(validator, sum([batch.ref.tx_count for batch in new]), now_ns)

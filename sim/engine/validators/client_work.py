@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from sim.engine.validators.node import Node
 from sim.protocol.units import PPM
-from sim.scenario.protocols import Clients
+from sim.scenario.sections.protocols import Clients
 from sim.world.crypto.costs import CostModel
 
 _KIB = 1024

@@ -16,8 +16,8 @@ from typing import TYPE_CHECKING
 from sim.engine.row_stream import RowStream
 from sim.protocol.types import Block, PayloadRef
 from sim.protocol.units import SECOND_NS
-from sim.scenario.protocols import Clients
-from sim.scenario.sections import Consensus
+from sim.scenario.sections.chain import Consensus
+from sim.scenario.sections.protocols import Clients
 from sim.settings.load_tables import NS_NHZ
 from sim.world.agents.kinds import NEVER
 from sim.world.chance import mix

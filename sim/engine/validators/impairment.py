@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, cast
 
 from sim.attacks.base import Delayed
 from sim.engine.validators.node import Chained, Core
-from sim.faults.machine import Disk, LocalClock
+from sim.faults.machine import FaultyDisk, LocalClock
 from sim.monitor.base import kind_of
 from sim.protocol.chain import Chain
 from sim.protocol.effects import Broadcast, Dropped, NoVote, Persist, Rejected, Send, SetTimer
@@ -26,14 +26,14 @@ if TYPE_CHECKING:
     from sim.engine.clouds.services import KeyServiceUse
 
 
-class Machine:
+class ImpairedValidator:
     """A validator's state machine (core) with its clock, disk and keys, used in the core's place.
 
     `owes(me, message)` returns True if a message still needs a signature of `me`.
     """
 
     def __init__(
-        self, core: Core, me: int, disk: Disk, owes: Callable[[int, Message], bool]
+        self, core: Core, me: int, disk: FaultyDisk, owes: Callable[[int, Message], bool]
     ) -> None:
         self._core = core
         self._me = me

@@ -45,7 +45,7 @@ from sim.protocol.messages import (
 from sim.protocol.types import new_tuple
 from sim.protocol.validator import Validator
 from sim.protocol.words import Certificate, Word, parts
-from sim.scenario.lockstep import Lockstep
+from sim.scenario.sections.lockstep import Lockstep
 from sim.world.crypto.signing import Signatures
 
 Letter: TypeAlias = tuple[int, Message]
@@ -188,7 +188,7 @@ class RoundNode:
         """Apply the Byzantine actions to a message, and return the resulting sends."""
         found = []
         for to in [effect.to] if isinstance(effect, Send) else range(self.size):
-            messages = [effect.message] * (to != self.core.me)
+            messages = [effect.message] if to != self.core.me else []
             for lie, victim in self.lies:
                 if victim in (None, to):
                     messages = [new for old in messages for new in lies.told(lie, self.core, old)]

@@ -13,7 +13,7 @@ from sim.engine.row_stream import RowStream
 from sim.engine.validators.node import Node
 from sim.protocol.types import Block
 from sim.protocol.units import SECOND_NS
-from sim.record.tables import table_of
+from sim.record.tables.definitions import table_of
 from sim.world.network.stations import AccessLink, Cpu, Lane
 
 _COLUMNS = (

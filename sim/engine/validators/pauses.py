@@ -20,7 +20,7 @@ from sim.protocol.hosting.replica import Replica
 from sim.protocol.messages import Proposal, TimeoutMessage, VoteMessage
 from sim.protocol.validator import Validator
 from sim.protocol.words import BlockWord, Word
-from sim.record.tables import table_of
+from sim.record.tables.definitions import table_of
 
 PAUSE_TIMERS: Final = 2
 """A time without a commit is a pause if it lasts longer than this many view timers."""

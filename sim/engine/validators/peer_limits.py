@@ -6,7 +6,7 @@ from sim.engine.resolved import ResolvedScenario
 from sim.engine.validators.protocol_parameters import consensus_parameters
 from sim.protocol.limits import PEER_SHARE_PPM, Limits
 from sim.protocol.words import phases_of
-from sim.scenario.protocols import rules_of
+from sim.scenario.sections.protocols import rules_of
 from sim.world.crypto import schemes
 
 

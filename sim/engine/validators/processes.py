@@ -17,7 +17,7 @@ from sim.engine.validators.transport import VERIFIED, QueuedCopy, Transport, abo
 from sim.engine.validators.verification_cost import NO_LOAD
 from sim.monitor.base import remember
 from sim.protocol.messages import Message, proposed_block, signed_statements
-from sim.scenario.sections import Process
+from sim.scenario.sections.validators import ProcessCosts
 from sim.world.chance import Chance, mix
 
 KEPT_A_VALIDATOR: Final = 32
@@ -62,7 +62,7 @@ class _Thread:
 class ProcessTransport(Transport):
     """The transport of a scenario with `validators.process`."""
 
-    def __init__(self, process: Process, **parts: Any) -> None:
+    def __init__(self, process: ProcessCosts, **parts: Any) -> None:
         super().__init__(**parts)
         self._process, size = process, len(self.nodes)
         cores = [_SharedCore() for _ in range(process.cores or size)]

@@ -15,7 +15,7 @@ from sim.protocol.units import PPM
 from sim.protocol.weighted_voting import WeightParameters
 from sim.scenario.hardware import hardware_of
 from sim.scenario.model import Scenario
-from sim.scenario.state_sync import StateSync, application_bytes
+from sim.scenario.sections.state_sync import StateSyncSettings, application_bytes
 from sim.world.network.stations import serialisation_ns
 
 P = TypeVar("P")
@@ -52,7 +52,7 @@ def consensus_parameters(scenario: Scenario) -> ConsensusParameters:
 
 def _state_sync_parameters(scenario: Scenario) -> StateSyncParameters:
     """Return the parameters of state sync."""
-    stated = scenario.consensus.state_sync or StateSync()
+    stated = scenario.consensus.state_sync or StateSyncSettings()
     network, size = scenario.network, application_bytes(stated, scenario.agents)
     hardware = hardware_of(network, scenario.validators)
     slowest = min(each.bandwidth_bits_per_s for each in hardware)

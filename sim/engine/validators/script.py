@@ -1,8 +1,9 @@
 """Carry out a scripted attack on the messages that one validator sends.
 
-The rules are those of `sim.scenario.script`. They act at the sender, once per round, so a dropped
-message is never sent and a delayed one is sent later. A Byzantine validator runs the protocol's
-ordinary code, and can put into a false message only what it has received or can sign itself.
+The rules are those of `sim.scenario.sections.script`. They act at the sender, once per round, so a
+dropped message is never sent and a delayed one is sent later. A Byzantine validator runs the
+protocol's ordinary code, and can put into a false message only what it has received or can sign
+itself.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ from sim.protocol.messages import Proposal, TimeoutMessage, VoteMessage
 from sim.protocol.multi_signature import members
 from sim.protocol.types import QC, Block
 from sim.protocol.words import NIL, YES, Again, BlockWord, Certificate, Word, fits, phases_of
-from sim.scenario.script import NEVER, Numbers, ScriptRule, term
+from sim.scenario.sections.script import NEVER, Numbers, ScriptRule, term
 from sim.world.crypto.signing import MARK
 
 

@@ -10,7 +10,7 @@ from sim.engine.row_stream import RowStream
 from sim.engine.validators.client_work import Stage
 from sim.engine.validators.node import Node
 from sim.protocol.units import SECOND_NS
-from sim.record.tables import table_of
+from sim.record.tables.definitions import table_of
 from sim.scenario.model import Scenario
 from sim.world.agents.settings import EntryGateway
 from sim.world.network.stations import Cpu, Lane

@@ -6,7 +6,7 @@ from sim.engine.row_stream import RowStream
 from sim.monitor.base import kind_of
 from sim.protocol.messages import Message
 from sim.protocol.units import SECOND_NS
-from sim.record.tables import table_of
+from sim.record.tables.definitions import table_of
 
 
 class PairCounts:

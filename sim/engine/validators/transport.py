@@ -47,7 +47,7 @@ from sim.protocol.messages import (
 )
 from sim.protocol.units import PPM
 from sim.protocol.words import Again, BlockWord, Word
-from sim.scenario.sections import Dissemination, Mesh, Star, Tree
+from sim.scenario.sections.chain import Dissemination, Mesh, Star, Tree
 from sim.world.chance import Chance
 from sim.world.crypto.costs import CostModel
 from sim.world.network.dissemination import gossip_peers, star_order, tree

@@ -12,8 +12,8 @@ import numpy as np
 
 from sim.engine.row_stream import RowStream
 from sim.engine.validators.clients import ClientPayload
-from sim.record.histogram import BUCKETS, bucket_edges
-from sim.record.tables import table_of
+from sim.record.metrics.histogram import BUCKETS, bucket_edges
+from sim.record.tables.definitions import table_of
 from sim.world.agents.kinds import KINDS, TRANSACTION
 from sim.world.chance import I64
 from sim.world.payload import Payload

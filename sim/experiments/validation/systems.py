@@ -32,22 +32,22 @@ from sim.experiments.protocols import (
 )
 from sim.experiments.validation.components import SEED
 from sim.experiments.validation.rows import Compared, frame
-from sim.record.recorder import NullRecorder
-from sim.scenario.checks import Safety
-from sim.scenario.load import scenario_of
+from sim.record.tables.recorder import NullRecorder
+from sim.scenario.loading.load import scenario_of
 from sim.scenario.model import Scenario
-from sim.scenario.protocols import (
+from sim.scenario.sections.chain import Consensus, Crypto, NetworkSettings, Validators, Workers
+from sim.scenario.sections.checks import Safety
+from sim.scenario.sections.protocols import (
     CRETO,
     Constant,
-    HotStuff,
-    Pbft,
+    HotStuffSettings,
+    PbftSettings,
     Protocol,
-    Simplex,
-    Streamlet,
-    Tendermint,
+    SimplexSettings,
+    StreamletSettings,
+    TendermintSettings,
 )
-from sim.scenario.recording import Record
-from sim.scenario.sections import Consensus, Crypto, Network, Validators, Workers
+from sim.scenario.sections.recording import Record
 from sim.settings.fields import Placement
 from sim.settings.selection import Random
 from sim.world.agents.kinds import STATIONS
@@ -65,11 +65,11 @@ STEP_NS = 10 * NS
 STEP_SIZES = (6, 12, 20)
 DELAYS: tuple[tuple[Protocol, int], ...] = (
     (CRETO, 5),
-    (HotStuff(kind="hotstuff"), 7),
-    (Pbft(kind="pbft"), 3),
-    (Tendermint(kind="tendermint"), 3),
-    (Streamlet(kind="streamlet"), 2),
-    (Simplex(kind="simplex"), 3),
+    (HotStuffSettings(kind="hotstuff"), 7),
+    (PbftSettings(kind="pbft"), 3),
+    (TendermintSettings(kind="tendermint"), 3),
+    (StreamletSettings(kind="streamlet"), 2),
+    (SimplexSettings(kind="simplex"), 3),
 )
 """The number of message delays from a proposal to its commit.
 
@@ -97,7 +97,7 @@ def messages_a_block(kind: str, n: int, late_vote_leaders: int) -> float:
             "hotstuff": others,
             "pbft": others * others
             + n * others
-            + n * others / Pbft(kind="pbft").checkpoint_interval,
+            + n * others / PbftSettings(kind="pbft").checkpoint_interval,
             "tendermint": 2 * n * others,
             "simplex": 2 * n * others,
             "streamlet": n * others,
@@ -113,7 +113,7 @@ def steps(sizes: Sequence[int] = STEP_SIZES) -> pl.DataFrame:
         for n in sizes:
             found = measure(protocol, n, plan)
             latency, blocks = int(found["latency_ns"]), int(found["blocks"])
-            if isinstance(protocol, Streamlet):
+            if isinstance(protocol, StreamletSettings):
                 latency -= epoch_ns(n, STEP_NS)
             kind = protocol.kind
             took = latency / STEP_NS
@@ -165,9 +165,11 @@ def message_costs(folder: Path) -> str:
 def clique_scenario(n: int, costs: str) -> Scenario:
     """Return n validators with one worker each, a leader that stays, and links that take 1 us."""
     asked = scenario(
-        HotStuff(kind="hotstuff", reign=10**9), n, ProtocolComparison(delay_ns=LINK_NS, seed=SEED)
+        HotStuffSettings(kind="hotstuff", reign=10**9),
+        n,
+        ProtocolComparison(delay_ns=LINK_NS, seed=SEED),
     )
-    network = Network(
+    network = NetworkSettings(
         bandwidth_bits_per_s=10**12,
         flow_limit_bits_per_s=10**12,
         loss_ppb=0,
@@ -229,7 +231,7 @@ def growth(attack: Attacked, byzantine: int, blocks: int) -> tuple[float, int]:
     Raises RuntimeError if an invariant breaks or the chain stalls.
     """
     base = scenario(
-        HotStuff(kind="hotstuff", repeat_votes=False),
+        HotStuffSettings(kind="hotstuff", repeat_votes=False),
         REPLICAS,
         ProtocolComparison(delay_ns=MS, seed=GROWTH_SEED),
     )
@@ -360,7 +362,7 @@ def _people(rate_nhz: int, ingress: Station, seconds: int) -> Scenario:
         seed=SEED,
         duration_ns=seconds * NS,
         record=Record(detail="messages", sample_ppm=1_000_000),
-        network=Network(bandwidth_bits_per_s=10 * 10**9, loss_ppb=0),
+        network=NetworkSettings(bandwidth_bits_per_s=10 * 10**9, loss_ppb=0),
         validators=Validators(count=GATEWAYS, placement=region),
         consensus=Consensus(timer_base_ns=NS),
         agents=Agents(

@@ -109,7 +109,8 @@ def _panel(place: int, metric: Metric, rules: Iterable[AlertRule]) -> dict[str, 
             {
                 "refId": "A",
                 "expr": f"rate({name}[1m])" if metric.counter else name,
-                "legendFormat": "{{instance}}" + f" {{{{{metric.label}}}}}" * bool(metric.label),
+                "legendFormat": "{{instance}}"
+                + (f" {{{{{metric.label}}}}}" if metric.label else ""),
             }
         ],
         "fieldConfig": {

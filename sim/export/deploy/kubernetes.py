@@ -26,7 +26,7 @@ from sim.export.deploy.monitoring import namespace_of
 from sim.export.deploy.render import TEMPLATES
 from sim.live.deployed import deployable
 from sim.live.plan import LiveError
-from sim.scenario.inputs import input_files
+from sim.scenario.loading.inputs import input_files
 from sim.scenario.model import Scenario
 from sim.settings.own import COPIES
 from sim.world.cloud.deployment import CloudDeployment, Site

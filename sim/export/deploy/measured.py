@@ -11,10 +11,10 @@ from sim.analysis.results import shown_replicate, stored_scenario
 from sim.engine.machine_use import MachineAccount
 from sim.engine.probe import Probe
 from sim.protocol.units import SECOND_NS
-from sim.record.runs import Run, RunError
+from sim.record.folder.runs import Run, RunError
 from sim.scenario import sizing
-from sim.scenario.estimate import estimate
 from sim.scenario.model import Scenario
+from sim.scenario.notes.estimate import estimate
 
 _PILOT_NS, _MOST_CPU_S = 3 * SECOND_NS, 3.0
 """A pilot simulates this time, and only if it is estimated to take no more than this."""

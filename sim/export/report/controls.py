@@ -23,7 +23,7 @@ from typing import Any
 
 import polars as pl
 
-from sim.record.runs import Run, RunError
+from sim.record.folder.runs import Run, RunError
 
 NAME = "evidence.parquet"
 FRAMEWORKS: Mapping[str, str] = {

@@ -17,33 +17,39 @@ from typing import TYPE_CHECKING, Any, TypeVar
 import polars as pl
 from jinja2 import Environment, PackageLoader, StrictUndefined
 
-from sim.analysis.answer import answer
 from sim.analysis.card import title_of
 from sim.analysis.events import forks
-from sim.analysis.expectations import parsed, verdict_lines, with_remarks
 from sim.analysis.formatting import in_words, metric_label, quantity, time_text
-from sim.analysis.headlines import EVIDENCE, headlines
 from sim.analysis.replicate import RunData
-from sim.analysis.requests import OUTCOME_WORDS, by_attackers, counted, of_honest_users, share_text
 from sim.analysis.results import settings_text, shown_replicate
 from sim.analysis.series import utilisation
 from sim.analysis.stats.censored import survival_of, transaction_times
 from sim.analysis.stats.intervals import mean_interval
-from sim.analysis.troubles import TROUBLES, study_troubles
+from sim.analysis.story.answer import answer
+from sim.analysis.story.expectations import parsed, verdict_lines, with_remarks
+from sim.analysis.story.headlines import EVIDENCE, headlines
+from sim.analysis.story.requests import (
+    OUTCOME_WORDS,
+    by_attackers,
+    counted,
+    of_honest_users,
+    share_text,
+)
+from sim.analysis.story.troubles import TROUBLES, study_troubles
 from sim.analysis.utilisation import resource_name
 from sim.export.report.controls import compliance_section
 from sim.export.report.study import study_section
 from sim.monitor.verdict import VerdictLine, tally
 from sim.plots.catalogue import REPORT_PLOTS
 from sim.plots.style import svg
-from sim.record.asked import described
-from sim.record.outcomes import GROUPS, OUTCOMES
-from sim.record.runs import Run, RunError, read_result, restored_metrics
-from sim.record.store import write_text
-from sim.record.summary import METRICS
-from sim.scenario.checks import HONEST
-from sim.scenario.load import load_scenario
+from sim.record.folder.runs import Run, RunError, read_result, restored_metrics
+from sim.record.folder.store import write_text
+from sim.record.metrics.asked import described
+from sim.record.metrics.outcomes import GROUPS, OUTCOMES
+from sim.record.metrics.summary import METRICS
+from sim.scenario.loading.load import load_scenario
 from sim.scenario.model import Scenario
+from sim.scenario.sections.checks import HONEST
 from sim.scenario.sybils import groups_of
 from sim.settings.quantities import SHARE, AtLeast
 
@@ -126,7 +132,9 @@ def content(run: Run) -> dict[str, Any]:
     if shown is not None and (shown.result.point, shown.result.replicate) in places:
         point, replicate = shown.result.point, shown.result.replicate
     entry = summary["replicates"][places.index((point, replicate))]
-    of_point = f" of point {point} ({settings_text(run.settings[point])})" * (len(run.settings) > 1)
+    of_point = (
+        f" of point {point} ({settings_text(run.settings[point])})" if len(run.settings) > 1 else ""
+    )
     data = RunData(run, scenario.points()[point].scenario, point, replicate)
     damaged: dict[str, None] = {}
 

@@ -11,7 +11,7 @@ from sim.analysis.stats.intervals import Interval
 from sim.analysis.sweep_axes import Study, against_first, is_sobol
 from sim.plots import study as study_figures
 from sim.plots.style import svg
-from sim.record.runs import Run, RunError
+from sim.record.folder.runs import Run, RunError
 
 if TYPE_CHECKING:
     from matplotlib.figure import Figure

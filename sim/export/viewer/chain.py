@@ -11,7 +11,7 @@ import numpy as np
 import polars as pl
 
 from sim.analysis.formatting import plural
-from sim.export.viewer.source import Source, columns, is_near
+from sim.export.viewer.source import ReplicateWindow, columns, is_near
 from sim.protocol.pacemaker import leader
 from sim.protocol.types import EpochParameters, WeightTable
 
@@ -27,7 +27,7 @@ _BRANCHES = 4
 _KEY = ("epoch", "view")
 
 
-def blocks_of(source: Source) -> pl.DataFrame:
+def blocks_of(source: ReplicateWindow) -> pl.DataFrame:
     """Return every block with its `branch`, in the order proposed. Ids are reduced to hashes."""
     kept = ("height", "proposer", "status", "proposed_ns", "committed_ns", "transactions")
     size = pl.col("size_bytes") + pl.col("payload_bytes")
@@ -51,7 +51,9 @@ def blocks_of(source: Source) -> pl.DataFrame:
     return joined.with_columns(pl.col("branch").fill_null(other))
 
 
-def block_tree(source: Source, blocks: pl.DataFrame, moments_ns: list[int]) -> dict[str, list[Any]]:
+def block_tree(
+    source: ReplicateWindow, blocks: pl.DataFrame, moments_ns: list[int]
+) -> dict[str, list[Any]]:
     """Return the blocks to draw, each with the time and the branch of its parent."""
     parents = blocks.select(parent="block", parent_ns="proposed_ns", parent_branch="branch")
     rows = blocks.join(parents, on="parent", how="left", maintain_order="left")
@@ -76,7 +78,7 @@ def block_tree(source: Source, blocks: pl.DataFrame, moments_ns: list[int]) -> d
     return columns(rows.select("proposed_ns", "height", "branch", *earlier))
 
 
-def certificates(source: Source, moments_ns: list[int]) -> dict[str, list[Any]]:
+def certificates(source: ReplicateWindow, moments_ns: list[int]) -> dict[str, list[Any]]:
     """Return the time, the kind and the signers' share of the weight of certificates, in %."""
     rows = source.table("certificates").select("time_ns", "kind", "epoch", "weight").collect()
     rows = _inside(source, rows.sort("time_ns", "kind", "weight"), "time_ns")
@@ -90,7 +92,7 @@ def certificates(source: Source, moments_ns: list[int]) -> dict[str, list[Any]]:
     return columns(rows.select("time_ns", timeout=pl.col("kind") == "timeout", share=share))
 
 
-def views_of(source: Source, blocks: pl.DataFrame, has_stopped: bool) -> pl.DataFrame:
+def views_of(source: ReplicateWindow, blocks: pl.DataFrame, has_stopped: bool) -> pl.DataFrame:
     """Return each view with its period, leader, outcome and block, in the order of time."""
     best = blocks.sort(pl.col("branch") != 0, pl.col("branch") < 0, maintain_order=True)
     proposed = best.group_by(_KEY).agg(
@@ -126,7 +128,9 @@ def views_of(source: Source, blocks: pl.DataFrame, has_stopped: bool) -> pl.Data
     return rows.filter(pl.col("to_ns") >= source.from_ns, pl.col("from_ns") <= source.to_ns)
 
 
-def view_strip(source: Source, views: pl.DataFrame, moments_ns: list[int]) -> dict[str, list[Any]]:
+def view_strip(
+    source: ReplicateWindow, views: pl.DataFrame, moments_ns: list[int]
+) -> dict[str, list[Any]]:
     """Return the views to draw. A row with a `count` above 1 stands for that many views."""
     if views.height > MOST_VIEWS:
         source.note(
@@ -151,7 +155,7 @@ def view_strip(source: Source, views: pl.DataFrame, moments_ns: list[int]) -> di
     return strip
 
 
-def _add_scheduled_leaders(source: Source, strip: dict[str, list[Any]]) -> None:
+def _add_scheduled_leaders(source: ReplicateWindow, strip: dict[str, list[Any]]) -> None:
     """Fill in the leaders of views without a proposal, from the main protocol's schedule."""
     scenario = source.data.scenario
     if scenario.protocol.kind != "creto":
@@ -178,7 +182,9 @@ def _add_scheduled_leaders(source: Source, strip: dict[str, list[Any]]) -> None:
                     strip["leader"][place] = who
 
 
-def commit_bands(source: Source, blocks: pl.DataFrame, validators: int, steps: int) -> list[str]:
+def commit_bands(
+    source: ReplicateWindow, blocks: pl.DataFrame, validators: int, steps: int
+) -> list[str]:
     """Return a text per validator, with a character for each of `steps` equal periods.
 
     It is the branch that the validator last committed to, or a space throughout a pause of more
@@ -215,11 +221,11 @@ def commit_bands(source: Source, blocks: pl.DataFrame, validators: int, steps: i
     return [row.tobytes().decode() for row in codes]
 
 
-def _inside(source: Source, rows: pl.DataFrame, column: str) -> pl.DataFrame:
+def _inside(source: ReplicateWindow, rows: pl.DataFrame, column: str) -> pl.DataFrame:
     return rows.filter(pl.col(column).is_between(source.from_ns, source.to_ns))
 
 
-def _period(source: Source, column: str) -> pl.Expr:
+def _period(source: ReplicateWindow, column: str) -> pl.Expr:
     """Return in which of `MERGED` equal periods of the window a time lies."""
     width_ns = (source.to_ns - source.from_ns) // MERGED + 1
     return ((pl.col(column) - source.from_ns) // width_ns).clip(0).alias("period")

@@ -7,16 +7,16 @@ from typing import Any
 import numpy as np
 
 from sim.analysis.diagnosis.limits import RunLimits
-from sim.export.viewer.source import Source
+from sim.export.viewer.source import ReplicateWindow
 from sim.protocol.units import SECOND_NS
-from sim.record.outcomes import GROUPS, Outcomes
+from sim.record.metrics.outcomes import GROUPS, Outcomes
 
 MOST_POINTS = 600
 """A longer curve is reduced to the highest value in each of this many periods."""
 _RESOURCES = 4
 
 
-def resources(source: Source, limits: RunLimits) -> list[dict[str, Any]]:
+def resources(source: ReplicateWindow, limits: RunLimits) -> list[dict[str, Any]]:
     """Return the utilisation of the busiest resources over time, in per cent."""
     step_s = limits.account.step_s
     return [
@@ -25,13 +25,13 @@ def resources(source: Source, limits: RunLimits) -> list[dict[str, Any]]:
     ]
 
 
-def waiting(source: Source, outcomes: Outcomes | None) -> list[dict[str, Any]]:
+def waiting(source: ReplicateWindow, outcomes: Outcomes | None) -> list[dict[str, Any]]:
     """Return how many requests of each group were waiting at the end of each second."""
     backlogs = {} if outcomes is None else {g: outcomes.of(*k).backlog for g, k in GROUPS.items()}
     return [_curve(source, group, counts, 1) for group, counts in backlogs.items() if any(counts)]
 
 
-def _curve(source: Source, name: str, values: list[Any], step_s: int) -> dict[str, Any]:
+def _curve(source: ReplicateWindow, name: str, values: list[Any], step_s: int) -> dict[str, Any]:
     """Return the values of the steps in the window, with the times between which each holds."""
     step_ns = step_s * SECOND_NS
     first = source.from_ns // step_ns

@@ -9,14 +9,14 @@ from typing import Any
 import polars as pl
 
 from sim.analysis.events import merged
-from sim.export.viewer.source import Source, columns, seconds
-from sim.record.runs import Run, RunError, open_run
-from sim.record.tables import table_of
+from sim.export.viewer.source import ReplicateWindow, columns, seconds
+from sim.record.folder.runs import Run, RunError, open_run
+from sim.record.tables.definitions import table_of
 
 MOST_MESSAGES = 30_000
 
 
-def messages_of(source: Source, focus_ns: int) -> dict[str, Any]:
+def messages_of(source: ReplicateWindow, focus_ns: int) -> dict[str, Any]:
     """Return the messages of the window, at most `MOST_MESSAGES` around the time `focus_ns`.
 
     `recorded` lists the periods in which messages were recorded, and `held` is the period whose
@@ -54,7 +54,7 @@ def messages_of(source: Source, focus_ns: int) -> dict[str, Any]:
     }
 
 
-def _replays(source: Source) -> Iterator[Run]:
+def _replays(source: ReplicateWindow) -> Iterator[Run]:
     """Yield the complete replays of the replicate that are in the same folder as its run."""
     data, own = source.data, source.data.run.path.resolve()
     wanted = {"run": own.name, "point": data.point, "replicate": data.replicate}

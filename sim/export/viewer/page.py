@@ -22,14 +22,14 @@ from sim.analysis.events import EventLane, lanes, merged
 from sim.analysis.formatting import in_words, join, plural, time_text
 from sim.analysis.replicate import RunData
 from sim.analysis.results import is_single, settings_text, shown_replicate
-from sim.analysis.troubles import honest_outcomes, troubles_of
+from sim.analysis.story.troubles import honest_outcomes, troubles_of
 from sim.export.viewer import chain, load
 from sim.export.viewer.messages import messages_of
-from sim.export.viewer.source import Source, seconds
+from sim.export.viewer.source import ReplicateWindow, seconds
 from sim.export.viewer.standing import MOST_CELLS, STATES, Standing, standing_of
 from sim.extras import missing_library
-from sim.record.runs import Run, RunError, StoredResult, read_result
-from sim.record.store import write_text
+from sim.record.folder.runs import Run, RunError, StoredResult, read_result
+from sim.record.folder.store import write_text
 
 _ASSETS = ("viewer.css", "drawing.js", "charts.js", "cursor.js", "messages.js", "input.js")
 _MOST_SPANS = 400
@@ -81,7 +81,7 @@ def write_viewer(
     library = _plotly()
     data = RunData.of(run, *_place(run, point, replicate))
     end_ns = data.scenario.duration_ns
-    source = Source(data, from_ns or 0, end_ns if to_ns is None else min(to_ns, end_ns))
+    source = ReplicateWindow(data, from_ns or 0, end_ns if to_ns is None else min(to_ns, end_ns))
     if source.from_ns >= source.to_ns:
         raise RunError(
             f"the time window must begin before it ends, and before the run does, at "
@@ -121,7 +121,7 @@ def _place(run: Run, point: int | None, replicate: int | None) -> tuple[int, int
     return point or 0, replicate or 0
 
 
-def content(source: Source) -> dict[str, Any]:
+def content(source: ReplicateWindow) -> dict[str, Any]:
     """Return the content of the page, by the names that its template uses."""
     data = source.data
     diagnosis = diagnose(data.run, data.point, data.replicate)
@@ -190,7 +190,7 @@ def _plain(text: str) -> str:
     return re.sub(r"(?<=\d) (?=%|m?s\b)", "\u00a0", text.replace("`", ""))
 
 
-def _notes(source: Source, diagnosis: Diagnosis) -> list[str]:
+def _notes(source: ReplicateWindow, diagnosis: Diagnosis) -> list[str]:
     """Return the sentences about what the page leaves out."""
     for name in {**source.damaged, **diagnosis.recorded.damaged}:
         source.note(f"The table {name} is missing or damaged, so the page is incomplete.")
@@ -199,7 +199,7 @@ def _notes(source: Source, diagnosis: Diagnosis) -> list[str]:
     return list(source.notes)
 
 
-def _heading(source: Source, stored: StoredResult, standing: Standing) -> dict[str, Any]:
+def _heading(source: ReplicateWindow, stored: StoredResult, standing: Standing) -> dict[str, Any]:
     data, result = source.data, stored.result
     start, end = (time_text(time_ns, 6) for time_ns in (source.from_ns, source.to_ns))
     blocks = source.committed.filter(status="committed").height
@@ -226,10 +226,10 @@ def _heading(source: Source, stored: StoredResult, standing: Standing) -> dict[s
     }
 
 
-def _lanes(source: Source) -> list[dict[str, Any]]:
+def _lanes(source: ReplicateWindow) -> list[dict[str, Any]]:
     """Return the faults, attacks, reactions and alerts. Spans that lie close together merge."""
     found, every = [], []
-    with suppress(RunError):  # `Source.table` notes a missing table when it is read.
+    with suppress(RunError):  # `ReplicateWindow.table` notes a missing table when it is read.
         every = lanes(source.data)
     for lane in every:
         spans = [(a, b) for a, b in lane.spans if b >= source.from_ns and a <= source.to_ns]
@@ -268,7 +268,7 @@ def _standing(standing: Standing) -> dict[str, Any]:
     }
 
 
-def _validators(source: Source, standing: Standing) -> list[dict[str, Any]]:
+def _validators(source: ReplicateWindow, standing: Standing) -> list[dict[str, Any]]:
     """Return each validator's region, name, labels and largest share of the weight in per cent."""
     roster = {row["validator"]: row for row in source.table("roster").collect().to_dicts()}
     found = []

@@ -11,7 +11,7 @@ from sim.analysis.replicate import RunData
 from sim.protocol.units import SECOND_NS
 
 
-class Source(Recorded):
+class ReplicateWindow(Recorded):
     """A time window of one replicate.
 
     `notes` collects sentences about what the page leaves out, as the keys of a dictionary.

@@ -14,7 +14,7 @@ from sim.analysis.diagnosis.course import Mask, RunCourse, Spell
 from sim.analysis.diagnosis.obstacles import UNABLE
 from sim.analysis.message_trace import liars
 from sim.analysis.stats.intervals import F64
-from sim.export.viewer.source import Source
+from sim.export.viewer.source import ReplicateWindow
 
 STATES = ("up", "impaired", "attacking", "cut off", "cannot sign", "down", "no voting weight")
 """A validator that is in several states is shown in the last of them."""
@@ -51,7 +51,10 @@ class Standing:
 
 
 def standing_of(
-    source: Source, course: RunCourse, incidents: Sequence[Incident], moments_ns: Sequence[int]
+    source: ReplicateWindow,
+    course: RunCourse,
+    incidents: Sequence[Incident],
+    moments_ns: Sequence[int],
 ) -> Standing:
     """Return the validators' states. If steps must be left out, those at `moments_ns` stay."""
     starts = _starts(source, course, moments_ns)
@@ -112,7 +115,9 @@ def _sides(course: RunCourse, now_ns: int, honest: Mask, attacking: Mask) -> lis
     return found
 
 
-def _starts(source: Source, course: RunCourse, moments_ns: Sequence[int]) -> NDArray[np.int64]:
+def _starts(
+    source: ReplicateWindow, course: RunCourse, moments_ns: Sequence[int]
+) -> NDArray[np.int64]:
     """Return the times at which a state or a weight changes, or a sample if there are too many."""
 
     def inside(*times_ns: int) -> NDArray[np.int64]:

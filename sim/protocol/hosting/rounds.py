@@ -25,10 +25,10 @@ from sim.protocol.words import Again, Certificate, Phase, Word
 Choice: TypeAlias = Callable[[Block, int], BlockId | None]
 
 _LINKS_KEPT: Final = 32
-"""Number of rounds for which the validators of a run share their `Links`."""
+"""Number of rounds for which the validators of a run share their `Ancestry`."""
 
 
-class Links:
+class Ancestry:
     """What follows from a block and its parents. It is computed once for all validators."""
 
     __slots__ = ("derived", "first", "named", "previous", "well_formed")
@@ -129,16 +129,16 @@ class RoundStore(BlockStore):
         """Return the delivered blocks of a round."""
         return self._rounds.get(view, _EMPTY)
 
-    def links(self, block: Block) -> Links:
+    def links(self, block: Block) -> Ancestry:
         """Return the links of a held block above the last committed leader's round."""
         shared = self._electorate.links
-        known: Links | None = shared.get(block.id)
+        known: Ancestry | None = shared.get(block.id)
         if known is None:
             if len(shared) >= _LINKS_KEPT * self._electorate.size:
                 shared.clear()
             # A parent that was pruned while its child waited is too old, like the genesis block.
             parents = [self._usable.get(each, self._genesis) for each in block.parents]
-            known = shared[block.id] = Links(block, parents, self.depth, self._electorate)
+            known = shared[block.id] = Ancestry(block, parents, self.depth, self._electorate)
         return known
 
     def votes(self, view: int, proposer: ValidatorId) -> dict[BlockId | None, int]:

@@ -17,10 +17,10 @@ from sim.attacks.patience import LevelThenSilence, Sleeper
 from sim.attacks.sybils import Sybils
 from sim.attacks.triggers import ByLevel, Range, exclude_each_other
 from sim.faults.kinds import AgentFault, MassDisconnect, OverloadBurst, ShardLoss
-from sim.scenario.exposure import genesis_stakes, genesis_weights, named
+from sim.scenario.notes.exposure import genesis_stakes, genesis_weights, named
 from sim.scenario.rules.agents import dht_nodes, flows_of, gateways_and_regions
 from sim.scenario.rules.rulebook import Finding, each, hint, inside, needs
-from sim.scenario.sections import Consensus, Ledger, Validators, Weights
+from sim.scenario.sections.chain import Consensus, LedgerSettings, Validators, Weights
 from sim.scenario.sybils import groups_of, stakes_of
 from sim.settings import selection
 from sim.settings.errors import Path
@@ -183,7 +183,7 @@ def _triggers_can_fire(adversaries: Any) -> Iterator[Finding]:
 
 @needs("adversaries", "validators", "weights", "ledger")
 def _attacks_can_be(
-    adversaries: Any, validators: Validators, weights: Weights, ledger: Ledger
+    adversaries: Any, validators: Validators, weights: Weights, ledger: LedgerSettings
 ) -> Iterator[Finding]:
     for path, attack in each("adversaries", adversaries, ValidatorAttack):
         for within, message in attack.findings():
@@ -208,7 +208,7 @@ def _attacks_can_be(
 
 @needs("adversaries", "validators", "ledger", "protocol", "start_from")
 def _identities_can_join(
-    adversaries: Any, validators: Validators, ledger: Ledger, protocol: Any, start_from: Any
+    adversaries: Any, validators: Validators, ledger: LedgerSettings, protocol: Any, start_from: Any
 ) -> Iterator[Finding]:
     stated = [getattr(attack, "nodes", None) for attack in adversaries]
     paths = {

@@ -6,8 +6,8 @@ from collections.abc import Iterator
 from typing import Any
 
 from sim.protocol.units import SECOND_NS
-from sim.scenario.alerts import shipped_rules
 from sim.scenario.rules.rulebook import Finding, needs
+from sim.scenario.sections.alerts import shipped_rules
 from sim.settings.alerting import METRIC
 from sim.settings.errors import Path
 from sim.settings.fields import to_plain

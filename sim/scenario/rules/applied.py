@@ -8,7 +8,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from sim.scenario import sweep  # noqa: F401
 from sim.scenario.rules import (  # noqa: F401
     adversaries,
     agents,
@@ -24,6 +23,7 @@ from sim.scenario.rules import (  # noqa: F401
     validators,
 )
 from sim.scenario.rules.rulebook import RULES, Finding
+from sim.scenario.sections import sweep  # noqa: F401
 from sim.settings.fields import Derived
 
 

@@ -10,11 +10,11 @@ from typing import Any
 
 from sim.faults.kinds import KmsOutage, KmsThrottle
 from sim.protocol.adaptive_quorum import quorum_weight
-from sim.scenario.checks import needing
-from sim.scenario.exposure import genesis_weights, named
+from sim.scenario.notes.exposure import genesis_weights, named
 from sim.scenario.rules.faults import unknown_figure
 from sim.scenario.rules.rulebook import Finding, expecting, hint, needs
-from sim.scenario.sections import DEALT_STAKES, Validators, Weights
+from sim.scenario.sections.chain import DEALT_STAKES, Validators, Weights
+from sim.scenario.sections.checks import needing
 from sim.settings.quantities import DURATION, SHARE
 from sim.world.cloud.deployment import PROVIDERS, default_blocks, holds, partition_of
 from sim.world.cloud.settings import (

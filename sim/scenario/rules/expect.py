@@ -6,12 +6,16 @@ from collections.abc import Iterator
 from typing import Any
 
 from sim.faults.rollout import Rollout
-from sim.scenario.checks import (
+from sim.scenario.notes.exposure import byzantine_ppm, safety_limit_ppm
+from sim.scenario.rules.rulebook import Finding, each, expecting, hint, needs
+from sim.scenario.rules.validators import unknown_labels
+from sim.scenario.sections.chain import Weights
+from sim.scenario.sections.checks import (
     AGENT_METRICS,
     HONEST,
     UTILISATIONS,
     Level,
-    Liveness,
+    LivenessCheck,
     MetricCheck,
     Safety,
     ShareCheck,
@@ -20,11 +24,7 @@ from sim.scenario.checks import (
     listed_metric,
     needing,
 )
-from sim.scenario.exposure import byzantine_ppm, safety_limit_ppm
-from sim.scenario.rules.rulebook import Finding, each, expecting, hint, needs
-from sim.scenario.rules.validators import unknown_labels
-from sim.scenario.sections import Weights
-from sim.scenario.until import LEAST_PILOT, Until
+from sim.scenario.sections.until import LEAST_PILOT, Until
 from sim.settings.errors import Path
 from sim.settings.own import is_own
 from sim.settings.quantities import DURATION, SHARE
@@ -83,7 +83,7 @@ def _can_be_met(
         if isinstance(check, Level):
             if check.level.reached is None and check.level.returned is None:
                 yield (*path, "level"), "states neither `reached` nor `returned`"
-        elif isinstance(check, Liveness):
+        elif isinstance(check, LivenessCheck):
             yield from _liveness((*path, "liveness"), check, duration)
         elif not isinstance(check, Safety):
             low, high = bounds(check)
@@ -137,7 +137,7 @@ def _labels_are_there(expect: Any, validators: Any) -> Iterator[Finding]:
             yield from unknown_labels((*path, "label"), check.label, validators)
 
 
-def _liveness(path: Path, check: Liveness, duration: int) -> Iterator[Finding]:
+def _liveness(path: Path, check: LivenessCheck, duration: int) -> Iterator[Finding]:
     within, after = check.liveness.commit_within_ns, check.liveness.after_ns or 0
     if after >= duration:
         message = (

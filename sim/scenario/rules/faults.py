@@ -14,10 +14,10 @@ from sim.faults.base import TimedFault
 from sim.faults.kinds import AmnesiaCrash, Crash, LinkFault, Outage, Partition
 from sim.faults.places import in_place, members, names_of, places_of
 from sim.faults.rollout import Rollout
-from sim.scenario.alerts import rules_in_force, shipped_rules
-from sim.scenario.exposure import named
+from sim.scenario.notes.exposure import named
 from sim.scenario.rules.rulebook import Finding, each, hint, needs
-from sim.scenario.sections import Validators, Weights
+from sim.scenario.sections.alerts import rules_in_force, shipped_rules
+from sim.scenario.sections.chain import Validators, Weights
 from sim.settings.alerting import METRIC
 from sim.settings.distributions import Known, figures
 from sim.settings.errors import Path

@@ -10,7 +10,7 @@ import numpy as np
 from sim.scenario.geography import paths_between, region_at, region_named
 from sim.scenario.rules.faults import homes
 from sim.scenario.rules.rulebook import Finding, inside, needs
-from sim.scenario.sections import Network, Validators
+from sim.scenario.sections.chain import NetworkSettings, Validators
 from sim.settings.quantities import plural
 from sim.settings.table_files import table_findings
 from sim.world.agents.settings import Diurnal
@@ -20,7 +20,7 @@ from sim.world.network.paths import KINDS
 _DELAYS = ("network", "delays")
 
 
-def _table_errors(network: Network) -> Iterator[Finding]:
+def _table_errors(network: NetworkSettings) -> Iterator[Finding]:
     if isinstance(delays := network.delays, LatencyTable):
         yield from table_findings(_DELAYS, read_latencies, delays)
         if delays.places is not None:
@@ -31,7 +31,9 @@ needs("network")(_table_errors)
 
 
 @needs("network", "validators", maybe=("agents",))
-def _pairs_have_delays(network: Network, validators: Validators, agents: Any) -> Iterator[Finding]:
+def _pairs_have_delays(
+    network: NetworkSettings, validators: Validators, agents: Any
+) -> Iterator[Finding]:
     if not isinstance(network.delays, LatencyTable) or any(_table_errors(network)):
         return
     names = list(dict.fromkeys([*homes(validators), *(agents.placement.regions if agents else ())]))
@@ -46,7 +48,7 @@ def _pairs_have_delays(network: Network, validators: Validators, agents: Any) ->
     pairs = np.argwhere(np.triu(gaps | gaps.T))
     if len(pairs):
         a, b = (names[at] for at in pairs[0])
-        more = f" (and {plural(len(pairs) - 1, 'more pair')})" * (len(pairs) > 1)
+        more = f" (and {plural(len(pairs) - 1, 'more pair')})" if len(pairs) > 1 else ""
         yield (*_DELAYS, "file"), f"there is no delay between `{a}` and `{b}`{more}; {advice}"
     for path, arrivals in inside(("agents",), agents):
         if isinstance(arrivals, Diurnal) and arrivals.clock:

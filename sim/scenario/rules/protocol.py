@@ -13,10 +13,16 @@ from sim.attacks.base import OwnAttack, ValidatorAttack
 from sim.attacks.triggers import ByProbability, ByViews
 from sim.faults.kinds import AmnesiaCrash, FailingDisk, FullDisk, SlowDisk
 from sim.faults.rollout import Rollout
-from sim.scenario.checks import Level
-from sim.scenario.protocols import Creto, HotStuff, Normal, Protocol, Streamlet
 from sim.scenario.rules.rulebook import Finding, needs
-from sim.scenario.sections import Consensus, Ledger, Quorum, Validators, Weights
+from sim.scenario.sections.chain import Consensus, LedgerSettings, Quorum, Validators, Weights
+from sim.scenario.sections.checks import Level
+from sim.scenario.sections.protocols import (
+    Creto,
+    HotStuffSettings,
+    Normal,
+    Protocol,
+    StreamletSettings,
+)
 from sim.settings.fields import yaml_key
 from sim.settings.quantities import DURATION
 from sim.world.crypto.schemes import figures_of
@@ -82,7 +88,7 @@ def _consensus(protocol: Protocol, consensus: Consensus) -> Iterator[Finding]:
     if isinstance(protocol, Creto):
         return
     has = dict(_CONSENSUS)
-    if isinstance(protocol, Streamlet):
+    if isinstance(protocol, StreamletSettings):
         has |= _BY_THE_CLOCK
     for name in _asked_for(consensus, Consensus, has):
         yield ("consensus", yaml_key(name)), _only(protocol.kind, has[name])
@@ -94,7 +100,7 @@ def _no_ledger(
     validators: Validators,
     weights: Weights,
     quorum: Quorum,
-    ledger: Ledger,
+    ledger: LedgerSettings,
     operations: Any,
 ) -> Iterator[Finding]:
     if isinstance(protocol, Creto):
@@ -105,7 +111,7 @@ def _no_ledger(
     for path, section, default, has in (
         ("weights", weights, Weights(), "voting weights equal to the stakes"),
         ("quorum", quorum, Quorum(), "one quorum, n - f"),
-        ("ledger", ledger, Ledger(), "no ledger"),
+        ("ledger", ledger, LedgerSettings(), "no ledger"),
         ("operations", operations, (), "no validator operations"),
     ):
         if section != default:
@@ -116,7 +122,7 @@ def _no_ledger(
 def _foes(protocol: Protocol, faults: Any, adversaries: Any) -> Iterator[Finding]:
     for index, adversary in enumerate(adversaries):
         path, kind = ("adversaries", index), adversary.kind
-        if kind == "forking" and not isinstance(protocol, HotStuff):
+        if kind == "forking" and not isinstance(protocol, HotStuffSettings):
             message = (
                 "this attack overwrites blocks that HotStuff has not locked; it needs `protocol: "
                 "{kind: hotstuff}`"

@@ -6,11 +6,11 @@ from collections.abc import Iterator
 from typing import Any
 
 from sim.faults.kinds import Incidents
-from sim.scenario.incidents import IncidentSetting, read_incidents
+from sim.scenario.files.incidents import IncidentSetting, read_incidents
 from sim.scenario.rules.faults import MOST_OCCURRENCES
 from sim.scenario.rules.rulebook import Finding, each, inside, needs
-from sim.scenario.sections import Network
-from sim.scenario.validators import Validators
+from sim.scenario.sections.chain import NetworkSettings
+from sim.scenario.sections.validators import Validators
 from sim.settings.load_tables import LoadTable, read_load
 from sim.settings.quantities import DURATION, plural
 from sim.settings.table_files import table_findings
@@ -41,7 +41,7 @@ def _agents_can_send_the_load(agents: Any) -> Iterator[Finding]:
 
 @needs("faults", "network", "validators", "duration")
 def _incidents_happen(
-    faults: Any, network: Network, validators: Validators, duration: int
+    faults: Any, network: NetworkSettings, validators: Validators, duration: int
 ) -> Iterator[Finding]:
     for path, source in each("faults", faults, Incidents):
         if source.names is not None and len(source.names) > len(validators.regions()):

@@ -9,14 +9,14 @@ from itertools import chain
 from typing import Any
 
 from sim.faults.kinds import RegionOutage, ZoneOutage
-from sim.scenario import sections
-from sim.scenario.exposure import genesis_stakes
 from sim.scenario.geography import region_named, region_names
-from sim.scenario.recording import Record
+from sim.scenario.notes.exposure import genesis_stakes
 from sim.scenario.rules.faults import empty_place, nobody_there, which_links
 from sim.scenario.rules.rulebook import Finding, each, hint, inside, needs
-from sim.scenario.sections import Consensus, Ledger, Network
-from sim.scenario.validators import ListedStake, Validators
+from sim.scenario.sections import chain as sections
+from sim.scenario.sections.chain import Consensus, LedgerSettings, NetworkSettings
+from sim.scenario.sections.recording import Record
+from sim.scenario.sections.validators import ListedStake, Validators
 from sim.settings import selection
 from sim.settings.errors import Key, Path
 from sim.settings.fields import Placement, to_plain
@@ -52,7 +52,7 @@ def _enough_validators(validators: Validators) -> Iterator[Finding]:
 
 
 @needs("validators", "ledger", "protocol")
-def _stakes(validators: Validators, ledger: Ledger, protocol: Any) -> Iterator[Finding]:
+def _stakes(validators: Validators, ledger: LedgerSettings, protocol: Any) -> Iterator[Finding]:
     rule = validators.stake
     if isinstance(rule, ListedStake) and len(rule.amounts) != validators.count:
         message = f"{len(rule.amounts)} amounts for {validators.count} validators"
@@ -70,7 +70,7 @@ def _stakes(validators: Validators, ledger: Ledger, protocol: Any) -> Iterator[F
 
 
 @needs("validators", "ledger")
-def _genesis_reputation(validators: Validators, ledger: Ledger) -> Iterator[Finding]:
+def _genesis_reputation(validators: Validators, ledger: LedgerSettings) -> Iterator[Finding]:
     scores = ledger.reputation
     if not scores.floor_ppm <= scores.prior_ppm <= scores.ceiling_ppm:
         yield ("ledger", "reputation"), "needs floor <= prior <= ceiling"
@@ -134,7 +134,7 @@ def _consensus_fits(consensus: Consensus, validators: Validators) -> Iterator[Fi
 
 @needs("network", "validators", maybe=("agents", "faults", "adversaries"))
 def _regions_exist(
-    network: Network, validators: Validators, agents: Any, faults: Any, adversaries: Any
+    network: NetworkSettings, validators: Validators, agents: Any, faults: Any, adversaries: Any
 ) -> Iterator[Finding]:
     from sim.world.network.regions import known_regions
 
@@ -166,7 +166,7 @@ def _few_regions(agents: Any, validators: Validators) -> Iterator[Finding]:
 
 
 def _that_select(
-    network: Network, agents: Any, faults: Any, adversaries: Any
+    network: NetworkSettings, agents: Any, faults: Any, adversaries: Any
 ) -> Iterator[tuple[Path, Any]]:
     """Yield every setting in the sections that can select validators or regions."""
     yield from inside(("network", "rules"), network.rules)
@@ -196,7 +196,7 @@ def _regions_of(path: Path, setting: Any) -> Iterator[tuple[Path, str]]:
 
 @needs("network", "validators", maybe=("agents", "operations", "faults", "adversaries"))
 def _identities_exist(
-    network: Network,
+    network: NetworkSettings,
     validators: Validators,
     agents: Any,
     operations: Any,
@@ -278,7 +278,7 @@ def _stranger(identity: int, genesis: int, known: int) -> str:
 
 @needs("duration", "network", maybe=("operations", "faults", "adversaries"))
 def _times(
-    duration: int, network: Network, operations: Any, faults: Any, adversaries: Any
+    duration: int, network: NetworkSettings, operations: Any, faults: Any, adversaries: Any
 ) -> Iterator[Finding]:
     for section, items, begin, end in (
         (("network", "rules"), network.rules, "start", "end"),
@@ -328,7 +328,7 @@ def _window(duration: int, record: Record) -> Iterator[Finding]:
 
 
 @needs("network")
-def _links(network: Network) -> Iterator[Finding]:
+def _links(network: NetworkSettings) -> Iterator[Finding]:
     for index, rule in enumerate(network.rules):
         yield from which_links(("network", "rules", index), rule)
 

@@ -197,7 +197,11 @@ class Capacity(Displayed, SearchResult):
         trial = self.trial(new.held, relief.setting)
         if new.failed is None and not new.why and trial is not None:
             limit = predicted_limit(trial, self.scenario) or 0
-            ahead = f"; its utilisations predict {amount_text(of, int(limit))}" * (limit > new.held)
+            ahead = (
+                f"; its utilisations predict {amount_text(of, int(limit))}"
+                if limit > new.held
+                else ""
+            )
             return f"{step} moves the knee beyond {amount_text(of, new.held)}{ahead}"
         bound = "" if new.failed is not None else "at least " if grows(of) else "at most "
         gain = "" if old.held is None else f" ({(new.held / old.held - 1) * 100:+.0f} %)"

@@ -67,7 +67,7 @@ def draw(capacity: SearchResult, *, ax: Axes | None = None) -> Figure:
     axis.set(xscale="log" if is_wide else "linear", ylim=(0, None))
     axis.set_title(f"Capacity: {literal(capacity.scenario.title)}")
     axis.set_ylabel("sustained utilisation\nat the busiest validator (%)")
-    axes[-1].set_xlabel(_AXES[plan.of] + ", on a logarithmic scale" * is_wide)
+    axes[-1].set_xlabel(_AXES[plan.of] + (", on a logarithmic scale" if is_wide else ""))
     _tick_trials(axes[-1], [t.amount / unit for t in trials], (edge.held or capacity.own) / unit)
     for each in axes:
         each.legend(loc="upper left", bbox_to_anchor=(1.01, 1))

@@ -8,7 +8,7 @@ from typing import Any
 
 from sim.engine.genesis import validator_regions
 from sim.scenario.model import Scenario
-from sim.scenario.validators import ListedStake
+from sim.scenario.sections.validators import ListedStake
 from sim.settings.fields import (
     Count,
     Placement,

@@ -21,10 +21,10 @@ from sim.analysis.utilisation import MEMPOOL
 from sim.engine.validators.servers import LEADER, Servers
 from sim.engine.validators.servers import WHOLE as ALL_LANES
 from sim.protocol.units import PPM
-from sim.scenario.checks import UTILISATIONS, Check, CountCheck, Level, ShareCheck
 from sim.scenario.hardware import lane_bits_per_s
 from sim.scenario.model import Scenario, validate
-from sim.scenario.validators import HardwareFactors
+from sim.scenario.sections.checks import UTILISATIONS, Check, CountCheck, Level, ShareCheck
+from sim.scenario.sections.validators import HardwareFactors
 from sim.search.capacity.resize import resized, why_fixed
 from sim.settings.fields import to_plain, yaml_key
 from sim.settings.load_tables import LoadTable

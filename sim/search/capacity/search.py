@@ -21,10 +21,10 @@ from sim.engine.untested import foreseen
 from sim.engine.validators.servers import LEADER
 from sim.monitor.verdict import NOT_TESTED
 from sim.protocol.units import PPM, SECOND_NS
-from sim.record.runs import Run
-from sim.scenario.estimate import memory_shortage
-from sim.scenario.load import scenario_of
+from sim.record.folder.runs import Run
+from sim.scenario.loading.load import scenario_of
 from sim.scenario.model import Scenario, validate
+from sim.scenario.notes.estimate import memory_shortage
 from sim.search.capacity import resources
 from sim.search.capacity.answer import Capacity
 from sim.search.capacity.edge import Bracket, find_edge

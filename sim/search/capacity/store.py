@@ -25,13 +25,13 @@ import polars as pl
 from sim.analysis.utilisation import (
     ClassLoad,
 )
-from sim.record.folders import folder_name
+from sim.record.folder.naming import folder_name
+from sim.record.folder.own_files import keep
+from sim.record.folder.runs import RunError
+from sim.record.folder.store import write_frame, write_json, write_text
 from sim.record.machine import source_digest
-from sim.record.own_files import keep
-from sim.record.runs import RunError
-from sim.record.store import write_frame, write_json, write_text
-from sim.scenario.inputs import input_files
-from sim.scenario.load import load_scenario
+from sim.scenario.loading.inputs import input_files
+from sim.scenario.loading.load import load_scenario
 from sim.scenario.model import Scenario
 from sim.search.capacity import resources
 from sim.search.capacity.answer import Capacity

@@ -20,10 +20,10 @@ from sim.analysis.utilisation import (
     ClassLoad,
     never_idle,
 )
-from sim.record.folders import folder_name
+from sim.record.folder.naming import folder_name
+from sim.record.folder.runs import Run, RunError, open_run
 from sim.record.machine import versions
-from sim.record.outcomes import Outcomes
-from sim.record.runs import Run, RunError, open_run
+from sim.record.metrics.outcomes import Outcomes
 from sim.scenario.model import Scenario
 from sim.search.capacity import resources
 from sim.search.capacity.resources import Resource

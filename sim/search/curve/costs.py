@@ -19,7 +19,7 @@ from sim.engine.validators.client_work import TransactionCosts
 from sim.protocol.units import SECOND_NS
 from sim.scenario.hardware import hardware_of
 from sim.search.capacity.resources import Unworkable
-from sim.search.curve.knee import NEAR_KNEE, Point, knee_of
+from sim.search.curve.knee import NEAR_KNEE, CurvePoint, knee_of
 from sim.search.curve.runs import Runs, Trace
 from sim.search.curve.testbeds import MESSAGE, Testbed, with_costs
 from sim.settings.spellings import hint
@@ -279,7 +279,7 @@ def _knee_per_s(testbed: Testbed) -> float:
     return max([testbed.knee.committed, *(row.offered for row in testbed.rows)])
 
 
-def _delayed(point: Point, delay_ms: float) -> Point:
+def _delayed(point: CurvePoint, delay_ms: float) -> CurvePoint:
     samples = (
         replace(each, latency_ms={name: ms + delay_ms for name, ms in each.latency_ms.items()})
         for each in point.samples

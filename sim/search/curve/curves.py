@@ -18,11 +18,11 @@ from sim.analysis.formatting import amount, join, rounded
 from sim.analysis.frames import csv_text
 from sim.plots.curve import Line, Mark, plot_curves
 from sim.plots.style import COLOURS, save_figure
-from sim.record.store import write_text
+from sim.record.folder.store import write_text
 from sim.scenario.model import Scenario
 from sim.search.capacity.resources import Unworkable
-from sim.search.curve.knee import Point, is_knee_coarse, knee_of, saturated
-from sim.search.curve.measured import Series
+from sim.search.curve.knee import CurvePoint, is_knee_coarse, knee_of, saturated
+from sim.search.curve.measured import MeasuredCurve
 from sim.search.curve.runs import CurveProgress, Trace, digest_of, open_runs
 from sim.search.curve.samples import STATISTICS, WARM_UP_PARTS, Statistic, own_load, significant
 from sim.settings.fields import to_plain
@@ -55,7 +55,7 @@ def milliseconds(value: float) -> str:
     return amount(value * 1e6, "ns", 3)
 
 
-def _mark(point: Point) -> Mark | None:
+def _mark(point: CurvePoint) -> Mark | None:
     if (latency := point.latency_ms()) is None:
         return None
     rate = point.throughput
@@ -63,7 +63,7 @@ def _mark(point: Point) -> Mark | None:
     return Mark(rate.estimate, latency.estimate, *ranges)
 
 
-def simulated_line(label: str, points: Sequence[Point], look: int) -> Line:
+def simulated_line(label: str, points: Sequence[CurvePoint], look: int) -> Line:
     """Return the line of a figure for simulated points."""
     knee = knee_of(points)
     return Line(
@@ -74,7 +74,7 @@ def simulated_line(label: str, points: Sequence[Point], look: int) -> Line:
     )
 
 
-def measured_line(label: str, series: Series, look: int) -> Line:
+def measured_line(label: str, series: MeasuredCurve, look: int) -> Line:
     """Return the markers of a figure for measured points."""
     marks = {
         each: Mark(each.committed, each.latency_ms, (nan, nan), (each.lowest_ms, each.highest_ms))
@@ -84,7 +84,7 @@ def measured_line(label: str, series: Series, look: int) -> Line:
     return Line(label, list(marks.values()), marks[knee] if knee else None, look, is_measured=True)
 
 
-def cautions(label: str, scenario: Scenario, points: Sequence[Point]) -> Iterator[str]:
+def cautions(label: str, scenario: Scenario, points: Sequence[CurvePoint]) -> Iterator[str]:
     """Yield what a reader of a simulated curve should know, in sentences."""
     if broken := sorted({name for p in points for each in p.samples for name in each.violated}):
         yield f"{label}: a run violated {', '.join(broken)}, so its commits mean little."
@@ -117,7 +117,7 @@ def _unlimited(traces: Sequence[Trace]) -> list[str]:
 class Curves(Displayed):
     """Curves of latency against committed throughput, as `sim.curve` returns them."""
 
-    points: dict[str, tuple[Point, ...]]
+    points: dict[str, tuple[CurvePoint, ...]]
     """The points of each curve in order of load, by its label."""
     statistic: Statistic
     """The statistic of the latency that is drawn, and that decides the knee."""
@@ -125,7 +125,7 @@ class Curves(Displayed):
     """The folder with `curve.csv`, `curve.pdf`, `curve.svg` and `curve.png`."""
     notes: tuple[str, ...] = ()
     """Reasons for caution, in sentences."""
-    beside: dict[Series, int] = field(default_factory=dict)
+    beside: dict[MeasuredCurve, int] = field(default_factory=dict)
     """The measured curves, each with the number of its colour."""
 
     @property
@@ -189,7 +189,7 @@ class Curves(Displayed):
         rows = []
         for label, points in self.points.items():
             for point, behind in zip(points, saturated(points), strict=True):
-                state = "knee" if point is knee_of(points) else "saturated" * behind
+                state = "knee" if point is knee_of(points) else ("saturated" if behind else "")
                 latency, rate = point.latency_ms(), point.throughput
                 spread = "" if isnan(rate.half_width) else f" ± {significant(rate.half_width, 1)}"
                 took = "-" if latency is None else significant(latency.estimate)
@@ -213,11 +213,11 @@ class Curves(Displayed):
         )
 
 
-def _name(series: Series) -> str:
+def _name(series: MeasuredCurve) -> str:
     return join(series.system, series.network, by=", ")
 
 
-def _knee_text(points: Sequence[Point]) -> str:
+def _knee_text(points: Sequence[CurvePoint]) -> str:
     peak = max(points, key=lambda point: point.committed)
     most = f"{significant(peak.committed)}/s"
     if points[0].overload:
@@ -231,7 +231,9 @@ def _knee_text(points: Sequence[Point]) -> str:
     return f"{text}; at most {most}." + (f" {limit[0].upper()}{limit[1:]}." if limit else "")
 
 
-def _paired(measured: Sequence[Series], curves: Mapping[str, Scenario]) -> dict[Series, int]:
+def _paired(
+    measured: Sequence[MeasuredCurve], curves: Mapping[str, Scenario]
+) -> dict[MeasuredCurve, int]:
     """Return a colour index for each measured curve.
 
     A measured and a simulated curve share a colour if they match only each other. They match if
@@ -263,7 +265,7 @@ def _names(label: str, scenario: Scenario) -> set[str]:
     return {folded(each) for each in (label, *label.split(", "), protocol)} - {""}
 
 
-def _unrivalled(pairs: set[tuple[Series, int]]) -> dict[Series, int]:
+def _unrivalled(pairs: set[tuple[MeasuredCurve, int]]) -> dict[MeasuredCurve, int]:
     """Return the pairs of which neither part is in another pair."""
     uses = Counter(part for pair in pairs for part in pair)
     return {series: look for series, look in pairs if uses[series] == uses[look] == 1}
@@ -278,7 +280,7 @@ def save(folder: Path, name: str, frame: pl.DataFrame, draw: Callable[[], Figure
 
 def make_curves(
     curves: Mapping[str, Scenario],
-    measured: Sequence[Series],
+    measured: Sequence[MeasuredCurve],
     *,
     points: int,
     statistic: Statistic,

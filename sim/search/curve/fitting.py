@@ -13,9 +13,9 @@ import polars as pl
 from sim.analysis.card import Card, Displayed, TextTable
 from sim.analysis.formatting import amount, plural
 from sim.plots.curve import plot_curves
-from sim.record.store import write_text
+from sim.record.folder.store import write_text
+from sim.scenario.loading.own import seen_from
 from sim.scenario.model import Scenario
-from sim.scenario.own import seen_from
 from sim.search.capacity.resources import Unworkable
 from sim.search.curve.costs import CostSolver, check_names
 from sim.search.curve.curves import (
@@ -26,8 +26,8 @@ from sim.search.curve.curves import (
     save,
     simulated_line,
 )
-from sim.search.curve.knee import Point, knee_of
-from sim.search.curve.measured import Series
+from sim.search.curve.knee import CurvePoint, knee_of
+from sim.search.curve.measured import MeasuredCurve
 from sim.search.curve.runs import CurveProgress, digest_of, open_runs
 from sim.search.curve.samples import STATISTICS, own_load, significant
 from sim.search.curve.testbeds import TOLERANCE, Check, Crashed, Testbed, with_costs
@@ -50,7 +50,7 @@ class Fit(Displayed):
     """The scenario with these costs."""
     checks: tuple[Check, ...]
     """Each measured latency below a knee, and each knee, beside the simulated value."""
-    curves: dict[Series, tuple[Point, ...]]
+    curves: dict[MeasuredCurve, tuple[CurvePoint, ...]]
     """The simulated points for each measured curve."""
     runs: tuple[int, int]
     """The numbers of simulation runs for the fit, and for the predictions."""
@@ -89,7 +89,7 @@ class Fit(Displayed):
         fitted, lines = {each.network for each in self.checks if each.seen}, []
         for look, (series, points) in enumerate(self.curves.items()):
             label = series.network.replace(" validators,", ",")
-            label += " (fitted)" * (series.network in fitted)
+            label += " (fitted)" if series.network in fitted else ""
             lines += [simulated_line(label, points, look), measured_line("", series, look)]
         return plot_curves(lines, STATISTICS[next(iter(self.curves)).statistic], ax)
 
@@ -114,7 +114,7 @@ class Fit(Displayed):
                 for value in (each.measured, each.simulated)
             )
             error = "" if each.error is None else f"{round(100 * each.error):+} %"
-            marks = "seen" * each.seen, "miss" * (not each.within)
+            marks = ("seen" if each.seen else ""), ("miss" if not each.within else "")
             rows.append((each.network * (each.network != last), what, *values, error, *marks))
             last = each.network
         return TextTable(("network", "value", "measured", "simulated", "error", "", ""), rows, 2)
@@ -145,7 +145,7 @@ def _errors_text(checks: Sequence[Check]) -> str:
 
 
 def _divided(
-    scenario: Scenario, measured: Sequence[Series], sizes: Sequence[int], crashed: Crashed
+    scenario: Scenario, measured: Sequence[MeasuredCurve], sizes: Sequence[int], crashed: Crashed
 ) -> tuple[list[Testbed], list[Testbed]]:
     """Return the curves to fit to, and those to predict. Raises Unworkable."""
     if len(systems := dict.fromkeys(each.system for each in measured)) > 1:
@@ -181,7 +181,7 @@ def _cautions(costs: dict[str, int], checks: Sequence[Check]) -> Iterator[str]:
         )
 
 
-def _capacity_cautions(curves: dict[Series, tuple[Point, ...]]) -> Iterator[str]:
+def _capacity_cautions(curves: dict[MeasuredCurve, tuple[CurvePoint, ...]]) -> Iterator[str]:
     """Yield a note where the knees agree, but the simulation carries far more beyond its knee."""
     for series, points in curves.items():
         theirs, ours = series.knee, knee_of(points)
@@ -197,7 +197,7 @@ def _capacity_cautions(curves: dict[Series, tuple[Point, ...]]) -> Iterator[str]
 
 def make_fit(
     scenario: Scenario,
-    measured: Sequence[Series],
+    measured: Sequence[MeasuredCurve],
     *,
     costs: Sequence[str],
     sizes: Sequence[int],
@@ -223,7 +223,7 @@ def make_fit(
         crashing = replicates or max(count, REPLICATES)
         traces += [e.trace(found, crashing if e.series.crashed else count) for e in unseen]
         runs.complete(traces[len(seen) :])
-    checks, curves = list[Check](), dict[Series, tuple[Point, ...]]()
+    checks, curves = list[Check](), dict[MeasuredCurve, tuple[CurvePoint, ...]]()
     for at, (testbed, trace) in enumerate(zip(seen + unseen, traces, strict=True)):
         checks += testbed.checks(trace, seen=at < len(seen))
         points = (*curves.get(testbed.series, ()), *trace.points)

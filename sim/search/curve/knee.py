@@ -50,7 +50,7 @@ def knee_of(points: Sequence[AnyPoint]) -> AnyPoint | None:
 
 
 @dataclass(frozen=True, slots=True)
-class Point:
+class CurvePoint:
     """The replicates of a scenario at one load, which is in transactions per second."""
 
     load: float
@@ -101,7 +101,7 @@ class Point:
         return max(self.samples, key=lambda each: each.utilisation)
 
 
-def saturated(points: Sequence[Point]) -> list[bool]:
+def saturated(points: Sequence[CurvePoint]) -> list[bool]:
     """Return for each point, in order of load, whether it falls behind its load.
 
     The clients of a crashed validator are unserved at any load, so the share of the load that a
@@ -117,7 +117,7 @@ def saturated(points: Sequence[Point]) -> list[bool]:
     return found
 
 
-def next_loads(points: Sequence[Point], wanted: int) -> list[float]:
+def next_loads(points: Sequence[CurvePoint], wanted: int) -> list[float]:
     """Return the loads to simulate after some points, or nothing if the curve is complete.
 
     The search first finds saturation, even if that takes more than `wanted` points. It spends the
@@ -159,19 +159,19 @@ def next_loads(points: Sequence[Point], wanted: int) -> list[float]:
     ]
 
 
-def is_knee_coarse(points: Sequence[Point]) -> bool:
+def is_knee_coarse(points: Sequence[CurvePoint]) -> bool:
     """Return whether a gap between the points may hide a clearly better knee."""
     return bool(_promising(points, _COARSE))
 
 
-def _is_vague(points: Sequence[Point]) -> bool:
+def _is_vague(points: Sequence[CurvePoint]) -> bool:
     """Return whether no point lies just below the highest throughput."""
     peak = max(point.committed for point in points)
     kept = (point for point, behind in zip(points, saturated(points), strict=True) if not behind)
     return all(point.committed < 0.93 * peak for point in kept)
 
 
-def _promising(points: Sequence[Point], finest: float) -> list[float]:
+def _promising(points: Sequence[CurvePoint], finest: float) -> list[float]:
     """Return the middles of the gaps that may hide a better knee by more than a factor, best first.
 
     At best, a gap holds the throughput of its upper end at the latency of its lower end. Gaps are

@@ -14,7 +14,7 @@ import numpy as np
 
 from sim.analysis.formatting import join, percent
 from sim.analysis.stats.intervals import F64
-from sim.scenario.library import shipped
+from sim.scenario.loading.library import shipped
 from sim.search.capacity.resources import Unworkable
 from sim.search.curve.knee import knee_of
 from sim.search.curve.samples import MOST_PER_S, Statistic
@@ -22,7 +22,7 @@ from sim.settings.input_files import frame_input
 from sim.settings.quantities import DURATION, RATE
 from sim.settings.reading import read_fields
 from sim.settings.spellings import hint
-from sim.settings.table_files import Roles, Table, TableFile, folded, read_table
+from sim.settings.table_files import CellTable, Roles, TableFile, folded, read_table
 from sim.settings.table_numbers import header_unit
 
 ROLES: Roles = {
@@ -73,7 +73,7 @@ class Measurement:
 
 
 @dataclass(frozen=True, slots=True)
-class Series:
+class MeasuredCurve:
     """The measured points of one system at one size, in order of load."""
 
     system: str
@@ -102,7 +102,7 @@ class Series:
         return tuple(each for each in self.points if knee is None or each.offered < knee.offered)
 
 
-def read_points(source: Any, where: Mapping[str, object] | None = None) -> list[Series]:
+def read_points(source: Any, where: Mapping[str, object] | None = None) -> list[MeasuredCurve]:
     """Return the curves in a table. Raises TableErrors with everything that is wrong with it.
 
     `source` is a path, a data frame, or a dict with the keys of a table file. `where` keeps the
@@ -135,10 +135,12 @@ def read_points(source: Any, where: Mapping[str, object] | None = None) -> list[
     if not groups:
         table.fail("no row has both a latency and a load")
     notes = _unread(table, where or {})
-    return [_of_running(Series(*key, _merged(points), notes)) for key, points in groups.items()]
+    return [
+        _of_running(MeasuredCurve(*key, _merged(points), notes)) for key, points in groups.items()
+    ]
 
 
-def _unread(table: Table, where: Mapping[str, object]) -> tuple[str, ...]:
+def _unread(table: CellTable, where: Mapping[str, object]) -> tuple[str, ...]:
     """Return a note for each default that a column of numbers may have been meant to replace."""
     unread = [each for each in table.others() if folded(each) not in map(folded, where)]
     names = ", ".join(f"`{each}`" for each in unread if not table.words(each))
@@ -150,7 +152,7 @@ def _unread(table: Table, where: Mapping[str, object]) -> tuple[str, ...]:
     )
 
 
-def _of_running(series: Series) -> Series:
+def _of_running(series: MeasuredCurve) -> MeasuredCurve:
     """Return a curve without the load of crashed validators' clients, if its rows count them."""
     if not (series.validators and series.crashed):
         return series
@@ -201,7 +203,7 @@ def _file_of(source: Any) -> TableFile:
     return replace(TableFile(**valid), file=os.fspath(path))
 
 
-def _kept(table: Table, where: Mapping[str, object]) -> list[int]:
+def _kept(table: CellTable, where: Mapping[str, object]) -> list[int]:
     """Return the numbers of the rows that meet all conditions."""
     rows = list(range(len(table)))
     for name, wanted in where.items():
@@ -220,7 +222,7 @@ def _kept(table: Table, where: Mapping[str, object]) -> list[int]:
     return rows
 
 
-def _rates(table: Table, column: str | None) -> F64:
+def _rates(table: CellTable, column: str | None) -> F64:
     """Return a column of rates per second, which is their unit unless another is written."""
     if column is None:
         return np.full(len(table), np.nan)
@@ -232,7 +234,7 @@ def _rates(table: Table, column: str | None) -> F64:
     return values
 
 
-def _counts(table: Table, role: str, least: int) -> list[int | None]:
+def _counts(table: CellTable, role: str, least: int) -> list[int | None]:
     if (column := table.find(role)) is None:
         return [None] * len(table)
     values = table.floats(column)
@@ -241,7 +243,7 @@ def _counts(table: Table, role: str, least: int) -> list[int | None]:
     return [None if isnan(value) else int(value) for value in values]
 
 
-def _series_keys(table: Table, latency: str) -> list[tuple[str, int | None, int, Statistic]]:
+def _series_keys(table: CellTable, latency: str) -> list[tuple[str, int | None, int, Statistic]]:
     """Return the system, the validators, the crashed ones and the statistic of each row."""
     names = [table.texts(each) for role in ("paper", "system") if (each := table.find(role))]
     named = [found for word, found in _STATISTICS.items() if word in folded(latency)]

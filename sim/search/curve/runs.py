@@ -16,12 +16,12 @@ from pathlib import Path
 
 from sim.analysis.formatting import amount, join, plural
 from sim.cgroups import cores
-from sim.record.folders import folder_name
+from sim.record.folder.naming import folder_name
+from sim.record.folder.runs import RunError
 from sim.record.machine import versions
-from sim.record.runs import RunError
-from sim.scenario.inputs import input_files
+from sim.scenario.loading.inputs import input_files
 from sim.scenario.model import Scenario
-from sim.search.curve.knee import Point, next_loads
+from sim.search.curve.knee import CurvePoint, next_loads
 from sim.search.curve.samples import Sample, Statistic, at_load, significant, simulate
 from sim.study.memory_budget import MemoryBudget, available_memory_bytes
 from sim.study.progress import with_elapsed
@@ -64,7 +64,7 @@ class Trace:
     loads: Sequence[float]
     wanted: int | None = None
     """The number of points to choose; 0 to find only the knee, and None to choose no load."""
-    points: list[Point] = field(default_factory=list)
+    points: list[CurvePoint] = field(default_factory=list)
 
 
 @dataclass(frozen=True)
@@ -117,7 +117,7 @@ class Runs:
                 if job.key not in self.used:
                     self.used[job.key] = None
                     is_new = job.key not in self._stored
-                    self._waiting += [job] * is_new
+                    self._waiting += [job] if is_new else []
                     self.progress.pending += is_new
                     self.progress.reused += not is_new
 
@@ -126,7 +126,9 @@ class Runs:
         while ended := [e for e in self._asked if all(job.key in self._stored for job in e[2])]:
             self._asked = [each for each in self._asked if all(each is not e for e in ended)]
             for trace, load, jobs in ended:
-                point = Point(load, tuple(self._stored[job.key] for job in jobs), trace.statistic)
+                point = CurvePoint(
+                    load, tuple(self._stored[job.key] for job in jobs), trace.statistic
+                )
                 trace.points[:] = sorted([*trace.points, point], key=lambda each: each.load)
                 latency = point.latency_ms()
                 took = f" in {amount(latency.estimate * 1e6, 'ns', 3)}" if latency else ""

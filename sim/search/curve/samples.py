@@ -14,11 +14,11 @@ from sim.analysis.formatting import rounded
 from sim.engine.machine_use import MachineAccount
 from sim.engine.probe import Probe
 from sim.protocol.units import PPM, SECOND_NS
-from sim.record.histogram import bucket_edges, quantile_ns
-from sim.record.outcomes import Tables
+from sim.record.metrics.histogram import bucket_edges, quantile_ns
+from sim.record.metrics.outcomes import Tables
 from sim.scenario.model import Scenario
-from sim.scenario.offered import offered
-from sim.scenario.recording import Record
+from sim.scenario.notes.offered import offered
+from sim.scenario.sections.recording import Record
 from sim.search.capacity.resources import WHOLE, Unworkable, scaled
 
 Statistic: TypeAlias = Literal["mean", "p50", "p99"]

@@ -10,12 +10,12 @@ from typing import Any, Literal, NamedTuple, TypeAlias
 
 from sim.engine.genesis import validator_regions
 from sim.protocol.units import SECOND_NS
-from sim.scenario.load import from_values
+from sim.scenario.loading.load import from_values
 from sim.scenario.model import Scenario
 from sim.search.capacity.resize import resized, why_fixed
 from sim.search.capacity.resources import Unworkable
 from sim.search.curve.knee import knee_of
-from sim.search.curve.measured import Measurement, Series
+from sim.search.curve.measured import MeasuredCurve, Measurement
 from sim.search.curve.runs import Trace
 from sim.settings.fields import to_plain
 
@@ -59,14 +59,14 @@ class Check(NamedTuple):
 class Testbed:
     """A measured curve, the scenario of its network, and the values to compare."""
 
-    series: Series
+    series: MeasuredCurve
     scenario: Scenario
     rows: tuple[Measurement, ...]
     """The points whose latency is compared."""
     knee: Measurement | None
 
     @classmethod
-    def of(cls, scenario: Scenario, series: Series, crashed: Crashed = "last") -> Testbed:
+    def of(cls, scenario: Scenario, series: MeasuredCurve, crashed: Crashed = "last") -> Testbed:
         """Return the scenario with a curve's validators and crashes, and a long enough duration."""
         count = series.validators or scenario.validators.count
         if count != scenario.validators.count and (why := why_fixed(scenario)):
@@ -121,7 +121,9 @@ def with_costs(scenario: Scenario, costs: Mapping[str, int]) -> Scenario:
     stated = {**dict.fromkeys(free if scenario.clients.costs is None else (), 0), **costs}
     changes: dict[str, Any] = {}
     if (message_ns := stated.pop(MESSAGE, None)) is not None:
-        steps = ("send", "block", "propose", "storage") * (scenario.validators.process is None)
+        steps = (
+            ("send", "block", "propose", "storage") if scenario.validators.process is None else ()
+        )
         changes = {f"validators.process.{step}": "0 s" for step in steps}
         changes["validators.process.receive"] = f"{message_ns} ns"
         changes["validators.workers.consensus"] = 1

@@ -9,10 +9,10 @@ from typing import Any
 
 from sim.analysis.formatting import join
 from sim.plots.style import COLOURS
-from sim.scenario.load import from_values
+from sim.scenario.loading.load import from_values
 from sim.scenario.model import Scenario
 from sim.search.capacity.resources import Unworkable
-from sim.search.fuzz.text import flow
+from sim.search.text import flow
 from sim.settings.fields import to_plain
 
 MOST_CURVES = 3 * len(COLOURS)

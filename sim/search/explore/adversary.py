@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from random import Random
 
-from sim.scenario.script import ScriptRule
+from sim.scenario.sections.script import ScriptRule
 from sim.search.explore.course import Course
 from sim.search.explore.falsehoods import Falsehoods, Habits
 from sim.search.explore.network import SmallNetwork
@@ -21,12 +21,12 @@ from sim.search.explore.sight import VOTE, Sight
 from sim.search.explore.synchrony import Staggering
 from sim.search.explore.tactics import (
     RETRANSMISSION,
+    AdversaryPowers,
     Deliveries,
     Partitions,
-    Powers,
     Restarts,
     Tactic,
-    Twins,
+    TwinsTactic,
     Whispers,
 )
 
@@ -49,12 +49,12 @@ def opening(die: Random, network: SmallNetwork) -> Story:
     if die.random() < 0.2:
         # A twin starts from genesis, so it must be there from the start to keep up.
         sight = Sight(dict(enumerate(network.nodes())))
-        story += tuple(Twins(die, sight, _powers(network, tuple(liars))).divided(1))
+        story += tuple(TwinsTactic(die, sight, _powers(network, tuple(liars))).divided(1))
     return story
 
 
-def _powers(network: SmallNetwork, liars: tuple[int, ...]) -> Powers:
-    return Powers(network.tolerated, liars, network.timer_rounds, network.most_delay)
+def _powers(network: SmallNetwork, liars: tuple[int, ...]) -> AdversaryPowers:
+    return AdversaryPowers(network.tolerated, liars, network.timer_rounds, network.most_delay)
 
 
 class Adversary:
@@ -172,7 +172,7 @@ class Adversary:
             kinds.append(Restarts)
         if any(step.kind == "twin" for step in self._course.story):
             kinds = [
-                Twins,
+                TwinsTactic,
                 *(each for each in kinds if each is not Partitions and die.random() < 0.5),
             ]
         elif self._liars:

@@ -17,8 +17,8 @@ from sim.monitor.stall import NOT_RECEIVED, explain_stall
 from sim.plots.style import save_figure
 from sim.protocol.messages import TimeoutMessage, VoteMessage, proposed_block
 from sim.protocol.words import NIL, YES, Word
-from sim.record.runs import Run, open_run
-from sim.scenario.own import seen_from
+from sim.record.folder.runs import Run, open_run
+from sim.scenario.loading.own import seen_from
 from sim.search.explore.diagram import diagram
 from sim.search.explore.judging import from_the_start
 from sim.search.explore.network import BREACH, SmallNetwork
@@ -45,7 +45,7 @@ from sim.search.explore.watched import (
     WatchedNode,
 )
 from sim.search.fuzz.probe import probe
-from sim.search.fuzz.text import scenario_text
+from sim.search.text import scenario_text
 
 if TYPE_CHECKING:
     from matplotlib.figure import Figure
@@ -141,7 +141,7 @@ class Telling:
         self.last = healed + _AFTER_THE_HEAL[self.broke] if self.broke in _AFTER_THE_HEAL else last
         lines = []
         if any(step.kind not in ("down", "restart", "early", STABLE) for step in story):
-            ends = ", and Byzantine behaviour ends" * (course.siege is None)
+            ends = ", and Byzantine behaviour ends" if course.siege is None else ""
             has_liars = any(node.liar for node in course.nodes.values())
             lines.append((healed, True, "all links work again" + ends * has_liars))
         names = {block_name(course.sight, block): name for block, name in self._names.items()}
@@ -161,7 +161,7 @@ class Telling:
         """Return the sentences that follow the rounds: why the network stalls, or what broke."""
         course = self._course
         if self.broke not in _AFTER_THE_HEAL:
-            return [each.text for each in self.breaches] + [course.error] * bool(course.error)
+            return [each.text for each in self.breaches] + ([course.error] if course.error else [])
         cores = {me: node.core for me, node in course.nodes.items() if not node.liar}
         blocks = len(course.chain) + course.blocks_due - course.goal
         final = f"Only {plural(blocks, 'block')}" if blocks else "No further block"
@@ -190,7 +190,9 @@ class Telling:
     def __str__(self) -> str:
         rows, before = ["round  validators: event"], 0
         for number, is_fault, text in self.lines:
-            rows.append(f"{number if number != before else '':>5}  {'! ' * is_fault}{text}")
+            rows.append(
+                f"{number if number != before else '':>5}  {'! ' if is_fault else ''}{text}"
+            )
             before = number
         return "\n".join([*rows, *self.conclusion()])
 
@@ -269,7 +271,7 @@ class Telling:
     def store(self, folder: Path, command: Sequence[str] = ()) -> Saved:
         """Save the scenario under a new name, run it, and draw that run."""
         name = f"{self.network.protocol['kind'].rpartition(':')[2].lower()}_{self.broke}"
-        names = (name + f"_{number}" * (number > 1) for number in count(1))
+        names = (name + (f"_{number}" if number > 1 else "") for number in count(1))
         name = next(each for each in names if not (folder / f"{each}.yaml").exists())
         self.save(file := folder / f"{name}.yaml")
         if self.broke == ERROR:

@@ -19,7 +19,7 @@ from sim.protocol.rules import Rules
 _ACTIONS = ("say", "propose", "repeat", "commit", "enter")
 
 
-class Site(NamedTuple):
+class RuleSite(NamedTuple):
     """A rule, by its file name, its first line and the text of its call."""
 
     file: str
@@ -30,7 +30,7 @@ class Site(NamedTuple):
         return f"{self.file}:{self.line}: {self.text}"
 
 
-class Coverage:
+class RuleCoverage:
     """The rules of one protocol, and those that have not fired in any validator it watched."""
 
     def __init__(self, rules: Rules | None) -> None:
@@ -38,7 +38,7 @@ class Coverage:
         self.total = len(self.unfired)
 
     @property
-    def unfired(self) -> tuple[Site, ...]:
+    def unfired(self) -> tuple[RuleSite, ...]:
         return tuple(sorted(dict.fromkeys(self._waiting.values())))
 
     def watch(self, cores: Iterable[Any]) -> None:
@@ -61,7 +61,7 @@ class Coverage:
         return call
 
 
-def _sites(protocol: type[Rules]) -> Iterator[tuple[tuple[str, str, int], Site]]:
+def _sites(protocol: type[Rules]) -> Iterator[tuple[tuple[str, str, int], RuleSite]]:
     """Yield each rule under its action, path and line, once for each line that it spans."""
     replaced: set[str] = set()
     for each in protocol.__mro__[: protocol.__mro__.index(Rules)]:
@@ -74,12 +74,12 @@ def _sites(protocol: type[Rules]) -> Iterator[tuple[tuple[str, str, int], Site]]
                 yield from _sites_of(method)
 
 
-def _sites_of(method: Any) -> Iterator[tuple[tuple[str, str, int], Site]]:
+def _sites_of(method: Any) -> Iterator[tuple[tuple[str, str, int], RuleSite]]:
     lines, first = inspect.getsourcelines(method)
     path = method.__code__.co_filename
     for node in ast.walk(ast.parse(dedent("".join(lines)))):
         match node:
             case ast.Call(ast.Attribute(ast.Name("self"), action)) if action in _ACTIONS:
-                site = Site(PurePath(path).name, first + node.lineno - 1, ast.unparse(node))
+                site = RuleSite(PurePath(path).name, first + node.lineno - 1, ast.unparse(node))
                 for line in range(node.lineno, (node.end_lineno or node.lineno) + 1):
                     yield (action, path, first + line - 1), site

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, TypeAlias
 from sim.analysis.message_trace import Stretch, scene
 from sim.plots.spacetime import draw
 from sim.plots.style import literal
-from sim.record.runs import Run
+from sim.record.folder.runs import Run
 from sim.search.explore.network import SmallNetwork
 
 if TYPE_CHECKING:

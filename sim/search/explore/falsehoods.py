@@ -24,7 +24,7 @@ from sim.search.explore.script_rules import (
     send,
 )
 from sim.search.explore.sight import PROPOSAL, VOTE, Said, Sight, Slot
-from sim.search.explore.tactics import Powers, Tactic
+from sim.search.explore.tactics import AdversaryPowers, Tactic
 
 _FAR = 1_000
 
@@ -53,7 +53,7 @@ def inflated(value: Any, view: int) -> Any:
 class Falsehoods(Tactic):
     """Falsifies the messages of the Byzantine validators, phase by phase."""
 
-    def __init__(self, die: Random, sight: Sight, powers: Powers) -> None:
+    def __init__(self, die: Random, sight: Sight, powers: AdversaryPowers) -> None:
         super().__init__(die, sight, powers)
         self._conceals = die.choice((0, 0.6, 1, 1))
         self._invents = die.choice((0, 0, 0.3, 0.8))

@@ -16,7 +16,7 @@ from typing import NamedTuple
 
 from sim.search.explore.adversary import Adversary, opening
 from sim.search.explore.course import NO_GOAL, Course
-from sim.search.explore.coverage import Coverage
+from sim.search.explore.coverage import RuleCoverage
 from sim.search.explore.network import SmallNetwork
 from sim.search.explore.schedule import STABLE, Step, Story
 from sim.search.explore.siege import Playbook
@@ -54,7 +54,7 @@ class _Shelf:
 class TimedSearch:
     """Plays schedules on one network, and keeps the new states that they reach."""
 
-    def __init__(self, network: SmallNetwork, die: Random, coverage: Coverage) -> None:
+    def __init__(self, network: SmallNetwork, die: Random, coverage: RuleCoverage) -> None:
         self.network, self._die, self._coverage = network, die, coverage
         self._playbook = Playbook(die, network.size, network.roles, has_rules=network.has_rules)
         self._shelves: dict[Stage, _Shelf] = {}

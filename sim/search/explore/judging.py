@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import replace
 from typing import Any
 
-from sim.scenario.script import FALSIFYING, ScriptRule
+from sim.scenario.sections.script import FALSIFYING, ScriptRule
 from sim.search.explore.leaders import needs_rotation
 from sim.search.explore.network import BREACH, STILL_TIMERS, SmallNetwork
 from sim.search.explore.schedule import LIFT, RULE, SIEGE, STABLE, Step, Story, liars_of

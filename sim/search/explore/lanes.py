@@ -17,7 +17,7 @@ from typing import Any, NamedTuple
 from sim.engine.run import rare_collections
 from sim.protocol.rules import AuthorError
 from sim.search.explore.course import Course
-from sim.search.explore.coverage import Coverage, Site
+from sim.search.explore.coverage import RuleCoverage, RuleSite
 from sim.search.explore.guided import TimedSearch
 from sim.search.explore.judging import is_real
 from sim.search.explore.network import SmallNetwork
@@ -40,7 +40,7 @@ _GROWTH = 25
 
 
 @dataclass(frozen=True)
-class Request:
+class ExploreRequest:
     """What to search. `protocol` has the YAML values of a scenario's section of that name."""
 
     protocol: Mapping[str, Any]
@@ -53,7 +53,7 @@ class Request:
         return SmallNetwork(self.protocol, size, views, self.seed, paced=self.paced)
 
 
-class Finding(NamedTuple):
+class FoundViolation(NamedTuple):
     """A violation, with the strategy that found it, and its network's size and views."""
 
     broke: str
@@ -78,20 +78,20 @@ class Covered:
     """The livelocks that end with more honest leaders in a row, by size of the network."""
     complete: int = -1
     """The number of faults up to which the exhaustive search has tried all schedules."""
-    unfired: tuple[Site, ...] = ()
+    unfired: tuple[RuleSite, ...] = ()
     cpu_s: float = 0.0
-    finding: Finding | None = None
+    finding: FoundViolation | None = None
 
 
 class Lane:
     """Plays schedules for a request. Lanes with different numbers play different ones."""
 
-    def __init__(self, request: Request, number: int) -> None:
+    def __init__(self, request: ExploreRequest, number: int) -> None:
         self._request, self._number = request, number
         self._searches: dict[int, TimedSearch] = {}
         self._die = Die(Chance(request.seed, number).stream("explore"))
         smallest = request.network(request.sizes[0], 1)
-        self.coverage = Coverage(smallest.rules)
+        self.coverage = RuleCoverage(smallest.rules)
         self.covered = Covered(unfired=self.coverage.unfired)
         tight = [size for size in request.sizes if size % smallest.model.resilience == 1]
         main = (request.sizes[0], *tight[:1])
@@ -130,7 +130,7 @@ class Lane:
         covered.faults[strategy] += fault_count(story)
         covered.sieges += course.siege is not None
         if broke and is_real(network, story, broke):
-            covered.finding = Finding(broke, story, strategy, size)
+            covered.finding = FoundViolation(broke, story, strategy, size)
         elif broke == LIVELOCK:
             covered.rotation_livelocks[size] += 1
         elif broke:
@@ -158,7 +158,9 @@ class Lane:
             covered.schedules[EXHAUSTIVE, size] = found.healed
         covered.false_alarms += found.false_alarms
         if found.broke:
-            covered.finding = Finding(found.broke, found.story, EXHAUSTIVE, size, EXHAUSTIVE_VIEWS)
+            covered.finding = FoundViolation(
+                found.broke, found.story, EXHAUSTIVE, size, EXHAUSTIVE_VIEWS
+            )
 
 
 @cache
@@ -167,7 +169,7 @@ def _lanes() -> dict[int, Lane]:
     return {}
 
 
-def work(task: tuple[Request, int, float]) -> Covered:
+def work(task: tuple[ExploreRequest, int, float]) -> Covered:
     """Go on with a lane in a worker process for some seconds, and return what it has covered."""
     request, number, seconds = task
     if number not in _lanes():

@@ -20,7 +20,7 @@ from sim.protocol.messages import proposed_block
 from sim.protocol.rules import AuthorError, FaultModel, Rules
 from sim.protocol.words import BlockWord, phases_of
 from sim.scenario.model import validate
-from sim.scenario.script import Numbers, ScriptRule
+from sim.scenario.sections.script import Numbers, ScriptRule
 from sim.search.explore.course import NO_GOAL, Course, Witness
 from sim.search.explore.schedule import (
     BYZANTINE,

@@ -16,12 +16,12 @@ from rich.console import Console
 from sim.analysis.formatting import join, plural
 from sim.cgroups import cores
 from sim.engine.stopping import graceful
-from sim.scenario import own
-from sim.scenario.load import load_scenario
+from sim.scenario.loading import own
+from sim.scenario.loading.load import load_scenario
 from sim.scenario.model import Scenario
 from sim.search.explore.counterexample import Telling
 from sim.search.explore.judging import shortened
-from sim.search.explore.lanes import EXHAUSTIVE, STRATEGIES, Covered, Lane, Request, work
+from sim.search.explore.lanes import EXHAUSTIVE, STRATEGIES, Covered, ExploreRequest, Lane, work
 from sim.search.explore.network import SmallNetwork
 from sim.search.explore.result import Explored
 from sim.settings.fields import to_plain
@@ -81,7 +81,7 @@ def explore(
     model = SmallNetwork(chosen, nodes or SIZES[0], 1, seed, paced=paced).model
     least = max(SIZES[0], model.resilience + 1)
     sizes = (nodes,) if nodes else tuple(range(least, least + (4 if model.resilience == 3 else 3)))
-    request = Request(chosen, sizes, seed, paced, tuple(strategies))
+    request = ExploreRequest(chosen, sizes, seed, paced, tuple(strategies))
     count = max(1, cores() if workers is None else workers) if {*strategies} != {EXHAUSTIVE} else 1
     with graceful() as stop:
         search = _Search(request, 60 * minutes, lambda: stop.requested)
@@ -151,7 +151,9 @@ def _shown(progress: bool | Console, line: Callable[[], str]) -> Any:
 class _Search:
     """Runs one lane in this process, and keeps the workers busy with one lane each."""
 
-    def __init__(self, request: Request, seconds: float, is_stopped: Callable[[], bool]) -> None:
+    def __init__(
+        self, request: ExploreRequest, seconds: float, is_stopped: Callable[[], bool]
+    ) -> None:
         self._request, self._seconds, self._is_stopped = request, seconds, is_stopped
         self._begun_s, self._cpu_s = time.monotonic(), time.process_time()
         self.lane = Lane(request, 0)

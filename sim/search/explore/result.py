@@ -20,7 +20,7 @@ from sim.search.explore.lanes import (
     RANDOM,
     TIMED,
     Covered,
-    Request,
+    ExploreRequest,
 )
 from sim.search.explore.leaders import honest_leaders
 from sim.search.explore.schedule import fault_count
@@ -50,7 +50,7 @@ def model_text(model: FaultModel) -> str:
 class Explored:
     """The result of a search. Printing it gives the counterexample, or what was covered."""
 
-    request: Request
+    request: ExploreRequest
     model: FaultModel
     """The fault model that the protocol declares."""
     lanes: tuple[Covered, ...]
@@ -125,7 +125,7 @@ class Explored:
         """Return a sentence on how long the search took."""
         took = f"{self.seconds:,.1f} s on {plural(len(self.lanes), 'core')}"
         if self.counterexample is None:
-            return f"Searched for {took}{', until interrupted' * self.interrupted}."
+            return f"Searched for {took}{', until interrupted' if self.interrupted else ''}."
         played = plural(self.schedules, "schedule")
         strategy = f'the strategy "{_NAMES[self.strategy]}"'
         return f"Found among {self.nodes} validators by {strategy}, after {played} and {took}."
@@ -179,7 +179,7 @@ class Explored:
         mean = sum(each.faults[strategy] for each in self.lanes) / total
         text = f"{listed(counts)} validators: {plural(total, 'schedule')} of {mean:.0f} faults"
         states = plural(sum(each.states for each in self.lanes), "state")
-        return f"{text} on average" + f", from {states}" * (strategy == GUIDED)
+        return f"{text} on average" + (f", from {states}" if strategy == GUIDED else "")
 
     def _rules(self) -> Iterator[str]:
         if not self.rules or self.request.strategies == (EXHAUSTIVE,):

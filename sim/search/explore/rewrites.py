@@ -16,7 +16,7 @@ from sim.search.explore.falsehoods import Falsehoods
 from sim.search.explore.schedule import Step
 from sim.search.explore.script_rules import block_name, certificate_name, drop, name_of, replace
 from sim.search.explore.sight import PROPOSAL, REPORT, VOTE, Said, Sight, Slot
-from sim.search.explore.tactics import Powers
+from sim.search.explore.tactics import AdversaryPowers
 
 
 class Takeover(Falsehoods):
@@ -26,7 +26,7 @@ class Takeover(Falsehoods):
     check such a justification in full then commit both blocks.
     """
 
-    def __init__(self, die: Random, sight: Sight, powers: Powers, final: bytes) -> None:
+    def __init__(self, die: Random, sight: Sight, powers: AdversaryPowers, final: bytes) -> None:
         super().__init__(die, sight, powers)
         self._conceals, self._invents, self._withholds, self._agrees = 1, 0, 0, True
         self._parent = sight.blocks[final].parent if final in sight.blocks else b""
@@ -63,7 +63,7 @@ class Perjury(Falsehoods):
     checks a report only in part may then prefer it to the true ones.
     """
 
-    def __init__(self, die: Random, sight: Sight, powers: Powers) -> None:
+    def __init__(self, die: Random, sight: Sight, powers: AdversaryPowers) -> None:
         super().__init__(die, sight, powers)
         self._agrees = True
 

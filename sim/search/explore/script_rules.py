@@ -1,8 +1,8 @@
 """Build the script rules of a schedule, and put them into words.
 
-The search writes its faults in the language of scripted attacks (`sim.scenario.script`). A false
-message names its contents, and the sender must have received or be able to sign each of them. No
-schedule can therefore forge a signature, however it is shortened.
+The search writes its faults in the language of scripted attacks (`sim.scenario.sections.script`). A
+false message names its contents, and the sender must have received or be able to sign each of them.
+No schedule can therefore forge a signature, however it is shortened.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from typing import Any
 from sim.attacks.any_word import twin_of
 from sim.protocol.types import Block
 from sim.protocol.words import NIL, Certificate, Word
-from sim.scenario.script import Numbers, ScriptRule
+from sim.scenario.sections.script import Numbers, ScriptRule
 from sim.search.explore.schedule import RULE, Step
 from sim.search.explore.sight import Sight, Slot
 
@@ -131,13 +131,13 @@ def rule_text(rule: ScriptRule, names: Mapping[str, str]) -> str:
     """Return a rule of the search as a sentence. `names` has short names for its contents."""
     subject, by = subject_text(rule), listed(rule.source or ())
     to = f" to {listed(rule.target)}" if rule.target else ""
-    late = f"{rule.rounds} round{'s' * (rule.rounds != 1)} late"
+    late = f"{rule.rounds} round{'s' if rule.rounds != 1 else ''} late"
     if rule.does in ("drop", "delay"):
         if rule.view is None:
             subject = f"from now on, every {subject.removeprefix('every ')}"
-        return f"{subject}{f' from {by}' * bool(by)}{to} is {late if rule.rounds else 'lost'}"
-    to += f", {late}" * bool(rule.rounds)
+        return f"{subject}{f' from {by}' if by else ''}{to} is {late if rule.rounds else 'lost'}"
+    to += f", {late}" if rule.rounds else ""
     given = {"value": rule.value, "proof": rule.proof}
     contents = [f"{key}: {_contents_text(x, names)}" for key, x in given.items() if x is not None]
     verb = "falsifies its" if rule.does == "replace" else "sends an extra"
-    return f"{by} {verb} {subject}{to}" + f" ({'; '.join(contents)})" * bool(contents)
+    return f"{by} {verb} {subject}{to}" + (f" ({'; '.join(contents)})" if contents else "")

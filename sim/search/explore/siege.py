@@ -25,7 +25,7 @@ from sim.search.explore.script_rules import (
     send,
 )
 from sim.search.explore.sight import PROPOSAL, REPORT, VOTE, Said, Sight, Slot
-from sim.search.explore.tactics import Powers
+from sim.search.explore.tactics import AdversaryPowers
 
 _TEXTS = {
     "silent": "sends no {phase}",
@@ -90,7 +90,7 @@ class Manner(NamedTuple):
         return _TEXTS[self.act].format(
             phase=self.phase,
             target=-1 - self.turns if self.turns < 0 else target,
-            rounds=f"{self.rounds} round{'s' * (self.rounds > 1)}",
+            rounds=f"{self.rounds} round{'s' if self.rounds > 1 else ''}",
         )
 
 
@@ -189,7 +189,9 @@ class Siege:
         elif manner.act == "inflated":
             yield replace(number, slot, me, None, inflated(word.value, slot.view))
         elif manner.act == "false" and word.value != YES:
-            liar = Falsehoods(Random(str(manner[1:])), self._sight, Powers(1, (me,), 1, None))
+            liar = Falsehoods(
+                Random(str(manner[1:])), self._sight, AdversaryPowers(1, (me,), 1, None)
+            )
             yield replace(number, slot, me, None, liar.false_value(word.holds, word.value, slot))
         elif manner.act == "stale" and (parent := self._sight.blocks.get(word.value.parent)):
             votes = [e.slot for e in self._sight.certified if e.block == parent.parent]

@@ -13,7 +13,7 @@ from random import Random
 from sim.search.explore.schedule import Step
 from sim.search.explore.script_rules import block_name, delay, drop, replace, send
 from sim.search.explore.sight import PROPOSAL, VOTE, Said, Sight, Slot
-from sim.search.explore.tactics import Powers, Tactic
+from sim.search.explore.tactics import AdversaryPowers, Tactic
 
 
 class Staggering(Tactic):
@@ -22,7 +22,7 @@ class Staggering(Tactic):
     The Byzantine validators send nothing else, so they do not give their own equivocation away.
     """
 
-    def __init__(self, die: Random, sight: Sight, powers: Powers) -> None:
+    def __init__(self, die: Random, sight: Sight, powers: AdversaryPowers) -> None:
         super().__init__(die, sight, powers)
         self._bound = 1 + (powers.most_delay or 0)
         """The bound on delays, in rounds."""

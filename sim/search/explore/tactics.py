@@ -23,7 +23,7 @@ RETRANSMISSION = Slot("Missing", -1, 0)
 
 
 @dataclass(frozen=True, slots=True)
-class Powers:
+class AdversaryPowers:
     """What the adversary of one schedule may do."""
 
     tolerated: int
@@ -37,7 +37,7 @@ class Powers:
 class Tactic:
     """A source of faults. `steps` is called after the validators have acted in a round."""
 
-    def __init__(self, die: Random, sight: Sight, powers: Powers) -> None:
+    def __init__(self, die: Random, sight: Sight, powers: AdversaryPowers) -> None:
         self.die, self.sight, self.powers = die, sight, powers
         self.everyone = list(range(sight.size))
         self.honest = [me for me in self.everyone if me not in powers.liars]
@@ -64,7 +64,7 @@ class Tactic:
 class Partitions(Tactic):
     """Shows a quorum of votes to one validator, and cuts off whoever alone has a certificate."""
 
-    def __init__(self, die: Random, sight: Sight, powers: Powers) -> None:
+    def __init__(self, die: Random, sight: Sight, powers: AdversaryPowers) -> None:
         super().__init__(die, sight, powers)
         self._eager, self._noise = die.choice((0.4, 0.7, 1.0)), die.choice((0, 0, 0.15, 0.3))
         self._kinds = die.choice((("unheard",), ("apart",), ("unheard", "apart")))
@@ -107,7 +107,7 @@ class Partitions(Tactic):
 class Deliveries(Tactic):
     """Decides for each phase of each view who receives its messages, and how late."""
 
-    def __init__(self, die: Random, sight: Sight, powers: Powers) -> None:
+    def __init__(self, die: Random, sight: Sight, powers: AdversaryPowers) -> None:
         super().__init__(die, sight, powers)
         self._rates = {
             PROPOSAL: die.choice((0, 0.3, 0.6)),
@@ -239,7 +239,7 @@ class Whispers(Tactic):
     A commit rule errs when validators see different support for a leader, which this brings about.
     """
 
-    def __init__(self, die: Random, sight: Sight, powers: Powers) -> None:
+    def __init__(self, die: Random, sight: Sight, powers: AdversaryPowers) -> None:
         super().__init__(die, sight, powers)
         self._rate, self._follows = die.choice((0.4, 0.7, 1)), die.choice((0.3, 0.7))
         self._reached: list[int] = []
@@ -274,7 +274,7 @@ def _has_proof(said: Said) -> bool:
 class Restarts(Tactic):
     """Restarts validators just after they have signed a message or obtained a certificate."""
 
-    def __init__(self, die: Random, sight: Sight, powers: Powers) -> None:
+    def __init__(self, die: Random, sight: Sight, powers: AdversaryPowers) -> None:
         super().__init__(die, sight, powers)
         self._rates = {role: die.choice((0, 0.1, 0.4)) for role in (PROPOSAL, VOTE, REPORT)}
         self._when_certified = die.choice((0, 0.3, 0.7))
@@ -295,13 +295,13 @@ class Restarts(Tactic):
                 yield Step(number, kind, (me,))
 
 
-class Twins(Tactic):
+class TwinsTactic(Tactic):
     """Runs two copies of a Byzantine validator, and divides the others anew between them.
 
     Source: Bano et al., "Twins: BFT systems made robust", arXiv:2004.10617.
     """
 
-    def __init__(self, die: Random, sight: Sight, powers: Powers) -> None:
+    def __init__(self, die: Random, sight: Sight, powers: AdversaryPowers) -> None:
         super().__init__(die, sight, powers)
         rates = ((0.0, 0.0), (0.5, 0.0), (1.0, 0.0), (0.0, 0.3), (0.0, 1.0))
         self._per_view, self._per_round = die.choice(rates)

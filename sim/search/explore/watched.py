@@ -84,4 +84,4 @@ class WatchedNode(RoundNode):
             before = [w for w in self._said if type(w) is type(message) and w[:2] == message[:2]]
             if before and before[0].value != message.value:
                 self.broke = CONTRADICTION
-            self._said += (message,) * (not before)
+            self._said += (message,) if not before else ()

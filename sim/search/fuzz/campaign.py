@@ -22,14 +22,14 @@ from typing import Any, TypeAlias
 from sim.engine.run import graceful, rare_collections
 from sim.monitor.binomial import interval_ppm, upper_bound_ppm
 from sim.record.machine import cpu_time_ns
-from sim.scenario.load import load_scenario
+from sim.scenario.loading.load import load_scenario
+from sim.scenario.loading.own import seen_from
 from sim.scenario.model import Scenario
-from sim.scenario.own import seen_from
 from sim.search.fuzz.around import draw_around
 from sim.search.fuzz.generate import draw
 from sim.search.fuzz.probe import REJOIN, BrokenInvariant, probe
 from sim.search.fuzz.shrink import shrink, without_defaults
-from sim.search.fuzz.text import scenario_text
+from sim.search.text import scenario_text
 from sim.settings.fields import to_plain
 from sim.study.runner import warm_up
 from sim.study.workers import (

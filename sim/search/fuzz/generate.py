@@ -18,9 +18,9 @@ from typing import Any
 
 from sim.protocol.pacemaker import LONGEST_TIMER
 from sim.scenario.model import validate
-from sim.scenario.script import SomeNumbers
-from sim.search.fuzz.die import STEP_MS, Settings, milliseconds, time_text
-from sim.search.fuzz.die import Die as Die
+from sim.scenario.sections.script import SomeNumbers
+from sim.search.die import STEP_MS, Settings, milliseconds, time_text
+from sim.search.die import Die as Die
 from sim.search.fuzz.options import OUTAGE_MS, add_design_options, add_long_outage, draw_options
 from sim.settings.document import read_document
 from sim.settings.quantities import DURATION

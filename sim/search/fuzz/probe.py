@@ -20,9 +20,9 @@ from sim.monitor.progress import Liveness as LivenessMonitor
 from sim.monitor.verdict import CONFLICT, SAFETY
 from sim.protocol.adaptive_quorum import LEVELS
 from sim.protocol.rules import AuthorError
-from sim.record.recorder import NullRecorder
-from sim.scenario.checks import Safety
+from sim.record.tables.recorder import NullRecorder
 from sim.scenario.model import Scenario, validate
+from sim.scenario.sections.checks import Safety
 from sim.search.fuzz.options import ALL_REJOIN
 
 INTERNAL_ERROR = "internal_error"

@@ -17,9 +17,9 @@ from operator import getitem
 from typing import Any, TypeAlias, cast
 
 from sim.scenario.model import validate
-from sim.search.fuzz.die import time_text
+from sim.search.die import time_text
 from sim.search.fuzz.generate import heals_in_time
-from sim.search.fuzz.text import scenario_text
+from sim.search.text import scenario_text
 from sim.settings.quantities import DURATION, QuantityError
 
 Plain: TypeAlias = dict[str, Any]

@@ -19,8 +19,8 @@ from sim.scenario.model import Scenario
 from sim.search.capacity.resources import Unworkable, checked
 from sim.search.plan import costs, pauses, tolerance
 from sim.search.plan.records import Deployment, Rejection
-from sim.search.plan.runs import Bench, Tested
-from sim.search.plan.sizing import Candidate, Needs, ample, offers, short_timer_ns
+from sim.search.plan.runs import Bench, TestedPoint
+from sim.search.plan.sizing import Candidate, MachineNeeds, ample, offers, short_timer_ns
 from sim.search.plan.variants import agents_of, shaped, skipping_lost_leaders
 
 _WORTH_SLOWING = 0.01
@@ -39,7 +39,7 @@ class Shape(NamedTuple):
         return cls(deployment.validators, deployment.relays)
 
     def __str__(self) -> str:
-        return f"{self.validators} validators{' with relays' * self.relays}"
+        return f"{self.validators} validators{' with relays' if self.relays else ''}"
 
 
 @dataclass(slots=True)
@@ -144,7 +144,7 @@ class Catalogue:
                 self._floors = {s: usd for s, usd in self._floors.items() if s[0] <= shape[0]}
             return
         plain = shaped(self.design, shape.validators, relays=shape.relays)
-        needs = Needs(plain, (each.work for each in tests), view_s, has_losses=bool(places))
+        needs = MachineNeeds(plain, (each.work for each in tests), view_s, has_losses=bool(places))
         types = offers(plain, self.prices, needs.memory_bytes)
         if why := _lacking_memory(types):
             self.rejected.append(Rejection(*shape, "arithmetic", why))
@@ -162,7 +162,7 @@ class Catalogue:
             why = f"no machine type is large enough: {made[-1].shortage}"
             self.rejected.append(Rejection(*shape, "arithmetic", why))
 
-    def _lose(self, scenario: Scenario, shape: Shape, places: list[str]) -> list[Tested]:
+    def _lose(self, scenario: Scenario, shape: Shape, places: list[str]) -> list[TestedPoint]:
         """Run the pilots with places lost, and again if leader reputation could save them."""
         asked = skipping_lost_leaders(scenario) if self._skips(shape.validators) else scenario
         tests = self.bench.test(asked, "pilot", str(shape), places)
@@ -204,4 +204,4 @@ class Catalogue:
 def _lacking_memory(types: Mapping[str, Sized]) -> str:
     """Name the providers that have no machine type on offer, or return ""."""
     lacking = [name for name, offered in types.items() if not offered]
-    return f"no machine type of {' or '.join(lacking)} has enough memory" * bool(lacking)
+    return f"no machine type of {' or '.join(lacking)} has enough memory" if lacking else ""

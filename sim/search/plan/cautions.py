@@ -7,10 +7,10 @@ from collections.abc import Iterator
 from sim.analysis.diagnosis.limits import unlimited_link
 from sim.analysis.formatting import time_text
 from sim.scenario.model import Scenario
-from sim.scenario.offered import online_share
+from sim.scenario.notes.offered import online_share
 from sim.scenario.sizing import expected_growth
 from sim.search.plan import pauses, tolerance
-from sim.search.plan.records import DemandPlan, Evidence, Option, PlanRequest
+from sim.search.plan.records import DemandPlan, Option, PlanRequest, TestedLoad
 from sim.search.plan.search import scenarios_for
 from sim.search.plan.variants import STAGES, agents_of, deployed, unreachable_share
 from sim.world.cloud.machines import Disk
@@ -50,7 +50,7 @@ def cautions(scenario: Scenario, request: PlanRequest, plan: DemandPlan) -> Iter
         yield f"The plan relies on what the scenario does not have: {'; '.join(needed)}."
 
 
-def _of_pauses(made: Scenario, losses: list[Evidence], share: float) -> str:
+def _of_pauses(made: Scenario, losses: list[TestedLoad], share: float) -> str:
     """Say how long lost leaders paused the chain, and whether chance may bring a longer pause."""
     longest = time_text(max(test.metrics.get("longest_commit_gap_ns", 0) for test in losses), 2)
     if not made.consensus.leader_reputation:
@@ -67,7 +67,7 @@ def _of_pauses(made: Scenario, losses: list[Evidence], share: float) -> str:
     return f"{words}: by calculation, {odds} losses exceed the allowed {time_text(bound_ns)}."
 
 
-def _of_agents(made: Scenario, losses: list[Evidence]) -> Iterator[str]:
+def _of_agents(made: Scenario, losses: list[TestedLoad]) -> Iterator[str]:
     """Say what a loss means for the agents of the lost place."""
     agents = agents_of(made)
     moved = [test.lost for test in losses if test.metrics.get("agents_failed_over")]

@@ -16,7 +16,7 @@ from sim.analysis.utilisation import resource_name
 from sim.engine.machine_use import MachineAccount
 from sim.engine.validators.servers import LEADER, WHOLE
 from sim.protocol.units import PPM
-from sim.record.outcomes import Tables
+from sim.record.metrics.outcomes import Tables
 from sim.scenario.model import Scenario
 from sim.scenario.sizing import BASE_MEMORY_BYTES, memory_bytes
 from sim.search.capacity.resources import ceiling_ppm
@@ -30,7 +30,7 @@ _RELIEVED_BY |= dict.fromkeys(LINKS, "bandwidth")
 
 
 @dataclass(frozen=True, slots=True)
-class Work:
+class MachineWork:
     """What one station does: the mean number of its servers that are busy, and its jobs.
 
     `ceiling` is the share of its servers that the scenario's expectations allow it to use.
@@ -79,14 +79,14 @@ def scaled_up(tables: Tables, scale: float) -> Tables:
     return lambda name: tables(name).with_columns(e.cast(pl.Int64) for e in factors.get(name, ()))
 
 
-def work_of(account: MachineAccount, first: int) -> list[Work]:
+def work_of(account: MachineAccount, first: int) -> list[MachineWork]:
     """Return the work of every station from the second `first` on."""
     machines, found = account.machines(first), []
     for station, lane, node, busy, _, jobs in account.uses(first):
         if lane not in (WHOLE, LEADER):
             region, access = account.regions[node], machines[node].users_bits_per_s
             ceiling = _ceiling(account.scenario, station, region)
-            found.append(Work(station, lane, node, region, busy, jobs, ceiling, access))
+            found.append(MachineWork(station, lane, node, region, busy, jobs, ceiling, access))
     return found
 
 
@@ -94,7 +94,7 @@ def _ceiling(scenario: Scenario, station: str, region: str) -> float:
     return max(1, ceiling_ppm(scenario, station, region)) / PPM
 
 
-def gateway_share(work: list[Work]) -> float:
+def gateway_share(work: list[MachineWork]) -> float:
     """Return the largest share of the agents' requests that one gateway receives."""
     jobs = [each.jobs_per_s for each in work if each.station == "ingress"]
     return max(jobs, default=0.0) / (sum(jobs) or 1.0)

@@ -12,9 +12,9 @@ from math import ceil
 
 from sim.protocol.leader_reputation import LAG_VIEWS
 from sim.protocol.units import PPM
-from sim.scenario.checks import DurationCheck, Liveness
-from sim.scenario.estimate import view_s
 from sim.scenario.model import Scenario
+from sim.scenario.notes.estimate import view_s
+from sim.scenario.sections.checks import DurationCheck, LivenessCheck
 
 TOLERATED_PER_HOUR = 0.01
 """A plan accepts this many pauses above the bound per hour of an outage (assumption)."""
@@ -29,7 +29,7 @@ def bound_ns(scenario: Scenario) -> int | None:
         return None
     bounds = []
     for check in scenario.expect:
-        if isinstance(check, Liveness):
+        if isinstance(check, LivenessCheck):
             bounds.append(check.liveness.commit_within_ns)
         elif isinstance(check, DurationCheck) and check.metric == "longest_commit_gap":
             bounds += [check.at_most_ns] if check.at_most_ns else []

@@ -8,13 +8,13 @@ from pathlib import Path
 
 from sim.analysis.cost.prices import Prices
 from sim.engine.untested import foreseen
-from sim.record.folders import folder_name
+from sim.record.folder.naming import folder_name
+from sim.record.folder.own_files import keep
+from sim.record.folder.store import write_json, write_text
 from sim.record.machine import source_digest
-from sim.record.own_files import keep
-from sim.record.store import write_json, write_text
-from sim.scenario.estimate import memory_shortage
-from sim.scenario.inputs import input_files
+from sim.scenario.loading.inputs import input_files
 from sim.scenario.model import Scenario
+from sim.scenario.notes.estimate import memory_shortage
 from sim.search.capacity.resources import Unworkable
 from sim.search.plan.records import PlanRequest
 from sim.search.plan.result import REQUEST, Plan, write_plan

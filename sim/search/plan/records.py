@@ -59,7 +59,7 @@ class Limit:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Evidence:
+class TestedLoad:
     """The result of testing a deployment at the demand plus its headroom, over `runs` runs.
 
     `lost` names the place that failed in these runs, if one did. The limits and the metrics are the
@@ -90,7 +90,9 @@ class Evidence:
     def reason(self) -> str:
         """The first reason for which the deployment failed, or "" if it held."""
         return (
-            f"{f'with {self.lost} lost, ' * bool(self.lost)}{self.missed[0]}" if self.missed else ""
+            f"{f'with {self.lost} lost, ' if self.lost else ''}{self.missed[0]}"
+            if self.missed
+            else ""
         )
 
 
@@ -113,7 +115,7 @@ class Option:
     fleet: dict[str, int]
     """The number of machines of each type. Candidate validators need one too."""
     cost: Cost
-    evidence: tuple[Evidence, ...]
+    evidence: tuple[TestedLoad, ...]
 
     @property
     def reason(self) -> str:
@@ -121,7 +123,7 @@ class Option:
         return "" if self.failure is None else self.failure.reason
 
     @property
-    def failure(self) -> Evidence | None:
+    def failure(self) -> TestedLoad | None:
         """The last test that the deployment failed, which is the most certain one."""
         return next((each for each in reversed(self.evidence) if each.missed), None)
 

@@ -25,9 +25,9 @@ import polars as pl
 from sim.analysis.card import Card, Displayed, TextTable, title_of
 from sim.analysis.cost.lines import ITEMS
 from sim.analysis.frames import csv_text
-from sim.record.runs import RunError
-from sim.record.store import write_json, write_text
-from sim.scenario.load import load_scenario
+from sim.record.folder.runs import RunError
+from sim.record.folder.store import write_json, write_text
+from sim.scenario.loading.load import load_scenario
 from sim.scenario.model import Scenario
 from sim.search.plan import tolerance
 from sim.search.plan.records import DemandPlan, Option, PlanRequest

@@ -16,18 +16,18 @@ from sim.analysis.results import results_of
 from sim.engine.machine_use import MachineAccount
 from sim.monitor.verdict import NOT_TESTED, judge
 from sim.protocol.units import SECOND_NS
-from sim.record.asked import asked_metric
-from sim.record.folders import folder_name, point_latest
-from sim.record.outcomes import GROUPS, Outcomes, Tables
-from sim.record.runs import Run, RunError
-from sim.record.summary import Metrics
-from sim.scenario.checks import Check, MetricCheck
+from sim.record.folder.naming import folder_name, point_latest
+from sim.record.folder.runs import Run, RunError
+from sim.record.metrics.asked import asked_metric
+from sim.record.metrics.outcomes import GROUPS, Outcomes, Tables
+from sim.record.metrics.summary import Metrics
 from sim.scenario.model import Point, Scenario
+from sim.scenario.sections.checks import Check, MetricCheck
 from sim.search.capacity.resources import checked
 from sim.search.capacity.trend import growth
 from sim.search.capacity.trials import found_before, stored_or_run
 from sim.search.plan.loads import (
-    Work,
+    MachineWork,
     busiest,
     gateway_share,
     limits_of,
@@ -35,7 +35,7 @@ from sim.search.plan.loads import (
     scaled_up,
     work_of,
 )
-from sim.search.plan.records import FULL, Evidence, Limit, Stage, Survive
+from sim.search.plan.records import FULL, Limit, Stage, Survive, TestedLoad
 from sim.search.plan.variants import (
     agents_of,
     is_of_requests,
@@ -65,11 +65,11 @@ class PlanCallbacks:
     progress: Callable[[StudyProgress], None] | None = None
 
 
-class Tested(NamedTuple):
+class TestedPoint(NamedTuple):
     """The evidence from one point of a study, with the work of its first replicate."""
 
-    evidence: Evidence
-    work: list[Work]
+    evidence: TestedLoad
+    work: list[MachineWork]
     run: Run
     scale: float
     """The factor by which the run's population was thinned."""
@@ -89,7 +89,7 @@ class Bench:
 
     def test(
         self, scenario: Scenario, stage: Stage, label: str, places: Sequence[str] = ()
-    ) -> list[Tested]:
+    ) -> list[TestedPoint]:
         """Test a scenario as it is, or once for each of some lost places.
 
         Every stage but the full run thins the scenario. Raises Unworkable if it is not valid.
@@ -100,11 +100,11 @@ class Bench:
         settled = [check for check in asked.expect if places and is_of_requests(check)]
         asked = with_losses(asked, self.survive, places) if places else asked
         lost = ", ".join(places) if len(places) < 3 else f"each of {len(places)} {self.survive}s"
-        words = f"{stage}, {label}" + f", {lost} lost" * bool(places)
-        name = f"{stage.split()[0]}-{scenario.validators.count}{'-loss' * bool(places)}"
+        words = f"{stage}, {label}" + (f", {lost} lost" if places else "")
+        name = f"{stage.split()[0]}-{scenario.validators.count}{'-loss' if places else ''}"
         run = self.run(checked(replace(asked, name=name), label), words)
         found = [
-            self._judged(run, point, Evidence(stage=stage, lost=place), settled, scenario)
+            self._judged(run, point, TestedLoad(stage=stage, lost=place), settled, scenario)
             for point, place in zip(asked.points(), places or [""], strict=True)
         ]
         failed = next((each.evidence for each in found if each.evidence.missed), None)
@@ -140,8 +140,8 @@ class Bench:
                 return
 
     def _judged(
-        self, run: Run, point: Point, blank: Evidence, settled: Sequence[Check], whole: Scenario
-    ) -> Tested:
+        self, run: Run, point: Point, blank: TestedLoad, settled: Sequence[Check], whole: Scenario
+    ) -> TestedPoint:
         """Fill in the evidence of one point of a run that stands for the scenario `whole`.
 
         The `settled` checks are about the last third of a run with a loss.
@@ -182,7 +182,7 @@ class Bench:
             gateway_share=max(map(gateway_share, works)),
             folder=run.path.relative_to(self.path).as_posix(),
         )
-        return Tested(evidence, works[0], run, scale)
+        return TestedPoint(evidence, works[0], run, scale)
 
 
 def _measured_from(first: int, tables: Tables, checks: Sequence[Check]) -> Metrics:

@@ -21,9 +21,9 @@ from sim.search.plan.candidates import Catalogue, Shape
 from sim.search.plan.records import (
     DemandPlan,
     Deployment,
-    Evidence,
     Option,
     PlanRequest,
+    TestedLoad,
     next_cheaper,
 )
 from sim.search.plan.request import with_headroom
@@ -79,8 +79,8 @@ def label(deployment: Deployment) -> str:
     """Describe a deployment in one line."""
     machines = " and ".join(short_name(name) for _, name in deployment.machines)
     pace_ns = deployment.block_interval_ns
-    more = f", {time_text(pace_ns)} blocks" * bool(pace_ns)
-    more += ", leader reputation" * deployment.leader_reputation
+    more = f", {time_text(pace_ns)} blocks" if pace_ns else ""
+    more += ", leader reputation" if deployment.leader_reputation else ""
     return f"{Shape.of(deployment)} on {machines}{more}"
 
 
@@ -259,7 +259,7 @@ class _Search:
         self.options[deployment] = _option(deployment, billed, self.options[deployment].evidence)
         return True
 
-    def _record(self, found: Candidate, evidence: Sequence[Evidence]) -> bool:
+    def _record(self, found: Candidate, evidence: Sequence[TestedLoad]) -> bool:
         """Add evidence to a candidate's option, and return True if it still holds."""
         option = self.options[found.deployment]
         option = replace(option, evidence=(*option.evidence, *evidence))
@@ -271,12 +271,12 @@ class _Search:
         return not option.reason
 
 
-def _option(deployment: Deployment, billed: Bill, evidence: tuple[Evidence, ...]) -> Option:
+def _option(deployment: Deployment, billed: Bill, evidence: tuple[TestedLoad, ...]) -> Option:
     fleet, cost = costs.fleet_of(billed), costs.cost_of(billed)
     return Option(deployment=deployment, fleet=fleet, cost=cost, evidence=evidence)
 
 
-def _stress(evidence: Evidence) -> tuple[float, float]:
+def _stress(evidence: TestedLoad) -> tuple[float, float]:
     """Rank a loss by its highest utilisation in whole per cent, and then by the sum of all."""
     used = [limit.used for limit in evidence.limits]
     return round(max(used, default=0), 2), sum(used)

@@ -16,12 +16,12 @@ from math import ceil, inf
 from sim.analysis.cost.prices import HOURS_PER_MONTH, Prices, candidates
 from sim.engine.machine_use import ON_CORES
 from sim.protocol.units import PPM, SECOND_NS
-from sim.scenario.checks import CountCheck
-from sim.scenario.estimate import view_s
 from sim.scenario.model import Scenario
-from sim.scenario.offered import offered
+from sim.scenario.notes.estimate import view_s
+from sim.scenario.notes.offered import offered
+from sim.scenario.sections.checks import CountCheck
 from sim.scenario.sizing import memory_bytes
-from sim.search.plan.loads import LINKS, Work, gateway_share, memory_needed
+from sim.search.plan.loads import LINKS, MachineWork, gateway_share, memory_needed
 from sim.search.plan.records import FULL, Deployment
 from sim.search.plan.variants import STAGES, agents_of, deployed, round_up, servers_of
 from sim.world.cloud.machines import Machine
@@ -117,7 +117,7 @@ class Candidate:
     shortage: str
 
 
-class Needs:
+class MachineNeeds:
     """What the busiest validator of each provider needs, in the worst of a scenario's pilots.
 
     `pilot_view_s` is the mean time between blocks in the pilot without a lost place. If
@@ -127,7 +127,7 @@ class Needs:
     def __init__(
         self,
         scenario: Scenario,
-        pilots: Iterable[list[Work]],
+        pilots: Iterable[list[MachineWork]],
         pilot_view_s: float,
         *,
         has_losses: bool,
@@ -149,7 +149,7 @@ class Needs:
         )
         self._sent_bits = _bits_to_a_quorum(scenario)
 
-    def _add(self, work: list[Work]) -> None:
+    def _add(self, work: list[MachineWork]) -> None:
         cores = defaultdict[tuple[int, str], float](float)
         memory = memory_needed(self.scenario, gateway_share(work))
         self.memory_bytes = max(self.memory_bytes, ceil(memory / FULL))
@@ -219,8 +219,8 @@ class Needs:
         )
         shortages = [
             *(self._lacking_cores(name, m, workers / cores) for name, m in machines.items()),
-            "the links lack bandwidth" * (consensus <= _LEAST_SHARE),
-            "blocks take too long to send" * (view > 1.5 * self._longest_view_s()),
+            ("the links lack bandwidth" if consensus <= _LEAST_SHARE else ""),
+            ("blocks take too long to send" if view > 1.5 * self._longest_view_s() else ""),
         ]
         return Candidate(
             deployment, usd, cores, bits_per_s, view, next(filter(None, shortages), "")
@@ -251,7 +251,7 @@ class Needs:
         used = self._batches_per_s * rounds * self._verify_s
         total = used * workers + self._other_cores[provider]
         is_short = used > FULL * self._cpu_ceiling or total > FULL * machine.cores
-        return f"{machine.name} has too few cores" * is_short
+        return f"{machine.name} has too few cores" if is_short else ""
 
     def _longest_view_s(self) -> float:
         """Return the longest view that stays clear of the timer and gives the expected blocks."""

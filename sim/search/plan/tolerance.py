@@ -9,9 +9,9 @@ from statistics import pstdev
 from sim.faults.places import PLACES, in_place
 from sim.protocol.adaptive_quorum import LEVELS
 from sim.protocol.units import PPM
-from sim.scenario.exposure import genesis_weights, liveness_limit_ppm, safety_limit_ppm
 from sim.scenario.model import Scenario
-from sim.scenario.validators import DEALT_STAKES
+from sim.scenario.notes.exposure import genesis_weights, liveness_limit_ppm, safety_limit_ppm
+from sim.scenario.sections.validators import DEALT_STAKES
 from sim.search.plan.records import Survive
 from sim.world.network.regions import provider_of, spread_over_zones
 

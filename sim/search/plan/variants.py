@@ -10,21 +10,21 @@ from typing import Any
 from sim.attacks.base import ValidatorAttack
 from sim.faults.kinds import ProviderOutage, RegionOutage, ZoneOutage
 from sim.protocol.units import PPM, SECOND_NS
-from sim.scenario.checks import (
+from sim.scenario.model import Scenario
+from sim.scenario.notes.offered import offered, online_share
+from sim.scenario.sections.chain import LeaderReputation
+from sim.scenario.sections.checks import (
     UTILISATIONS,
     Check,
     CountCheck,
     DurationCheck,
-    Liveness,
+    LivenessCheck,
     Safety,
     ShareCheck,
     needing,
 )
-from sim.scenario.model import Scenario
-from sim.scenario.offered import offered, online_share
-from sim.scenario.sections import LeaderReputation
-from sim.scenario.sweep import Zip
-from sim.scenario.validators import Workers
+from sim.scenario.sections.sweep import Zip
+from sim.scenario.sections.validators import Workers
 from sim.search.capacity import resources
 from sim.search.capacity.resize import resized
 from sim.search.plan.records import Deployment, Survive
@@ -266,7 +266,7 @@ def _is_service_level(check: Check) -> bool:
         return check.metric in UTILISATIONS or check.metric in needing("agents")
     if isinstance(check, CountCheck):
         return check.at_least is None and check.metric in needing("agents")
-    return isinstance(check, Liveness)
+    return isinstance(check, LivenessCheck)
 
 
 def changes(before: Scenario, after: Scenario) -> Iterator[tuple[str, str, str]]:

@@ -12,7 +12,7 @@ from sim.scenario.model import Scenario
 from sim.search.capacity.resize import resized
 from sim.search.plan import tolerance
 from sim.search.plan.cautions import cautions
-from sim.search.plan.records import Cost, DemandPlan, Evidence, Limit, Option, PlanRequest
+from sim.search.plan.records import Cost, DemandPlan, Limit, Option, PlanRequest, TestedLoad
 from sim.search.plan.request import with_headroom
 from sim.search.plan.search import label, short_name
 from sim.search.plan.sizing import provider_of
@@ -29,7 +29,7 @@ def rough(usd: float) -> str:
 
 def money(cost: Cost) -> str:
     """Format a monthly cost, as a lower bound if a price is missing."""
-    return f"{'at least ' * (not cost.is_complete)}{rough(cost.usd)}"
+    return f"{'at least ' if not cost.is_complete else ''}{rough(cost.usd)}"
 
 
 def fleet_text(option: Option) -> str:
@@ -76,7 +76,7 @@ class Wording:
     def answer(self) -> list[str]:
         """Return the answer: machines and cost, what they carry, and the tolerance given up."""
         plan, best, survive = self.plan, self.plan.best, self.request.survive
-        outage = f" through the loss of a {survive}" * (survive != "none")
+        outage = f" through the loss of a {survive}" if survive != "none" else ""
         if best is None:
             return [
                 f"No deployment was found that carries {self.design_agents:,} agents{outage}.",
@@ -84,15 +84,19 @@ class Wording:
             ]
         machines, count = sum(best.fleet.values()), best.deployment.validators
         own = self.scenario.validators.count
-        fewer = f" for {count} validators in place of the scenario's {own}" * (count != own)
-        spare = f" ({self.request.headroom_ppm / 1e4:g} % more)" * (self.request.headroom_ppm > 0)
+        fewer = f" for {count} validators in place of the scenario's {own}" if count != own else ""
+        spare = (
+            f" ({self.request.headroom_ppm / 1e4:g} % more)"
+            if self.request.headroom_ppm > 0
+            else ""
+        )
         anyone = f"any one of its {plan.places_tested} {survive}s"
         anyone = "a zone in any one of its regions" if survive == "zone" else anyone
         sentences = [
             f"{plan.agents:,} agents need {machines} machines{fewer}, "
             f"and cost {money(best.cost)} per month.",
             f"In simulation, this deployment carried {self.design_agents:,} agents{spare}"
-            + f", also after losing {anyone}" * (survive != "none")
+            + (f", also after losing {anyone}" if survive != "none" else "")
             + ".",
         ]
         if self._needs_reputation(best):
@@ -130,7 +134,10 @@ class Wording:
         extra = sum(best.fleet.values()) - deployment.validators
         items = sorted(best.cost.items.items(), key=lambda item: -item[1])
         facts = [
-            ("machines", fleet_text(best) + f" ({extra} for candidate validators)" * (extra > 0)),
+            (
+                "machines",
+                fleet_text(best) + (f" ({extra} for candidate validators)" if extra > 0 else ""),
+            ),
             ("largest costs", ", ".join(f"{name} {rough(usd)}" for name, usd in items[:3])),
             ("binds first", self.binds()),
         ]
@@ -145,33 +152,33 @@ class Wording:
         limit, lost = binding(self.plan.best)
         words = (
             f"{limit.resource} in {limit.region}: {limit.used * 100:.0f} % in use at "
-            f"{self.design_agents:,} agents{f' with {lost} lost' * bool(lost)}"
+            f"{self.design_agents:,} agents{f' with {lost} lost' if lost else ''}"
         )
         if limit.used < _WORTH_EXTRAPOLATING:
             return f"nothing is near its limit; the busiest is the {words}"
         return f"{words}, so full at about {float(f'{self.design_agents / limit.used:.2g}'):,.0f}"
 
-    def _full_runs(self, option: Option) -> list[Evidence]:
+    def _full_runs(self, option: Option) -> list[TestedLoad]:
         tests = (test for test in option.evidence if test.stage == "full run")
         return sorted(tests, key=lambda test: test.lost)
 
-    def _case(self, test: Evidence) -> str:
+    def _case(self, test: TestedLoad) -> str:
         return f"{self.request.survive} lost" if test.lost else "confirmed"
 
-    def _outcome(self, test: Evidence) -> str:
+    def _outcome(self, test: TestedLoad) -> str:
         def at_most(words: str, name: str) -> str:
             return f"{words} {time_text(test.metrics[name], 3)}" if test.metrics.get(name) else ""
 
         found = join(
             at_most(
-                f"p99 commit latency{' after the first seconds' * bool(test.lost)}",
+                f"p99 commit latency{' after the first seconds' if test.lost else ''}",
                 "commit_latency_p99_ns",
             ),
             at_most("longest pause", "longest_commit_gap_ns"),
-            at_most("agents back after", "agent_recovery_time_ns") * bool(test.lost),
+            at_most("agents back after", "agent_recovery_time_ns") if test.lost else "",
             by=", ",
         )
-        without = f" without {test.lost}, the worst loss" * bool(test.lost)
+        without = f" without {test.lost}, the worst loss" if test.lost else ""
         return f"held in {plural(test.runs, 'full run')}{without}; at worst {found}"
 
     def options(self) -> TextTable:
@@ -229,7 +236,7 @@ class Wording:
         """Return what was ruled out, how that was found, and why."""
         rows = [
             (
-                f"{each.validators} validators{' with relays' * bool(each.relays)}",
+                f"{each.validators} validators{' with relays' if each.relays else ''}",
                 each.stage,
                 each.reason,
             )

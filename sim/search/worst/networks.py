@@ -15,8 +15,8 @@ from typing import Any
 
 from sim.engine.genesis import stakes
 from sim.protocol.units import PPM
-from sim.scenario.exposure import genesis_stakes
 from sim.scenario.model import Scenario, validate
+from sim.scenario.notes.exposure import genesis_stakes
 from sim.scenario.sybils import evenly, honest_stake, seats_taken
 from sim.search.worst.plans import CORRUPTS, EVERYBODY, VICTIM, Plan, Space
 from sim.search.worst.request import Unsearchable
@@ -35,14 +35,14 @@ _LONGEST = "365 d"
 
 
 @dataclass(frozen=True, slots=True)
-class Network:
+class CalmNetwork:
     """Validators without load, faults or attacks. `plain` has only what differs from defaults."""
 
     plain: dict[str, Any]
     calm: Scenario
 
     @classmethod
-    def of(cls, plain: dict[str, Any]) -> Network:
+    def of(cls, plain: dict[str, Any]) -> CalmNetwork:
         calm, findings = validate({**plain, "duration": _LONGEST})
         if calm is None:
             raise Unsearchable(f"the validators cannot run alone: {findings_text(findings)}")
@@ -120,7 +120,7 @@ def findings_text(findings: Iterable[Finding]) -> str:
     return "; ".join(f"{'.'.join(map(str, path))}: {text}" for path, text in findings)
 
 
-def full_network(scenario: Scenario) -> Network:
+def full_network(scenario: Scenario) -> CalmNetwork:
     """Return the validators of a scenario, with its links, protocol and ledger."""
     given = stated(scenario)
     plain = {key: given[key] for key in (*_KEPT, "crypto", "signatures") if key in given}
@@ -130,16 +130,16 @@ def full_network(scenario: Scenario) -> Network:
         ("crypto", "signatures"),
     ):
         plain.get(section, {}).pop(key, None)
-    return Network.of({key: value for key, value in plain.items() if value != {}})
+    return CalmNetwork.of({key: value for key, value in plain.items() if value != {}})
 
 
 def left_out(scenario: Scenario) -> list[str]:
     """Return the parts of a scenario that the search does not simulate."""
     found = [key for key in _LEFT_OUT if getattr(scenario, key)]
-    return found + ["network.rules"] * bool(scenario.network.rules)
+    return found + (["network.rules"] if scenario.network.rules else [])
 
 
-def small_network(full: Network, count: int) -> Network:
+def small_network(full: CalmNetwork, count: int) -> CalmNetwork:
     """Return a copy with at most `count` validators and short epochs, or `full` if it is such."""
     calm = full.calm
     plain = {key: dict(v) if isinstance(v, dict) else v for key, v in full.plain.items()}
@@ -150,7 +150,7 @@ def small_network(full: Network, count: int) -> Network:
     least = calm.ledger.min_stake if full.is_main else 1
     members = sorted(stake for stake in genesis_stakes(calm.validators) if stake >= least)
     if len(members) <= count:
-        return Network.of(plain) if full.epoch_blocks > shortest else full
+        return CalmNetwork.of(plain) if full.epoch_blocks > shortest else full
     consensus.pop("dissemination", None)
     bounds = [rank * len(members) // count for rank in range(count + 1)]
     means = [sum(members[a:b]) // (b - a) for a, b in pairwise(bounds)]
@@ -168,7 +168,7 @@ def small_network(full: Network, count: int) -> Network:
         plain.setdefault("weights", {})["cap"] = SHARE.format(cap_ppm)
     if calm.ledger.max_seats is not None:
         plain["ledger"]["max_seats"] = max(4, round(calm.ledger.max_seats * count / len(members)))
-    return Network.of({**plain, "validators": validators})
+    return CalmNetwork.of({**plain, "validators": validators})
 
 
 def stated(settings: Any) -> dict[str, Any]:

@@ -149,7 +149,7 @@ def space_of(scenario: Scenario, request: WorstRequest, epochs: int) -> Space:
     is_main = scenario.protocol.kind == "creto"
     moves = _shipped_moves(scenario, request)
     if not is_main:
-        usable = (*ON_WORDS, *["forking"] * (scenario.protocol.kind == "hotstuff"))
+        usable = (*ON_WORDS, *(["forking"] if scenario.protocol.kind == "hotstuff" else []))
         moves = {kind: variants for kind, variants in moves.items() if kind in usable}
         moves["delay_proposals"] = [each for each in moves["delay_proposals"] if each]
     else:
@@ -171,7 +171,7 @@ def space_of(scenario: Scenario, request: WorstRequest, epochs: int) -> Space:
             below = {"level": {"at_most": level - 1}}
             turns[f"from level {level}"] = {"level": {"at_least": level}}, below
     places = ["spread", *_regions(scenario)] if is_main else []
-    places += ["seats"] * ("seats" in request.powers)
+    places += ["seats"] if "seats" in request.powers else []
     corruption: dict[str, Any] | None = None
     if "corruption" in request.powers:
         delay = {"delay": DURATION.format(request.corruption_ns)} if request.corruption_ns else {}

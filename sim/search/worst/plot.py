@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from matplotlib.figure import Figure
 
 
-class Cost(NamedTuple):
+class CostAxis(NamedTuple):
     """What the horizontal axis shows, and the column that tells the networks apart."""
 
     column: str
@@ -23,8 +23,8 @@ class Cost(NamedTuple):
     network: str
 
 
-BY_STAKE = Cost("stake_percent", "attacker's share of all stake (%)", " %", "validators")
-BY_NODES = Cost("identities", "attacker's DHT identities", "", "agents")
+BY_STAKE = CostAxis("stake_percent", "attacker's share of all stake (%)", " %", "validators")
+BY_NODES = CostAxis("identities", "attacker's DHT identities", "", "agents")
 _TICKS = (0.1, 0.2, 0.5, 1, 2, 5, 10, 20, 30, 50, 100, 200, 500, 1_000, 10_000, 100_000)
 
 
@@ -35,7 +35,7 @@ def draw(
     title: str,
     caption: str,
     price: float | None,
-    cost: Cost,
+    cost: CostAxis,
     *,
     ax: Axes | None = None,
 ) -> Figure:

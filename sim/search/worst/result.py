@@ -13,11 +13,11 @@ import polars as pl
 from sim.analysis.card import Card, Displayed, TextTable
 from sim.analysis.formatting import clock, plural, rounded, time_text
 from sim.protocol.units import PPM
-from sim.search.fuzz.text import flow
+from sim.search.text import flow
 from sim.search.worst.networks import IDENTITIES_PER_VALIDATOR
 from sim.search.worst.request import GOALS, POWERS, WorstRequest
-from sim.search.worst.strategy import STAKES_PPM, Strategy, Tested, epochs_followed
-from sim.search.worst.trial import FOUND_PPM, Outcome
+from sim.search.worst.strategy import STAKES_PPM, Strategy, TestedAttack, epochs_followed
+from sim.search.worst.trial import FOUND_PPM, AttackOutcome
 from sim.search.worst.unstaked import DHT_MOVES, Unstaked
 from sim.search.worst.words import how_it_works, identities_text
 from sim.settings.quantities import Share
@@ -42,7 +42,7 @@ class Attempt:
     """The number of genesis validators of the network."""
     adversaries: list[dict[str, Any]]
     """The attacks, as a scenario states them."""
-    outcomes: tuple[Outcome, ...]
+    outcomes: tuple[AttackOutcome, ...]
     agents: int = 0
     """The number of agents, if the attack aims at one. Its identities are then DHT nodes."""
 
@@ -54,7 +54,7 @@ class Attempt:
         return cls(Share(0), found.identities, count, attacks, found.outcomes, agents)
 
     @classmethod
-    def of(cls, tested: Tested, strategy: Strategy) -> Attempt:
+    def of(cls, tested: TestedAttack, strategy: Strategy) -> Attempt:
         plan, network, stake_ppm = tested.plan, tested.network, tested.stake_ppm
         attacked = network.attacked(strategy.space, plan, stake_ppm, strategy.seeds(network)[0])
         assert attacked is not None

@@ -14,11 +14,11 @@ from contextlib import suppress
 from dataclasses import asdict, replace
 from pathlib import Path
 
-from sim.search.worst.trial import Job, Outcome, OutOfTime, run_job
+from sim.search.worst.trial import AttackOutcome, Job, OutOfTime, run_job
 from sim.study.workers import Supervisor, WorkerSlot
 
 
-def _work(task: _Task) -> Outcome | None:
+def _work(task: _Task) -> AttackOutcome | None:
     return run_job(task.job)
 
 
@@ -36,15 +36,15 @@ class Runs:
 
     def __init__(self, file: Path, slots: Sequence[WorkerSlot], deadline_s: float) -> None:
         self._file, self._slots, self.deadline_s = file, slots, deadline_s
-        self._stored: dict[str, Outcome] = {}
-        self.used: dict[str, Outcome] = {}
+        self._stored: dict[str, AttackOutcome] = {}
+        self.used: dict[str, AttackOutcome] = {}
         """The outcomes that this search has asked for."""
         self._waiting: list[_Task] = []
         for line in file.read_bytes().splitlines() if file.exists() else ():
             # A process that was killed may have left half a line.
             with suppress(ValueError, TypeError):
                 key, values = json.loads(line)
-                self._stored[key] = Outcome(**values)
+                self._stored[key] = AttackOutcome(**values)
 
     @property
     def width(self) -> int:
@@ -56,7 +56,7 @@ class Runs:
         """How many outcomes are at hand."""
         return len(self._stored)
 
-    def outcomes(self, jobs: Sequence[Job]) -> list[Outcome]:
+    def outcomes(self, jobs: Sequence[Job]) -> list[AttackOutcome]:
         """Return the outcome of each job. Raises OutOfTime if the deadline passes first."""
         tasks = [_Task(replace(job, deadline_s=self.deadline_s)) for job in jobs]
         self._waiting = list({t.key: t for t in tasks if t.key not in self._stored}.values())
@@ -70,7 +70,7 @@ class Runs:
     def next(self) -> _Task | None:
         return self._waiting.pop(0) if self._waiting else None
 
-    def done(self, task: _Task, result: Outcome | None) -> None:
+    def done(self, task: _Task, result: AttackOutcome | None) -> None:
         if result is not None:
             self._stored[task.key] = result
             with self._file.open("a", encoding="utf-8") as file:
@@ -78,4 +78,4 @@ class Runs:
 
     def failed(self, task: _Task, reason: str) -> None:
         """Keep an error for this search only, so that the next one tries the job again."""
-        self._stored[task.key] = Outcome(error=reason)
+        self._stored[task.key] = AttackOutcome(error=reason)

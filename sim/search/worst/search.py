@@ -15,14 +15,14 @@ from typing import Any
 from sim.analysis.card import title_of
 from sim.analysis.formatting import plural
 from sim.cgroups import cores
-from sim.record.folders import folder_name
+from sim.record.folder.naming import folder_name
+from sim.record.folder.store import write_frame, write_text
 from sim.record.machine import versions
-from sim.record.store import write_frame, write_text
-from sim.scenario.inputs import input_files
-from sim.scenario.load import scenario_of
+from sim.scenario.loading.inputs import input_files
+from sim.scenario.loading.load import scenario_of
+from sim.scenario.loading.own import seen_from
 from sim.scenario.model import Scenario
-from sim.scenario.own import seen_from
-from sim.search.fuzz.text import scenario_text
+from sim.search.text import scenario_text
 from sim.search.worst.networks import Attacked, full_network, left_out, small_network
 from sim.search.worst.plans import space_of
 from sim.search.worst.request import (
@@ -36,9 +36,9 @@ from sim.search.worst.request import (
 from sim.search.worst.result import Attempt, Worst, scope_of
 from sim.search.worst.runs import Runs
 from sim.search.worst.screening import screen
-from sim.search.worst.strategy import Strategy, Tested, epochs_followed, optimiser
+from sim.search.worst.strategy import Strategy, TestedAttack, epochs_followed, optimiser
 from sim.search.worst.trial import OutOfTime
-from sim.search.worst.unstaked import Powers
+from sim.search.worst.unstaked import PowerSearch
 from sim.settings.quantities import DURATION, SHARE, QuantityError, Share
 from sim.study.workers import local_slots
 
@@ -143,7 +143,7 @@ def _searched(
     folder.mkdir(parents=True, exist_ok=True)
     stored = parent / f"worst-runs-{_digest(versions(), input_files(loaded))}.jsonl"
 
-    def say(tested: Tested) -> None:
+    def say(tested: TestedAttack) -> None:
         report(Attempt.of(tested, strategy).describe())
 
     with local_slots(workers) as slots:
@@ -151,7 +151,9 @@ def _searched(
         if runs.known:
             report(f"reusing {plural(runs.known, 'run')} of earlier searches, from {stored}")
         strategy = Strategy(request, space, networks, runs, say, status)
-        powers = Powers(loaded, strategy, lambda each: report(Attempt.unstaked(each).describe()))
+        powers = PowerSearch(
+            loaded, strategy, lambda each: report(Attempt.unstaked(each).describe())
+        )
         is_complete = _within(budget_s, strategy, powers)
     return _stored(loaded, strategy, powers, folder, is_complete=is_complete)
 
@@ -189,7 +191,7 @@ def _digest(*parts: object) -> str:
     return hashlib.sha256(repr(parts).encode()).hexdigest()[:8]
 
 
-def _within(budget_s: float, strategy: Strategy, powers: Powers) -> bool:
+def _within(budget_s: float, strategy: Strategy, powers: PowerSearch) -> bool:
     """Carry out the steps of a search, and return whether all of them ended in time."""
     began_s, ended = time.time(), 0
     steps: list[tuple[Callable[[], None], float]] = [
@@ -213,11 +215,11 @@ def _within(budget_s: float, strategy: Strategy, powers: Powers) -> bool:
 
 
 def _stored(
-    scenario: Scenario, strategy: Strategy, powers: Powers, folder: Path, *, is_complete: bool
+    scenario: Scenario, strategy: Strategy, powers: PowerSearch, folder: Path, *, is_complete: bool
 ) -> Worst:
     """Return the answer of a search, and write its files."""
 
-    def attempts(tests: Sequence[Tested | None]) -> tuple[Attempt, ...]:
+    def attempts(tests: Sequence[TestedAttack | None]) -> tuple[Attempt, ...]:
         return tuple(Attempt.of(each, strategy) for each in tests if each and each.outcomes)
 
     best, file = strategy.confirmed, folder / "attack.yaml"

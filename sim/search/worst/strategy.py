@@ -16,11 +16,11 @@ from typing import Any
 
 from sim.extras import missing_library
 from sim.protocol.units import PPM
-from sim.search.worst.networks import Attacked, Network
+from sim.search.worst.networks import Attacked, CalmNetwork
 from sim.search.worst.plans import Plan, Space, simpler
 from sim.search.worst.request import WorstRequest
 from sim.search.worst.runs import Runs
-from sim.search.worst.trial import Job, Outcome
+from sim.search.worst.trial import AttackOutcome, Job
 
 STAKES_PPM = tuple(sorted({int(float(f"{500_000 / 1.02**rung:.3g}")) for rung in range(315)}))
 """The stakes that are tried: from 0.1 % to 50 %, each 2 % more than the last."""
@@ -39,13 +39,13 @@ _SMALL_SEEDS = 1_000
 
 
 @dataclass(frozen=True, slots=True)
-class Tested:
+class TestedAttack:
     """A plan with one stake on one network, and its outcome under each seed that was run."""
 
     plan: Plan
-    network: Network
+    network: CalmNetwork
     stake_ppm: int
-    outcomes: tuple[Outcome, ...]
+    outcomes: tuple[AttackOutcome, ...]
 
     @property
     def reached(self) -> bool:
@@ -56,7 +56,7 @@ class Tested:
         return sum(each.damage for each in self.outcomes) / max(1, len(self.outcomes))
 
 
-def epochs_followed(network: Network) -> int:
+def epochs_followed(network: CalmNetwork) -> int:
     """Return for how many epochs an attack is followed: long enough for the design to react."""
     calm = network.calm
     if not network.is_main:
@@ -88,9 +88,9 @@ class Strategy:
         self,
         request: WorstRequest,
         space: Space,
-        networks: tuple[Network, Network],
+        networks: tuple[CalmNetwork, CalmNetwork],
         runs: Runs,
-        say: Callable[[Tested], None],
+        say: Callable[[TestedAttack], None],
         status: Callable[[str], None],
     ) -> None:
         self.request, self.space, self.runs, self._say = request, space, runs, say
@@ -101,24 +101,24 @@ class Strategy:
         self._seen: set[str] = set()
         self._better = _BETTER
         self._priced: set[str] = set()
-        self.tried: list[Tested] = []
+        self.tried: list[TestedAttack] = []
         """Each different plan, as it was first tried."""
-        self.records: list[Tested] = []
+        self.records: list[TestedAttack] = []
         """The plans that were the best of their time on the small network, the last one best."""
-        self.confirmed: Tested | None = None
-        self.refuted: list[Tested] = []
+        self.confirmed: TestedAttack | None = None
+        self.refuted: list[TestedAttack] = []
         """Attempts at full size that did not reach the goal."""
-        self.curve: list[Tested] = []
+        self.curve: list[TestedAttack] = []
 
-    def seeds(self, network: Network) -> list[int]:
+    def seeds(self, network: CalmNetwork) -> list[int]:
         first = self.full.calm.seed + (0 if network is self.full else _SMALL_SEEDS)
         return [(first + number) % 2**63 for number in range(self.request.seeds)]
 
-    def _job(self, network: Network, plan: Plan, stake_ppm: int, seed: int) -> Job | None:
+    def _job(self, network: CalmNetwork, plan: Plan, stake_ppm: int, seed: int) -> Job | None:
         attacked = network.attacked(self.space, plan, stake_ppm, seed)
         return None if attacked is None else self.job(network, attacked)
 
-    def job(self, network: Network, attacked: Attacked) -> Job:
+    def job(self, network: CalmNetwork, attacked: Attacked) -> Job:
         """Return the run of an attack on a network. For `slow`, the calm network is run first."""
         length = network.epoch_blocks
         calm = replace(network.calm, seed=attacked.scenario.seed)
@@ -134,19 +134,23 @@ class Strategy:
             job, scenario=attacked.scenario, goal=self.request.goal, victim=attacked.victim
         )
 
-    def test(self, network: Network, plan: Plan, stake_ppm: int, *, every: bool = False) -> Tested:
+    def test(
+        self, network: CalmNetwork, plan: Plan, stake_ppm: int, *, every: bool = False
+    ) -> TestedAttack:
         """Run a plan under each seed in turn: until one fails, or with `every` under all."""
-        found: list[Outcome] = []
+        found: list[AttackOutcome] = []
         seeds = self.seeds(network)
         while len(found) < len(seeds) and (every or all(each.reached for each in found)):
             # Most attacks fail under the first seed, so it runs alone.
             some = seeds[len(found) :][: self.runs.width if found or every else 1]
             jobs = [self._job(network, plan, stake_ppm, seed) for seed in some]
             if None in jobs:
-                return Tested(plan, network, stake_ppm, ())
+                return TestedAttack(plan, network, stake_ppm, ())
             found += self.runs.outcomes([job for job in jobs if job is not None])
         failed = next((rank for rank, each in enumerate(found) if not each.reached), len(found))
-        return Tested(plan, network, stake_ppm, tuple(found if every else found[: failed + 1]))
+        return TestedAttack(
+            plan, network, stake_ppm, tuple(found if every else found[: failed + 1])
+        )
 
     # -- the small network ------------------------------------------------------------------------
 
@@ -232,7 +236,7 @@ class Strategy:
 
         return self.space.draw(choose)
 
-    def _score(self, tested: Tested, first_ppm: int) -> float:
+    def _score(self, tested: TestedAttack, first_ppm: int) -> float:
         """Return what the optimiser minimises, and keep the plan if it is the best so far.
 
         For a plan that fails, this is a guess at its price: the stake divided by the damage.
@@ -252,11 +256,13 @@ class Strategy:
             return self.records[-1].stake_ppm
         return tested.stake_ppm
 
-    def _record(self, tested: Tested) -> None:
+    def _record(self, tested: TestedAttack) -> None:
         self.records.append(tested)
         self._say(tested)
 
-    def _cheapest(self, reached: Tested, step: int, precision: int, lowest: int = -1) -> Tested:
+    def _cheapest(
+        self, reached: TestedAttack, step: int, precision: int, lowest: int = -1
+    ) -> TestedAttack:
         """Lower the stake of a plan that works in growing steps, and then bisect.
 
         `lowest` is a rung of `STAKES_PPM` at which the plan is known to fail.
@@ -274,7 +280,7 @@ class Strategy:
 
     # -- full size --------------------------------------------------------------------------------
 
-    def _note(self, tested: Tested) -> None:
+    def _note(self, tested: TestedAttack) -> None:
         """Keep and report what a run at full size has shown."""
         if tested.network is not self.full or self.small is self.full or not tested.outcomes:
             return
@@ -302,7 +308,7 @@ class Strategy:
             if best is None or is_priced or tested.damage > best.damage:
                 self.confirmed = tested
 
-    def _price(self, record: Tested) -> None:
+    def _price(self, record: TestedAttack) -> None:
         """Raise the stake of a plan in growing steps, until it succeeds at full size."""
         if repr(record.plan) in self._priced:
             return
@@ -323,7 +329,7 @@ class Strategy:
         rungs = [STAKES_PPM.index(each) for each in failed if each < best.stake_ppm]
         self._cheapest(best, _BETTER, _BETTER, max(rungs, default=-1))
 
-    def _simplified(self, record: Tested) -> Tested:
+    def _simplified(self, record: TestedAttack) -> TestedAttack:
         """Return a record without the parts of its plan that it does as well without."""
         for change in simpler(record.plan):
             plan = self.completed({**record.plan, **change})
@@ -334,7 +340,7 @@ class Strategy:
         # What was left out may have held the attack back.
         return record if self.request.stake_ppm else self._cheapest(record, 1, 1)
 
-    def _draw_curve(self, record: Tested) -> None:
+    def _draw_curve(self, record: TestedAttack) -> None:
         """Measure the damage of a plan over a range of stakes, on the small network."""
         stakes_ppm = [min(900_000, round(record.stake_ppm * factor)) for factor in _CURVE]
         tests = [self.test(self.small, record.plan, each, every=True) for each in stakes_ppm]

@@ -19,10 +19,10 @@ from sim.engine.halts import standing
 from sim.engine.probe import Probe
 from sim.engine.validators.node import Chained
 from sim.protocol.units import PPM
-from sim.record.recorder import NullRecorder
-from sim.scenario.exposure import genesis_stakes
+from sim.record.tables.recorder import NullRecorder
 from sim.scenario.model import Scenario
-from sim.scenario.sections import Operation
+from sim.scenario.notes.exposure import genesis_stakes
+from sim.scenario.sections.chain import OperationSettings
 from sim.settings.quantities import DURATION, SHARE
 
 PATIENCE = 20
@@ -57,7 +57,7 @@ class Job:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Outcome:
+class AttackOutcome:
     """The result of one run. Shares are fractions of 1."""
 
     reached: bool = False
@@ -245,7 +245,7 @@ class _Run:
         self.go(lambda: proof() or self.is_lost())
         return (1.0, proof()) if proof() else (_NEARLY * max(worst) / length, None)
 
-    def outcome(self, damage: float, expect: Any, more: dict[str, Any]) -> Outcome:
+    def outcome(self, damage: float, expect: Any, more: dict[str, Any]) -> AttackOutcome:
         world, attackers, epochs = self.world, list(self._attacks), self._chain.epochs()
         lost, jailed = 0.0, 0
         if world.ledger is not None and attackers:
@@ -256,7 +256,7 @@ class _Run:
             jailed_until = world.ledger.state(self._chain.tip).books.stake.jailed_until
             jailed = sum(jailed_until[who] > 0 for who in attackers)
         duration = DURATION.format(max(world.now_ns, 10**8))
-        return Outcome(
+        return AttackOutcome(
             reached=expect is not None,
             damage=damage,
             ended_ns=world.now_ns,
@@ -269,7 +269,7 @@ class _Run:
         )
 
 
-def run_job(job: Job) -> Outcome | None:
+def run_job(job: Job) -> AttackOutcome | None:
     """Run a job, and return its outcome; None if its deadline passed first."""
     began_s = time.process_time()
     try:
@@ -279,7 +279,7 @@ def run_job(job: Job) -> Outcome | None:
     return replace(outcome, cpu_s=time.process_time() - began_s)
 
 
-def _hidden(job: Job) -> Outcome:
+def _hidden(job: Job) -> AttackOutcome:
     """Run lookups for one agent to their end. The damage is the share of them that fail."""
 
     def check_time(_: Replicate) -> None:
@@ -287,7 +287,7 @@ def _hidden(job: Job) -> Outcome:
             raise OutOfTime
 
     found_ppm = Probe(job.scenario).run(check_time).metrics["lookup_success_ppm"]
-    outcome = Outcome(ended_ns=job.scenario.duration_ns)
+    outcome = AttackOutcome(ended_ns=job.scenario.duration_ns)
     if found_ppm is None:
         return replace(outcome, error="no lookup reached the directory")
     expect = [{"metric": "lookup_success", "at_most": SHARE.format(FOUND_PPM)}]
@@ -295,7 +295,7 @@ def _hidden(job: Job) -> Outcome:
     return replace(outcome, reached=proof is not None, damage=1 - found_ppm / PPM, proof=proof)
 
 
-def _outcome(job: Job) -> Outcome:
+def _outcome(job: Job) -> AttackOutcome:
     run, more = _Run(job, job.scenario), {}
     if job.goal == "censor":
         # The victim acts when the attacker has had time to prepare. Only a run can tell that time.
@@ -304,7 +304,7 @@ def _outcome(job: Job) -> Outcome:
         if run.world.chain_rows.height < prepared:
             return run.outcome(run.blocking() / 2, None, {})
         at_ns = run.world.now_ns
-        operation = Operation(kind="top_up", validator=job.victim, amount=1, at_ns=at_ns)
+        operation = OperationSettings(kind="top_up", validator=job.victim, amount=1, at_ns=at_ns)
         plain = {"kind": "top_up", "validator": job.victim, "amount": 1}
         more = {"operations": [{**plain, "at": DURATION.format(at_ns)}]}
         run = _Run(job, replace(job.scenario, operations=(operation,)))

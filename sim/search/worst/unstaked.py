@@ -11,10 +11,10 @@ from dataclasses import dataclass
 from typing import Any
 
 from sim.scenario.model import Scenario, validate
-from sim.search.worst.networks import Attacked, Network, findings_text, stated
+from sim.search.worst.networks import Attacked, CalmNetwork, findings_text, stated
 from sim.search.worst.request import Unsearchable
 from sim.search.worst.strategy import Strategy
-from sim.search.worst.trial import Job, Outcome
+from sim.search.worst.trial import AttackOutcome, Job
 
 SMALL_AGENTS = 2_000
 """The number of agents on which attacks on the DHT are compared."""
@@ -40,14 +40,14 @@ class Unstaked:
     attacked: Attacked
     identities: int
     """The number of DHT identities, or 0 for corruption."""
-    outcomes: tuple[Outcome, ...]
+    outcomes: tuple[AttackOutcome, ...]
 
     @property
     def reached(self) -> bool:
         return all(each.reached for each in self.outcomes)
 
 
-class Powers:
+class PowerSearch:
     """The trials of powers alone. The attributes hold what was found, should the time run out."""
 
     def __init__(
@@ -80,7 +80,7 @@ class Powers:
                 self._say(found)
         return found
 
-    def _corrupted(self, network: Network) -> Unstaked:
+    def _corrupted(self, network: CalmNetwork) -> Unstaked:
         strategy, runs = self._strategy, []
         for seed in strategy.seeds(network):
             attacked = network.under([dict(strategy.space.corruption or {})], seed)

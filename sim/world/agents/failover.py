@@ -79,7 +79,7 @@ class Outages:
         return rows
 
 
-class Registrations(NamedTuple):
+class StepRegistrations(NamedTuple):
     """The registrations of one time step: who sends one, to which gateway, and when."""
 
     agents: I64
@@ -102,7 +102,7 @@ class FailoverTimers:
         """For each of `_agents`: the next registration's time, the wait after it, and its
         number."""
 
-    def due(self, cut_off: I64, boundary_ns: int) -> Registrations | None:
+    def due(self, cut_off: I64, boundary_ns: int) -> StepRegistrations | None:
         """Return the registrations of the time step that starts now, or None if there are none.
 
         `cut_off` lists the online agents that are cut off now, in ascending order.
@@ -125,7 +125,7 @@ class FailoverTimers:
             np.minimum(longer_ns, self._rules.max_ns),
             number + 1,
         )
-        return Registrations(agents, self._gateways(agents, number, step), due_ns.copy())
+        return StepRegistrations(agents, self._gateways(agents, number, step), due_ns.copy())
 
     def _follow(self, cut_off: I64, boundary_ns: int) -> None:
         """Keep the timers of the agents that are still cut off, and start those of new ones."""

@@ -14,7 +14,7 @@ from typing import Annotated, Any, TypeAlias
 
 from sim.settings.fields import Flag, Marker, Text, duration, settings, size
 from sim.settings.quantities import BANDWIDTH, SIZE, QuantityError
-from sim.settings.table_files import Table, TableFile, read_table, remembered
+from sim.settings.table_files import CellTable, TableFile, read_table, remembered
 
 GIB = 2**30
 THREADS_PER_CORE = 2
@@ -65,7 +65,7 @@ class Machine:
     @property
     def description(self) -> str:
         """The cores, memory and bandwidth in words."""
-        parts = [f"{self.cores} physical core{'s' * (self.cores != 1)}"]
+        parts = [f"{self.cores} physical core{'s' if self.cores != 1 else ''}"]
         if self.memory_bytes is not None:
             parts.append(f"{self.memory_bytes / GIB:,.4g} GiB")
         if self.bandwidth_bits_per_s is not None:
@@ -203,12 +203,12 @@ def own_types(source: MachineTable) -> dict[str, Machine]:
     return found
 
 
-def _texts(table: Table, role: str) -> list[str]:
+def _texts(table: CellTable, role: str) -> list[str]:
     column = table.find(role)
     return [text or "" for text in table.texts(column)] if column else [""] * len(table)
 
 
-def _counts(table: Table, role: str) -> list[int | None]:
+def _counts(table: CellTable, role: str) -> list[int | None]:
     """Return a column of processors. A share of one processor counts as one."""
     column = table.find(role)
     if column is None:
@@ -220,7 +220,7 @@ def _counts(table: Table, role: str) -> list[int | None]:
     return [None if value is None else max(1, int(value)) for value in values]
 
 
-def _amounts(table: Table, role: str) -> list[int | None]:
+def _amounts(table: CellTable, role: str) -> list[int | None]:
     """Return a column of sizes or of bandwidths."""
     column = table.find(role)
     if column is None:

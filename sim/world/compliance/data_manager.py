@@ -47,7 +47,7 @@ class Consent(NamedTuple):
 
 
 @dataclass(slots=True)
-class Subject:
+class DataSubject:
     """A data subject, from enrolment to erasure. `held` lists legal cases that forbid erasure.
 
     `token` is the pseudonym used in all storage and logs. It cannot be linked to the person once an
@@ -116,7 +116,7 @@ class DataManager:
             raise ValueError("replicas: name at least one")
         self.settings = settings
         self.audit = audit
-        self.subjects: dict[str, Subject] = {}
+        self.subjects: dict[str, DataSubject] = {}
         self.replicas: dict[str, dict[tuple[str, int], StoredDatum]] = {
             name: {} for name in replicas
         }
@@ -129,13 +129,13 @@ class DataManager:
         """The keys that an insider has copied, by token."""
         self._enrolled = 0
         self._sealed = 0
-        self._by_token: dict[str, Subject] = {}
+        self._by_token: dict[str, DataSubject] = {}
         self._counts: dict[str, int] = {}
         """The number of rows that each token ever had, including erased subjects."""
 
     # Subjects and consent
 
-    def enroll(self, name: str, now_ns: int) -> Subject:
+    def enroll(self, name: str, now_ns: int) -> DataSubject:
         """Enrol a subject and give it its own key. Raises RequestRefused if the name is taken.
 
         A subject that was erased may enrol again, and gets a new token and key.
@@ -162,13 +162,13 @@ class DataManager:
         self.audit.append(now_ns, "controller", "take_over", "subject/*", Outcome.DONE, count=count)
         return count
 
-    def _new(self, name: str, now_ns: int) -> Subject:
+    def _new(self, name: str, now_ns: int) -> DataSubject:
         if name in self.subjects:
             raise RequestRefused(f"subject {name!r} exists")
         self._enrolled += 1
         origin = self._seed + self._enrolled.to_bytes(8, "big") + name.encode()
         token = sha256(b"token" + origin).hexdigest()[:16]
-        subject = Subject(token, sha256(b"key" + origin).digest(), now_ns)
+        subject = DataSubject(token, sha256(b"key" + origin).digest(), now_ns)
         self.subjects[name] = self._by_token[token] = subject
         return subject
 
@@ -209,7 +209,7 @@ class DataManager:
         return row.number
 
     def _put(
-        self, subject: Subject, purpose: str, data: Mapping[str, str], now_ns: int
+        self, subject: DataSubject, purpose: str, data: Mapping[str, str], now_ns: int
     ) -> StoredDatum:
         sealed = self._seal(subject, json.dumps(dict(data), sort_keys=True).encode())
         row = StoredDatum(subject.token, subject.rows, purpose, now_ns, sealed)
@@ -398,7 +398,7 @@ class DataManager:
 
     # Helpers
 
-    def _subject(self, name: str) -> Subject:
+    def _subject(self, name: str) -> DataSubject:
         subject = self.subjects.get(name)
         if subject is None:
             raise RequestRefused(f"subject {name!r} is not known")
@@ -414,14 +414,14 @@ class DataManager:
         now_ns: int,
         actor: str,
         action: str,
-        subject: Subject,
+        subject: DataSubject,
         detail: str = "",
         outcome: Outcome = Outcome.DONE,
     ) -> None:
         about = f"subject/{subject.token}"
         self.audit.append(now_ns, actor, action, about, outcome, detail=detail)
 
-    def _seal(self, subject: Subject, data: bytes) -> bytes:
+    def _seal(self, subject: DataSubject, data: bytes) -> bytes:
         self._sealed += 1
         nonce = self._sealed.to_bytes(_NONCE_BYTES, "big")
         sealed, tag = AES.new(subject.key, AES.MODE_GCM, nonce=nonce).encrypt_and_digest(data)

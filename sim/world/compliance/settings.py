@@ -262,7 +262,7 @@ class Revocation:
 
 
 @settings
-class Deployment:
+class SoftwareDeployment:
     """The pipeline deploys a version, or rolls one back, through the access controller."""
 
     kind: Literal["deploy", "roll_back"]
@@ -313,7 +313,7 @@ class LogFault:
 
 
 Event: TypeAlias = Annotated[
-    DataRequest | Withdrawal | Hold | Revocation | Deployment | Breach | LogFault, ByKind()
+    DataRequest | Withdrawal | Hold | Revocation | SoftwareDeployment | Breach | LogFault, ByKind()
 ]
 
 

@@ -107,7 +107,7 @@ class Witness:
         return pair if pair.holds(self._verify) else None
 
 
-class Finding(NamedTuple):
+class AuditFinding(NamedTuple):
     """A problem found by an audit. `sequence` is the first record affected, or -1 for none."""
 
     kind: str
@@ -115,7 +115,7 @@ class Finding(NamedTuple):
     said: str
 
 
-def audit(log: AuditLogger, heads: Sequence[SignedHead], verify: Verify) -> list[Finding]:
+def audit(log: AuditLogger, heads: Sequence[SignedHead], verify: Verify) -> list[AuditFinding]:
     """Check a log against heads that were kept outside it, and return all problems found.
 
     The kinds of finding are:
@@ -128,38 +128,38 @@ def audit(log: AuditLogger, heads: Sequence[SignedHead], verify: Verify) -> list
     - `unwitnessed`: no head covers the records from here on. Truncating or rewriting them cannot be
       detected.
     """
-    found: list[Finding] = []
+    found: list[AuditFinding] = []
     good = []
     for signed in heads:
         head = signed.head
         if verify(head.keeper, head.signed_bytes(), signed.signature):
             good.append(head)
         else:
-            found.append(Finding("signature", -1, f"the head of epoch {head.epoch}"))
+            found.append(AuditFinding("signature", -1, f"the head of epoch {head.epoch}"))
     good.sort(key=lambda head: head.size)
     for sequence, leaf in log.leaves():
         if leaf_hash(leaf) != log.tree.leaf(sequence):
-            found.append(Finding("content", sequence, "it does not hash to its leaf"))
+            found.append(AuditFinding("content", sequence, "it does not hash to its leaf"))
     agreed: list[TreeHead] = []
     contradicted = False
     for head in good:
         if head.size > len(log):
             said = f"epoch {head.epoch} had {head.size} records; there are {len(log)}"
-            found.append(Finding("truncated", len(log), said))
+            found.append(AuditFinding("truncated", len(log), said))
         elif log.tree.root(head.size) == head.root:
             agreed.append(head)
         elif not contradicted:
             contradicted = True
             since = agreed[-1].size if agreed else 0
-            found.append(Finding("rewritten", since, f"before the head of epoch {head.epoch}"))
+            found.append(AuditFinding("rewritten", since, f"before the head of epoch {head.epoch}"))
     found.extend(_back_dated(log, agreed))
     covered = good[-1].size if good else 0
     if covered < len(log):
-        found.append(Finding("unwitnessed", covered, f"{len(log) - covered} records"))
+        found.append(AuditFinding("unwitnessed", covered, f"{len(log) - covered} records"))
     return found
 
 
-def _back_dated(log: AuditLogger, heads: list[TreeHead]) -> list[Finding]:
+def _back_dated(log: AuditLogger, heads: list[TreeHead]) -> list[AuditFinding]:
     times = log.times_ns()
     found = []
     for head in heads:
@@ -168,7 +168,7 @@ def _back_dated(log: AuditLogger, heads: list[TreeHead]) -> list[Finding]:
         if len(earlier):
             sequence = log.first + start + int(earlier[0])
             said = f"it claims {log[sequence].time_ns} ns; the head of {head.time_ns} ns lacks it"
-            found.append(Finding("back_dated", sequence, said))
+            found.append(AuditFinding("back_dated", sequence, said))
     return found
 
 

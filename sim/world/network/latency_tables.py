@@ -16,7 +16,7 @@ from numpy.typing import NDArray
 
 from sim.settings.fields import OneOf, decimal, settings
 from sim.settings.quantities import BANDWIDTH, DURATION, FINE_SHARE, Dimension
-from sim.settings.table_files import Table, TableFile, folded, read_table, remembered
+from sim.settings.table_files import CellTable, TableFile, folded, read_table, remembered
 from sim.settings.table_numbers import header_unit
 from sim.world.network import regions
 from sim.world.network.jitter import (
@@ -25,7 +25,14 @@ from sim.world.network.jitter import (
     shape_table,
     standard_quantile,
 )
-from sim.world.network.paths import F64, LATEST_EDITION, Paths, built_in, nearest, usual_p99_ns
+from sim.world.network.paths import (
+    F64,
+    LATEST_EDITION,
+    PlaceMatrix,
+    built_in,
+    nearest,
+    usual_p99_ns,
+)
 from sim.world.network.regions import Region
 
 Measures: TypeAlias = Literal["round_trip", "one_way"]
@@ -189,7 +196,7 @@ def _read(file: TableFile, source: LatencyTable) -> Latencies:
     return found
 
 
-def _matrix(table: Table, source: LatencyTable) -> Latencies:
+def _matrix(table: CellTable, source: LatencyTable) -> Latencies:
     """Read a matrix, whose rows are the sources. Its column of names is the first or the last."""
     words = {at: table.words(table.headers[at]) for at in (0, -1)}
     corner = table.headers[0 if words[0] >= words[-1] else -1]
@@ -219,7 +226,7 @@ def _matrix(table: Table, source: LatencyTable) -> Latencies:
     return Latencies(names, measures, p50_ns, usual_p99_ns(p50_ns))
 
 
-def _pairs(table: Table, source: LatencyTable) -> Latencies:
+def _pairs(table: CellTable, source: LatencyTable) -> Latencies:
     """Read a list of pairs."""
     ends = table.need("from"), table.need("to")
     names, (rows, columns) = _numbered(table, *map(table.texts, ends))
@@ -257,7 +264,7 @@ def _pairs(table: Table, source: LatencyTable) -> Latencies:
 
 
 def _numbered(
-    table: Table, *columns: Sequence[str | None]
+    table: CellTable, *columns: Sequence[str | None]
 ) -> tuple[tuple[str, ...], list[NDArray[np.int64]]]:
     """Return the places that some columns name, and the number of each cell's place or -1."""
     names: dict[str, tuple[int, str]] = {}
@@ -273,7 +280,7 @@ def _numbered(
     return tuple(name for _, name in names.values()), numbered
 
 
-def _measures(table: Table, source: LatencyTable, header: str) -> Measures:
+def _measures(table: CellTable, source: LatencyTable, header: str) -> Measures:
     """Return whether a table holds round trips or one-way delays. Note an error if in doubt."""
     if source.measures:
         return source.measures
@@ -289,7 +296,11 @@ def _measures(table: Table, source: LatencyTable, header: str) -> Measures:
 
 
 def _delays_ns(
-    table: Table, columns: str | list[str], unit: str | None, measures: Measures, least_ns: int = 2
+    table: CellTable,
+    columns: str | list[str],
+    unit: str | None,
+    measures: Measures,
+    least_ns: int = 2,
 ) -> F64:
     """Return delays as round trips. Tools write 0 or -1 where they have no measurement."""
     values = table.amounts(columns, DURATION, unit, "unit") * (1 + (measures == "one_way"))
@@ -298,7 +309,7 @@ def _delays_ns(
 
 
 def _bounded(
-    table: Table,
+    table: CellTable,
     column: str | None,
     dimension: Dimension,
     unit: str | None,
@@ -343,7 +354,7 @@ def _both_ways(matrix: F64) -> F64:
 
 def filled_paths(
     table: Latencies, names: Sequence[str], places: Mapping[str, Region | None]
-) -> Paths:
+) -> PlaceMatrix:
     """Return the paths between the regions `names`. `places` locates them and the table's places.
 
     A pair takes the first value that exists: the table's, that of the opposite direction, that of

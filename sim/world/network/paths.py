@@ -31,7 +31,7 @@ KINDS = (
 
 
 @dataclass(frozen=True, slots=True, eq=False)
-class Paths:
+class PlaceMatrix:
     """Values for each [source, destination] among some places, with NaN where there is none.
 
     An RTT is twice the delay from the source to the destination, so it may differ by direction.
@@ -79,7 +79,7 @@ def nearest(places: Sequence[Region | None], others: Sequence[Region | None]) ->
     return np.where(km.min(axis=1) <= NEARBY_KM, km.argmin(axis=1), -1)
 
 
-def built_in(places: Sequence[Region | None], edition: int | None = None) -> Paths:
+def built_in(places: Sequence[Region | None], edition: int | None = None) -> PlaceMatrix:
     """Return the built-in RTTs between places. None stands for a place without coordinates.
 
     Without an edition, that of 2024 is used, with two exceptions: pairs with a point take the
@@ -103,7 +103,7 @@ def built_in(places: Sequence[Region | None], edition: int | None = None) -> Pat
     if late.any():
         p50_ns[is_late] = np.rint(np.interp(km[is_late], *_curve())) * US_TO_NS
     kind = np.where(np.isnan(km), KINDS.index("unknown"), KINDS.index("fitted")).astype(np.uint8)
-    paths = Paths(p50_ns, usual_p99_ns(p50_ns), light_ns, kind)
+    paths = PlaceMatrix(p50_ns, usual_p99_ns(p50_ns), light_ns, kind)
     for provider in ("az", "aws") if late.any() else ():
         _put_proxies(paths, places, provider, is_late)
     known = [(i, p.name) for i, p in enumerate(places) if p and p.provider != regions.CUSTOM]
@@ -117,7 +117,7 @@ def built_in(places: Sequence[Region | None], edition: int | None = None) -> Pat
 
 
 def _put_proxies(
-    paths: Paths, places: Sequence[Region | None], provider: str, where: NDArray[np.bool_]
+    paths: PlaceMatrix, places: Sequence[Region | None], provider: str, where: NDArray[np.bool_]
 ) -> None:
     """Give pairs of places the RTT between the regions of one provider that lie near both."""
     names = list(dict.fromkeys(a for a, _ in _measured() if a.startswith(f"{provider}:")))

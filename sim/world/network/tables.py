@@ -17,7 +17,7 @@ from numpy.typing import NDArray
 from sim.compiled.arrays import i64, vec
 from sim.world.chance import I64, TABLE_BITS, U64, interpolate_array
 from sim.world.network.jitter import FIXED_POINT_BITS, shape_table
-from sim.world.network.paths import Paths, built_in
+from sim.world.network.paths import PlaceMatrix, built_in
 from sim.world.network.regions import Region, resolve_site, round_trip
 
 PPB = 10**9
@@ -129,7 +129,7 @@ def build_tables(
     return tables_of(region_names, paths, loss_ppb)
 
 
-def tables_of(names: Sequence[str], paths: Paths, loss_ppb: int) -> NetworkTables:
+def tables_of(names: Sequence[str], paths: PlaceMatrix, loss_ppb: int) -> NetworkTables:
     """Build the tables of the paths between some sites. `loss_ppb` applies where they state none.
 
     One-way values are half the round-trip values, which treats the RTT's p99 as both directions

@@ -1,0 +1,176 @@
+"""The sentences that open every summary: what happened, why, and what limits the network.
+
+Causes and limits are quoted from `sim.analysis.diagnosis`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from contextlib import suppress
+
+from sim.analysis.diagnosis.wording import UNKNOWN, Incident, instant_text
+from sim.analysis.formatting import in_words, join, plural, time_text
+from sim.analysis.results import readable_scenario, settings_text, shown_replicate, stored_results
+from sim.analysis.story.headlines import Headlines
+from sim.analysis.story.requests import in_time_shares, share_text
+from sim.monitor.verdict import OUTCOMES
+from sim.record.folder.runs import Run, RunError, StoredResult
+
+_FAR_BELOW_PPM = 100_000
+"""A group of requests is named if its share served in time is this far below that of all."""
+_VERDICTS = {
+    "met": "met all expectations",
+    "missed": "missed an expectation",
+    "violated": "broke an invariant",
+    "not tested": "did not test all expectations",
+    "inconclusive": "left an expectation undecided",
+}
+
+
+def answer(run: Run) -> list[str]:
+    """Return up to three sentences about a run or a study; none if it has no readable replicate."""
+    stored, scenario = shown_replicate(run), readable_scenario(run)
+    if stored is None or scenario is None:
+        return []
+    scenario = scenario.points()[stored.result.point].scenario
+    return answer_of(Headlines(run, scenario, stored.result), stored)
+
+
+def answer_of(lines: Headlines, stored: StoredResult) -> list[str]:
+    """Return the answer of a run or a study, from the replicate that is shown."""
+    run, found = lines.run, dict(lines.troubles)
+    worst = next(iter(lines.diagnosis.incidents), None)
+    is_grave = worst is not None and worst.kind != "pause"
+    # Where a cause is named, other faults and attacks would only look guilty.
+    happened = _happened(lines) + ("" if is_grave else _events(run, stored))
+    if punished := stored.result.metrics.get("offenders_punished"):
+        happened += (
+            f"; {plural(punished, 'validator')} {'were' if punished > 1 else 'was'} punished"
+        )
+    why = _why_collected(stored) if run.is_collected else _why(stored, found)
+    if worst is not None and worst.kind == "pause":
+        why += f"{', but' if stored.result.verdict == 'met' and not found else ';'} "
+        why += _pause(worst)
+    limit = _cause(worst) if worst and is_grave else lines.diagnosis.limits.summary
+    if "unserved" in found and not is_grave:
+        cause = lines.diagnosis.absent_gateways
+        limit = f"transactions wait because {cause}" if cause else f"transactions wait, but {limit}"
+    elif "limits refused" in found.get("overloaded", "") and not is_grave:
+        limit = limit if lines.diagnosis.limits.limit else ""  # The busiest one is not the cause.
+    if len(run.settings) == 1 and run.manifest["replicates"] == 1:
+        sentences = [happened, why, limit]
+    else:
+        sentences = [_tally(run), f"{_place(run, stored)}, {happened}; {why}", limit]
+    return [f"{text[0].upper()}{text[1:]}.".replace("`", "") for text in sentences if text]
+
+
+def _happened(lines: Headlines) -> str:
+    """Return the worst thing that happened, how honest users fared, and what was committed."""
+    result, found, users = lines.result, dict(lines.troubles), _users(lines)
+    worst = next(iter(lines.diagnosis.incidents), None)
+    if worst is not None and worst.kind != "pause":
+        what = worst.summary.partition(": ")[0]
+        if lines.diagnosis.limits.overload:
+            users = "a machine was overloaded, so the other figures are too good"
+        return join(what[0].lower() + what[1:], users, by=", and ")
+    blocks = plural(result.metrics.get("blocks_committed") or 0, "block")
+    chain = f"the chain committed {blocks} in {time_text(result.simulated_ns)}"
+    text = join(users, chain, by=", and ")
+    if "stranded" in found:
+        agents = plural(result.metrics["agents_stranded"] or 0, "agent")
+        return f"the network left {agents} without a gateway: {text}"
+    if "overloaded" in found and lines.diagnosis.limits.overload:
+        return f"a machine was overloaded, so these figures are too good: {text}"
+    return f"the network was overloaded: {text}" if "overloaded" in found else text
+
+
+def _users(lines: Headlines) -> str:
+    """Return the share of honest requests served in time, and that of a group far below it."""
+    metrics = lines.result.metrics
+    if (share_ppm := metrics.get("served_in_time_ppm")) is None:
+        return ""
+    within = time_text(lines.scenario.deadline_ns)
+    text = f"honest users had {share_text(share_ppm)} of their requests served within {within}"
+    shares = in_time_shares(metrics)
+    group = min(shares, key=shares.__getitem__)
+    is_far_below = shares[group] < share_ppm - _FAR_BELOW_PPM
+    return f"{text} ({group}: {share_text(shares[group])})" if is_far_below else text
+
+
+def _pause(pause: Incident) -> str:
+    text = f"the chain paused for {time_text(pause.to_ns - pause.from_ns)}"
+    text += f" from {instant_text(pause.from_ns)} on" if pause.from_ns else " at the start"
+    return f"{text} ({UNKNOWN})" if pause.reason == UNKNOWN else f"{text}: {pause.reason}"
+
+
+def _cause(incident: Incident) -> str:
+    if incident.reason.startswith("leaders failed"):
+        return incident.reason
+    cause = "unknown" if incident.reason == UNKNOWN else f"that {incident.reason}"
+    return f"the cause of the {incident.kind} is {cause}"
+
+
+def _events(run: Run, stored: StoredResult) -> str:
+    """Name the attacks and faults that really began in a replicate, or count them if many."""
+    rows: list[tuple[str, str, int]] = []
+    with suppress(RunError):
+        table = run.table("faults", point=stored.result.point, replicate=stored.result.replicate)
+        begun = table.filter(event="begin").sort("time_ns").select("source", "kind", "index")
+        rows = begun.unique(maintain_order=True).collect().rows()
+    parts = []
+    for noun in ("attack", "fault"):
+        kinds = [k.replace("_", " ") for s, k, _ in rows if (s == "fault") == (noun == "fault")]
+        if len(kinds) > 1:
+            parts.append(plural(len(kinds), noun))
+        elif kinds:
+            parts.append(f"the {noun} “{kinds[0]}”")
+    return f", under {' and '.join(parts)}" if parts else ""
+
+
+def _why(stored: StoredResult, found: Mapping[str, str]) -> str:
+    """Return why a replicate has its verdict."""
+    verdict = stored.result.verdict
+    lines = [(what, seen) for what, outcome, seen in stored.lines if outcome == verdict]
+    if verdict == "met" and found:
+        return "the scenario's expectations allow this, so all were met"
+    if verdict == "met" or not lines:
+        return f"the run {_VERDICTS[verdict]}"
+    what, seen = in_words(lines[0][0]), lines[0][1].partition(": ")[0]
+    if "halted" in found and seen.startswith(">"):
+        # The wait so far may still be within the bound, which would read like a contradiction.
+        seen = "the wait can never end"
+    more = f", and {len(lines) - 1} more" if len(lines) > 1 else ""
+    return f"the run {_VERDICTS[verdict]}, “{what}” ({seen}){more}"
+
+
+def _why_collected(stored: StoredResult) -> str:
+    """Return why a run of real validators has its verdict, in which `expect` has no part."""
+    verdict = stored.result.verdict
+    seen = "they committed the same blocks, and none contradicted itself"
+    if verdict != "met":
+        seen = " and ".join(text for _, outcome, text in stored.lines if outcome == verdict)
+    return f"these are the records of real validators: {seen}; expectations were not judged"
+
+
+def _tally(run: Run) -> str:
+    """Return how many runs of a study had each verdict."""
+    verdicts = [s.result.verdict for s in stored_results(run) if s.result.state == "complete"]
+    points = len(run.settings)
+    planned = max(len(verdicts), points * int(run.manifest["replicates"]))
+    runs = plural(planned, "run") + (f" at {points:,} points" if points > 1 else "")
+    if verdicts.count("met") == planned:
+        return f"all {runs} {_VERDICTS['met']}"
+    parts = [f"{n:,} {_VERDICTS[word]}" for word in OUTCOMES if (n := verdicts.count(word))]
+    parts += [f"{planned - len(verdicts):,} did not finish"] if planned > len(verdicts) else []
+    return f"of {runs}, {', '.join(parts[:-1])}{' and ' if len(parts) > 1 else ''}{parts[-1]}"
+
+
+def _place(run: Run, stored: StoredResult) -> str:
+    """Name the replicate that is shown, with the settings of its point."""
+    result = stored.result
+    if len(run.settings) == 1:
+        return f"in replicate {result.replicate}"
+    point = f"point {result.point} ({settings_text(run.settings[result.point])})"
+    if run.manifest["replicates"] == 1:
+        return f"at {point}"
+    return f"in replicate {result.replicate} of {point}"

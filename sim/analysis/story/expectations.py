@@ -1,0 +1,77 @@
+"""The lines of a verdict as they are shown, with a remark where a metric's name could mislead.
+
+Some metrics count nearly the same thing as a figure in the headlines, or sound as if they did. The
+remark says what the metric counts, so that the two figures do not seem to contradict each other.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from contextlib import suppress
+
+from sim.analysis.results import is_single, stored_results
+from sim.analysis.story.requests import Metrics
+from sim.monitor.verdict import VerdictLine
+from sim.record.folder.runs import Run, RunError
+from sim.scenario.sections.checks import HONEST
+
+_HAD_A_GATEWAY = "had a running gateway, which does not mean that they were served"
+_REMARKS = {
+    "lookup_success": "of the gateways' own directory queries, not of the agents' lookups",
+    "lost_messages": "vanished without an outcome; this checks the simulator, and counts no "
+    "message that failed",
+    "registrations_lost": "vanished after they were confirmed; this counts none that failed",
+    "agent_availability": _HAD_A_GATEWAY,
+    "worst_region_availability": _HAD_A_GATEWAY,
+    "commit_share": "are in committed blocks, whether or not a quorum has confirmed them",
+}
+_COUNTED_AS = {
+    "transactions_committed": "transactions_served",
+    "commit_share": "transactions_offered",
+    "messages_delivered": "messages_served",
+    "delivery_share": "messages_offered",
+}
+"""For metrics without a twin for honest users, one whose twin shows if attackers are included."""
+
+
+def remark(metric: str, metrics: Metrics) -> str:
+    """Return the words that follow a metric's value; empty if it cannot be misread."""
+    parts = [_REMARKS[metric]] if metric in _REMARKS else []
+    if metric == "transactions_committed" and metrics.get("transactions_served") is not None:
+        ahead = (metrics[metric] or 0) - (metrics["transactions_served"] or 0)
+        if ahead > 0:
+            parts.append(f"in committed blocks, {ahead:,} of them not yet confirmed by a quorum")
+    name = _COUNTED_AS.get(metric, metric)
+    names = (name, f"{name}_ns", f"{name}_ppm")
+    if any(HONEST + n in metrics and metrics[HONEST + n] != metrics.get(n) for n in names):
+        parts.append("including the attackers' own requests")
+    return ", ".join(parts)
+
+
+def with_remarks(lines: Iterable[VerdictLine], metrics: Metrics) -> list[VerdictLine]:
+    """Return the lines of one replicate's verdict, each with the remark on its metric."""
+    found = []
+    for line in lines:
+        text = remark(line.expectation.partition(" ")[0], metrics)
+        has_value = text and line.found != "nothing to measure"
+        found.append(line._replace(found=f"{line.found} ({text})") if has_value else line)
+    return found
+
+
+def parsed(evidence: Iterable[str]) -> list[VerdictLine]:
+    """Return the lines of a verdict from their stored text."""
+    lines = []
+    for text in evidence:
+        outcome, _, rest = text.partition(": ")
+        expectation, _, found = rest.partition(": ")
+        lines.append(VerdictLine(expectation, outcome, found))
+    return lines
+
+
+def verdict_lines(run: Run) -> list[VerdictLine]:
+    """Return the lines of a stored run's verdict, the worst first; none if it has not ended."""
+    with suppress(RunError):
+        stored = stored_results(run) if is_single(run) else []
+        metrics = stored[0].result.metrics if stored else {}
+        return with_remarks(parsed(run.summary.get("evidence", ())), metrics)
+    return []

@@ -1,0 +1,181 @@
+"""Summarise a replicate in labelled lines: what went wrong, how users fared, and what limits it.
+
+`run` prints a few of these lines, and `show`, cards and the report print all, so they always agree.
+A metric that an older run lacks is shown as "not recorded".
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import suppress
+from functools import cached_property
+
+from sim.analysis.diagnosis import Diagnosis
+from sim.analysis.formatting import DIGITS, UNRECORDED, rate_text, time_text
+from sim.analysis.story.agent_outages import availability_text
+from sim.analysis.story.requests import (
+    Metrics,
+    attackers_text,
+    group_text,
+    in_time_text,
+    latency_text,
+    of_honest_users,
+)
+from sim.analysis.story.troubles import honest_outcomes, troubles_of
+from sim.protocol.units import SECOND_NS
+from sim.record.folder.runs import ReplicateResult, Run, RunError
+from sim.record.metrics.outcomes import GROUPS, Outcomes
+from sim.scenario.hardware import hardware_of
+from sim.scenario.model import Scenario
+from sim.settings.quantities import BANDWIDTH, SIZE, plural
+
+Line = tuple[str, str]
+"""A label and its text, which may have several lines."""
+EVIDENCE = "explanation"
+"""The label of the lines that explain a fork, a halt, a stall or a pause."""
+_NOT_APART = f"their own requests are {UNRECORDED} apart, so the lines above include them"
+_NAMED_ALERTS = 3
+_GROUPS_AT_A_GLANCE = 2
+
+
+class Headlines:
+    """The labelled lines of one replicate. `scenario` is the one of its point."""
+
+    def __init__(self, run: Run, scenario: Scenario, result: ReplicateResult) -> None:
+        self.run, self.scenario, self.result = run, scenario, result
+        self.diagnosis = Diagnosis(run, scenario, result)
+
+    @cached_property
+    def troubles(self) -> list[Line]:
+        """What went wrong, the most serious first."""
+        return list(troubles_of(self.diagnosis))
+
+    def at_a_glance(self) -> list[Line]:
+        """Return the troubles and the main figures, for a reader who has seen the answer."""
+        metrics, groups = self.result.metrics, self._groups(None)[:_GROUPS_AT_A_GLANCE]
+        figures = [("blocks", _blocks(metrics, self.result.simulated_ns)), *groups]
+        hardware = hardware_of(self.scenario.network, self.scenario.validators)
+        troubles = list(self.troubles)
+        if troubles:
+            # The answer has quoted the cause of the worst trouble, or else the limit.
+            label, text = troubles[0]
+            text = text.partition("; cause")[0]
+            if label == "overloaded" and (limit := self.diagnosis.limits.summary):
+                text = text.replace(f"; {limit}", "")
+            troubles[0] = label, text
+        lines = [
+            *troubles,
+            ("in time", in_time_text(metrics, self.scenario.deadline_ns, _GROUPS_AT_A_GLANCE)),
+            *((label, text.partition("\n")[0]) for label, text in figures),
+            self._attackers,
+            *([] if all(each.machine for each in hardware) else [self._needs]),
+            *self._unlimited,
+        ]
+        return [line for line in lines if line[1]]
+
+    def in_full(self) -> list[Line]:
+        """Return all lines."""
+        metrics, lasted_ns = self.result.metrics, self.result.simulated_ns
+        outcomes = honest_outcomes(self.run, self.result)[0]
+        lines = [
+            *self.troubles,
+            ("in time", in_time_text(metrics, self.scenario.deadline_ns)),
+            ("blocks", _blocks(metrics, lasted_ns)),
+            ("state sync", "" if metrics.get("rejoin_time_ns") is None else _state_sync(metrics)),
+            ("agents", availability_text(self.run, self.result)),
+            *self._groups(outcomes),
+            self._attackers,
+            ("alerts", _alerts(self.run, self.result)),
+            ("network", _network(metrics, lasted_ns)),
+            ("busiest", self._busiest),
+            self._needs,
+            *self._unlimited,
+            *self._evidence(),
+        ]
+        return [line for line in lines if line[1]]
+
+    def _evidence(self) -> Iterator[Line]:
+        """Yield the full explanation of each incident."""
+        for each in self.diagnosis.incidents:
+            yield EVIDENCE, " ".join([f"{each.title}.", *each.sentences])
+
+    def _groups(self, outcomes: Outcomes | None) -> list[Line]:
+        """Return the lines of the groups of requests that honest users sent."""
+        metrics, found = of_honest_users(self.result.metrics), []
+        for group, kinds in GROUPS.items():
+            requests = None if outcomes is None else outcomes.of(*kinds)
+            if text := group_text(metrics, group, self.result.simulated_ns, requests):
+                found.append((group, text))
+        return found
+
+    @property
+    def _busiest(self) -> str:
+        limits = self.diagnosis.limits
+        if limits.limit is not None:
+            return limits.described(limits.limit)
+        return UNRECORDED if limits.busiest is None else limits.busiest.description
+
+    @property
+    def _attackers(self) -> Line:
+        metrics = self.result.metrics
+        is_mixed = "served_in_time_ppm" not in metrics and honest_outcomes(self.run, self.result)[1]
+        return "attackers", _NOT_APART if is_mixed else attackers_text(metrics)
+
+    @property
+    def _needs(self) -> Line:
+        return "machine needs", self.diagnosis.limits.needs
+
+    @property
+    def _unlimited(self) -> list[Line]:
+        return [("unlimited", text) for text in self.diagnosis.limits.unlimited]
+
+
+def headlines(run: Run, scenario: Scenario, result: ReplicateResult) -> list[Line]:
+    """Return all lines of a replicate, given the scenario of its point."""
+    return Headlines(run, scenario, result).in_full()
+
+
+def _blocks(metrics: Metrics, duration_ns: int) -> str:
+    pace = rate_text(metrics.get("blocks_committed"), duration_ns)
+    text = f"{pace} committed, latency {latency_text(metrics, 'block_latency')}"
+    gap_ns = metrics.get("longest_commit_gap_ns")
+    return text if gap_ns is None else f"{text}\nlongest time without a commit: {time_text(gap_ns)}"
+
+
+def _state_sync(metrics: Metrics) -> str:
+    """Return how many validators needed a snapshot, and how long the slowest took to rejoin."""
+    rejoined, behind = metrics["validators_rejoined"], metrics["validators_not_rejoined"]
+    parts = [f"{plural(rejoined or 0, 'validator')} rejoined"]
+    if rejoined:
+        parts[0] += (
+            f" with {SIZE.approximate(metrics['snapshots_bytes'] or 0, DIGITS)} of snapshots"
+        )
+    if behind:
+        parts.append(f"{behind:,} still behind at the end")
+    return f"{', '.join(parts)}\nlongest time to rejoin: {time_text(metrics['rejoin_time_ns'])}"
+
+
+def _alerts(run: Run, result: ReplicateResult) -> str:
+    """Return how many alert rules fired, naming the critical ones; empty if none fired."""
+    fired: list[tuple[str, str]] = []
+    with suppress(RunError):
+        rows = run.table("alerts", point=result.point, replicate=result.replicate)
+        fired = sorted(rows.select("rule", "severity").unique().collect().iter_rows())
+    if not fired:
+        return ""
+    critical = [rule for rule, severity in fired if severity == "critical"]
+    rest = len(critical) - _NAMED_ALERTS
+    named = ", ".join(critical[:_NAMED_ALERTS]) + (f" and {rest} more" if rest > 0 else "")
+    return f"{len(fired)} rule{'s' if len(fired) > 1 else ''} fired; critical: {named or 'none'}"
+
+
+def _network(metrics: Metrics, duration_ns: int) -> str:
+    """Return the mean rate of all bytes between validators, and of those between regions."""
+    sent, across = metrics.get("network_bytes"), metrics.get("cross_region_bytes")
+    if sent is None or across is None or not duration_ns:
+        return UNRECORDED
+    whole, part = (
+        BANDWIDTH.approximate(size * 8 * SECOND_NS // duration_ns, DIGITS)
+        for size in (sent, across)
+    )
+    return f"{whole} between validators" + (f", {part} of it between regions" if across else "")

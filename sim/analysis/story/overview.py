@@ -1,0 +1,202 @@
+"""What `show` prints and what a result's card displays: labelled lines and tables of text."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+
+from sim.analysis.card import Card, TextTable, title_of
+from sim.analysis.directory import directory_lines
+from sim.analysis.formatting import join, percent, plural, quantity, time_text
+from sim.analysis.results import (
+    HEADLINES,
+    PointRow,
+    is_single,
+    metric_of,
+    metrics_asked,
+    overview,
+    plain_name,
+    readable_scenario,
+    results_of,
+    settings_text,
+)
+from sim.analysis.stats.sensitivity import sobol_of
+from sim.analysis.story.answer import answer
+from sim.analysis.story.expectations import verdict_lines
+from sim.analysis.story.headlines import headlines
+from sim.analysis.story.troubles import TROUBLES, study_troubles
+from sim.analysis.sweep_axes import MOST_METRICS
+from sim.monitor.verdict import tally
+from sim.record.folder.runs import Run, RunError, read_result
+from sim.scenario.sections.sweep import Sobol
+
+ENDINGS = {
+    "died": "died",
+    "interrupted": "was interrupted",
+    "failed": "did not finish",
+    "paused": "is paused",
+}
+"""For each state of an incomplete run: the end of a sentence that begins with "the run"."""
+_CARD_POINTS = 12
+_CARD_EVIDENCE = 6
+
+
+def first_headlines(run: Run) -> list[tuple[str, str]]:
+    """Return the headlines of a run's first replicate; none if that cannot be read."""
+    with suppress(RunError):
+        stored, scenario = read_result(run.folder(0, 0)), readable_scenario(run)
+        if stored is not None and scenario is not None:
+            return headlines(run, scenario.points()[0].scenario, stored.result)
+    return []
+
+
+def first_directory_lines(run: Run) -> list[str]:
+    """Return the state of the agent directory in a run's first replicate, if it has one."""
+    stored, scenario = results_of(run).by_place.get((0, 0)), readable_scenario(run)
+    if stored is None or not stored.result.metrics.get("lookups"):
+        return []
+    return directory_lines(run, stored.result, 1 if scenario is None else scenario.record.step_s)
+
+
+def checkpoint_count(run: Run) -> int:
+    """Return the number of replicates that have a checkpoint."""
+    return len(list(run.path.glob("checkpoints/*/world")))
+
+
+def asked_metrics(run: Run) -> Sequence[str]:
+    """Return the first metrics that a run's scenario names, or else a few general ones."""
+    scenario = readable_scenario(run)
+    return HEADLINES if scenario is None else metrics_asked(scenario)[:MOST_METRICS]
+
+
+def default_metrics(run: Run) -> Sequence[str]:
+    """Return `asked_metrics`, followed by general ones if there is room."""
+    return list(dict.fromkeys([*asked_metrics(run), *HEADLINES]))[:MOST_METRICS]
+
+
+def point_table(
+    run: Run,
+    metrics: Sequence[str],
+    confidence: float,
+    most: int,
+    defaults: Callable[[Run], Sequence[str]] = asked_metrics,
+) -> TextTable:
+    """Return a row for each of the first `most` points: settings, verdicts, runs and means.
+
+    Without `metrics` it has those of `defaults(run)` of which any point has a value.
+    """
+    names = [metric_of(name).name for name in metrics or defaults(run)]
+    rows, results = overview(run, names, confidence), results_of(run)
+    if not metrics:
+        names = [name for name in names if any(row.means[name] is not None for row in rows)]
+    notes = []
+    if any(row.replicates > 1 for row in rows):
+        notes.append(f"mean ± half of the {percent(confidence)} interval (Student's t)")
+    if any(row.missing for row in rows):
+        notes.append("(-n): replicates that are not complete")
+    if any(row.unmeasured[name] and row.means[name] for row in rows for name in names):
+        notes.append("[n]: replicates that had a value to measure; the others are left out")
+    if any(results.mark(row.point, name) == "> " for row in rows[:most] for name in names):
+        notes.append(">: a lower bound, because a run ended during a wait")
+    if len(rows) > most:
+        notes.append(f"{plural(len(rows) - most, 'more point')}: see frame(), or show --csv")
+    cells = [
+        [
+            f"{row.point}",
+            settings_text(row.settings),
+            tally([word for word, count in row.verdicts.items() for _ in range(count)]) or "none",
+            f"{row.replicates}" + (f" (-{row.missing})" if row.missing else ""),
+            *(_mean(row, name, results.mark(row.point, name)) for name in names),
+        ]
+        for row in rows[:most]
+    ]
+    heads = ("point", "settings", "verdicts", "runs", *(plain_name(metric_of(n)) for n in names))
+    is_empty = is_single(run) and not results.by_place
+    return TextTable(heads, (), 3) if is_empty else TextTable(heads, cells, 3, notes)
+
+
+def _mean(row: PointRow, name: str, mark: str) -> str:
+    mean = row.means[name]
+    if mean is None:
+        return mark or "-"
+    half = f" ± {quantity(name, mean.half_width)}" if mean.n > 1 else ""
+    count = f" [{mean.n}]" if row.unmeasured[name] else ""
+    return f"{mark}{quantity(name, mean.estimate)}{half}{count}"
+
+
+def left_out(run: Run) -> list[str]:
+    """Return a sentence for each replicate that is in no mean, with the reason."""
+    damaged = sorted(results_of(run).damaged.items())
+    return [f"point {p}, replicate {number} is left out: {why}" for (p, number), why in damaged]
+
+
+def sobol_table(run: Run, metrics: Sequence[str], confidence: float) -> TextTable | None:
+    """Return the Sobol indices of each metric, the most important setting first.
+
+    Returns None if the run has no Sobol sweep.
+    """
+    scenario = readable_scenario(run)
+    if scenario is None or not isinstance(scenario.sweep, Sobol):
+        return None
+    rows, notes = [], []
+    for name in (metric_of(each).name for each in metrics or asked_metrics(run)):
+        try:
+            found = sobol_of(run, name, confidence)
+        except RunError as error:
+            notes.append(f"{name}: {error}")
+            continue
+        for rank, row in enumerate(sorted(found, key=lambda each: -each.total.estimate)):
+            cells = [f"{i.estimate:.2f} ± {i.half_width:.2f}" for i in (row.first, row.total)]
+            rows.append(["" if rank else name, row.path, *cells])
+    notes.append(
+        "share of the metric's variance that a setting explains by itself, and takes part in "
+        f"(Sobol), ± half of the {percent(confidence)} bootstrap interval"
+    )
+    return TextTable(("metric", "setting", "by itself", "in all"), rows, 2, notes)
+
+
+def result_card(run: Run, verdict: str) -> Card:
+    """Return the summary of a run or a study: its answer, troubles, figures and evidence."""
+    scenario, warnings = readable_scenario(run), []
+    if run.state != "complete":
+        remedy = "; sim.resume_study(result.path) finishes it" if run.state in ENDINGS else ""
+        warnings.append((run.state, f"the run {ENDINGS.get(run.state, 'has not ended')}{remedy}"))
+    if "error" in run.manifest:
+        warnings.append(("error", str(run.manifest["error"])))
+    lines, table = [], None
+    if is_single(run):
+        lines = first_headlines(run)
+        warnings += [line for line in lines if line[0] in TROUBLES]
+        lines = [line for line in lines if line[0] not in TROUBLES] + _evidence(run)
+        size = [time_text(each["simulated_ns"]) + " simulated" for each in _first_row(run)]
+    else:
+        with suppress(RunError):
+            warnings += study_troubles(run, scenario) if scenario is not None else []
+        table = sobol_table(run, (), 0.95) or point_table(
+            run, (), 0.95, _CARD_POINTS, default_metrics
+        )
+        size = [plural(len(run.settings), "point"), plural(len(results_of(run).by_place), "run")]
+    digest = f"digest {run.digest[:8]}" if run.digest else ""
+    return Card(
+        title=str(run.manifest["scenario"]["name"]) if scenario is None else title_of(scenario),
+        verdict=verdict,
+        answer=" ".join(answer(run)),
+        warnings=warnings,
+        lines=lines,
+        table=table,
+        footer=join(*size, f"seed {run.manifest['seed']}", digest, by=", "),
+    )
+
+
+def _first_row(run: Run) -> list[dict[str, int]]:
+    with suppress(RunError):
+        return run.table("runs").head(1).collect().to_dicts()
+    return []
+
+
+def _evidence(run: Run) -> list[tuple[str, str]]:
+    """Return (outcome, text) for the lines of a run's verdict, the worst first."""
+    lines = [(line.outcome, f"{line.expectation}: {line.found}") for line in verdict_lines(run)]
+    rest = len(lines) - _CARD_EVIDENCE
+    more = [("", f"{plural(rest, 'more line')} in verdict.lines")] if rest > 0 else []
+    return [*lines[:_CARD_EVIDENCE], *more]

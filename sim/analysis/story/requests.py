@@ -1,0 +1,168 @@
+"""Describe what became of a run's requests: those of honest users first, the attackers' apart.
+
+A transaction is *confirmed* once a quorum has committed it. The word keeps these figures apart from
+the metric `transactions_committed`, which counts a block from its first commit by any validator.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from sim.analysis.formatting import DIGITS, UNRECORDED, rate_text, time_text
+from sim.protocol.units import PPM
+from sim.record.metrics.outcomes import GROUPS, OUTCOMES, RequestCounts, outcome_of
+from sim.scenario.sections.checks import HONEST
+from sim.settings.quantities import SHARE, AtLeast, Between
+
+Metrics = Mapping[str, int | None]
+
+OUTCOME_WORDS = dict(zip(OUTCOMES, OUTCOMES, strict=True)) | {
+    "waiting": "waiting in the network",
+    "held": "held for offline agents",
+}
+SERVED = {
+    "transactions": ("confirmed", "commit_latency"),
+    "messages": ("delivered", "delivery_latency"),
+    "lookups": ("answered", "lookup_latency"),
+    "registrations": ("confirmed", "registration_latency"),
+}
+"""For each group of requests: the verb for a served request, and its latency metric."""
+_TELLING_PPM = 1_000
+"""From this share on, the refused requests that a latency leaves out are named beside it."""
+
+
+def of_honest_users(metrics: Metrics) -> dict[str, int | None]:
+    """Return the metrics with the honest users' values under the plain names, where recorded."""
+    honest = {
+        name.removeprefix(HONEST): metrics[name] for name in metrics if name.startswith(HONEST)
+    }
+    return {**metrics, **honest}
+
+
+def by_attackers(metrics: Metrics, name: str) -> int:
+    """Return the part of a count of requests that attacks sent; 0 if that was not recorded."""
+    whole, honest = metrics.get(name), metrics.get(HONEST + name)
+    return 0 if whole is None or honest is None else whole - honest
+
+
+def share_text(share_ppm: int) -> str:
+    """Format a share with three digits. It never rounds to 0 % or to 100 %."""
+    if isinstance(share_ppm, Between):
+        return " to ".join(dict.fromkeys(map(share_text, (int(share_ppm), share_ppm.most))))
+    if 0 < share_ppm < 100:
+        return "< 0.01 %"
+    if 999_000 < share_ppm < PPM:
+        return "> 99.9 %"
+    text = SHARE.approximate(share_ppm, DIGITS)
+    return f"at least {text}" if isinstance(share_ppm, AtLeast) and share_ppm < PPM else text
+
+
+def counted(count: int, offered: int) -> str:
+    """Format a count with its share of all offered: `1,200 (3 %)`."""
+    return f"{count:,} ({share_text(max(count * PPM // offered, min(count, 1)))})"
+
+
+def latency_text(metrics: Metrics, name: str) -> str:
+    """Format the median and the 99th percentile of a latency."""
+    if metrics.get(f"{name}_p50_ns", 0) is None:
+        return "unknown: none ended"
+    return ", ".join(f"{p} {time_text(metrics.get(f'{name}_{p}_ns'))}" for p in ("p50", "p99"))
+
+
+def in_time_shares(metrics: Metrics) -> dict[str, int]:
+    """Return the share of each group's honest requests that was served in time, where recorded."""
+    shares = {group: metrics.get(f"{group}_served_in_time_ppm") for group in GROUPS}
+    return {group: share for group, share in shares.items() if share is not None}
+
+
+def in_time_text(metrics: Metrics, deadline_ns: int, most: int = len(GROUPS)) -> str:
+    """Return the shares served in time of the `most` worst groups; empty if not recorded."""
+    every = in_time_shares(metrics)
+    worst = sorted(every, key=every.__getitem__)[:most]
+    shares = [(group, share) for group, share in every.items() if group in worst]
+    named = ", ".join(f"{group} {share_text(share)}" for group, share in shares)
+    return named and f"within {time_text(deadline_ns)}: {named}"
+
+
+def attackers_text(metrics: Metrics) -> str:
+    """Return a line for each group of requests that attacks sent; empty if they sent none."""
+    return "\n".join(
+        f"sent {offered:,} {group} ({by_attackers(metrics, f'{group}_served'):,} "
+        f"{SERVED[group][0]}), not counted above"
+        for group in GROUPS
+        if (offered := by_attackers(metrics, f"{group}_offered"))
+    )
+
+
+def group_text(
+    metrics: Metrics, group: str, duration_ns: int, requests: RequestCounts | None
+) -> str:
+    """Return the rate and latency of a group, then its outcomes; empty if none was offered."""
+    if f"{group}_served" not in metrics:
+        was_used = metrics.get(f"{group}_offered", metrics.get(f"{group}_committed"))
+        return _of_earlier_release(metrics, group, duration_ns) if was_used else ""
+    if not metrics[f"{group}_offered"]:
+        return ""
+    return "\n".join([_served(metrics, group, duration_ns), *_counts(metrics, group, requests)])
+
+
+def _served(metrics: Metrics, group: str, duration_ns: int) -> str:
+    """Return the rate and latency of a group of requests, with the refused share beside it."""
+    word, latency = SERVED[group]
+    text = f"{rate_text(metrics[f'{group}_served'], duration_ns)} {word}"
+    if metrics[f"{latency}_p50_ns"] is not None:
+        which = "latency by id" if group == "lookups" else "latency"
+        text += f", {which} {latency_text(metrics, latency)}"
+    if (share_ppm := metrics[f"{group}_refused_share_ppm"] or 0) >= _TELLING_PPM:
+        text += f", without the {share_text(share_ppm)} refused"
+    waiting_ppm = (metrics[f"{group}_waiting"] or 0) * PPM // (metrics[f"{group}_offered"] or 1)
+    if waiting_ppm >= PPM // 4:
+        text += f"; {share_text(waiting_ppm)} still wait"
+    released = metrics["messages_released"] or 0
+    if group == "messages" and released * 100 > (metrics["messages_served"] or 0):
+        text += f"\nthe latency includes the time for which {released:,} were held"
+    return text
+
+
+def _counts(metrics: Metrics, group: str, requests: RequestCounts | None) -> list[str]:
+    """Return a line for what was offered and served, and one for each other outcome that occurs."""
+    offered = metrics[f"{group}_offered"] or 0
+    served = counted(metrics[f"{group}_served"] or 0, offered)
+    lines = [f"of {offered:,} offered: {served} {SERVED[group][0]}"]
+    for outcome in OUTCOMES[1:]:
+        if count := metrics.get(f"{group}_{outcome}"):
+            note = _will_expire(metrics) if outcome == "held" else _reason(requests, outcome)
+            lines.append(f"{counted(count, offered)} {OUTCOME_WORDS[outcome]}{note}")
+    return lines
+
+
+def _will_expire(metrics: Metrics) -> str:
+    expiring = metrics.get("messages_expiring")
+    if expiring is None:
+        return ""
+    return f"; {expiring:,} of them will expire" if expiring else "; none will expire"
+
+
+def _reason(requests: RequestCounts | None, outcome: str) -> str:
+    """Return the commonest reason for which requests were dropped with an outcome."""
+    dropped = {} if requests is None else requests.dropped
+    counts = sorted((int(n.sum()), why) for why, n in dropped.items() if outcome_of(why) == outcome)
+    if not counts or counts[-1][1] == outcome:
+        return ""
+    most, reason = counts[-1]
+    return f": {reason}" if len(counts) == 1 else f", most often {reason} ({most:,})"
+
+
+def _of_earlier_release(metrics: Metrics, group: str, duration_ns: int) -> str:
+    """Describe transactions or messages of an older run, which has no separate outcomes."""
+    word, latency = "committed" if group == "transactions" else "delivered", SERVED[group][1]
+    pace = rate_text(metrics.get(f"{group}_{word}"), duration_ns)
+    share_ppm = metrics.get(latency.replace("latency", "share_ppm"))
+    share = f"share {UNRECORDED}" if share_ppm is None else share_text(share_ppm)
+    counts = (metrics.get(f"{group}_{state}") for state in ("offered", "pending"))
+    offered, pending = (UNRECORDED if count is None else f"{count:,}" for count in counts)
+    rest = "waiting or held for offline agents" if group == "messages" else "waiting"
+    return (
+        f"{pace} {word} ({share}), latency {latency_text(metrics, latency)}\n"
+        f"offered: {offered}, {rest} at the end: {pending}"
+    )

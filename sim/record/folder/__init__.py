@@ -1,0 +1,1 @@
+"""Write, lock, sign, read and compare the folders of runs."""

@@ -1,0 +1,84 @@
+"""Copy a scenario's input files into its run, sign them, and detect later changes to them."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import os
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+from typing import Any
+
+from sim.record.folder.signatures import is_signed, signature
+from sim.record.folder.store import whole_file
+from sim.settings.own import COPIES
+
+
+def keep(folder: Path, files: Mapping[str, tuple[Path, bytes]]) -> dict[str, dict[str, str]]:
+    """Copy files into a run's folder, and return their entry for the manifest.
+
+    The entry gives each file's digest, and the path of its original relative to the run's folder.
+    """
+    entry = {}
+    for name, (origin, content) in files.items():
+        copy = folder / COPIES / name
+        copy.parent.mkdir(parents=True, exist_ok=True)
+        with whole_file(copy) as temporary:
+            temporary.write_bytes(content)
+        path = Path(os.path.relpath(origin.resolve(), folder.resolve())).as_posix()
+        entry[name] = {"sha256": hashlib.sha256(content).hexdigest(), "path": path}
+    return entry
+
+
+def seal(folder: Path, manifest: Mapping[str, Any]) -> dict[str, str]:
+    """Return two entries to add to a run's manifest: a signature, and a hash of the folder's path.
+
+    The signature is made with this user's secret key, and `is_made_here` checks it. The hash shows
+    later whether the run has been moved or copied.
+    """
+    return {"own_signature": signature(_signed(manifest)), "own_place": _place(folder)}
+
+
+def is_made_here(manifest: Mapping[str, Any]) -> bool:
+    """Return whether a run's manifest carries this user's signature.
+
+    The signature covers the manifest's entries for the scenario and for the input files that were
+    copied into the run, so it no longer matches if somebody has changed those entries.
+    """
+    return is_signed(_signed(manifest), manifest.get("own_signature"))
+
+
+def _signed(manifest: Mapping[str, Any]) -> bytes:
+    return json.dumps([manifest["scenario"], manifest.get("own")], sort_keys=True).encode()
+
+
+def _place(folder: Path) -> str:
+    return hashlib.sha256(os.fsencode(folder.resolve())).hexdigest()[:16]
+
+
+def damaged_copies(folder: Path, manifest: Mapping[str, Any]) -> Iterator[str]:
+    """Yield a sentence for each copy that is missing or does not have its digest."""
+    for name, entry in manifest.get("own", {}).items():
+        copy = folder / COPIES / name
+        if not copy.is_file() or hashlib.sha256(copy.read_bytes()).hexdigest() != entry["sha256"]:
+            yield f"{copy} is not the file that the run has used"
+
+
+def changed_originals(folder: Path, manifest: Mapping[str, Any]) -> Iterator[str]:
+    """Yield a sentence for each Python file that its author has edited since the run.
+
+    The author probably expects the new code to run. A run that was moved or copied has no
+    originals, and data files are always taken from their copies.
+    """
+    if manifest.get("own_place", _place(folder)) != _place(folder):
+        return
+    for name, entry in manifest.get("own", {}).items():
+        copy, origin = folder / COPIES / name, (folder / entry["path"]).resolve()
+        is_there = name.endswith(".py") and origin.is_file()
+        if is_there and hashlib.sha256(origin.read_bytes()).hexdigest() != entry["sha256"]:
+            yield f"{os.path.relpath(origin)} has changed since the run, which used {copy}"
+
+
+def changes(folder: Path, manifest: Mapping[str, Any]) -> list[str]:
+    """Return the damaged copies of a run, and the originals that have changed, as sentences."""
+    return [*damaged_copies(folder, manifest), *changed_originals(folder, manifest)]

@@ -1,0 +1,689 @@
+"""Write, resume and read run directories, which have this layout.
+
+    <root>/<scenario>/<UTC>-<digest>/
+        manifest.json      written at the start; its state is `running`, then one of `_STATES`
+        RUNNING            the lock of the process that writes the run; see `locks.py`
+        scenario.yaml      the resolved scenario
+        [point=NNN/]replicate=NNN/<table>.parquet
+        runs.parquet, summary.json
+        DONE               written last; holds the state and the digest
+
+If the manifest says `running` and no process holds RUNNING, the process died. Directories are never
+overwritten, and nothing in them contains an absolute path.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import os
+import re
+import shutil
+import time
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Any
+
+import polars as pl
+
+from sim.record import machine
+from sim.record.folder import own_files
+from sim.record.folder.locks import LockHeld, RunLock, lock_is_held
+from sim.record.folder.naming import folder_name, fresh_folder, is_text, point_latest
+from sim.record.folder.store import write_frame, write_json, write_text
+from sim.record.forks import refuse_broken_fork
+from sim.record.tables.columns import frame_of
+from sim.record.tables.definitions import DETAILS, TABLES, TableDefinition, table_of
+from sim.record.tables.digests import TableDigest, canonical, replicate_digest, run_digest
+from sim.record.tables.recorder import PARTS, Window
+from sim.scenario.loading.run_folders import LATEST, pinned
+from sim.settings.quantities import AtLeast, Between
+
+SCHEMA = "creto-sim-run/1"
+_STATES = ("complete", "paused", "interrupted", "failed")
+_ENDINGS = ("verdict", "digest", "digests", "finished_utc", "error")
+"""Keys that the manifest gets when the run ends."""
+_LATER = ("ending", "slashes")
+"""Tables added after the first release. Every later run lists `ending` in its manifest."""
+_ABSOLUTE = re.compile(r"(?<![\w.:/])(?:[A-Za-z]:)?[/\\](?:[^\s/\\'\"=:,]+[/\\])+")
+
+
+class RunError(Exception):
+    """A run directory cannot be used. The message says why."""
+
+
+class NotRecorded(RunError):
+    """A run lacks a table, because its detail level or the version that made it did not keep it."""
+
+
+@dataclass(frozen=True, slots=True)
+class ReplicateResult:
+    """The result of one replicate of one point. `Run.verdict` lists the possible verdicts."""
+
+    point: int
+    replicate: int
+    state: str
+    verdict: str
+    simulated_ns: int
+    tables: Mapping[str, TableDigest]
+    metrics: Mapping[str, int | None] = field(default_factory=dict)
+    evidence: Sequence[str] = ()
+    wall_ns: int = 0
+    cpu_ns: int = 0
+    peak_memory_bytes: int = 0
+
+    @property
+    def digest(self) -> str:
+        return replicate_digest({name: table.digest for name, table in self.tables.items()})
+
+
+def portable(text: str) -> str:
+    """Return a text as valid UTF-8, with absolute paths shortened to their last component."""
+    # In a locale that is not UTF-8, Python decodes non-ASCII bytes of file names as surrogates.
+    return _ABSOLUTE.sub("", text.encode("utf-8", "surrogateescape").decode("utf-8", "replace"))
+
+
+RESULT = "result.json"
+"""The file with a replicate's result. It is written last, so it marks the replicate as complete."""
+_RESULT_SCHEMA = "creto-sim-result/1"
+_FIGURES = ("point", "replicate", "simulated_ns", "wall_ns", "cpu_ns", "peak_memory_bytes")
+_WORDS = ("state", "verdict")
+
+
+@dataclass(frozen=True, slots=True)
+class StoredResult:
+    """The content of `result.json`.
+
+    `lines` holds the verdict's lines as (expectation, outcome, found). `identity` names the
+    scenario, point and replicate, so that a resumed study knows which replicates it may keep.
+    """
+
+    result: ReplicateResult
+    lines: tuple[tuple[str, str, str], ...]
+    identity: str
+
+
+def write_result(
+    folder: Path, result: ReplicateResult, lines: Sequence[tuple[str, str, str]], identity: str
+) -> None:
+    """Write the result of the replicate in `folder` atomically."""
+    value: dict[str, Any] = {name: getattr(result, name) for name in _FIGURES + _WORDS}
+    value |= {
+        "schema": _RESULT_SCHEMA,
+        "identity": identity,
+        "digest": result.digest,
+        **_stored(result.metrics),
+        "evidence": [portable(line) for line in result.evidence],
+        "lines": [[portable(word) for word in line] for line in lines],
+        "tables": {name: table._asdict() for name, table in result.tables.items()},
+    }
+    write_json(folder / RESULT, value)
+
+
+def _stored(metrics: Mapping[str, int | None]) -> dict[str, Any]:
+    """Return metrics in their JSON form, with the names of those that are only lower bounds."""
+    open_ended = [name for name, value in metrics.items() if isinstance(value, AtLeast)]
+    most = {name: value.most for name, value in metrics.items() if isinstance(value, Between)}
+    return {"metrics": dict(metrics), "at_least": open_ended} | ({"at_most": most} if most else {})
+
+
+def restored_metrics(value: Mapping[str, Any]) -> dict[str, int | None]:
+    """Return the metrics of an entry in `result.json` or `summary.json`.
+
+    Lower bounds are returned as `AtLeast`. Runs stored by earlier releases may not mark any.
+    """
+    open_ended = {name: AtLeast(value["metrics"][name]) for name in value.get("at_least", ())}
+    ranges = {n: Between(open_ended[n], most) for n, most in value.get("at_most", {}).items()}
+    return with_open_gap({**value["metrics"], **open_ended, **ranges})
+
+
+def with_open_gap(metrics: dict[str, int | None]) -> dict[str, int | None]:
+    """Mark the longest commit gap of a halted or stalled chain as a lower bound."""
+    gap_ns = metrics.get("longest_commit_gap_ns")
+    stops = (metrics.get(f"{state}_since_ns") for state in ("halted", "stalled"))
+    if gap_ns is None or all(since_ns is None for since_ns in stops):
+        return metrics
+    return metrics | {"longest_commit_gap_ns": AtLeast(gap_ns)}
+
+
+def read_result(folder: Path) -> StoredResult | None:
+    """Return the result of the replicate in `folder`, or None if the replicate is not complete.
+
+    Raises RunError if another version wrote it, or if its digest does not match its tables.
+    """
+    path = folder / RESULT
+    name = "/".join(path.parts[-3:])
+    try:
+        value = json.loads(path.read_text(encoding="utf-8"))
+    except FileNotFoundError:
+        return None
+    except ValueError as error:
+        raise RunError(f"{name}: not JSON: {error}") from None
+    schema = value.get("schema") if isinstance(value, dict) else None
+    if schema != _RESULT_SCHEMA:
+        raise RunError(f"{name}: schema {schema!r}; this version reads {_RESULT_SCHEMA!r}")
+    try:
+        fields: dict[str, Any] = {key: int(value[key]) for key in _FIGURES}
+        fields |= {key: str(value[key]) for key in _WORDS}
+        result = ReplicateResult(
+            **fields,
+            metrics=restored_metrics(value),
+            evidence=tuple(value["evidence"]),
+            tables={key: TableDigest(**table) for key, table in value["tables"].items()},
+        )
+        lines = tuple((str(a), str(b), str(c)) for a, b, c in value["lines"])
+        identity, digest = str(value["identity"]), value["digest"]
+    except (KeyError, TypeError, ValueError, AttributeError) as error:
+        raise RunError(f"{name}: damaged: {type(error).__name__}: {error}") from None
+    if digest != result.digest:
+        raise RunError(f"{name}: damaged: its digest does not match those of its tables")
+    return StoredResult(result, lines, identity)
+
+
+def replicate_folder(point: int | None, replicate: int) -> Path:
+    """Return the folder of a replicate inside a run; `point` is None without a sweep."""
+    leaf = Path(f"replicate={replicate:03d}")
+    return leaf if point is None else Path(f"point={point:03d}") / leaf
+
+
+def _stamp(time: datetime) -> str:
+    return f"{time:%Y-%m-%dT%H:%M:%SZ}"
+
+
+class RunWriter:
+    """Writes one run directory. Use `RunWriter.start` or `RunWriter.resume` to make one."""
+
+    def __init__(self, path: Path, manifest: dict[str, Any], lock: RunLock) -> None:
+        self.path = path
+        self._manifest = manifest
+        self._lock = lock
+        self._results: list[ReplicateResult] = []
+        self._wall_start_ns = time.monotonic_ns()
+        self._cpu_start_ns = machine.cpu_time_ns()
+        # `latest` must not point to a replay, nor be created next to a copy that is resumed.
+        is_copy = "resumed_utc" in manifest and not path.with_name(LATEST).is_symlink()
+        if "replay" not in manifest and not is_copy:
+            point_latest(path)
+
+    @classmethod
+    def start(
+        cls,
+        root: Path,
+        *,
+        scenario_name: str,
+        scenario_text: str,
+        scenario_digest: str,
+        seed: int,
+        detail: str,
+        command: Sequence[str],
+        points: int | None = None,
+        replicates: int = 1,
+        settings: Sequence[Sequence[tuple[str, str]]] = (),
+        window: Window | None = None,
+        replay: Mapping[str, Any] | None = None,
+        own: Mapping[str, tuple[Path, bytes]] | None = None,
+    ) -> RunWriter:
+        """Make the directory and its manifest, before the run begins.
+
+        - `points` is the number of points of a sweep, or None without a sweep.
+        - `settings` holds the (path, value) pairs that each point sets.
+        - `window` is the part of the run that is recorded in more detail.
+        - `replay` says which time window of which run this run repeats.
+
+        Raises OSError if `root` cannot be written, and RunError if its name is not valid UTF-8.
+        """
+        if detail not in DETAILS:
+            raise ValueError(f"detail is one of {list(DETAILS)}, not {detail!r}")
+        if not is_text(root):
+            raise RunError(
+                f"{root}: Parquet files need a folder whose name is UTF-8; use another folder, or "
+                "set PYTHONUTF8=1 where the locale is not UTF-8"
+            )
+        started = datetime.now(UTC)
+        name = folder_name(scenario_name)
+        stem = f"{started:%Y%m%dT%H%M%SZ}-{scenario_digest[:8]}"
+        path = fresh_folder(root if replay else root / name, stem)
+        manifest = {
+            "schema": SCHEMA,
+            "state": "running",
+            "scenario": {"name": name, "digest": scenario_digest},
+            "seed": seed,
+            "detail": detail,
+            "points": points,
+            "replicates": replicates,
+            "settings": [[[path, portable(text)] for path, text in point] for point in settings],
+            "command": [portable(argument) for argument in command],
+            "started_utc": _stamp(started),
+            "versions": machine.versions(),
+            "platform": machine.platform_facts(),
+        }
+        if window is not None:
+            manifest["window"] = window._asdict()
+        if replay is not None:
+            manifest["replay"] = dict(replay)
+        with contextlib.ExitStack() as undo:
+            # Nothing has run yet, so an error leaves no directory rather than half of one.
+            undo.callback(shutil.rmtree, path, ignore_errors=True)
+            lock = RunLock(path / "RUNNING")
+            undo.callback(lock.release)
+            if own:
+                manifest["own"] = own_files.keep(path, own)
+                manifest |= own_files.seal(path, manifest)
+            # The manifest comes last: a directory that has one can be resumed.
+            write_text(path / "scenario.yaml", scenario_text)
+            write_json(path / "manifest.json", manifest)
+            undo.pop_all()
+        return cls(path, manifest, lock)
+
+    @classmethod
+    def resume(cls, run: Run) -> RunWriter:
+        """Continue the directory of a run that is paused, dead, failed or interrupted.
+
+        Raises RunError if a process still works on it, if it is complete, or if other versions
+        made it, because old and new replicates would then not belong to one run.
+        """
+        check_resumable(run)
+        try:
+            lock = RunLock(run.path / "RUNNING")
+        except LockHeld as holder:
+            raise RunError(
+                f"{run.path.name}: the run is running; there is nothing to resume while {holder} "
+                "works on it"
+            ) from None
+        try:
+            run = open_run(run.path)  # Another process may have finished it before we had the lock.
+            check_resumable(run)
+            manifest = {k: v for k, v in run.manifest.items() if k not in _ENDINGS}
+            resumed = [*run.manifest.get("resumed_utc", ()), _stamp(datetime.now(UTC))]
+            manifest |= {"state": "running", "resumed_utc": resumed}
+            (run.path / "DONE").unlink(missing_ok=True)
+            write_json(run.path / "manifest.json", manifest)
+        except BaseException:
+            lock.release()
+            raise
+        return cls(run.path, manifest, lock)
+
+    def check_lock(self) -> None:
+        """Raise RunError if this process has lost its lock. The check is cheap to repeat."""
+        if self._lock.lost:
+            raise RunError(
+                f"{self.path.name}: another process has taken this run over, or its folder was "
+                "removed; this process stops without finishing it"
+            )
+
+    def mark_collected(self) -> None:
+        """State in the manifest that the run holds the records of real validators."""
+        self._manifest["collected"] = True
+
+    def replicate_path(self, point: int, replicate: int) -> Path:
+        """Return the folder of a replicate, which the replicate's recorder creates."""
+        return Run(self.path, self._manifest).folder(point, replicate)
+
+    def add(self, result: ReplicateResult) -> None:
+        """Add the result of a replicate."""
+        self._results.append(result)
+
+    def finish(
+        self,
+        state: str,
+        *,
+        summary: Mapping[str, Any] | None = None,
+        verdict: str = "inconclusive",
+        error: BaseException | str | None = None,
+    ) -> str:
+        """Write runs.parquet, summary.json, the manifest and DONE; return the run's digest.
+
+        `state` is complete, paused, interrupted or failed. After a failure the manifest is written
+        first, and files for which a full disk has no room are left out. An OSError in another state
+        marks the run as failed and is raised. Raises RunError, and writes nothing, if another
+        process has taken the run over.
+        """
+        if state not in _STATES:
+            raise ValueError(f"state is one of {list(_STATES)}, not {state!r}")
+        results = self._results
+        results.sort(key=lambda r: (r.point, r.replicate))
+        total = run_digest((r.point, r.replicate, r.digest) for r in results)
+        self._manifest |= {
+            "state": state,
+            "verdict": verdict,
+            "digest": total,
+            "digests": [
+                {
+                    "point": r.point,
+                    "replicate": r.replicate,
+                    "digest": r.digest,
+                    "tables": {name: table._asdict() for name, table in r.tables.items()},
+                }
+                for r in results
+            ],
+            "finished_utc": _stamp(datetime.now(UTC)),
+            "wall_ns": time.monotonic_ns() - self._wall_start_ns,
+            "cpu_ns": machine.cpu_time_ns() - self._cpu_start_ns,
+            "peak_memory_bytes": max(
+                [machine.peak_memory_bytes(), *(r.peak_memory_bytes for r in self._results)]
+            ),
+        }
+        if error is not None:
+            kind = "" if isinstance(error, str) else f"{type(error).__name__}: "
+            self._manifest["error"] = portable(f"{kind}{error}")
+        whole = {**(summary or {}), "verdict": verdict}
+        try:
+            self._lock.verify()
+            self.check_lock()
+            if state == "failed":
+                self._write_failure(total, whole)
+            else:
+                self._write_ending(state, total, whole)
+        finally:
+            self._lock.release()
+        return total
+
+    def _write_ending(self, state: str, total: str, summary: Mapping[str, Any]) -> None:
+        try:
+            self._write_results(summary)
+            write_json(self.path / "manifest.json", self._manifest)
+            write_text(self.path / "DONE", f"{state} {total}\n")
+        except OSError as full:
+            error = portable(f"{type(full).__name__}: {full}")
+            self._manifest |= {"state": "failed", "verdict": "inconclusive", "error": error}
+            self._write_failure(total, summary)
+            raise
+
+    def _write_failure(self, total: str, summary: Mapping[str, Any]) -> None:
+        # The disk may be full: free the space of RUNNING, write the error, then what still fits.
+        self._lock.free_ballast()
+        write_json(self.path / "manifest.json", self._manifest)
+        with contextlib.suppress(Exception):
+            self._write_results(summary)
+            write_text(self.path / "DONE", f"failed {total}\n")
+
+    def _write_results(self, summary: Mapping[str, Any]) -> None:
+        table, seed = TABLES["runs"], self._manifest["seed"]
+        columns = {name: [getattr(r, name, seed) for r in self._results] for name in table.names}
+        columns["verdict"] = [word.replace(" ", "_") for word in columns["verdict"]]
+        write_frame(self.path / "runs.parquet", frame_of(table, columns, {}))
+        replicates = [
+            {
+                "point": r.point,
+                "replicate": r.replicate,
+                "verdict": r.verdict,
+                **_stored(r.metrics),
+                "evidence": [portable(line) for line in r.evidence],
+            }
+            for r in self._results
+        ]
+        write_json(self.path / "summary.json", {**summary, "replicates": replicates})
+
+
+@dataclass(frozen=True, slots=True)
+class Run:
+    """A stored run, which may have finished, still be running, or have died."""
+
+    path: Path
+    manifest: Mapping[str, Any]
+    _listed: dict[tuple[int, int], Mapping[str, Any]] = field(
+        default_factory=dict, init=False, repr=False, compare=False
+    )
+    """The manifest's tables by (point, replicate), filled when the first table is read."""
+
+    @property
+    def state(self) -> str:
+        """The state: complete, paused, interrupted, failed, running or died."""
+        stated = str(self.manifest["state"])
+        if stated == "failed" or (self.path / "DONE").exists():
+            return stated
+        return "running" if lock_is_held(self.path / "RUNNING") else "died"
+
+    @property
+    def standing(self) -> str:
+        """The state as the end of a sentence that begins with "the run"."""
+        return "has died" if self.state == "died" else f"is {self.state}"
+
+    @property
+    def detail(self) -> str:
+        return str(self.manifest["detail"])
+
+    @property
+    def window(self) -> Window | None:
+        """The part of the run that was recorded in more detail, if there is one."""
+        stated = self.manifest.get("window")
+        return None if stated is None else Window(**stated)
+
+    def _keeps(self, table: TableDefinition) -> bool:
+        return table.kept_at(self.detail, self.window and self.window.detail)
+
+    def _predates(self, name: str) -> bool:
+        """Return True if the version that made this run did not have the table yet."""
+        listed = (entry["tables"] for entry in self.manifest.get("digests", ()))
+        # One version makes all replicates of a run, so the first that has tables decides.
+        return name in _LATER and next(("ending" not in t for t in listed if "blocks" in t), False)
+
+    @property
+    def replay_of(self) -> Mapping[str, Any] | None:
+        """The origin of a replay, or None if this run is not a replay.
+
+        The keys are `run` (the original's directory name), `point`, `replicate`, `from_ns`, `to_ns`
+        and `end_ns`.
+        """
+        return self.manifest.get("replay")
+
+    @property
+    def is_collected(self) -> bool:
+        """Whether the run was collected from the records of real validators, and not simulated."""
+        return bool(self.manifest.get("collected"))
+
+    @property
+    def settings(self) -> tuple[tuple[tuple[str, str], ...], ...]:
+        """The (path, value) pairs that each point sets, or one empty tuple without a sweep."""
+        stated = self.manifest.get("settings") or [[]]
+        return tuple(tuple((str(k), str(v)) for k, v in point) for point in stated)
+
+    def folder(self, point: int, replicate: int) -> Path:
+        """Return the folder of a replicate's tables."""
+        swept = self.manifest.get("points") is not None
+        return self.path / replicate_folder(point if swept else None, replicate)
+
+    @property
+    def digest(self) -> str | None:
+        """The digest over all replicates, or None before the run has ended."""
+        value = self.manifest.get("digest")
+        return None if value is None else str(value)
+
+    @property
+    def verdict(self) -> str:
+        """The verdict of the worst point: met, violated, missed, not tested or inconclusive."""
+        stated = str(self.manifest.get("verdict", "inconclusive"))
+        # Earlier releases stored `met` for a study that was interrupted between two replicates.
+        return "inconclusive" if stated == "met" and self.state != "complete" else stated
+
+    @property
+    def scenario_text(self) -> str:
+        """The resolved scenario as YAML."""
+        return (self.path / "scenario.yaml").read_text(encoding="utf-8")
+
+    @property
+    def summary(self) -> dict[str, Any]:
+        """The content of summary.json. Raises RunError before the run has ended."""
+        try:
+            text = (self.path / "summary.json").read_text(encoding="utf-8")
+        except FileNotFoundError:
+            raise RunError(f"{self.path.name}: no summary yet, the run {self.standing}") from None
+        value: dict[str, Any] = json.loads(text)
+        return value
+
+    def replicates(self) -> tuple[tuple[int, int], ...]:
+        """Return the sorted (point, replicate) pairs that have a folder.
+
+        A run without a sweep has only point 0.
+        """
+        found = []
+        # A `**` pattern would race with a running study, which adds and removes temporary folders.
+        folders = [*self.path.glob("replicate=*"), *self.path.glob("point=*/replicate=*")]
+        for folder in folders:
+            point = folder.parent.name.removeprefix("point=") if folder.parent != self.path else "0"
+            found.append((int(point), int(folder.name.removeprefix("replicate="))))
+        return tuple(sorted(found))
+
+    def _places(self, point: int | None, replicate: int | None) -> list[tuple[int, int]]:
+        """Return the (point, replicate) pairs that match the arguments. None matches everything.
+
+        A named point of a sweep is found without listing the other points.
+        """
+        if point is None or self.manifest.get("points") is None:
+            places = list(self.replicates())
+        elif replicate is not None:
+            places = [(point, replicate)] if self.folder(point, replicate).exists() else []
+        else:
+            folders = self.folder(point, 0).parent.glob("replicate=*")
+            places = sorted((point, int(f.name.removeprefix("replicate="))) for f in folders)
+        return [(p, r) for p, r in places if point in (None, p) and replicate in (None, r)]
+
+    def _stated(self, name: str, point: int, replicate: int) -> TableDigest | None:
+        """Return the manifest's row count and digest for one table of one replicate."""
+        if not self._listed:
+            entries = self.manifest.get("digests", ())
+            self._listed.update({(e["point"], e["replicate"]): e["tables"] for e in entries})
+        stated = self._listed.get((point, replicate), {}).get(name)
+        return None if stated is None else TableDigest(**stated)
+
+    def digests(self) -> dict[tuple[int, int, str], TableDigest]:
+        """Return the manifest's row counts and digests, by (point, replicate, table)."""
+        return {
+            (entry["point"], entry["replicate"], name): TableDigest(**table)
+            for entry in self.manifest.get("digests", [])
+            for name, table in entry["tables"].items()
+        }
+
+    def tables(self) -> tuple[str, ...]:
+        """Return the names of the run's tables, including those recorded only in its window."""
+        return tuple(
+            name
+            for name, table in TABLES.items()
+            if self._keeps(table) and not self._predates(name)
+        )
+
+    def table(
+        self, name: str, *, point: int | None = None, replicate: int | None = None
+    ) -> pl.LazyFrame:
+        """Return a table lazily, with columns `point` and `replicate` before its own.
+
+        It covers all points and replicates unless one is named. For a run that died, it has the
+        rows that were flushed. Raises RunError if the table was not recorded or its file is
+        missing, so an empty table always means that nothing happened.
+        """
+        refuse_broken_fork()
+        table = table_of(name)
+        if not self._keeps(table):
+            raise NotRecorded(
+                f"table {name!r} needs detail {table.detail!r} or higher; "
+                f"this run was recorded with {self.detail!r}: run it with --detail {table.detail}"
+            )
+        if self._predates(name):
+            raise NotRecorded(
+                f"table {name!r} was not recorded: an earlier version made this run; run it again"
+            )
+        if name == "runs":
+            return self._runs(point, replicate)
+        schema = {"point": pl.Int64, "replicate": pl.Int64, **table.schema}
+        frames = [pl.LazyFrame(schema=schema)]
+        for p, r in self._places(point, replicate):
+            rows = self._rows(name, p, r, self._stated(name, p, r))
+            if rows is not None:
+                place = [pl.lit(p, pl.Int64).alias("point"), pl.lit(r, pl.Int64).alias("replicate")]
+                frames.append(_with_newer_words(rows, table).select(*place, *table.names))
+        return pl.concat(frames)
+
+    def _runs(self, point: int | None, replicate: int | None) -> pl.LazyFrame:
+        path = self.path / "runs.parquet"
+        if not path.exists():
+            raise RunError(f"{self.path.name}: no runs.parquet yet, the run {self.standing}")
+        rows = _scan(path)
+        if point is not None:
+            rows = rows.filter(pl.col("point") == point)
+        return rows if replicate is None else rows.filter(pl.col("replicate") == replicate)
+
+    def _rows(
+        self, name: str, point: int, replicate: int, stated: TableDigest | None
+    ) -> pl.LazyFrame | None:
+        folder = self.folder(point, replicate)
+        whole = folder / f"{name}.parquet"
+        if whole.is_dir():
+            return pl.concat([_scan(path) for path in sorted(whole.glob("*.parquet"))])
+        if whole.exists():
+            return _scan(whole)
+        parts = sorted((folder / PARTS).glob(f"{name}-*.parquet"))
+        if parts:
+            return canonical(table_of(name), pl.concat([_scan(path) for path in parts])).lazy()
+        if stated is not None and stated.rows:
+            raise RunError(
+                f"{self.path.name}: table {name!r} had {stated.rows:,} rows, but {folder.name} "
+                "lacks its file; run the scenario again"
+            )
+        return None
+
+
+def check_resumable(run: Run) -> None:
+    """Raise RunError for a replay, a complete run, and a run that other versions made."""
+    name = run.path.name
+    if run.replay_of is not None:
+        raise RunError(f"{name}: a replay cannot be resumed; replay the original run again")
+    if run.state == "complete":
+        raise RunError(f"{name}: the run is complete; there is nothing to resume")
+    if other := machine.changed_versions(run.manifest["versions"]):
+        raise RunError(
+            f"{name}: made with another version of {', '.join(other)}; its results stay "
+            "readable. Install the same versions to finish it, or start a new run"
+        )
+
+
+def _with_newer_words(rows: pl.LazyFrame, table: TableDefinition) -> pl.LazyFrame:
+    """Return stored rows with the current enum types, which may have gained values since."""
+    enums = [column for column in table.columns if column.values]
+    stored = rows.collect_schema() if enums else pl.Schema()
+    older = [column for column in enums if stored[column.name] != column.storage]
+    return rows.with_columns(pl.col(c.name).cast(pl.String).cast(c.storage) for c in older)
+
+
+_PARQUET = b"PAR1"
+"""The first and last four bytes of every complete file (Apache Parquet, file format)."""
+
+
+def _scan(path: Path) -> pl.LazyFrame:
+    """Read a Parquet file lazily. Raises RunError if it was truncated or overwritten."""
+    with path.open("rb") as file:
+        ends = file.read(4)
+        size = file.seek(0, os.SEEK_END)
+        file.seek(max(0, size - 4))
+        ends += file.read(4)
+    if size < 12 or ends != 2 * _PARQUET:
+        raise RunError(
+            f"{'/'.join(path.parts[-3:])}: not a complete Parquet file. Other tables can still be "
+            "read, as can other replicates (select one with point= and replicate=). "
+            "`creto-sim verify` lists the damaged files"
+        )
+    return pl.scan_parquet(path, glob=False)
+
+
+def open_run(path: str | Path) -> Run:
+    """Open a run directory (or a `latest` link to one) for reading.
+
+    Raises RunError if there is none, or if another program or version wrote it.
+    """
+    folder = pinned(Path(path))
+    file = folder / "manifest.json"
+    if not folder.is_dir():
+        raise RunError(f"{folder}: no such directory; `creto-sim run` prints the path of its run")
+    if not file.exists():
+        inside = sorted(child.name for child in folder.iterdir() if (child / file.name).exists())
+        hint = f"; it holds the runs {inside[-5:]}" if inside else ""
+        raise RunError(f"{folder}: not a run directory, it has no manifest.json{hint}")
+    try:
+        manifest = json.loads(file.read_text(encoding="utf-8"))
+    except ValueError as error:
+        raise RunError(f"{file}: not JSON: {error}") from None
+    schema = manifest.get("schema") if isinstance(manifest, dict) else None
+    if schema != SCHEMA:
+        raise RunError(f"{file}: schema {schema!r}; this version reads {SCHEMA!r}")
+    return Run(folder, manifest)

@@ -1,0 +1,110 @@
+"""The scenario of a stored run, and the code that simulating it again would execute."""
+
+from __future__ import annotations
+
+import hashlib
+import logging
+from dataclasses import dataclass
+
+from sim.record.folder.own_files import damaged_copies, is_made_here
+from sim.record.folder.runs import Run, RunError
+from sim.record.folder.signatures import is_own_checkpoint
+from sim.scenario.loading.inputs import input_files
+from sim.scenario.loading.load import load_scenario
+from sim.scenario.loading.own import own_parts
+from sim.scenario.model import Scenario
+from sim.settings.own import COPIES, OwnKind
+
+log = logging.getLogger("creto-sim")
+
+
+def recorded_scenario(run: Run) -> Scenario:
+    """Return the scenario of a run, without executing any code of the run.
+
+    Raises RunError if the scenario or a copy of an input is not what the manifest states.
+    """
+    if damaged := "; ".join(damaged_copies(run.path, run.manifest)):
+        raise RunError(f"{damaged}: get an undamaged copy of the run, or run the scenario again")
+    scenario = load_scenario(run.path / "scenario.yaml", run_code=False)
+    if scenario.digest != run.manifest["scenario"]["digest"]:
+        raise RunError(f"{run.path.name}: scenario.yaml is not the scenario of the manifest")
+    return scenario
+
+
+@dataclass(frozen=True, slots=True)
+class RunCode:
+    """The code that simulating a stored run again executes with the user's rights."""
+
+    actions: tuple[str, ...]
+    """One phrase for each file or module, such as `execute own/mine.py`."""
+    is_own: bool
+    """Whether this user wrote all of it into the run."""
+
+    def __str__(self) -> str:
+        return ", ".join(self.actions)
+
+
+def code_of(run: Run, scenario: Scenario, *, checkpoints: bool = False) -> RunCode:
+    """Return the code that simulating a run would execute; with `checkpoints`, resuming it."""
+    actions: dict[str, None] = {}
+    for plain in scenario.plain_points():
+        for _, part in own_parts(plain):
+            kind = part["kind"]
+            if isinstance(kind, OwnKind):
+                folder = kind.rpartition(":")[0].rpartition("/")[0]
+                prefix = f"{COPIES}/{folder}/".replace("//", "/")
+                names = [name for name, _ in kind.sources if name.endswith(".py")]
+                actions |= dict.fromkeys(f"execute {prefix}{name}" for name in names)
+            else:
+                actions[f"import the installed module {kind.rpartition(':')[0]}"] = None
+    is_own = not actions or is_made_here(run.manifest)
+    for file in sorted(run.path.glob("checkpoints/*/world")) if checkpoints else ():
+        actions[f"unpickle {file.relative_to(run.path).as_posix()}"] = None
+        is_own = is_own and is_own_checkpoint(file)
+    return RunCode(tuple(actions), is_own)
+
+
+def check_simulated(run: Run) -> None:
+    """Raise RunError if a run was collected from real validators, as no simulation repeats it."""
+    if run.is_collected:
+        raise RunError(
+            f"{run.path}: this run was collected from real validators, so no simulation can repeat "
+            "it; simulate its scenario.yaml with `creto-sim run`, and `compare` the two runs"
+        )
+
+
+def scenario_to_simulate(run: Run, *, checkpoints: bool = False) -> Scenario:
+    """Return `recorded_scenario(run)`, and log which code of the run is about to be executed.
+
+    Raises RunError for a collected run, and if an installed module that the scenario names is
+    missing. One that differs from the run's copy gets a warning, or an error with `checkpoints`: a
+    run must not mix two versions.
+    """
+    check_simulated(run)
+    scenario = recorded_scenario(run)
+    code = code_of(run, scenario, checkpoints=checkpoints)
+    if code.actions:
+        whose = "" if code.is_own else " (not signed by you)"
+        log.warning("run %s%s: about to %s", run.path.name, whose, code)
+        if other := ", ".join(_other_installed_files(run, scenario)):
+            text = f"{run.path.name}: the installed {other} is not what the run has used"
+            if checkpoints:
+                raise RunError(f"{text}; install the version in its folder {COPIES}/ to resume it")
+            log.warning("%s, so the results may differ", text)
+    return scenario
+
+
+def _other_installed_files(run: Run, scenario: Scenario) -> list[str]:
+    """Import the installed modules of a scenario; return their files that differ from the run's."""
+    try:
+        files = input_files(scenario)
+    except ImportError as error:
+        raise RunError(
+            f"{run.path.name}: {error}; install the package that its scenario names"
+        ) from None
+    listed = run.manifest.get("own", {})
+    return [
+        str(origin)
+        for name, (origin, content) in files.items()
+        if name in listed and listed[name]["sha256"] != hashlib.sha256(content).hexdigest()
+    ]

@@ -1,0 +1,1 @@
+"""Measure the metrics of a replicate from its tables."""

@@ -1,0 +1,83 @@
+"""The metrics that are measured only if an expectation names them.
+
+These are the percentiles of latencies other than p50 and p99, the utilisations, and the metrics of
+one region. `sim.engine.asked_metrics` measures them when a replicate has ended.
+"""
+
+from __future__ import annotations
+
+import re
+from dataclasses import replace
+from functools import partial
+
+import polars as pl
+
+from sim.record.metrics.outcomes import Tables
+from sim.record.metrics.summary import METRICS, Measure, RunMetric, SharedFigure, latency_measure
+from sim.scenario.sections.checks import (
+    DEADLINE_NS,
+    UTILISATIONS,
+    dimension_of,
+    is_regional,
+    measured_name,
+    percentile_of,
+)
+
+_LISTED = {metric.name: metric for metric in METRICS}
+_FROM_REQUESTS = {
+    "transactions_committed": SharedFigure(lambda s: s.outcomes.of("transaction").count("served")),
+    "commit_share": SharedFigure(lambda s: s.outcomes.of("transaction").share_ppm("served")),
+}
+"""Blocks do not say where their transactions came from, so a region counts its served requests."""
+
+
+def asked_metric(
+    metric: str, region: str | None = None, deadline_ns: int = DEADLINE_NS
+) -> RunMetric:
+    """Return the metric that an expectation names. A utilisation has no `measure`.
+
+    `deadline_ns` is the deadline of a region's `served_in_time`.
+    """
+    name = measured_name(metric, region)
+    if metric in UTILISATIONS:
+        meaning = f"sustained utilisation of the busiest {UTILISATIONS[metric][0]} of any validator"
+        whole = RunMetric(name, "ppm", meaning, None)
+    elif found := percentile_of(metric):
+        median = _LISTED[f"{found[0]}_p50_ns"]
+        meaning = median.meaning.replace("median", f"percentile {found[1] / 1e4:g}", 1)
+        whole = replace(median, name=name, meaning=meaning, measure=latency_measure(*found))
+    else:
+        whole = _LISTED[measured_name(metric)]
+    if region is None:
+        return whole
+    measure = _FROM_REQUESTS.get(metric, whole.measure)
+    if isinstance(measure, SharedFigure):
+        measure = partial(measure, deadline_ns=deadline_ns)
+    regional = None if measure is None else partial(_in_region, measure, region)
+    return replace(whole, name=name, meaning=f"{whole.meaning}, in {region}", measure=regional)
+
+
+def described(name: str) -> RunMetric | None:
+    """Return the metric that a run stores under `name`, with or without a unit, or None."""
+    for stem in (name.rpartition("_")[0], name):
+        metric, region = [*re.split("_in_(?!time)", stem, maxsplit=1), ""][:2]
+        if dimension_of(metric) and (not region or is_regional(metric)):
+            found = asked_metric(metric, region or None)
+            unit = name.removeprefix(stem)
+            shown = {"ns": "_s", "ppm": "_percent"}.get(found.unit, "")
+            if unit in ("", shown) or found.name == name:
+                return found
+    return None
+
+
+def _in_region(measure: Measure, region: str, tables: Tables) -> int | None:
+    """Apply a measure to the rows whose sender is in one region."""
+
+    def rows_of(name: str) -> pl.LazyFrame:
+        table = tables(name)
+        if "source_region" in table.collect_schema():
+            return table.filter(source_region=region)
+        # `flows` sums over all regions. Where it is empty, measures read `traffic`.
+        return table.head(0) if name == "flows" else table
+
+    return measure(rows_of)

@@ -1,0 +1,315 @@
+"""The outcomes of the agents' and clients' requests, second by second, read from the tables.
+
+At any time, each offered request has exactly one of the `OUTCOMES`, which
+`sim/docs/model/outcomes.md` defines. The tables count per second, so start times have a
+resolution of one second.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from dataclasses import dataclass, field
+from functools import cached_property, partial
+from itertools import pairwise
+from typing import TypeAlias
+
+import numpy as np
+import polars as pl
+
+from sim.protocol.units import PPM, SECOND_NS
+from sim.record.folder.runs import NotRecorded
+from sim.record.metrics.histogram import bucket_edges
+from sim.record.tables.definitions import table_of
+from sim.world.chance import I64
+
+Tables: TypeAlias = Callable[[str], pl.LazyFrame]
+"""Returns a table by name: `lambda name: run.table(name, point=0, replicate=0)`."""
+
+OUTCOMES = ("served", "waiting", "held", "refused", "expired", "failed")
+GROUPS: Mapping[str, tuple[str, ...]] = {
+    "transactions": ("transaction",),
+    "messages": ("message",),
+    "lookups": ("lookup_id", "lookup_capability"),
+    "registrations": ("registration", "renewal"),
+}
+"""The groups of requests that metrics and headlines report, with their kinds in `traffic`."""
+_OVER_A_LIMIT = frozenset(
+    ("rate_limited", "ingress_full", "gateway_registrations", "all_registrations")
+)
+"""Reasons for a refusal that mean too much load."""
+_REFUSED = _OVER_A_LIMIT | {"not_registered", "unknown_target", "store_full"}
+_EXPIRED = frozenset(("expired", "requester_offline"))
+FLOODS = ("agent_spam", "registration_flood")
+"""The attacks that send requests of their own."""
+_WITH_ATTACKS = ("traffic", "flows", "latency")
+"""The tables of requests. A table `attack_NAME` holds the attackers' part of each."""
+_PARTS = 4
+"""An overload's backlog grows through each of this many parts of the second half of a run."""
+_GROWS_PPM = 50_000
+"""The backlog must grow by at least this share of the requests offered in that half."""
+_FEWEST_SECONDS, _GROWS_BRIEFLY_PPM = 3, 250_000
+"""A run of under 8 s needs this length and this growth, since single blocks move its backlog."""
+
+
+def outcome_of(reason: str) -> str:
+    """Return the outcome of a request that was dropped for a reason."""
+    return "refused" if reason in _REFUSED else "expired" if reason in _EXPIRED else "failed"
+
+
+def few(query: pl.LazyFrame) -> pl.DataFrame:
+    """Collect a query that reads few rows or keeps most of them, for which streaming is slower."""
+    return query.collect(engine="in-memory")
+
+
+def ended_ns(tables: Tables) -> int | None:
+    """Return when the run ended; None where that is not recorded."""
+    try:
+        return max(few(tables("ending"))["time_ns"].to_list(), default=None)
+    except NotRecorded:
+        return None
+
+
+def flows(tables: Tables) -> pl.LazyFrame:
+    """Return the agents' traffic per second. A run with `record.step` keeps it in `flows`."""
+    with suppress(NotRecorded):
+        if few(tables("flows").head(1)).height:
+            return tables("flows")
+    return tables("traffic").filter(lane="agents")
+
+
+def has_attack_traffic(tables: Tables) -> bool:
+    """Return whether attacks sent requests of their own.
+
+    Raises NotRecorded if they did in a run of a version that did not count those requests apart.
+    """
+    if _has_rows(tables, "attack_traffic"):
+        return True
+    # A version that counts them apart also records `machines` for every run with agents.
+    if _has_rows(tables, "machines") or not _has_rows(tables, "faults", kind=FLOODS):
+        return False
+    raise NotRecorded(
+        "the attackers' requests were not recorded apart: an earlier version made this run; "
+        "run it again"
+    )
+
+
+def _has_rows(tables: Tables, name: str, **among: tuple[str, ...]) -> bool:
+    """Return whether a table was recorded and has a row with one of the values in each column."""
+    conditions = [pl.col(column).is_in(values) for column, values in among.items()]
+    try:
+        return bool(few(tables(name).filter(True, *conditions).head(1)).height)
+    except NotRecorded:
+        return False
+
+
+def honest_tables(tables: Tables) -> Tables:
+    """Return the tables without the requests that attacks sent; `tables` itself if none did.
+
+    Any measure of requests that is given these tables describes the honest users. Raises
+    NotRecorded as `has_attack_traffic` does.
+    """
+    return partial(_without_attacks, tables) if has_attack_traffic(tables) else tables
+
+
+def _without_attacks(tables: Tables, name: str) -> pl.LazyFrame:
+    """Return a table, from whose sums those of the attackers have been subtracted."""
+    if name == "waiting":
+        return tables(name).filter(origin="workload")
+    if name not in _WITH_ATTACKS:
+        return tables(name)
+    whole, table = tables(name), table_of(name)
+    schema, sums = whole.collect_schema(), [n for n in table.names if n not in table.keys]
+    attacks = tables(f"attack_{name}").with_columns(-pl.col(sums), lane=pl.lit("agents"))
+    both = pl.concat([whole, attacks.select(pl.col(n).cast(kind) for n, kind in schema.items())])
+    left = both.group_by(n for n in schema if n not in sums).agg(pl.col(sums).sum())
+    return left.filter(pl.col(sums[0]) > 0).select(*schema)
+
+
+@dataclass(frozen=True)
+class RequestCounts:
+    """The requests of some kinds in one replicate. Each array has one count per second."""
+
+    end_ns: int
+    offered: I64
+    entered: Mapping[str, I64]
+    """For each outcome, the requests that entered it in each second, minus those that left it."""
+    dropped: Mapping[str, I64]
+    """For each reason, the number of requests that were dropped."""
+    released: int
+    """Messages that left a store because their receivers came back."""
+    recorded_ages: Mapping[int, int] = field(default_factory=dict)
+    """The number of waiting requests by age in nanoseconds, or nothing if it is not recorded."""
+
+    def count(self, outcome: str) -> int:
+        """Return how many requests had an outcome when the run ended, or were `offered`."""
+        return int((self.offered if outcome == "offered" else self.entered[outcome]).sum())
+
+    def share_ppm(self, outcome: str) -> int | None:
+        """Return the share of the offered requests with an outcome; None if none was offered."""
+        offered = self.count("offered")
+        return self.count(outcome) * 1_000_000 // offered if offered else None
+
+    @property
+    def backlog(self) -> list[int]:
+        """The number of requests that were waiting in the network at the end of each second."""
+        waiting = self.entered["waiting"].cumsum()[: self.end_ns // SECOND_NS]
+        # Runs of earlier releases lack the rows `released`: without them the sum is too low.
+        return list(waiting.clip(min=0).tolist())
+
+    @property
+    def over_a_limit(self) -> I64:
+        """The number of requests that were refused at a limit in each second."""
+        counts = (each for reason, each in self.dropped.items() if reason in _OVER_A_LIMIT)
+        return sum(counts, np.zeros_like(self.offered))
+
+    @cached_property
+    def _admitted(self) -> I64:
+        """The number of requests that were offered and not refused in each second."""
+        return (self.offered - self.entered["refused"]).clip(min=0)
+
+    @cached_property
+    def backlog_ages_s(self) -> list[float]:
+        """For each `backlog`, the seconds in which that many requests had last been admitted.
+
+        That is the age of the oldest one if they are served in order. Unlike the backlog, it does
+        not rise with the load of a network that keeps up.
+        """
+        so_far = np.concatenate(([0], self._admitted.cumsum()))
+        seconds = np.arange(len(so_far))
+        ends = slice(1, len(self.backlog) + 1)
+        return list(seconds[ends] - np.interp(so_far[ends] - self.backlog, so_far, seconds))
+
+    @cached_property
+    def stuck(self) -> Counter[int]:
+        """The waiting requests that newer ones have passed by more than a second, by age."""
+        newest_s = int(np.searchsorted(self._admitted[::-1].cumsum(), self.count("waiting"))) + 1
+        ages = self.recorded_ages.items()
+        return Counter({age_ns: n for age_ns, n in ages if age_ns > (newest_s + 1) * SECOND_NS})
+
+    def older_than(self, age_ns: float) -> int:
+        """Return how many of the waiting requests have waited longer than `age_ns`."""
+        return sum(count for own_ns, count in self.waiting_ages_ns.items() if own_ns > age_ns)
+
+    @cached_property
+    def waiting_ages_ns(self) -> Mapping[int, int]:
+        """The number of waiting requests by age."""
+        # Clients' transactions that are committed but not confirmed yet have no recorded age.
+        none, recorded = [0] * len(self.offered), Counter(self.recorded_ages)
+        everyone, newer = (self._newest(n, none) for n in (self.count("waiting"), recorded.total()))
+        return recorded + (everyone - newer)
+
+    def unanswered_ages_ns(self, failed_at_least_ns: int = 0) -> dict[int, int]:
+        """Count the admitted requests that are waiting or have failed, by age.
+
+        Those that are not `stuck` have their ages in whole seconds, which all releases record.
+        """
+        waiting = self.count("waiting") - self.stuck.total()
+        others = self._newest(waiting, self.entered["failed"].tolist(), failed_at_least_ns)
+        return dict(others + self.stuck)
+
+    def _newest(
+        self, waiting: int, failures: list[int], failed_at_least_ns: int = 0
+    ) -> Counter[int]:
+        """Count requests by age as the newest possible ones, since a gateway serves in order."""
+        admitted, ages = self._admitted.tolist(), Counter[int]()
+        waiting, failed = max(0, waiting), 0
+        for second in reversed(range(len(admitted))):
+            age_ns = max(0, self.end_ns - (second + 1) * SECOND_NS)
+            failed += failures[second]
+            of_waiting = min(waiting, admitted[second])
+            of_failed = min(failed, admitted[second] - of_waiting)
+            waiting, failed = waiting - of_waiting, failed - of_failed
+            ages[age_ns] += of_waiting
+            ages[max(age_ns, failed_at_least_ns)] += of_failed
+        return +ages
+
+    def late_ages_ns(self, served: Mapping[int, int]) -> dict[int, int]:
+        """Return the ages of unanswered requests, with failed ones counted as the slowest.
+
+        `served` maps latency buckets to the number of served requests.
+        """
+        return self.unanswered_ages_ns(bucket_edges(max(served, default=0))[1])
+
+    @property
+    def overloaded_since_ns(self) -> int | None:
+        """`behind_since_ns` of a run that is long enough for its start not to matter."""
+        return self.behind_since_ns if self.end_ns >= 2 * _PARTS * SECOND_NS else None
+
+    @cached_property
+    def behind_since_ns(self) -> int | None:
+        """The time from which the backlog grows until the end of the run, or None.
+
+        The backlog must grow throughout the second half of the run, and its age with it. The
+        overload begins after the last second at whose end no more requests were waiting than are
+        offered per second.
+        """
+        waiting = self.backlog
+        seconds = len(waiting)
+        if seconds < _FEWEST_SECONDS:
+            return None
+        half = waiting[seconds // 2 - 1 :]
+        parts = min(_PARTS, len(half) - 1)
+        marks = [half[(len(half) - 1) * part // parts] for part in range(parts + 1)]
+        share = (_GROWS_PPM if seconds >= 2 * _PARTS else _GROWS_BRIEFLY_PPM) / PPM
+        least = share * int(self.offered[seconds // 2 : seconds].sum())
+        if any(b <= a for a, b in pairwise(marks)) or marks[-1] - marks[0] < least:
+            return None
+        ages_s = self.backlog_ages_s[seconds // 2 - 1 :]
+        if ages_s[-1] - ages_s[0] < share / 2 * (len(ages_s) - 1):
+            return None
+        usual = self.count("offered") // seconds
+        if waiting[-1] <= usual:
+            return None
+        return max((s + 1 for s in range(seconds) if waiting[s] <= usual), default=0) * SECOND_NS
+
+
+class Outcomes:
+    """All requests of one replicate, from one grouped query over its traffic.
+
+    With `honest`, the requests that attacks sent are left out; see `honest_tables`. A caller that
+    knows when the run ended gives `end_ns`, and needs no table `ending` then.
+    """
+
+    def __init__(self, tables: Tables, *, honest: bool = False, end_ns: int = 0) -> None:
+        tables = honest_tables(tables) if honest else tables
+        keys = ("kind", "outcome", "reason")
+        sums = flows(tables).group_by("second", *keys).agg(pl.col("messages").sum())
+        rows = sums.collect(engine="streaming")
+        seconds = int(rows["second"].to_numpy().max(initial=-1)) + 1
+        self._end_ns = end_ns or ended_ns(tables) or seconds * SECOND_NS
+        self._seconds = max(seconds, self._end_ns // SECOND_NS)
+        self._rows = rows.partition_by(keys, as_dict=True)
+        self._requests: dict[tuple[str, ...], RequestCounts] = {}
+        self._ages: list[tuple[str, int, int]] = []
+        with suppress(NotRecorded):
+            self._ages = few(tables("waiting").select("kind", "age_ns", "count")).rows()
+
+    def of(self, *kinds: str) -> RequestCounts:
+        """Return the requests of these kinds together."""
+        if kinds not in self._requests:
+            self._requests[kinds] = self._gathered(kinds)
+        return self._requests[kinds]
+
+    def _gathered(self, kinds: tuple[str, ...]) -> RequestCounts:
+        none = np.zeros(self._seconds, np.int64)
+        events = dict.fromkeys(("offered", "delivered", "stored", "released"), none)
+        dropped: dict[str, I64] = {}
+        for (kind, event, reason), rows in self._rows.items():
+            if kind in kinds and event != "retried":
+                sums, key = (dropped, reason) if event == "dropped" else (events, event)
+                sums[key] = sums.get(key, none).copy()
+                sums[key][rows["second"].to_numpy()] += rows["messages"].to_numpy()
+        entered = dict.fromkeys(OUTCOMES, none)
+        entered["served"] = events["delivered"]
+        entered["held"] = events["stored"] - events["released"] - dropped.get("expired", none)
+        for reason, counts in dropped.items():
+            entered[outcome_of(reason)] = entered[outcome_of(reason)] + counts
+        entered["waiting"] = events["offered"] - sum(entered.values())
+        released = int(events["released"].sum())
+        ages = Counter[int]()
+        for kind, age_ns, count in self._ages:
+            if kind in kinds:
+                ages[age_ns] += count
+        return RequestCounts(self._end_ns, events["offered"], entered, dropped, released, ages)

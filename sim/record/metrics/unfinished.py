@@ -1,0 +1,114 @@
+"""Measure what a run left unfinished: uncommitted blocks, a stalled chain, a backlog.
+
+The tables show that commits have stopped, but not whether they can resume: `sim.engine.halts`
+decides that.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable
+from itertools import accumulate, pairwise
+
+import polars as pl
+
+from sim.record.metrics.outcomes import Outcomes, few
+from sim.record.metrics.outcomes import Tables as Tables
+from sim.record.metrics.outcomes import ended_ns as ended_ns
+from sim.record.metrics.outcomes import flows as flows
+from sim.settings.quantities import AtLeast
+
+_USUAL_GAPS = 10
+"""A chain has stalled when it waits for this many usual gaps between commits."""
+
+
+def commits_ns(tables: Tables) -> list[int]:
+    """Return the time of the first commit of each block in the final chain, in order."""
+    times = tables("blocks").filter(status="committed").select("committed_ns")
+    return sorted(few(times).to_series().to_list())
+
+
+def longest_gap_ns(tables: Tables) -> int | None:
+    """Return the longest time without a commit, the waits at both ends of the run included."""
+    end_ns, times = ended_ns(tables), commits_ns(tables)
+    if end_ns is None:
+        return max((b - a for a, b in pairwise(times)), default=None)
+    *ended, open_ns = (b - a for a, b in pairwise([0, *times, end_ns]))
+    return longest_of(max(ended, default=None), open_ns)
+
+
+def longest_of(ended_ns: int | None, open_ns: int | None) -> int | None:
+    """Return the longer of a wait that ended and one that goes on, which is a lower bound."""
+    return AtLeast(open_ns) if open_ns is not None and open_ns > (ended_ns or 0) else ended_ns
+
+
+def longest_wait_ns(
+    table: str, taken_ns: pl.Expr, open_since_ns: pl.Expr
+) -> Callable[[Tables], int | None]:
+    """Return a measure of the longest wait in a table, from the ended waits and the open ones."""
+
+    def measure(tables: Tables) -> int | None:
+        both = tables(table).select(ended=taken_ns.max(), since=open_since_ns.min())
+        longest_ns, since_ns = few(both).row(0)
+        open_ns = None if since_ns is None else (ended_ns(tables) or 0) - since_ns
+        return longest_of(longest_ns, open_ns)
+
+    return measure
+
+
+def stalled_since_ns(tables: Tables) -> int | None:
+    """Return the last commit of a chain whose commits have stopped; None if they go on.
+
+    A chain has stalled if its wait at the end of the run exceeds both the 99th percentile and ten
+    times the median of its gaps between commits. One that never committed has stalled since 0.
+    """
+    end_ns, times = ended_ns(tables), commits_ns(tables)
+    if end_ns is None:
+        return None
+    if not times:
+        return 0
+    gaps = sorted(b - a for a, b in pairwise([0, *times]))
+    usual_ns, long_ns = gaps[len(gaps) // 2], gaps[len(gaps) * 99 // 100]
+    open_ns = end_ns - times[-1]
+    return times[-1] if open_ns > max(_USUAL_GAPS * usual_ns, long_ns) else None
+
+
+def owed_ns(tables: Tables, since_ns: int, share_ppm: int) -> int:
+    """Return the commit gap that a stalled chain suffered for more than a share of the run, or 0.
+
+    `since_ns` is its last commit. Long gaps before that count too, because a chain may crawl
+    before it stops.
+    """
+    end_ns = ended_ns(tables) or 0
+    gaps = sorted(b - a for a, b in pairwise([0, *commits_ns(tables)]))
+    long_ns, open_ns = _USUAL_GAPS * gaps[len(gaps) // 2], end_ns - since_ns
+    waits = [open_ns, *(gap for gap in reversed(gaps) if gap > long_ns)]
+    sums = zip(waits, accumulate(waits), strict=True)
+    return next((min(w, open_ns) for w, all_ns in sums if all_ns * 10**6 > end_ns * share_ppm), 0)
+
+
+def block_times(tables: Tables) -> tuple[dict[int, int], dict[int, int]]:
+    """Return the latencies of proposed blocks and the ages of open ones, each as time -> count.
+
+    A latency ends when a quorum has committed the block or, for an orphan, the block that replaced
+    it. The empty blocks that close an epoch are left out: they are not meant to be committed.
+    """
+    end_ns = ended_ns(tables) or 0
+    blocks = tables("blocks").filter(pl.col("status") != "tail")
+    lasted = blocks.filter(pl.col("quorum_committed_ns") >= 0, status="committed")
+    both = blocks.join(
+        lasted.select("height", had_ns="quorum_committed_ns"), on="height", how="left"
+    )
+    times = few(both.select("proposed_ns", pl.col("had_ns").fill_null(-1)))
+    proposed_ns, had_ns = (column.to_numpy() for column in times)
+    # A block that was proposed after its height had been committed does not count.
+    ended = (had_ns - proposed_ns)[had_ns >= proposed_ns]
+    waiting = end_ns - proposed_ns[(had_ns < 0) & (proposed_ns <= end_ns)]
+    return Counter(ended.tolist()), Counter(waiting.tolist())
+
+
+def backlog(tables: Tables, kind: str) -> tuple[dict[int, int], list[int]]:
+    """Return the requests offered in each second, and those waiting at the end of each second."""
+    requests = Outcomes(tables).of(kind)
+    offered = {second: n for second, n in enumerate(requests.offered.tolist()) if n}
+    return offered, requests.backlog

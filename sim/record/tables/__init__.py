@@ -1,0 +1,1 @@
+"""Define the tables of a run, record their rows, and compute their digests."""

@@ -1,0 +1,296 @@
+"""Turns a table of incidents into faults: reads its times, and finds the validators of each row."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from typing import Any, NamedTuple
+
+from sim.faults.base import Injection
+from sim.faults.kinds import (
+    Crash,
+    Incidents,
+    Partition,
+    ProviderOutage,
+    RegionOutage,
+    SlowNode,
+    ZoneOutage,
+)
+from sim.faults.places import PLACES, in_place
+from sim.scenario.geography import region_named
+from sim.scenario.sections.chain import NetworkSettings
+from sim.scenario.sections.validators import Validators
+from sim.settings.labels import label_named, labelled
+from sim.settings.quantities import DURATION
+from sim.settings.selection import Ids, IdsEnd
+from sim.settings.table_files import CellTable, folded, read_table, remembered
+from sim.settings.table_times import TimeReader
+
+ROLES = {
+    "from": (
+        *("from", "start", "begin", "since", "at", "started", "start time", "started at"),
+        *("time", "timestamp"),
+    ),
+    "until": ("until", "end", "to", "ended", "resolved", "end time", "ended at", "resolved at"),
+    "duration": ("duration", "lasting", "downtime"),
+    "up": ("up", "value"),
+    "validator": ("validator", "validators", "node", "nodes", "instance", "host"),
+    "region": ("region", "regions"),
+    "zone": ("zone", "availability zone"),
+    "provider": ("provider",),
+    "where": ("where", "target", "affected"),
+    "effect": ("effect", "fault"),
+    "factor": ("factor",),
+}
+_TARGETS = ("validator", "region", "zone", "provider", "where")
+_EFFECTS = {
+    **dict.fromkeys(("crash", "crashed", "down", "outage", "offline"), "crash"),
+    **dict.fromkeys(("cutoff", "partition", "partitioned", "unreachable"), "cut_off"),
+    **dict.fromkeys(("slow", "slownode"), "slow"),
+}
+_OUTAGES: dict[str, Any] = {"region": RegionOutage, "zone": ZoneOutage, "provider": ProviderOutage}
+_ONGOING = ("ongoing", "open", "never")
+
+
+class IncidentList(NamedTuple):
+    """The incidents of a table that end after the start of the run, as injections.
+
+    `start` is the time in the table at which the run starts. `earlier` counts the incidents before
+    it, and `unmatched` those that were left out because they affect no validator.
+    """
+
+    injections: tuple[Injection, ...]
+    start: str
+    earlier: int
+    unmatched: int
+    unused_columns: tuple[str, ...]
+
+
+class _Match(NamedTuple):
+    """The validators that a cell names. If it names one location, `scope` says of what kind."""
+
+    nodes: frozenset[int]
+    scope: str = ""
+    name: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class IncidentSetting:
+    """A table of incidents, with the sections of the scenario whose names it uses."""
+
+    source: Incidents
+    network: NetworkSettings
+    validators: Validators
+
+
+def injections_of(setting: IncidentSetting, index: int, duration_ns: int) -> list[Injection]:
+    """Return the incidents that begin within a run, for the fault at `index` of the scenario."""
+    found = read_incidents(setting).injections
+    return [replace(each, index=index) for each in found if each.at_ns < duration_ns]
+
+
+@remembered
+def read_incidents(setting: IncidentSetting) -> IncidentList:
+    """Return the incidents of a table in the order of their starts. Raises TableErrors."""
+    source, table = setting.source, read_table(setting.source, ROLES)
+    begin, until = table.need("from"), table.find("until")
+    clock = TimeReader(table, source, [begin, *filter(None, [until])])
+    begins_ns = clock.times_ns(begin)
+    for row, text in enumerate(table.texts(begin)):
+        if text is None:
+            table.complain(row, begin, "the cell is empty")
+    lasting = None if until else table.find("duration")
+    up = None if until or lasting else table.find("up")
+    effects = _effects(table)
+    targets = _Targets(table, setting, is_series=up is not None)
+    if up is not None:
+        spans = _down_times(table, up, begins_ns, targets)
+    else:
+        ends_ns = _ends_ns(table, clock, begins_ns, until, lasting)
+        spans = [(row, at, ends_ns[row]) for row, at in enumerate(begins_ns) if at is not None]
+    matches = [targets.match(row) for row, _, _ in spans]
+    table.check()
+    start_ns = clock.stated_ns("start", source.start, min(at for at in begins_ns if at is not None))
+    found, earlier = [], 0
+    for (row, begin_ns, end_ns), match in zip(spans, matches, strict=True):
+        at_ns = source.simulated_ns(max(begin_ns - start_ns, 0))
+        until_ns = (
+            None if end_ns is None else max(source.simulated_ns(end_ns - start_ns), at_ns + 1)
+        )
+        if match.nodes and end_ns is not None and end_ns <= start_ns:
+            earlier += 1
+        elif match.nodes:
+            found.append(_injection(match, *effects[row], at_ns, until_ns))
+    found.sort(key=lambda each: (each.at_ns, each.nodes, each.kind, each.until_ns or 0))
+    unmatched = sum(not match.nodes for match in matches)
+    unused = [each for each in table.others() if each not in targets.columns and up is None]
+    return IncidentList(tuple(found), clock.text(start_ns), earlier, unmatched, tuple(unused))
+
+
+def _ends_ns(
+    table: CellTable,
+    clock: TimeReader,
+    begins_ns: list[int | None],
+    until: str | None,
+    lasting: str | None,
+) -> list[int | None]:
+    """Return the end of each row's incident, or None if it goes on."""
+    column = until or lasting or table.need("until")
+    if until:
+        ends_ns = clock.times_ns(until, blank=_ONGOING)
+    else:
+        pairs = zip(begins_ns, table.quantities(column, DURATION), strict=True)
+        ends_ns = [None if at is None or length is None else at + length for at, length in pairs]
+    for row, (begin_ns, end_ns) in enumerate(zip(begins_ns, ends_ns, strict=True)):
+        if begin_ns is not None and end_ns is not None and end_ns <= begin_ns:
+            table.complain(row, column, "the incident does not end after it begins")
+    return ends_ns
+
+
+def _down_times(
+    table: CellTable, column: str, times_ns: list[int | None], targets: _Targets
+) -> list[tuple[int, int, int | None]]:
+    """Return the row, start and end of each run of samples in which a series is 0."""
+    values = table.floats(column)
+    table.complain_all(column, (values != 0) & (values != 1) & (values == values), "is not 0 or 1")
+    names = table.texts("series") if "series" in table.headers else None
+    down: dict[object, tuple[int, int]] = {}
+    spans: list[tuple[int, int, int | None]] = []
+    for time_ns, row in sorted((at, row) for row, at in enumerate(times_ns) if at is not None):
+        series = names[row] if names else targets.cells(row)
+        if values[row] == 0:
+            down.setdefault(series, (row, time_ns))
+        elif values[row] == 1 and series in down:
+            spans.append((*down.pop(series), time_ns))
+    return [*spans, *((row, time_ns, None) for row, time_ns in down.values())]
+
+
+def _effects(table: CellTable) -> list[tuple[str, int]]:
+    """Return the effect of each row, and its factor in millionths."""
+    column, of_factors = table.find("effect"), table.find("factor")
+    if column is None:
+        return [("crash", 0)] * len(table)
+    factors = table.decimals(of_factors) if of_factors else [None] * len(table)
+    found = []
+    for row, (text, factor) in enumerate(zip(table.texts(column), factors, strict=True)):
+        effect = _EFFECTS.get(folded(text or "crash"), "")
+        if not effect:
+            table.complain(row, column, f"`{text}` is not one of: crash, cut_off, slow")
+        elif effect == "slow" and (factor is None or not 1 <= factor <= 1000):
+            table.complain(row, column, "`slow` needs a column `factor`, from 1 to 1000")
+        found.append((effect, int((factor or 0) * 10**6)))
+    return found
+
+
+def _injection(
+    match: _Match, effect: str, factor_micro: int, at_ns: int, until_ns: int | None
+) -> Injection:
+    """Return an incident as the fault that a scenario would state for it."""
+    nodes = tuple(sorted(match.nodes))
+    when: dict[str, Any] = {"at_ns": at_ns, "until_ns": until_ns}
+    if effect == "slow":
+        slow = SlowNode(kind="slow_node", nodes=Ids(ids=nodes), factor_micro=factor_micro, **when)
+        return Injection(slow, 0, nodes, **when)
+    if match.scope:
+        keys = {"kind": f"{match.scope}_outage", f"{match.scope}s": (match.name,)}
+        outage = _OUTAGES[match.scope](cut_off=effect == "cut_off", **keys, **when)
+        return Injection(outage, 0, nodes, match.name, **when)
+    if effect == "cut_off":
+        cut = Partition(kind="partition", groups=(IdsEnd(ids=nodes),), **when)
+        return Injection(cut, 0, nodes, groups=(nodes,), **when)
+    return Injection(Crash(kind="crash", nodes=Ids(ids=nodes), **when), 0, nodes, **when)
+
+
+class _Targets:
+    """Finds the validators of a row: those that all its filled cells name."""
+
+    def __init__(self, table: CellTable, setting: IncidentSetting, *, is_series: bool) -> None:
+        self._table, self._setting = table, setting
+        self._regions, self._labels = setting.validators.regions(), setting.validators.labels
+        self.columns = {found: role for role in _TARGETS if (found := table.find(role))}
+        """The role of each column that selects validators. That of a label's column is empty."""
+        self.columns |= {each: "" for each in table.others() if label_named(each, self._labels)}
+        if is_series and (own := table.find("validator")):
+            # The other labels of a series only describe its instance.
+            self.columns = {own: "validator"}
+        if not self.columns:
+            table.fail(
+                "no column says what failed; call one `validator`, `region`, `zone`, `provider` "
+                "or like a label of the validators, or name it with `columns: {where: HEADER}`"
+            )
+        self._texts = {column: table.texts(column) for column in self.columns}
+        self._known: dict[tuple[str | None, ...], _Match] = {}
+
+    def cells(self, row: int) -> tuple[str | None, ...]:
+        """Return the cells of a row that select validators."""
+        return tuple(texts[row] for texts in self._texts.values())
+
+    def match(self, row: int) -> _Match:
+        """Return the validators of a row. Note an error if there are none, unless it may skip."""
+        if (cells := self.cells(row)) in self._known:
+            return self._known[cells]
+        filled = {column: text for column, text in zip(self.columns, cells, strict=True) if text}
+        found = [self._cell(column, text) for column, text in filled.items()]
+        nodes = frozenset.intersection(*(each.nodes for each in found)) if found else frozenset()
+        if not found:
+            self._table.complain(row, next(iter(self.columns)), "the row does not say what failed")
+        elif not nodes and self._setting.source.unmatched != "skip":
+            column = next(
+                (c for c, each in zip(filled, found, strict=True) if not each.nodes), None
+            )
+            named = " and ".join(f"`{text}`" for c, text in filled.items() if column in (c, None))
+            advice = "correct it, or add `unmatched: skip`"
+            if self.columns.get(column or "") == "validator":
+                advice = "list the validators' names in `names`, or add `unmatched: skip`"
+            self._table.complain(
+                row, column or next(iter(filled)), f"no validator matches {named}; {advice}"
+            )
+        whole = (each for each in found if each.scope and each.nodes == nodes)
+        return self._known.setdefault(cells, next(whole, _Match(nodes)))
+
+    def _cell(self, column: str, text: str) -> _Match:
+        """Return the targets in a cell: a single one, or else each item of a list."""
+        found = self._named(column, text)
+        if found.nodes or not re.search("[,;]", text):
+            return found
+        parts = [self._named(column, part.strip()).nodes for part in re.split("[,;]", text)]
+        is_valid = all(parts) or self._setting.source.unmatched == "skip"
+        return _Match(frozenset().union(*parts) if is_valid else frozenset())
+
+    def _named(self, column: str, text: str) -> _Match:
+        return next(
+            (each for each in self._readings(column, text) if each.nodes), _Match(frozenset())
+        )
+
+    def _readings(self, column: str, text: str) -> Iterator[_Match]:
+        """Yield what a text may name in a column, best first."""
+        role = self.columns[column]
+        if role in ("region", "zone", "where"):
+            name, slash, zone = text.partition("/")
+            region = region_named(self._setting.network, name) or name
+            yield self._place("zone" if slash else "region", region + slash + zone)
+        if role in ("provider", "where"):
+            yield self._place("provider", {"azure": "az"}.get(text.lower(), text.lower()))
+        label, equals, value = text.partition("=")
+        wanted = [(column, text), *([(label.strip(), value)] if equals else [])]
+        wanted += (
+            [("name", text), ("name", text.rpartition(":")[0])]
+            if role in ("validator", "where")
+            else []
+        )
+        wanted += [("city", text)] if role in ("region", "where") else []
+        wanted += [(each, text) for each in self._labels] * (role == "where")
+        names = self._setting.source.names
+        labels = {**self._labels, "name": names} if names else self._labels
+        for label, value in wanted:
+            yield _Match(frozenset(labelled(((label, (value,)),), labels) if value else ()))
+        if role in ("validator", "where"):
+            count = len(self._regions)
+            numbers = re.fullmatch(r"([0-9]{1,6})(?:\.0)?(?: ?- ?([0-9]{1,6}))?", text)
+            if numbers and int(numbers[2] or numbers[1]) < count:
+                yield _Match(frozenset(range(int(numbers[1]), int(numbers[2] or numbers[1]) + 1)))
+            yield _Match(frozenset(range(count) if text.lower() in ("all", "*") else ()))
+
+    def _place(self, scope: str, name: str) -> _Match:
+        return _Match(frozenset(in_place(PLACES[f"{scope}s"](name), self._regions)), scope, name)

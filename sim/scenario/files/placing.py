@@ -1,0 +1,132 @@
+"""Completes the section `validators` from its file: their number, regions and stakes."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterator, Mapping
+from dataclasses import fields, replace
+from functools import cache, partial
+from typing import Any
+
+from sim.scenario.files.roster import Roster, RosterEntry, RosterPlacement
+from sim.scenario.files.validator_file import read_roster
+from sim.scenario.geography import region_named
+from sim.scenario.sections.chain import NetworkSettings
+from sim.scenario.sections.validators import GOVERNMENT_REGIONS, ListedStake, Validators
+from sim.settings.errors import Finding, Key
+from sim.settings.fields import to_plain
+from sim.settings.reading import MISSING
+from sim.settings.table_files import MAX_ERRORS, TableFile, table_findings
+from sim.world.network.latency_tables import place_name
+from sim.world.network.regions import known_regions, point_name
+
+_SECTION = ("validators",)
+_FILE_KEYS = tuple(item.name for item in fields(TableFile))
+
+
+def complete_validators(plain: Mapping[str, Any], valid: dict[str, Any]) -> list[Finding]:
+    """Put the validators of `validators.file` into the `valid` sections; return what is wrong.
+
+    `plain` has the values as they were written. A section `validators` with errors is removed from
+    `valid`, so that no rule looks at it.
+    """
+    validators: Validators | None = valid.get("validators")
+    stated = plain["validators"] if "validators" in plain else to_plain(validators)
+    if not isinstance(stated, Mapping):
+        return []
+    findings = list(_key_findings(stated))
+    if validators is not None and validators.file is not None:
+        source = TableFile(**{key: getattr(validators, key) for key in _FILE_KEYS})
+        errors = list(table_findings(_SECTION, read_roster, source))
+        findings += errors or _stake_findings(read_roster(source), stated)
+        if errors or "network" not in valid:
+            del valid["validators"]
+        else:
+            valid["validators"], unknown = _placed(
+                validators, read_roster(source), valid["network"]
+            )
+            findings += unknown
+    if findings:
+        valid.pop("validators", None)
+    return findings
+
+
+def _key_findings(stated: Collection[str]) -> Iterator[Finding]:
+    """Yield the keys that contradict `file`, or that have no meaning without it."""
+    if "file" not in stated:
+        if "count" not in stated:
+            yield _SECTION, f"`count` {MISSING}"
+        for key in (*_FILE_KEYS, "unplaced"):
+            if key in stated:
+                yield (*_SECTION, Key(key)), "has no effect without `file`"
+        return
+    if "count" in stated:
+        yield (*_SECTION, Key("count")), "`file` gives the number of validators; remove one of them"
+    if "placement" in stated:
+        advice = "use `unplaced` for the validators to which it gives no place"
+        yield (*_SECTION, Key("placement")), f"`file` gives the places; {advice}"
+
+
+def _stake_findings(roster: Roster, stated: Collection[str]) -> Iterator[Finding]:
+    if roster.stake_column is not None and "stake" in stated:
+        column = roster.stake_column
+        yield (*_SECTION, Key("stake")), f"the column `{column}` of `file` gives the stakes"
+    elif roster.stake_column is None and "stake" not in stated:
+        yield (
+            (*_SECTION, "file"),
+            "no column looks like the stake; name it with `columns: {stake: HEADER}`, or add "
+            f"`stake: {{kind: equal}}`; the other columns: {', '.join(roster.labels) or 'none'}",
+        )
+
+
+def _placed(
+    validators: Validators, roster: Roster, network: NetworkSettings
+) -> tuple[Validators, list[Finding]]:
+    """Return the section with the file's validators, and the errors of places that are unknown."""
+    named = cache(partial(region_named, network))
+    homes, unknown = list[str | None](), dict[str, RosterEntry]()
+    for entry in roster.entries:
+        homes.append(_home(entry, named))
+        if homes[-1] is None and (text := entry.city or entry.region):
+            unknown.setdefault(text, entry)
+    advice = "give it a `latitude` and a `longitude`, in the file or under `network.regions`"
+    findings: list[Finding] = [
+        ((*_SECTION, "file"), f"{validators.file}, {entry.line}: `{text}` is not known; {advice}")
+        for text, entry in list(unknown.items())[:MAX_ERRORS]
+    ]
+    if len(unknown) > MAX_ERRORS:
+        findings.append(((*_SECTION, "file"), f"and {len(unknown) - MAX_ERRORS:,} more places"))
+    unplaced = tuple(index for index, home in enumerate(homes) if home is None)
+    others = _spare_homes(validators, list(filter(None, homes)), len(unplaced))
+    regions = [home or next(others) for home in homes]
+    stake = validators.stake
+    if roster.stake_column is not None:
+        stake = ListedStake(kind="listed", amounts=tuple(e.stake or 0 for e in roster.entries))
+    placement = RosterPlacement.of(roster, regions, unplaced)
+    return replace(validators, count=len(regions), placement=placement, stake=stake), findings
+
+
+def _home(entry: RosterEntry, named: Callable[[str], str | None]) -> str | None:
+    """Return the region of a validator: a known one by its name, or else its coordinates."""
+    region = named(entry.region) if entry.region else None
+    if region is not None:
+        return region
+    if entry.point is not None:
+        return point_name(*entry.point, entry.city or entry.region or "")
+    region = named(entry.city) if entry.city else None
+    cloud = known_regions().get(region or "")
+    if cloud is None or entry.city is None or place_name(entry.city) == region:
+        return region
+    # A validator in Frankfurt is where a cloud region is, but does not fail with its provider.
+    return point_name(cloud.latitude_udeg, cloud.longitude_udeg, entry.city)
+
+
+def _spare_homes(validators: Validators, homes: list[str], count: int) -> Iterator[str]:
+    """Return regions for `count` validators without a place.
+
+    They take turns, because files are often sorted by stake and the first region must not get all
+    the large ones.
+    """
+    if validators.unplaced is None and homes:
+        return (homes[rank * len(homes) // count] for rank in range(count))
+    regions = validators.unplaced or GOVERNMENT_REGIONS.regions
+    return (regions[rank % len(regions)] for rank in range(count))

@@ -1,0 +1,201 @@
+"""Find the files that a scenario names: the user's own code, data files, and an earlier run.
+
+The scenario of a stored run takes all of them from the copies in its folder, and refuses a copy
+that does not have the digest in the run's manifest.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import logging
+import os
+from collections import defaultdict
+from collections.abc import Iterator, Mapping
+from pathlib import Path, PurePosixPath
+from typing import Any
+
+from sim.scenario.loading.own import BASES, own_parts
+from sim.scenario.loading.run_folders import manifest_of, pinned
+from sim.scenario.model import Scenario
+from sim.settings.document import YamlNode
+from sim.settings.errors import Path as Place
+from sim.settings.fields import to_plain
+from sim.settings.input_files import InputPath, as_input, copy_name, renamed
+from sim.settings.own import COPIES, OwnKind, is_own, located
+from sim.world.crypto.costs import known_costs
+
+log = logging.getLogger("creto-sim")
+
+_FLOWS = (
+    *("messages", "transactions", "registrations", "renewals"),
+    *("lookups by_id", "lookups by_capability"),
+)
+INPUT_KEYS = (
+    ("crypto", "costs"),
+    ("compliance", "access", "policies"),
+    ("compliance", "access", "schema_file"),
+    ("start_from",),
+    *(("agents", "workload", *flow.split(), "arrivals", "file") for flow in _FLOWS),
+    ("clients", "arrivals", "file"),
+    ("faults", "file"),
+    ("network", "delays", "file"),
+    ("network", "delays", "tail", "file"),
+    ("network", "delays", "places", "file"),
+    ("validators", "file"),
+    ("validators", "machine_types", "file"),
+)
+"""The keys whose value is the path of a data file or of a run. A run keeps a copy of each.
+The positions in a list are left out."""
+
+
+def read_files(root: YamlNode, scenario: str) -> None:
+    """Read the files that a tree names, each relative to the scenario file that names it.
+
+    Paths from the command line, and those of data files, are tried in the working folder first.
+    """
+    for path, node in _leaves(root):
+        text, typed = node.content, node.place.file == "--set"
+        if not isinstance(text, str) or isinstance(text, OwnKind | InputPath):
+            continue
+        is_code = path[0] in (*BASES, "sweep") and ".py:" in text and is_own(text)
+        if not (is_code or _is_input(_key(path), text)):
+            continue
+        file = Path(scenario if typed else node.place.file)
+        stored = None if typed or file.name != "scenario.yaml" else manifest_of(file.parent)
+        if stored is not None:
+            node.content = _from_run(str(text), file.parent, stored.get("own", {}), is_code=is_code)
+        elif is_code:
+            node.content = OwnKind.read(text, *[Path()] * typed, file.parent, file.parent / COPIES)
+        else:
+            node.content = _data(str(text), file.parent, typed=typed)
+    _keep_apart(
+        [node for _, node in _leaves(root) if isinstance(node.content, OwnKind | InputPath)]
+    )
+
+
+def _keep_apart(nodes: list[YamlNode]) -> None:
+    """Rename different files that a run would keep under one name.
+
+    `../a/mine.py` and `../b/mine.py` are both called `mine.py` at first. They get the name of their
+    folder as a prefix, or a digest if that does not tell them apart.
+    """
+    for by_folder in (True, False):
+        files = [_contents(node.content) for node in nodes]
+        versions = defaultdict[str, set[bytes]](set)
+        for name, content in (item for each in files for item in each.items()):
+            versions[name].add(content)
+        for node, own in zip(nodes, files, strict=True):
+            if any(len(versions[name]) > 1 for name in own):
+                old: Any = node.content
+                folder = (old.file if isinstance(old, OwnKind) else old.origin).resolve().parent
+                digest = hashlib.sha256(repr(own).encode()).hexdigest()[:8]
+                node.content = renamed(old, f"{(by_folder and folder.name) or digest}/{old}")
+
+
+def _contents(found: Any) -> dict[str, bytes]:
+    """Return the files of a class or an input by their names in a run; of a run, its path."""
+    if isinstance(found, OwnKind):
+        return {name: content for name, (_, content) in _code_files(found)}
+    return {copy_name(found): found.content or os.fsencode(found.origin)}
+
+
+def _leaves(node: YamlNode, path: Place = ()) -> Iterator[tuple[Place, YamlNode]]:
+    if isinstance(node.content, dict | list):
+        inner = node.content.items() if isinstance(node.content, dict) else enumerate(node.content)
+        for step, item in inner:
+            yield from _leaves(item, (*path, step))
+    else:
+        yield path, node
+
+
+def _key(path: Place) -> tuple[str, ...]:
+    """Return the key that the value at `path` sets; in a sweep, the key that it varies."""
+    steps = path[2:] if path[0] == "sweep" else path
+    return tuple(
+        name
+        for step in steps
+        if isinstance(step, str)
+        for name in step.split(".")
+        if not name.isdecimal()
+    )
+
+
+def _is_input(key: tuple[str, ...], text: str) -> bool:
+    return key in INPUT_KEYS and not (key == ("crypto", "costs") and text in known_costs())
+
+
+def _data(text: str, folder: Path, *, typed: bool) -> InputPath:
+    """Return a data file or a run, from the working folder or else from `folder`."""
+    if os.path.exists(copy := folder / COPIES / copy_name(text)):
+        return InputPath.read(text, copy)
+    origin = pinned(Path(text))
+    is_here = os.path.exists(origin)
+    if is_here and (typed or os.path.realpath(folder / text) == os.path.realpath(text)):
+        return InputPath.read(text, origin)
+    if os.path.exists(beside := pinned(folder / text)):
+        if not is_here:
+            return InputPath.read(os.path.relpath(folder / text), beside)
+        log.warning("using %s in the working folder, not %s beside the scenario", text, beside)
+    return InputPath.read(text, origin)
+
+
+def _from_run(text: str, run: Path, listed: Mapping[str, Any], *, is_code: bool) -> str:
+    """Return the copy of a file in a stored run, marked as unusable if it fails its digest."""
+    found: OwnKind | InputPath
+    if is_code:
+        found = OwnKind.read(text, run / COPIES)
+        files, expected = dict(_code_files(found)), [str(PurePosixPath(found.rpartition(":")[0]))]
+    else:
+        name = copy_name(text)
+        expected = [each for each in listed if each == name or each.startswith(f"{name}/")]
+        if not expected:  # Runs of the first two releases have no copies of data files.
+            return InputPath.read(text, Path(text))
+        found = InputPath.read(text, run / COPIES / name)
+        files = dict(_data_files(found))
+    for name in dict.fromkeys([*expected, *files]):
+        digest = hashlib.sha256(files[name][1]).hexdigest() if name in files else "missing"
+        if digest != listed.get(name, {}).get("sha256"):
+            found.problem = f"{run / COPIES / name} is not the file that the run has used"
+    if isinstance(found, InputPath) and found.problem:
+        found.content = None
+    return found
+
+
+def input_files(scenario: Scenario) -> dict[str, tuple[Path, bytes]]:
+    """Return the origin and content of every file that a scenario needs, by its name in a run."""
+    points = scenario.plain_points()
+    kinds = {part["kind"]: None for plain in points for _, part in own_parts(plain)}
+    # A data file that every point of a sweep replaces is still read when the scenario is loaded.
+    plains = [to_plain(scenario), *points]
+    paths = {part[key]: None for plain in plains for part, key in input_values(plain)}
+    # The copy of an installed module is never executed, so it gives way to a file of its name.
+    ordered = sorted(kinds, key=lambda kind: ".py:" in kind)
+    files = [each for kind in ordered for each in _code_files(located(kind))]
+    return dict(files + [each for path in paths for each in _data_files(as_input(path))])
+
+
+def input_values(plain: Mapping[str, Any]) -> Iterator[tuple[Any, str]]:
+    """Yield each map of plain YAML values that names a data file or a run, with the key."""
+    for *sections, key in INPUT_KEYS:
+        parts: list[Any] = [plain]
+        for section in sections:
+            inner = [part.get(section) or {} for part in parts]
+            parts = [
+                item for each in inner for item in (each if isinstance(each, list) else [each])
+            ]
+        yield from ((p, key) for p in parts if key in p and _is_input((*sections, key), p[key]))
+
+
+def _code_files(kind: OwnKind) -> Iterator[tuple[str, tuple[Path, bytes]]]:
+    folder = PurePosixPath(kind.rpartition(":")[0]).parent
+    for name, content in kind.sources:
+        yield str(folder / name), (kind.file.parent / name, content)
+
+
+def _data_files(path: InputPath) -> Iterator[tuple[str, tuple[Path, bytes]]]:
+    """Yield a data file; of an earlier run, the files of its stores."""
+    if path.content is not None:
+        yield copy_name(path), (path.origin, path.content)
+    for file in sorted(path.origin.glob("replicate=*/store/*")):
+        name = f"{copy_name(path)}/{file.relative_to(path.origin).as_posix()}"
+        yield name, (file, file.read_bytes())

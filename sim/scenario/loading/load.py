@@ -1,0 +1,455 @@
+"""Loads a scenario: reads its file and its parents, applies overrides, and checks the result.
+
+This module handles `extends` and `--set`, and finds the place in a file of every error. The meaning
+of the settings is in `model` and `rules`.
+"""
+
+from __future__ import annotations
+
+import os
+import typing
+from collections.abc import Mapping, Sequence
+from pathlib import Path as FilePath
+from typing import Any, TypeAlias
+
+from sim.scenario.files.placing import complete_validators
+from sim.scenario.loading import library, own
+from sim.scenario.loading.inputs import read_files
+from sim.scenario.loading.naming import own_name
+from sim.scenario.loading.run_folders import LATEST, pinned
+from sim.scenario.loading.settle import Settler, settled
+from sim.scenario.model import DURATION_NS, Point, Scenario, checked_points, validate
+from sim.scenario.rules.validators import MAX_AGENT_REGIONS
+from sim.scenario.sections.sweep import MAX_POINTS
+from sim.scenario.sections.validators import GOVERNMENT_REGIONS, Validators
+from sim.settings.document import (
+    MAX_CHARACTERS,
+    REFUSED,
+    Nothing,
+    RefusedValue,
+    SourcePlace,
+    YamlNode,
+    read_document,
+    read_value,
+    refuse_unsettled,
+)
+from sim.settings.errors import Finding, Key, Path, ScenarioError, ScenarioErrors
+from sim.settings.fields import is_settings, item_of, without_none
+from sim.settings.quantities import DURATION, QuantityError
+from sim.settings.reading import MISSING, read_fields
+from sim.settings.values import tree_of
+from sim.text import TextError, read_text
+
+__all__ = ["Point", "Scenario", "ScenarioError", "ScenarioErrors", "load_scenario"]
+
+MAX_PARENTS = 16
+NOT_INHERITED = ("name", "title", "question", "sweep")
+"""Keys that a scenario does not inherit through `extends`."""
+_GIVEN_BY_FILE = ("count", "placement", "stake")
+"""Keys of `validators` that give way to a `file` in a child scenario or in an override."""
+Overrides: TypeAlias = Sequence[str] | Mapping[str, Any]
+"""Texts of the form `a.b.c=value`, or values by dotted path, where None removes a setting."""
+_IN_PYTHON = SourcePlace("<scenario>", 0, 0)
+_SET_IN_PYTHON = SourcePlace("--set", 0, 0)
+
+
+def scenario_of(scenario: Scenario | str | os.PathLike[str] | Mapping[str, Any]) -> Scenario:
+    """Return a scenario as it is, or load one from a path, a name or a dict."""
+    if isinstance(scenario, Mapping):
+        return from_values(scenario)
+    return scenario if isinstance(scenario, Scenario) else load_scenario(scenario)
+
+
+def load_scenario(
+    path: str | os.PathLike[str],
+    overrides: Overrides = (),
+    seed: int | None = None,
+    replicates: int | None = None,
+    *,
+    run_code: bool = True,
+) -> Scenario:
+    """Load, resolve and check the scenario at `path`, or the one of that name (`library.find`).
+
+    `overrides` are applied in order and checked as if they stood in the file. `seed` and
+    `replicates` replace those of the file. An override may shorten `duration` so that the run ends
+    before some events of the file (`Scenario.fallen_away`).
+
+    Raises ScenarioErrors with everything that is wrong, and OSError if the file cannot be read.
+    Checking user-defined classes runs their code. That check is skipped if `run_code` is false, and
+    for the scenario of a stored run.
+    """
+    if (given := FilePath(path)).parent.name == LATEST:
+        path = pinned(given.parent) / given.name
+    file = os.fspath(path if os.path.lexists(path) else library.find(os.fspath(path)))
+    errors: list[ScenarioError] = []
+    root = _read(file, (), errors)
+    if root is None:
+        raise ScenarioErrors(errors)
+    return _resolved(root, file, errors, overrides, seed, replicates, run_code)
+
+
+def from_values(
+    values: Mapping[str, Any],
+    overrides: Overrides = (),
+    seed: int | None = None,
+    replicates: int | None = None,
+    *,
+    run_code: bool = True,
+) -> Scenario:
+    """Resolve and check a scenario given as Python values, as `load_scenario` does for a file.
+
+    Paths among the values are relative to the working folder.
+    """
+    errors: list[ScenarioError] = []
+    root = _inherited(tree_of(values, _IN_PYTHON, errors), _IN_PYTHON.file, (), errors)
+    return _resolved(root, _IN_PYTHON.file, errors, overrides, seed, replicates, run_code)
+
+
+def _resolved(
+    root: YamlNode,
+    path: str,
+    errors: list[ScenarioError],
+    overrides: Overrides,
+    seed: int | None,
+    replicates: int | None,
+    run_code: bool,
+) -> Scenario:
+    """Apply the overrides to a tree and return its scenario. Raises ScenarioErrors."""
+    assert isinstance(root.content, dict)
+    stated = root.content.get("duration")
+    if stated is None or isinstance(stated.content, Nothing):
+        stated = YamlNode(root.place, DURATION.format(DURATION_NS))
+    extra = [] if isinstance(overrides, Mapping) else list(overrides)
+    extra = [overrides] if isinstance(overrides, str) else extra
+    extra += [f"seed={seed}"] if seed is not None else []
+    extra += [f"replicates={replicates}"] if replicates is not None else []
+    for key, value in overrides.items() if isinstance(overrides, Mapping) else ():
+        node = None if value is None else tree_of(value, _SET_IN_PYTHON, errors, (key,))
+        _put(root, key, node, _SET_IN_PYTHON, errors)
+    for rank, override in enumerate(extra, 1):
+        _override(root, override, rank, errors)
+    settled(root, errors, whole=True)
+    refuse_unsettled(root, errors)
+    read_files(root, path)
+    _own_keys(root, FilePath(path), errors)
+    scenario, found = _checked(root, errors)
+    is_set = root.content.get("duration", stated) is not stated
+    if found and is_set and all(error.file != "--set" for error in found):
+        root.content.setdefault("shortened_from", stated)
+        scenario, found = _checked(root, errors)
+    elif found and is_set:
+        # Events that the shorter duration cuts off must not be reported beside the real errors.
+        root.content.setdefault("shortened_from", stated)
+        still = _checked(root, errors)[1]
+        found = [error for error in found if error.file == "--set" or error in still]
+    if run_code and not _is_stored(FilePath(path)):
+        found += _own_errors(root, None if found else scenario)
+    if found or scenario is None:
+        raise ScenarioErrors(sorted(found, key=_file_order(path)))
+    return scenario
+
+
+def _is_stored(path: FilePath) -> bool:
+    return path.name == "scenario.yaml" and path.with_name("manifest.json").exists()
+
+
+def _own_errors(root: YamlNode, scenario: Scenario | None) -> list[ScenarioError]:
+    """Return the errors in user-defined classes, at every point of the sweep if there is one."""
+    axes = scenario.sweep.axes if scenario and scenario.sweep else ()
+    varies = scenario and any(path.partition(".")[0] in own.BASES for path, _ in axes)
+    plains = scenario.plain_points() if scenario and varies else [root.plain()]
+    found = map(own.checked, plains)
+    return [error for findings, in_files in found for error in _placed(root, findings) + in_files]
+
+
+def _checked(
+    root: YamlNode, earlier: list[ScenarioError]
+) -> tuple[Scenario | None, list[ScenarioError]]:
+    """Return the scenario of a tree, and all errors: the `earlier` ones and its own."""
+    assert isinstance(root.content, dict)
+    scenario, findings = validate(root.plain())
+    if "extends" in root.content:
+        # A key that is missing here may be in the parent that could not be read.
+        findings = [
+            (path, message)
+            for path, message in findings
+            if path != ("extends",) and not message.endswith(MISSING)
+        ]
+    errors = earlier + _placed(root, findings)
+    if scenario is not None and not errors and scenario.sweep is not None:
+        errors += _sweep_errors(root, scenario)
+    return scenario, errors
+
+
+def _file_order(path: str) -> Any:
+    """Order errors: the file itself, then its parents, then overrides, each by place."""
+    return lambda error: (error.file == "--set", error.file != path, error)
+
+
+def _read(file: str, children: tuple[str, ...], errors: list[ScenarioError]) -> YamlNode | None:
+    """Return a file's tree with what it inherits. Raises OSError if the file cannot be opened."""
+    try:
+        text = read_text(file, MAX_CHARACTERS)
+    except TextError as error:
+        errors += [
+            ScenarioError(file, flaw.line, flaw.column, flaw.message) for flaw in error.flaws
+        ]
+        return None
+    root = read_document(text, file, errors)
+    if root is None:
+        return None
+    if not isinstance(root.content, dict):
+        errors.append(root.place.error("expected a map of settings"))
+        return None
+    return _inherited(root, file, children, errors)
+
+
+def _inherited(
+    root: YamlNode, file: str, children: tuple[str, ...], errors: list[ScenarioError]
+) -> YamlNode:
+    """Return a tree completed from the scenario that it extends. `children` extend it in turn."""
+    assert isinstance(root.content, dict)
+    # JSON files name their schema, and YAML files keep values for aliases under `x-` keys.
+    root.content = {
+        key: node
+        for key, node in root.content.items()
+        if key != "$schema" and not key.startswith("x-")
+    }
+    settled(root, errors, whole=False)
+    extends = root.content.get("extends")
+    if extends is None or isinstance(extends.content, RefusedValue):
+        return root
+    parent = _parent(extends, file, (*children, file), errors)
+    if parent is None:
+        root.content["extends"] = YamlNode(extends.place, REFUSED)
+        return root
+    del root.content["extends"]
+    assert isinstance(parent.content, dict)
+    inherited = {key: node for key, node in parent.content.items() if key not in NOT_INHERITED}
+    return _merged(root, YamlNode(parent.place, inherited, parent.keys), Scenario)
+
+
+def _merged(child: YamlNode, parent: YamlNode, annotation: Any) -> YamlNode:
+    """Return the child's tree completed from the parent's, without changing either.
+
+    Maps of settings merge key by key. A list, a union or a placement is one value, and replaces the
+    parent's.
+    """
+    annotation = without_none(annotation)
+    mergeable = is_settings(annotation) or typing.get_origin(annotation) is dict
+    if not (mergeable and isinstance(child.content, dict) and isinstance(parent.content, dict)):
+        return child
+    content = dict(parent.content)
+    file = child.content.get("file") if annotation is Validators else None
+    if file is not None and not isinstance(file.content, Nothing):
+        content = {key: node for key, node in content.items() if key not in _GIVEN_BY_FILE}
+    for key, node in child.content.items():
+        if key in content:
+            content[key] = _merged(node, content[key], item_of(annotation, key))
+        else:
+            content[key] = node
+    return YamlNode(child.place, content, parent.keys | child.keys)
+
+
+def _parent(
+    extends: YamlNode, file: str, family: tuple[str, ...], errors: list[ScenarioError]
+) -> YamlNode | None:
+    if not isinstance(extends.content, str):
+        errors.append(extends.place.error("`extends` must be one file or one scenario name"))
+        return None
+    path = os.path.normpath(os.path.join(os.path.dirname(file), extends.content))
+    seen = [os.path.realpath(member) for member in family]
+    is_name = not os.path.isfile(path) and not path.endswith((".yaml", ".yml"))
+    if is_name and (named := library.named_parents(extends.content, FilePath(file).parent)):
+        # A file may be called like the shipped scenario that it extends.
+        path = str(next((each for each in named if os.path.realpath(each) not in seen), named[0]))
+    elif is_name and not os.path.exists(path):
+        meant = library.suggestion(extends.content)
+        errors.append(extends.place.error(f"`{extends.content}`: no such scenario{meant}"))
+        return None
+    if os.path.realpath(path) in seen:
+        errors.append(extends.place.error(f"`{extends.content}` extends this file in turn"))
+        return None
+    if len(family) > MAX_PARENTS:
+        errors.append(
+            extends.place.error(f"`extends` is nested more than {MAX_PARENTS} levels deep")
+        )
+        return None
+    try:
+        return _read(path, family, errors)
+    except OSError as error:
+        reason = error.strerror or "cannot be read"
+        errors.append(extends.place.error(f"`{extends.content}`: {reason}"))
+        return None
+
+
+def _own_keys(root: YamlNode, path: FilePath, errors: list[ScenarioError]) -> None:
+    """Fill in the defaults that depend on the file or on another section."""
+    assert isinstance(root.content, dict)
+    if "name" not in root.content:
+        root.content["name"] = YamlNode(root.place, own_name(path.stem))
+    agents = root.content.get("agents")
+    if agents and isinstance(agents.content, dict) and "placement" not in agents.content:
+        regions = _validators_regions(root.content) or GOVERNMENT_REGIONS.regions
+        agents.content["placement"] = tree_of(regions, agents.place, errors)
+
+
+def _validators_regions(sections: Mapping[str, YamlNode]) -> Sequence[str]:
+    """Return the regions that the validators' `placement` or `file` names, if that is valid."""
+    plain = {key: sections[key].plain() for key in ("network", "validators") if key in sections}
+    stated = plain.get("validators")
+    if not isinstance(stated, dict):
+        return ()
+    if "file" in stated:
+        valid = read_fields(Scenario, plain)[0]
+        complete_validators(plain, valid)
+        regions = valid["validators"].placement.regions if "validators" in valid else ()
+        return regions[:MAX_AGENT_REGIONS]  # A rule refuses more, and says why.
+    named = stated.get("placement")
+    return (
+        [name for name in named if isinstance(name, str)] if isinstance(named, dict | list) else ()
+    )
+
+
+def _override(root: YamlNode, override: str, rank: int, errors: list[ScenarioError]) -> None:
+    path, equals, text = override.partition("=")
+    place = SourcePlace("--set", rank, 1)
+    if not equals or not path:
+        errors.append(place.error(f"`{override}` is not `a.b.c=value`"))
+        return
+    value = read_value(text, rank, len(path) + 1, errors)
+    if value is not None:
+        _put(root, path, None if isinstance(value.content, Nothing) else value, place, errors)
+
+
+def _drop_stated_validators(root: YamlNode) -> None:
+    """Remove the keys that a file of validators replaces, unless an override has set them."""
+    section = root.content.get("validators") if isinstance(root.content, dict) else None
+    if section is not None and isinstance(section.content, dict):
+        section.content = {
+            key: node
+            for key, node in section.content.items()
+            if key not in _GIVEN_BY_FILE or node.place.file == "--set"
+        }
+
+
+def _put(
+    root: YamlNode,
+    path: str,
+    value: YamlNode | None,
+    place: SourcePlace,
+    errors: list[ScenarioError],
+) -> None:
+    """Set the value at a dotted path, or remove it if `value` is None."""
+    names, annotation = Settler(root, errors).locate(path.split("."))
+    if names[0] == "extends":
+        errors.append(place.error("`extends` cannot be overridden"))
+        return
+    if names == ["validators", "file"] and value is not None:
+        _drop_stated_validators(root)
+    at = root
+    for index, name in enumerate(names):
+        if isinstance(at.content, Nothing):
+            at.content = {}
+        content: Any = at.content
+        if isinstance(content, dict):
+            step: str | int = name
+        elif isinstance(content, list) and name.isdecimal() and int(name) < len(content):
+            step = int(name)
+        else:
+            errors.append(place.error(f"`{path}` leads nowhere: there is no `{name}`"))
+            return
+        is_new = isinstance(content, dict) and name not in content
+        if is_new and value is None:
+            if annotation is None:
+                errors.append(place.error(f"`{path}` is not a known setting"))
+            return
+        if index < len(names) - 1:
+            at.keys.setdefault(name, place)
+            at = content.setdefault(name, YamlNode(place, {})) if is_new else content[step]
+        elif value is None:
+            del content[step]
+        else:
+            content[step], at.keys[name] = value, place
+
+
+def _placed(root: YamlNode, findings: list[Finding]) -> list[ScenarioError]:
+    """Return findings as errors with places. Those inside a value that was refused are dropped."""
+    placed = []
+    for path, message in findings:
+        place = _place(root, path)
+        if place is not None:
+            name = ".".join(str(step) for step in path)
+            placed.append(place.error(f"{name}: {message}" if name else message))
+    return placed
+
+
+def _place(root: YamlNode, path: Path) -> SourcePlace | None:
+    """Return the place of the value or key at `path`, or else that of the nearest map around it."""
+    at = root
+    place = root.place
+    for step in path:
+        content = at.content
+        if isinstance(content, dict) and isinstance(step, Key):
+            return at.keys.get(step, place)
+        if isinstance(content, dict) and step in content:
+            place, at = at.keys.get(str(step), place), content[str(step)]
+        elif isinstance(content, list) and isinstance(step, int) and step < len(content):
+            at = content[step]
+            place = at.place
+        else:
+            return place
+        if isinstance(at.content, RefusedValue):
+            return None
+        if not isinstance(at.content, dict):
+            place = at.place
+    return place
+
+
+def _sweep_errors(root: YamlNode, scenario: Scenario) -> list[ScenarioError]:
+    """Check every point of a sweep. An error in a varied setting is placed at its value."""
+    assert scenario.sweep is not None
+    assert isinstance(root.content, dict)
+    sweep = scenario.sweep
+    kind = next(kind for kind in ("grid", "zip", "sobol") if hasattr(sweep, kind))
+    place = _place(root, ("sweep", kind))
+    assert place is not None
+    if kind == "zip" and any(len(values) != sweep.size for _, values in sweep.axes):
+        return [place.error("sweep.zip: all lists must have the same length")]
+    if sweep.size > MAX_POINTS:
+        return [place.error(f"sweep: {sweep.size} points; at most {MAX_POINTS}")]
+    try:
+        _, wrong = checked_points(scenario)
+    except QuantityError as error:
+        return [place.error(f"sweep: {error}")]
+    axes, ranks = [("sweep", kind, path) for path, _ in sweep.axes], list(sweep.indices())
+    mistakes: dict[tuple[SourcePlace, Path, str], list[tuple[int, str]]] = {}
+    for index, paths, findings in wrong:
+        # Values drawn from a range have no place of their own, so they take that of the range.
+        pairs = zip(axes, ranks[index], strict=True)
+        nodes: list[Path] = [axis if kind == "sobol" else (*axis, rank) for axis, rank in pairs]
+        for path, message in findings:
+            where = _swept_place(root, path, paths, nodes) or place
+            same = "" if kind == "sobol" else message
+            mistakes.setdefault((where, path, same), []).append((index, message))
+    errors = []
+    for (where, path, _), [(index, message), *others] in mistakes.items():
+        more = f" and {len(others):,} more" if others else ""
+        errors.append(where.error(f"point {index}{more}: {'.'.join(map(str, path))}: {message}"))
+    return errors
+
+
+def _swept_place(
+    root: YamlNode, path: Path, paths: list[Path], nodes: list[Path]
+) -> SourcePlace | None:
+    """Return the place in the sweep of a finding at `path`. `nodes` lead to the point's values."""
+    for swept, node in zip(paths, nodes, strict=True):
+        if path and isinstance(path[-1], Key) and swept[: len(path)] == path:
+            # The name of the setting is wrong, whatever its value.
+            return _place(root, (*node[:2], Key(node[2])))
+        if path[: len(swept)] == swept:
+            return _place(root, (*node, *path[len(swept) :]))
+    for swept, node in zip(paths, nodes, strict=True):
+        if path[:1] == swept[:1]:
+            return _place(root, node)
+    return None

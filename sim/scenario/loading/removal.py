@@ -1,0 +1,111 @@
+"""Removes settings from a scenario, together with the parts that need them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Any
+
+from sim.scenario.model import Scenario, validate
+from sim.settings.errors import Path, ScenarioError, ScenarioErrors
+from sim.settings.fields import members_of, to_plain
+from sim.settings.spellings import hint
+
+_DEPENDENT_LISTS = ("expect", "faults", "adversaries", "operations")
+_OF_OFFENCES = ("offenders_accused", "offenders_punished", "stake_slashed", "forks", "violations")
+_OF_DISTURBANCES = (
+    *("level_ups", "level_downs", "level_max", "level_last", "timeouts", "blocks_discarded"),
+    *("halted_since", "stalled_since", "longest_commit_gap"),
+)
+
+
+def without(scenario: Scenario, paths: Sequence[str]) -> dict[str, Any]:
+    """Return the YAML values of a scenario without the settings at some dotted paths.
+
+    Expectations, faults, attacks, operations and sweep axes that need a removed setting are removed
+    as well. Raises ScenarioErrors if a path names no setting.
+    """
+    plain: dict[str, Any] = to_plain(scenario)
+    doomed = [_steps(plain, path) for path in paths]
+    while doomed:
+        before = {section: bool(plain.get(section)) for section in _DEPENDENT_LISTS}
+        # Later items go first, so that the indices of earlier ones stay valid.
+        for steps in sorted(dict.fromkeys(doomed), reverse=True):
+            _remove(plain, steps)
+        emptied = [section for section, had in before.items() if had and not plain.get(section)]
+        doomed = [*_invalid(plain), *_unreachable(plain, emptied)]
+    return plain
+
+
+def _steps(plain: dict[str, Any], path: str) -> Path:
+    """Return the keys and indices of a dotted path. An absent top-level section is no error."""
+    at: Any = plain
+    steps: list[str | int] = []
+    for name in path.split("."):
+        if isinstance(at, list) and name.isdecimal() and int(name) < len(at):
+            steps.append(int(name))
+        elif isinstance(at, dict) and name in at:
+            steps.append(name)
+        elif path in members_of(Scenario):
+            return (path,)
+        else:
+            known = members_of(Scenario) if at is plain else at if isinstance(at, dict) else ()
+            message = f"cannot remove `{path}`: there is no `{name}`"
+            message += f"; {hint(name, known)}" if known else ""
+            raise ScenarioErrors([ScenarioError("", 0, 0, message)])
+        at = at[steps[-1]]
+    return tuple(steps)
+
+
+def _remove(plain: dict[str, Any], steps: Path) -> None:
+    """Delete one value. Sweep axes inside it go too, and those of later list items move up."""
+    *outer, last = steps
+    at: Any = plain
+    for step in outer:
+        at = at[step]
+    if isinstance(last, int) or last in at:
+        del at[last]
+    prefix = [str(step) for step in outer]
+    for kind, axes in list(plain.get("sweep", {}).items()):
+        if not isinstance(axes, dict):
+            continue
+        kept = {}
+        for path, values in axes.items():
+            names = path.split(".")
+            if names[: len(prefix)] == prefix and len(names) > len(prefix):
+                name = names[len(prefix)]
+                if name == str(last):
+                    continue
+                if isinstance(last, int) and name.isdecimal() and int(name) > last:
+                    names[len(prefix)] = str(int(name) - 1)
+            kept[".".join(names)] = values
+        plain["sweep"][kind] = kept
+        if not kept:
+            del plain["sweep"]
+
+
+def _invalid(plain: dict[str, Any]) -> Iterator[Path]:
+    """Yield the optional parts that the checks refuse."""
+    for path, _ in validate(plain)[1]:
+        if len(path) > 1 and path[0] in _DEPENDENT_LISTS:
+            yield path[:2]
+        elif path[:1] == ("until",) or path == ("record", "batches"):
+            yield path[:1] if path[0] == "until" else path
+        elif path[:1] == ("alerts",) and len(path) > 2 and isinstance(path[2], int):
+            yield path[:3]
+
+
+def _unreachable(plain: dict[str, Any], emptied: Iterable[str]) -> Iterator[Path]:
+    """Yield the expectations that demand an effect of what is no longer in the scenario."""
+    calm = not plain.get("faults") and not plain.get("adversaries")
+    metrics: list[str] = []
+    for section in emptied:
+        metrics += ["operations_committed"] if section == "operations" else []
+        metrics += _OF_OFFENCES * (section == "adversaries" or (section == "faults" and calm))
+        metrics += _OF_DISTURBANCES * (section in ("faults", "adversaries") and calm)
+    for index, check in enumerate(plain.get("expect", ())):
+        if (
+            (check.get("metric") in metrics and check.get("at_least"))
+            or (check.get("safety") == "violated" and "violations" in metrics)
+            or ("level" in check and "level_ups" in metrics)
+        ):
+            yield ("expect", index)

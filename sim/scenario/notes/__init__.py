@@ -1,0 +1,1 @@
+"""What can be said about a scenario before it runs: estimates, notes and warnings."""

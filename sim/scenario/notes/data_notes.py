@@ -1,0 +1,153 @@
+"""Sentences on the data behind a scenario: how its tables were read, and what was filled in.
+
+`check` and the banner of a run print them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+import numpy as np
+
+from sim.faults.kinds import Incidents
+from sim.scenario.files.incidents import IncidentSetting, read_incidents
+from sim.scenario.geography import links_by_kind, paths_between
+from sim.scenario.model import Scenario
+from sim.scenario.rules.faults import homes
+from sim.scenario.rules.rulebook import inside
+from sim.scenario.sections.chain import Mesh
+from sim.scenario.sections.protocols import Regional
+from sim.settings.load_tables import LoadTable, load_text, read_load
+from sim.settings.quantities import plural
+from sim.world.network.latency_tables import LatencyTable, read_latencies
+from sim.world.network.paths import KINDS, LATEST_EDITION, NEARBY_KM, PlaceMatrix
+
+_SLOWEST_NS = 2 * 10**9
+"""A usual round trip longer than this suggests a wrong unit. Those on Earth take under 0.5 s."""
+_FROM_TABLE = [KINDS.index(kind) for kind in ("given", "mirrored", "nearby", "relayed")]
+_FILLED = {
+    "mirrored": "from the opposite direction",
+    "nearby": f"from places of the table within {NEARBY_KM} km",
+    "measured": "from built-in measurements",
+    "proxy": "from built-in measurements of regions nearby",
+    "estimated": "from built-in estimates",
+    "assumed": "by assumption",
+    "fitted": "by a fit to distance",
+    "relayed": "by the shortest path through a third place",
+}
+
+
+def data_notes(scenario: Scenario) -> list[str]:
+    """Return the sentences for a scenario. There are none if nothing was read or fitted."""
+    if isinstance(delays := scenario.network.delays, LatencyTable):
+        notes = [f"latency: {note}" for note in _latency_table(scenario, delays)]
+    else:
+        notes = list(_fitted_links(scenario))
+    flows = inside((), scenario.agents.workload) if scenario.agents else ()
+    for path, source in (*flows, *inside(("clients",), scenario.clients)):
+        if isinstance(source, LoadTable):
+            text = load_text(read_load(source), scenario.duration_ns)
+            notes.append(f"load of {'.'.join(map(str, path[:-1]))}: {text}")
+    return notes + [_incidents(scenario, f) for f in scenario.faults if isinstance(f, Incidents)]
+
+
+def latency_warnings(scenario: Scenario) -> list[str]:
+    """Warn if a table of latencies has no effect, or if its values cannot be meant as they are."""
+    if not isinstance(source := scenario.network.delays, LatencyTable):
+        return []
+    paths = _paths_in_use(scenario)
+    if len(paths.kind) == 1:
+        return []
+    is_used = np.isin(paths.kind, _FROM_TABLE) & ~np.eye(len(paths.kind), dtype=np.bool_)
+    found = []
+    if not is_used.any():
+        places = ", ".join(read_latencies(source).names[:3])
+        found.append(
+            f"{source.short_name} has no effect, because no two places of the scenario are among "
+            f"its places ({places}, ...); use these names, or give their coordinates with "
+            "`places: {file: FILE}`"
+        )
+    elif (usual_ns := np.median(paths.p50_ns[is_used])) > _SLOWEST_NS:
+        found.append(f"the median round trip is {usual_ns / 1e9:.3g} s; check `unit`")
+    is_given = is_used & (paths.kind == KINDS.index("given"))
+    faster = int((is_given & (paths.p50_ns < paths.light_ns - 1e6)).sum())
+    # A few such pairs mean wrong coordinates, and many a wrong reading of the table.
+    if faster > is_given.sum() // 20:
+        found.append(
+            f"{plural(faster, 'pair')} would beat light in fibre; check `measures`, `unit` and "
+            "the coordinates"
+        )
+    return [f"network.delays: {text}" for text in found]
+
+
+def _paths_in_use(scenario: Scenario) -> PlaceMatrix:
+    agents = scenario.agents
+    names = [*homes(scenario.validators), *(agents.placement.regions if agents else ())]
+    return paths_between(scenario.network, list(dict.fromkeys(names)))
+
+
+def _incidents(scenario: Scenario, source: Incidents) -> str:
+    found = read_incidents(IncidentSetting(source, scenario.network, scenario.validators))
+    within = [each for each in found.injections if each.at_ns < scenario.duration_ns]
+    struck = plural(len({node for each in within for node in each.nodes}), "validator")
+    others = {
+        "before the run": found.earlier,
+        "after the run": len(found.injections) - len(within),
+        "without a validator": found.unmatched,
+    }
+    left_out = ", ".join(f"{count:,} {why}" for why, count in others.items() if count)
+    text = f"incidents: {source.short_name} from {found.start}: "
+    text += f"{len(within):,} in the run, on {struck}"
+    unused = ", ".join(found.unused_columns)
+    return (
+        text
+        + (left_out and f"; left out: {left_out}")
+        + (unused and f"; columns not used: {unused}")
+    )
+
+
+def _fitted_links(scenario: Scenario) -> Iterator[str]:
+    delays, nodes = scenario.network.delays, homes(scenario.validators)
+    shares = links_by_kind(scenario.network, nodes)
+    if "fitted" not in shares:
+        return
+    text = f"latency: {_percent(shares.pop('fitted'))} of the links between validators are fitted"
+    others = ", ".join(f"{_percent(share)} {kind}" for kind, share in shares.items())
+    text += " from distance" + (others and f" ({others})")
+    if isinstance(delays, Regional) and delays.edition is None:
+        latest = replace(scenario.network, delays=Regional(edition=LATEST_EDITION))
+        fitted = links_by_kind(latest, nodes).get("fitted", 0)
+        if fitted < 1 - sum(shares.values()) - 0.005:
+            key = f"network.delays: {{kind: regional, edition: {LATEST_EDITION}}}"
+            text += f"; with `{key}`, {_percent(fitted)} are"
+    yield text
+
+
+def _latency_table(scenario: Scenario, source: LatencyTable) -> Iterator[str]:
+    table, agents = read_latencies(source), scenario.agents
+    pairs = len(table.names) * (len(table.names) - 1)
+    has = int((~np.isnan(table.p50_ns)).sum() - (~np.isnan(table.p50_ns.diagonal())).sum())
+    what = "round trips" if table.measures == "round_trip" else "one-way delays"
+    text = f"{source.short_name} has {what} for {has:,} of the {pairs:,} directed pairs of its "
+    repeated = f"; {plural(table.repeated, 'pair')} with several rows got their median"
+    yield text + plural(len(table.names), "place") + (repeated if table.repeated else "")
+    kinds = _paths_in_use(scenario).kind
+    kinds = kinds[~np.eye(len(kinds), dtype=np.bool_)]
+    counts = dict(zip(KINDS, np.bincount(kinds, minlength=len(KINDS)).tolist(), strict=True))
+    filled = ", ".join(f"{counts[kind]:,} {how}" for kind, how in _FILLED.items() if counts[kind])
+    missing = f"{len(kinds) - counts['given']:,} missing, filled in: {filled}"
+    yield f"{len(kinds):,} pairs in use, {missing if filled else 'none missing'}"
+    if counts["fitted"]:
+        share = links_by_kind(scenario.network, homes(scenario.validators)).get("fitted", 0)
+        yield f"{_percent(share)} of the links between validators are fitted from distance"
+    if table.bits_per_s is not None and isinstance(scenario.consensus.dissemination, Mesh):
+        yield "the table's bandwidths do not limit broadcasts over a mesh"
+    if table.bits_per_s is not None and agents is not None:
+        yield "the table's bandwidths do not limit agents' traffic, just as `flow_limit` does not"
+
+
+def _percent(share: float) -> str:
+    if 0 < share < 0.001:
+        return "under 0.1 %"
+    return f"{share * 100:.1f}".removesuffix(".0") + " %"

@@ -1,0 +1,245 @@
+"""Estimates the CPU time and memory of a run before it starts.
+
+The lower bound on memory is strict, so a scenario that it refuses could not have run. The other
+estimates are only advice, and no result depends on them.
+"""
+
+from __future__ import annotations
+
+import os
+import typing
+from functools import cache
+from math import log
+
+import numpy as np
+
+from sim.compiled.cache import SWITCH
+from sim.compiled.finder import core
+from sim.scenario.geography import mean_round_trip_ns
+from sim.scenario.hardware import hardware_of
+from sim.scenario.model import Scenario
+from sim.scenario.notes.offered import mean_rate_per_s, offered, online_share
+from sim.scenario.sections import protocols
+from sim.scenario.sections.chain import Star
+from sim.world.agents.directory_settings import AgentNodes, OneHop
+from sim.world.crypto import schemes
+from sim.world.crypto.costs import load_costs
+from sim.world.memory import machine_memory_bytes
+
+PROCESS_BYTES = 160 << 20
+"""Memory of Python with the libraries of a run: 165 to 190 MiB resident (CPython 3.11, x86-64)."""
+
+
+@cache
+def agent_bytes() -> int:
+    """Return the bytes of one agent: the widths of all columns of the population."""
+    from sim.world.agents.population import Population
+
+    total = 0
+    for hint in typing.get_type_hints(Population).values():
+        # `NDArray[T]` has the argument T from NumPy 2.5 on, and (shape, dtype[T]) before.
+        scalar = hint
+        while arguments := typing.get_args(scalar):
+            scalar = arguments[-1]
+        if isinstance(scalar, type) and issubclass(scalar, np.generic):
+            total += np.dtype(scalar).itemsize
+    return total
+
+
+def least_memory_bytes(scenario: Scenario) -> int:
+    """Return a lower bound on the memory of a run: that of the process and of its agents.
+
+    Messages in flight, validators and tables need more. They are bounded, and far smaller than the
+    agents at the sizes where memory runs out.
+    """
+    agents = 0 if scenario.agents is None else scenario.agents.count
+    return PROCESS_BYTES + agents * agent_bytes()
+
+
+def memory_shortage(scenario: Scenario, available_bytes: int) -> str | None:
+    """Return why no run of `scenario` fits into `available_bytes`, None if one does."""
+    largest = max((point.scenario for point in scenario.points()), key=least_memory_bytes)
+    needed = least_memory_bytes(largest)
+    if needed <= available_bytes:
+        return None
+    agents = 0 if largest.agents is None else largest.agents.count
+    return (
+        f"agents.count: {agents:,} agents need at least {needed / 2**30:.1f} GiB, this machine "
+        f"has {available_bytes / 2**30:.1f} GiB: run fewer agents, or use a larger machine"
+    )
+
+
+# -- estimates ------------------------------------------------------------------------------------
+
+# Fitted to runs of 4 to 2,000 validators and up to a million agents on one core of a shared Xeon.
+_RUN_S = 0.1
+_SECOND_S = 1e-3
+"""CPU seconds for a simulated second in which nothing happens."""
+_MESSAGE_S, _MEMBER_S = 35e-6, 0.11e-6
+"""CPU seconds for a consensus message, and what each validator adds to that through
+certificates."""
+_BROADCAST_S = 15e-6
+"""CPU seconds for one copy of a vote or timeout that is sent to all validators."""
+_ROUNDS_PER_VIEW = {"creto": 0, "hotstuff": 0, "streamlet": 1}
+_ROUNDS_PER_VIEW |= dict.fromkeys(("mysticeti", "bullshark", "tusk"), 8)
+"""All-to-all rounds per round trip, if not 2. A message of a DAG costs as much as four votes."""
+_INTERPRETED = 2.2
+_AGENTS_SECOND_S, _AGENT_S, _OFFERED_S, _DHT_OFFERED_S = 0.02, 1e-6, 0.5e-6, 1.8e-6
+_PAIR_BYTES, _COPY_BYTES, _BLOCK_BYTES = 75, 300, 1_000
+"""Bytes for a pair of validators, a message in flight, and a block that one validator keeps."""
+_KERNELS_BYTES, _AGENT_BYTES, _RATE_BYTES = 215 << 20, 80, 100
+"""Bytes for the compiled agent kernels, for an agent with its tables, and for one request per
+second. Fitted to runs of 100,000 to 10 million agents, from 3 s to an hour."""
+_NODE_BYTES = 150
+"""Further bytes for an agent that is a node of the DHT."""
+_ROWS_BYTES, _REQUEST_ROWS_BYTES = 100 << 20, 10
+"""Bytes of the recorder's buffers when they are full, and what each request adds until then."""
+_STORED_BYTES = 48
+_NS = 1e9
+_FAR_ABOVE = 1.5
+_WORTH_SAVING_S = 30
+_TIMES, _SIZES = {"s": 1, "min": 60, "h": 3_600, "d": 86_400}, {"MiB": 2**20, "GiB": 2**30}
+
+
+class Estimate(typing.NamedTuple):
+    """CPU time and peak memory of one replicate; faults, attacks and compiling are left out."""
+
+    cpu_s: float
+    memory_bytes: float
+    avoidable_s: float = 0.0
+    """The part of `cpu_s` that compiled validators would save."""
+
+
+def _round_trip_s(scenario: Scenario) -> float:
+    """Return the mean round trip between two validators."""
+    homes = scenario.validators.placement.each(scenario.validators.count)
+    return mean_round_trip_ns(scenario.network, homes) / _NS
+
+
+def view_s(scenario: Scenario) -> float:
+    """Return about how long a view takes: a certificate goes out to a quorum, votes come back."""
+    n, network, consensus = scenario.validators.count, scenario.network, scenario.consensus
+    if isinstance(scenario.protocol, protocols.StreamletSettings):
+        return consensus.timer_base_ns / _NS
+    costs = load_costs(scenario.crypto.costs, scenario.crypto.suite)
+    sizes, costs, _ = schemes.applied(scenario.signatures, costs)
+    spread = consensus.dissemination
+    hardware = hardware_of(network, scenario.validators)
+    typical = sorted(hardware, key=lambda each: each.bandwidth_bits_per_s)[n // 2]
+    quorum, lane = 0.67 * n, typical.bandwidth_bits_per_s * network.consensus_share_ppm / 1e6
+    copies = quorum if isinstance(spread, Star) else spread.fanout * log(n, spread.fanout)
+    # A view carries the leader's signature, the vote that answers it, and the certificate.
+    bare = sizes.aggregated or scenario.protocol.kind in ("pbft", "tendermint", "mysticeti")
+    signatures = 2 + (0 if bare else quorum)
+    sending_s = copies * signatures * sizes.signature * 8 / lane
+    verifying = 2 * quorum * costs.verify_ns / typical.consensus_workers
+    taken_s = _round_trip_s(scenario) + sending_s + (2 * costs.sign_ns(1 << 63) + verifying) / _NS
+    return max(taken_s, consensus.min_block_interval_ns / _NS)
+
+
+def estimate(scenario: Scenario) -> Estimate:
+    """Estimate the resources that one replicate of a scenario without a sweep needs."""
+    n, consensus, seconds = (
+        scenario.validators.count,
+        scenario.consensus,
+        scenario.duration_ns / _NS,
+    )
+    views = seconds / view_s(scenario)
+    # All-to-all rounds are the votes of some baselines, and the timeouts of views that run late.
+    rounds = views * _ROUNDS_PER_VIEW.get(scenario.protocol.kind, 2)
+    timers = scenario.duration_ns // consensus.timer_base_ns
+    rounds += timers if timers > views else 0
+    cpu_s = (views + 1) * 2.2 * n * (_MESSAGE_S + n * _MEMBER_S) + rounds * n * n * _BROADCAST_S
+    avoidable_s = cpu_s * (_INTERPRETED - 1) if core() == "interpreted" else 0
+    if scenario.crypto.signatures == "real":
+        costs = load_costs(scenario.crypto.suite)
+        cpu_s += (views + rounds) * n * (costs.sign_ns(1 << 63) + costs.verify_ns) / _NS
+    memory = PROCESS_BYTES + n * n * (_PAIR_BYTES + min(rounds, 1) * _COPY_BYTES)
+    memory += min(views, consensus.store_blocks) * n * _BLOCK_BYTES
+    if isinstance(
+        scenario.protocol,
+        protocols.MysticetiSettings | protocols.BullsharkSettings | protocols.TuskSettings,
+    ):
+        memory += min(2 * views, consensus.store_blocks) * n * n * _COPY_BYTES
+    if (agents := scenario.agents) is not None:
+        work = agents.workload
+        asking = (work.lookups.by_id, work.lookups.by_capability, work.registrations, work.renewals)
+        rate = sum(mean_rate_per_s(flow.arrivals, scenario) for flow in asking if flow)
+        load = offered(scenario)
+        sent = sum(load.values()) + rate * agents.count * seconds
+        each_s = _OFFERED_S if isinstance(agents.directory.routing, OneHop) else _DHT_OFFERED_S
+        cpu_s += seconds * _AGENTS_SECOND_S + agents.count * _AGENT_S + sent * each_s
+        memory += _KERNELS_BYTES + agents.count * _AGENT_BYTES + sent / seconds * _RATE_BYTES
+        memory += min(_ROWS_BYTES, sent * _REQUEST_ROWS_BYTES)
+        if isinstance(getattr(agents.directory.routing, "nodes", None), AgentNodes):
+            memory += agents.count * _NODE_BYTES
+        kept_s = min(seconds, agents.store.ttl_ns / _NS or seconds)
+        each = load.get("messages", 0) / agents.count * kept_s / seconds
+        away = agents.count * (1 - online_share(agents))
+        memory += away * min(each, agents.store.messages_per_agent) * _STORED_BYTES
+    return Estimate(_RUN_S + seconds * _SECOND_S + cpu_s + avoidable_s, memory, avoidable_s)
+
+
+def compile_advice(scenario: Scenario, spent_s: float) -> str | None:
+    """Return a line that recommends compiling, if that would have saved much of `spent_s` of CPU.
+
+    The saving is the estimated share of the time that was spent. It is capped, because that time
+    may include compiling the agents' kernels.
+    """
+    if spent_s <= _WORTH_SAVING_S or os.environ.get(SWITCH) == "0":
+        return None
+    each = [estimate(point.scenario) for point in scenario.points()]
+    avoidable_s = sum(one.avoidable_s for one in each)
+    saved_s = spent_s * avoidable_s / sum(one.cpu_s for one in each)
+    if scenario.agents is not None:
+        saved_s = min(saved_s, 3 * avoidable_s * scenario.replicates)
+    if saved_s <= _WORTH_SAVING_S:
+        return None
+    return f"`creto-sim compile`, run once, would have saved about {_rough(saved_s, _TIMES)} of CPU"
+
+
+def memory_excess(scenario: Scenario) -> str | None:
+    """Return why a run will probably not fit into this machine's memory; None if it may.
+
+    The estimate can be off by a third, so only one far above the machine's memory counts.
+    """
+    needed = max(estimate(point.scenario).memory_bytes for point in scenario.points())
+    available_bytes = machine_memory_bytes()
+    if needed <= _FAR_ABOVE * available_bytes:
+        return None
+    fewer = "validators" if scenario.agents is None else "agents, requests or validators"
+    return (
+        f"this run needs roughly {_rough(needed, _SIZES)} of memory, and this machine has "
+        f"{_rough(available_bytes, _SIZES)}: simulate fewer {fewer}, or use a larger machine"
+    )
+
+
+def estimate_text(scenario: Scenario) -> str:
+    """Describe the CPU time of all replicates, the memory of the largest, and the signature
+    costs."""
+    points = [point.scenario for point in scenario.points()]
+    each = [estimate(point) for point in points]
+    cpu_s = max(1, sum(one.cpu_s for one in each) * scenario.replicates)
+    memory, available = max(one.memory_bytes for one in each), machine_memory_bytes()
+    over = f" (this machine has only {_rough(available, _SIZES)})" if memory > available else ""
+    suites = dict.fromkeys(map(_signer, points))
+    return (
+        f"roughly {_rough(cpu_s, _TIMES)} of CPU and {_rough(memory, _SIZES)}{over}, "
+        f"signature costs of {' and '.join(suites)}"
+    )
+
+
+def _signer(scenario: Scenario) -> str:
+    """Return the scheme or the suite whose costs validators are charged."""
+    process = scenario.validators.process
+    if process and (process.sign_ns, process.verify_ns) != (None, None):
+        return "validators.process"
+    if scenario.signatures and schemes.figures_of(scenario.signatures):
+        return scenario.signatures.kind
+    return load_costs(scenario.crypto.costs, scenario.crypto.suite).suite
+
+
+def _rough(value: float, units: dict[str, int]) -> str:
+    """Format a value with two digits, in the largest unit in which it is at least 2."""
+    unit = next((name for name in reversed(units) if value >= 2 * units[name]), next(iter(units)))
+    return f"{float(f'{value / units[unit]:.2g}'):,.0f} {unit}"

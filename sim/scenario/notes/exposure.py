@@ -1,0 +1,232 @@
+"""Computes how much voting weight is Byzantine or unavailable at genesis, before a run starts.
+
+The results are lower bounds. Where validators are chosen at random, the lightest possible choice
+counts, so a scenario is refused only if every replicate would exceed a limit.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from math import exp
+from statistics import NormalDist
+from typing import Any
+
+from sim.attacks.base import ValidatorAttack
+from sim.attacks.patience import LevelThenSilence
+from sim.attacks.sybils import Sybils
+from sim.faults.kinds import (
+    AmnesiaCrash,
+    Crash,
+    FailingDisk,
+    FullDisk,
+    KmsOutage,
+    Outage,
+)
+from sim.faults.places import in_place, places_of
+from sim.protocol.adaptive_quorum import LEVELS
+from sim.protocol.types import WeightTable
+from sim.protocol.weighted_voting import WeightParameters, weight_table
+from sim.scenario.sections.chain import Weights
+from sim.scenario.sections.validators import (
+    DEALT_STAKES,
+    EqualStake,
+    ListedStake,
+    Validators,
+    ZipfStake,
+)
+from sim.settings.labels import labelled
+from sim.settings.selection import (
+    ByCount,
+    ByStake,
+    ByWeight,
+    DrawnShare,
+    Heaviest,
+    Ids,
+    Lightest,
+    Located,
+    Random,
+    RunningVersion,
+    WithLabel,
+    measured_by,
+    up_to_share,
+)
+
+_WHOLE = 1_000_000
+GONE = (Crash, FailingDisk, FullDisk, KmsOutage)
+"""Faults whose validators do not vote while they last."""
+
+
+def safety_limit_ppm(level: int) -> int:
+    """Return 2q - 1 of a level: safety holds while Byzantine weight is below it."""
+    numerator, denominator = LEVELS[level]
+    return (2 * numerator - denominator) * _WHOLE // denominator
+
+
+def liveness_limit_ppm(level: int) -> int:
+    """Return 1 - q of a level: the chain is live while unavailable weight is within it."""
+    numerator, denominator = LEVELS[level]
+    return (denominator - numerator) * _WHOLE // denominator
+
+
+def byzantine_ppm(validators: Validators, weights: Weights, adversaries: Any, faults: Any) -> int:
+    """Return a lower bound on the share of weight that may sign conflicting messages.
+
+    Validators with amnesia count, since they forget their votes and may vote twice in good faith.
+    An attack by a software version does not, since its rollout may be aborted before anyone runs
+    it.
+    """
+    attacks = [item for item in adversaries if isinstance(item, ValidatorAttack)]
+    bad = [item.nodes for item in attacks if item.signs_twice and not _by_version(item)]
+    for item in attacks:
+        if isinstance(item, LevelThenSilence):
+            members = named(item.nodes, validators, weights)
+            if members is not None:
+                bad.append(Ids(ids=tuple(members[: item.provokers])))
+    bad += [item.nodes for item in faults if isinstance(item, AmnesiaCrash)]
+    return _least_share(validators, weights, bad)
+
+
+def _for_good(fault: Any) -> bool:
+    """Return whether a fault lasts until the end of the run on all validators that it selects."""
+    partial = isinstance(fault, FailingDisk) and fault.share_ppm < _WHOLE
+    drawn = fault.every is not None or fault.lasting is not None
+    return fault.until_ns is None and not drawn and not partial
+
+
+def _by_version(adversary: Any) -> bool:
+    """Return whether an attack controls a software version, and so no validator for certain."""
+    return isinstance(adversary.nodes, RunningVersion)
+
+
+def unavailable_ppm(validators: Validators, weights: Weights, adversaries: Any, faults: Any) -> int:
+    """Return a lower bound on the share of weight that stays Byzantine or down until the end."""
+    bad = [
+        item.nodes
+        for item in adversaries
+        if isinstance(item, ValidatorAttack)
+        and item.end_ns is None
+        and not _by_version(item)
+        and not item.corrupts
+    ]
+    for fault in faults:
+        if isinstance(fault, GONE) and _for_good(fault):
+            bad.append(fault.nodes)
+        elif isinstance(fault, Outage) and not fault.cut_off and _for_good(fault):
+            bad += places_of(fault)
+    return _least_share(validators, weights, bad)
+
+
+def genesis_stakes(validators: Validators) -> list[int]:
+    """Return the genesis stakes. Zipf and lognormal stakes are sorted, not yet assigned at
+    random."""
+    rule, count = validators.stake, validators.count
+    if isinstance(rule, EqualStake):
+        return [rule.amount] * count
+    if isinstance(rule, ListedStake):
+        return list(rule.amounts)[:count] + [0] * (count - len(rule.amounts))
+    if isinstance(rule, ZipfStake):
+        exponent = rule.exponent_micro / _WHOLE
+        return [max(1, int(rule.largest / (rank + 1) ** exponent)) for rank in range(count)]
+    normal, sigma = NormalDist(), rule.sigma_micro / _WHOLE
+    return [
+        max(1, round(rule.median * exp(sigma * normal.inv_cdf((rank + 0.5) / count))))
+        for rank in range(count)
+    ]
+
+
+def genesis_weights(
+    validators: Validators, weights: Weights, stakes: Sequence[int] | None = None
+) -> WeightTable:
+    """Return the voting weights at genesis for `stakes`, which default to `genesis_stakes`.
+
+    If the three shares of weight do not add up to 100 %, which another rule reports, only stake
+    counts.
+    """
+    parts = (weights.stake_ppm, weights.reputation_ppm, weights.uptime_ppm)
+    stake_ppm, reputation_ppm, uptime_ppm = parts if sum(parts) == _WHOLE else (_WHOLE, 0, 0)
+    return weight_table(
+        genesis_stakes(validators) if stakes is None else list(stakes),
+        [validators.initial_reputation_ppm] * validators.count,
+        [validators.initial_uptime_ppm] * validators.count,
+        WeightParameters(
+            stake_ppm=stake_ppm,
+            reputation_ppm=reputation_ppm,
+            uptime_ppm=uptime_ppm,
+            cap_ppm=weights.cap_ppm,
+            combine=weights.combine,
+        ),
+    )
+
+
+def named(selection: Any, validators: Validators, weights: Weights) -> list[int] | None:
+    """Return the validators that a selection chooses, or None if a draw or a rollout decides."""
+    if isinstance(selection, RunningVersion | Sybils):
+        return None
+    if isinstance(selection, Ids | Located | WithLabel):
+        return _fixed(selection, validators)
+    if isinstance(validators.stake, DEALT_STAKES):
+        return None
+    table = genesis_weights(validators, weights)
+    return _named(selection, validators, genesis_stakes(validators), table.weights)
+
+
+def _least_share(validators: Validators, weights: Weights, selections: list[Any]) -> int:
+    """Return the smallest share of weight, in ppm, that the selections can hold together."""
+    selections = [each for each in selections if not isinstance(each, Sybils)]
+    if not selections or not any(genesis_stakes(validators)):
+        return 0
+    stakes, table = genesis_stakes(validators), genesis_weights(validators, weights)
+    settled: dict[int, None] = {}
+    least = 0
+    for selection in selections:
+        chosen = _named(selection, validators, stakes, table.weights)
+        if chosen is None:
+            number = _fewest(selection, validators, stakes, table.weights)
+            least = max(least, sum(sorted(table.weights)[:number]))
+        else:
+            settled.update(dict.fromkeys(chosen))
+    owned = sum(table.weights[index] for index in settled)
+    return max(owned, least) * _WHOLE // table.total
+
+
+def _fewest(
+    selection: Any, validators: Validators, stakes: list[int], weights: tuple[int, ...]
+) -> int:
+    """Return the smallest number of validators that a selection left to chance can choose."""
+    if isinstance(selection, DrawnShare):
+        return len(up_to_share(*measured_by(selection, stakes, weights), heaviest=True))
+    if isinstance(selection, ByCount):
+        return selection.count
+    if isinstance(selection, Random):
+        return selection.random
+    if isinstance(selection, Ids):
+        return len(selection.ids)
+    return len(_fixed(selection, validators))
+
+
+def _named(
+    selection: Any, validators: Validators, stakes: list[int], weights: tuple[int, ...]
+) -> list[int] | None:
+    """Return the validators that a selection chooses, or None if a random draw decides."""
+    if isinstance(selection, ByStake | ByWeight):
+        values = stakes if isinstance(selection, ByStake) else list(weights)
+        many = selection.by_stake if isinstance(selection, ByStake) else selection.by_weight
+        return sorted(range(len(values)), key=lambda index: (-values[index], index))[:many]
+    if isinstance(selection, Heaviest):
+        return list(up_to_share(weights, selection.heaviest_ppm, heaviest=True))
+    if isinstance(selection, Lightest):
+        return list(up_to_share(weights, selection.lightest_ppm, heaviest=False))
+    if isinstance(selection, Random | ByCount | DrawnShare):
+        return None
+    if isinstance(validators.stake, DEALT_STAKES):
+        return None
+    return _fixed(selection, validators)
+
+
+def _fixed(selection: Ids | Located | WithLabel, validators: Validators) -> list[int]:
+    """Return the genesis validators of a selection that does not depend on their stakes."""
+    if isinstance(selection, Ids):
+        return [index for index in selection.ids if index < validators.count]
+    if isinstance(selection, WithLabel):
+        return labelled(selection.label, validators.labels)
+    return in_place(selection, validators.placement.each(validators.count))

@@ -1,0 +1,150 @@
+"""Find the parts of a scenario that lie outside the fault model that its protocol declares.
+
+A protocol promises nothing under such faults, so a violation that follows them is not its bug.
+`check` warns of them, and the verdict and `fuzz` do not blame the protocol.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any, NamedTuple
+
+from sim.attacks.base import ValidatorAttack
+from sim.attacks.twins import Twins
+from sim.faults.kinds import ClockSkew, Crash, OnLinks, Outage, Partition
+from sim.protocol.rules import FaultModel
+from sim.scenario.geography import network_tables
+from sim.scenario.model import Scenario
+from sim.scenario.notes.exposure import named
+from sim.scenario.sections.protocols import OwnProtocol, rules_of
+from sim.settings.quantities import DURATION
+
+
+class Excess(NamedTuple):
+    """A part of a scenario that its protocol does not claim to tolerate, and its earliest start."""
+
+    key: str
+    reason: str
+    from_ns: int = 0
+
+    def __str__(self) -> str:
+        return f"{self.key} {self.reason}"
+
+
+def fault_model_of(scenario: Scenario) -> FaultModel:
+    """Return the fault model of a scenario's protocol. All built-in protocols have the default."""
+    if not isinstance(scenario.protocol, OwnProtocol):
+        return FaultModel()
+    return FaultModel.declared(*rules_of(scenario.protocol), scenario.consensus.timer_base_ns)
+
+
+def excesses(scenario: Scenario) -> list[Excess]:
+    """Return the parts of a scenario that lie outside its protocol's fault model."""
+    model, found = fault_model_of(scenario), list[Excess]()
+    if not model.byzantine:
+        reason = "is Byzantine, but the protocol tolerates only crashes"
+        found += [Excess(key, reason, from_ns) for key, _, from_ns in _byzantine(scenario)]
+    if (bound_ns := model.delay_bound_ns) is not None:
+        bound = (
+            f"the protocol assumes that every message arrives within {DURATION.format(bound_ns)}"
+        )
+        late = (*_late_in_network(scenario, bound_ns), *_late_in_lockstep(scenario, bound_ns))
+        found += [each._replace(reason=f"{each.reason}, but {bound}") for each in late]
+    return found
+
+
+def excuse(scenario: Scenario, time_ns: int) -> str:
+    """Return why a violation at `time_ns` is not the protocol's bug, or an empty string."""
+    return next((str(each) for each in excesses(scenario) if each.from_ns <= time_ns), "")
+
+
+def fault_model_warnings(scenario: Scenario) -> list[str]:
+    """Return a warning for each part of a scenario that lies outside the fault model."""
+    return [
+        f"{each.key}: {each.reason}; a violation will not count against it"
+        for each in excesses(scenario)
+    ]
+
+
+def _start_ns(instant: Any) -> int:
+    """Return a fixed time, or 0 for one that is drawn at random."""
+    return instant if isinstance(instant, int) else 0
+
+
+def _byzantine(scenario: Scenario) -> Iterator[tuple[str, list[int], int]]:
+    """Yield the key, the validators (where they are known) and the start of each attack."""
+    for index, attack in enumerate(scenario.adversaries):
+        # A validator that falls silent does what a crashed one does.
+        if isinstance(attack, ValidatorAttack) and attack.kind != "silent":
+            nodes = named(attack.nodes, scenario.validators, scenario.weights) or []
+            yield f"adversaries.{index} ({attack.kind})", nodes, _start_ns(attack.start_ns)
+    if (lockstep := scenario.lockstep) is not None:
+        if lockstep.byzantine:
+            yield "lockstep.byzantine", list(lockstep.byzantine), 0
+        for index, deed in enumerate(lockstep.deeds):
+            if deed.is_byzantine:
+                key = f"lockstep.deeds.{index} ({deed.does})"
+                yield key, [deed.node], deed.round * lockstep.round_ns
+
+
+def _spares_honest(scenario: Scenario, *ends: Any) -> bool:
+    """Return whether one end of some links, given as lists of ids, is entirely Byzantine."""
+    byzantine = {node for _, nodes, _ in _byzantine(scenario) for node in nodes}
+    return any(ids is not None and set(ids) <= byzantine for ids in ends)
+
+
+def _late_in_network(scenario: Scenario, bound_ns: int) -> Iterator[Excess]:
+    homes = sorted(set(scenario.validators.regions()))
+    usual_ns = int(network_tables(scenario.network, homes).median_ns.max())
+    if usual_ns > bound_ns:
+        yield Excess("network", f"has delays of {DURATION.approximate(usual_ns)}")
+    for index, attack in enumerate(scenario.adversaries):
+        if isinstance(attack, Twins) and attack.cut:
+            key, from_ns = f"adversaries.{index} (twins)", _start_ns(attack.start_ns)
+            yield Excess(key, "partitions the honest validators", from_ns)
+    for section, items in (("network.rules", scenario.network.rules), ("faults", scenario.faults)):
+        for index, item in enumerate(items):
+            if reason := _disturbance(scenario, item, bound_ns - usual_ns):
+                start = getattr(item, "start_ns", None) or getattr(item, "at_ns", 0)
+                yield Excess(f"{section}.{index} ({item.kind})", reason, _start_ns(start))
+
+
+def _disturbance(scenario: Scenario, item: Any, slack_ns: int) -> str:
+    """Return how a link rule or a fault breaks synchrony, or an empty string if it does not."""
+    is_copy = "duplicat" in item.kind
+    if isinstance(item, OnLinks):
+        ends = (
+            getattr(end, "ids", None) for end in (item.source, item.target, *(item.between or ()))
+        )
+        if is_copy or _spares_honest(scenario, *ends):
+            return ""
+        delay_ns = getattr(item, "amount_ns", None) or getattr(item, "within_ns", None)
+        if delay_ns is None:
+            return "loses messages"
+        return "delays messages" if delay_ns > slack_ns else ""
+    if isinstance(item, Partition) or (isinstance(item, Outage) and item.cut_off):
+        return "loses messages"
+    if isinstance(item, Crash | Outage) and (item.until_ns is not None or item.lasting is not None):
+        return "restarts validators that have missed messages"
+    return "changes the clocks that measure delays" if isinstance(item, ClockSkew) else ""
+
+
+def _late_in_lockstep(scenario: Scenario, bound_ns: int) -> Iterator[Excess]:
+    if (lockstep := scenario.lockstep) is None:
+        return
+    round_ns = lockstep.round_ns
+    if round_ns > bound_ns:
+        yield Excess("lockstep.round", f"is {DURATION.format(round_ns)}")
+    for index, deed in enumerate(lockstep.deeds):
+        if deed.does == "early" and not _spares_honest(scenario, [deed.node]):
+            key = f"lockstep.deeds.{index} (early)"
+            yield Excess(key, "lets a timer expire early", deed.round * round_ns)
+    for index, rule in enumerate(lockstep.script or ()):
+        is_late = rule.does == "drop" or (1 + (rule.rounds or 0)) * round_ns > bound_ns
+        if (
+            is_late
+            and rule.does != "deliver"
+            and not _spares_honest(scenario, rule.source, rule.target)
+        ):
+            reason = "loses messages" if rule.does == "drop" else "delays messages"
+            yield Excess(f"lockstep.script.{index}", reason)

@@ -1,0 +1,151 @@
+"""Says what was read from a file of validators, and where a scenario changes a real stake table.
+
+The design's defaults suit equal stakes: a minimum stake, a cap, and weight for each identity. They
+distort the stakes of a real network, so `check` and `run` say so.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from itertools import accumulate
+
+from sim.protocol.membership import seated
+from sim.protocol.units import PPM
+from sim.scenario.files.roster import Roster, RosterPlacement
+from sim.scenario.model import Scenario
+from sim.scenario.notes.exposure import genesis_stakes, genesis_weights
+from sim.scenario.sections.chain import Weights
+from sim.scenario.sections.protocols import Creto
+from sim.scenario.sections.validators import ListedStake, Validators
+from sim.settings.labels import folded
+from sim.settings.quantities import SHARE, plural
+
+BY_STAKE = "weights: {stake: 100 %, reputation: 0 %, uptime: 0 %, cap: 100 %}"
+"""The setting with which voting weight is stake and nothing else."""
+_LISTED = 3
+
+
+def voting_weights(scenario: Scenario, stakes: Sequence[int]) -> Sequence[int]:
+    """Return the weights that the scenario's protocol gives to these stakes at genesis."""
+    if not isinstance(scenario.protocol, Creto):
+        return stakes
+    ledger = scenario.ledger
+    bonded = [stake if stake >= ledger.min_stake else 0 for stake in stakes]
+    members = seated(bonded, [0] * len(bonded), ledger.max_seats)
+    return genesis_weights(scenario.validators, scenario.weights, members).weights
+
+
+def over_a_third(amounts: Sequence[int]) -> int:
+    """Return the fewest validators that together hold more than a third of `amounts`."""
+    total = sum(amounts)
+    return 1 + sum(3 * held <= total for held in accumulate(sorted(amounts, reverse=True)))
+
+
+def file_notes(scenario: Scenario) -> list[str]:
+    """Return what was read from `validators.file`, in a few lines; none without a file."""
+    validators, roster = scenario.validators, scenario.validators.roster
+    if roster is None:
+        return []
+    notes, stakes = [], genesis_stakes(validators)
+    if roster.stake_column is not None:
+        scale = f" times 10^{roster.stake_exponent}" if roster.stake_exponent else ""
+        notes.append(
+            f"stakes are the column `{roster.stake_column}` of {validators.file}{scale}; the "
+            f"largest {over_a_third(stakes)} hold over a third of the stake, and the largest "
+            f"{over_a_third(voting_weights(scenario, stakes))} over a third of the voting weight"
+        )
+    if roster.without_stake:
+        rows = plural(len(roster.without_stake), "row")
+        notes.append(f"left out: {rows} without stake ({_some(roster.without_stake)})")
+    counts = {
+        label: len(set(map(folded, values)) - {""}) for label, values in roster.labels.items()
+    }
+    labels = [f"{label} ({plural(count, 'value')})" for label, count in counts.items()]
+    return [*notes, f"labels: {', '.join(labels) or 'none'}"]
+
+
+def stake_warnings(scenario: Scenario) -> list[str]:
+    """Warn where the stakes or the places of a run may not be those that its author has in mind."""
+    validators, placement = scenario.validators, scenario.validators.placement
+    if not isinstance(placement, RosterPlacement):
+        return list(_listed_by_region(validators))
+    stakes = genesis_stakes(validators)
+    found = [*_assumed_places(validators, placement, stakes), *_doubtful_rows(placement.roster)]
+    if isinstance(scenario.protocol, Creto):
+        found += _distorted(scenario, stakes)
+    return found
+
+
+def _listed_by_region(validators: Validators) -> Iterator[str]:
+    """Warn that a list of stakes fills one region after the other."""
+    if not isinstance(validators.stake, ListedStake) or len(set(validators.stake.amounts)) == 1:
+        return
+    stakes, regions = validators.stake.amounts, validators.placement.each(validators.count)
+    first = regions.count(regions[0])
+    if first < len(regions):
+        yield (
+            f"validators.stake: listed stakes fill one region after the other, so {regions[0]} "
+            f"gets the first {first}, which are {_share(stakes[:first], stakes)} of the stake; to "
+            "give each stake its own place, use `validators.file`"
+        )
+
+
+def _assumed_places(
+    validators: Validators, placement: RosterPlacement, stakes: Sequence[int]
+) -> Iterator[str]:
+    if not placement.unplaced or validators.unplaced:
+        return
+    if len(placement.unplaced) == validators.count:
+        what = "gives no places, so the validators take turns in the five default regions"
+        if placement.roster.labels.keys() - {"name"}:
+            what += "; `columns: {latitude: HEADER, longitude: HEADER}` names columns of places"
+    else:
+        held = _share([stakes[index] for index in placement.unplaced], stakes)
+        what = (
+            f"gives no place to {plural(len(placement.unplaced), 'validator')} with {held} of the "
+            "stake, so they are put where the others are"
+        )
+    yield f"validators.file: {what}; `validators.unplaced` names other regions"
+
+
+def _doubtful_rows(roster: Roster) -> Iterator[str]:
+    if roster.unknown_stake:
+        yield f"validators.file: an empty stake counts as 0 in {_some(roster.unknown_stake)}"
+    names = Counter(filter(None, roster.labels.get("name", ())))
+    if twice := [f"`{name}`" for name, count in names.items() if count > 1]:
+        yield f"validators.file: each row is a validator, but rows share the name {_some(twice)}"
+
+
+def _distorted(scenario: Scenario, stakes: Sequence[int]) -> Iterator[str]:
+    """Warn of validators without a vote, and of default weights that differ from the stakes."""
+    least, weights = scenario.ledger.min_stake, scenario.weights
+    if small := [stake for stake in stakes if stake < least]:
+        yield (
+            f"ledger.min_stake: no vote for {plural(len(small), 'validator')} with "
+            f"{_share(small, stakes)} of the stake, below {least:,} stake units each; "
+            "`ledger: {min_stake: 1}` admits them all"
+        )
+    voting = voting_weights(scenario, stakes)
+    largest = f"{_share([max(stakes)], stakes)} of the stake"
+    has = f"the largest validator has {largest} and {_share([max(voting)], voting)} of the weight"
+    if min(stakes) == max(stakes):
+        return
+    if weights.combine == "additive" and weights.stake_ppm == Weights().stake_ppm:
+        flat = SHARE.format(PPM - weights.stake_ppm)
+        yield (
+            f"weights: {flat} of the voting weight is shared equally, whatever the stake, so "
+            f"{has}; for weight by stake alone, add `{BY_STAKE}`"
+        )
+    elif weights.cap_ppm == Weights().cap_ppm and max(stakes) * PPM > weights.cap_ppm * sum(stakes):
+        yield f"weights.cap: {has}; `cap: 100 %` lifts the cap"
+
+
+def _share(part: Sequence[int], whole: Sequence[int]) -> str:
+    percent = 100 * sum(part) / sum(whole)
+    return "less than 0.01 %" if percent < 0.01 else f"{percent:.3g} %"
+
+
+def _some(texts: Sequence[str]) -> str:
+    more = f" and {len(texts) - _LISTED:,} more" if len(texts) > _LISTED else ""
+    return ", ".join(texts[:_LISTED]) + more

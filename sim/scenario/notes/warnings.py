@@ -1,0 +1,122 @@
+"""Warnings about a scenario that is valid but may not do what its author expects."""
+
+from __future__ import annotations
+
+import math
+import re
+import unicodedata
+
+from sim.protocol.weighted_voting import WeightParameters, effective_cap_ppm
+from sim.scenario.model import Scenario
+from sim.scenario.notes.data_notes import latency_warnings
+from sim.scenario.notes.exposure import genesis_stakes, liveness_limit_ppm, unavailable_ppm
+from sim.scenario.notes.fault_model import fault_model_warnings
+from sim.scenario.notes.offered import offered
+from sim.scenario.notes.stake_notes import stake_warnings
+from sim.scenario.sections.checks import CountCheck, LivenessCheck
+from sim.scenario.sections.protocols import Creto
+from sim.scenario.sizing import machine_warnings
+from sim.settings.load_tables import NS_NHZ
+from sim.settings.quantities import SHARE
+
+SIGMAS = 6
+"""A count that is more standard deviations than this above the mean of Poisson arrivals is reached
+in less than one run in a billion."""
+OF = {
+    "messages_offered": "messages",
+    "messages_delivered": "messages",
+    "transactions_committed": "transactions",
+}
+"""The offered load that limits each metric."""
+_CPU_BOUND_NHZ = 100_000 * 10**9
+
+
+def warnings_of(scenario: Scenario) -> list[str]:
+    """Return one sentence for each warning, in a fixed order."""
+    found = [*_look_alikes("title", scenario.title), *_look_alikes("question", scenario.question)]
+    if isinstance(scenario.protocol, Creto):
+        # The other protocols use stakes as weights, and a quorum of n - f.
+        found += [*_effective_cap(scenario), *_liveness(scenario)]
+    found += fault_model_warnings(scenario) + stake_warnings(scenario) + latency_warnings(scenario)
+    return found + _demand(scenario) + _free_transactions(scenario) + machine_warnings(scenario)
+
+
+def _look_alikes(key: str, text: str) -> list[str]:
+    """Warn of invisible differences in a text, which change the digest."""
+    if re.search(r"[^\W\d_]\u00a0[^\W\d_]", text):
+        what = "no-break spaces (U+00A0) between words"
+    elif unicodedata.normalize("NFC", text) != text:
+        what = "accents as characters of their own (Unicode's NFD)"
+    else:
+        return []
+    return [f"{key}: has {what}; if it is retyped it looks the same, but gives another digest"]
+
+
+def _effective_cap(scenario: Scenario) -> list[str]:
+    weights = scenario.weights
+    members = sum(
+        stake >= scenario.ledger.min_stake for stake in genesis_stakes(scenario.validators)
+    )
+    parameters = WeightParameters(
+        stake_ppm=weights.stake_ppm,
+        reputation_ppm=weights.reputation_ppm,
+        uptime_ppm=weights.uptime_ppm,
+        cap_ppm=weights.cap_ppm,
+        combine=weights.combine,
+    )
+    effective = effective_cap_ppm(members, parameters)
+    if effective <= weights.cap_ppm:
+        return []
+    return [
+        f"weights.cap: {SHARE.format(weights.cap_ppm)} cannot hold for {members} members, whose "
+        f"weights add up to 100 %; the effective cap is {SHARE.format(effective)}"
+    ]
+
+
+def _liveness(scenario: Scenario) -> list[str]:
+    if not any(isinstance(check, LivenessCheck) for check in scenario.expect):
+        return []
+    away = unavailable_ppm(
+        scenario.validators, scenario.weights, scenario.adversaries, scenario.faults
+    )
+    limit = liveness_limit_ppm(scenario.quorum.initial_level)
+    if away <= limit:
+        return []
+    return [
+        "expect: liveness is expected, but validators that are Byzantine or down until the end "
+        f"hold {SHARE.format(away)} of the voting weight at genesis; at this level the chain is "
+        f"sure to stay live only up to {SHARE.format(limit)} (1 - q)"
+    ]
+
+
+def _free_transactions(scenario: Scenario) -> list[str]:
+    """Warn of a load at which published deployments are limited by their CPUs."""
+    clients = scenario.clients
+    if clients is None or clients.costs is not None:
+        return []
+    if clients.profile().highest_nhz(scenario.duration_ns) <= _CPU_BOUND_NHZ:
+        return []
+    return [
+        "clients: transactions cost no CPU time, so a load above 100,000 /s may be carried here "
+        "although real validators would saturate; add `costs: {}`, or use `creto-sim fit`"
+    ]
+
+
+def _demand(scenario: Scenario) -> list[str]:
+    """Warn of expected counts that exceed what the agents offer."""
+    supply, senders = offered(scenario), "agents"
+    if scenario.clients is not None:
+        submitted = scenario.clients.profile().integral(scenario.duration_ns) // NS_NHZ
+        supply, senders = {"transactions": submitted}, "clients"
+    found = []
+    for index, check in enumerate(scenario.expect):
+        if not isinstance(check, CountCheck) or check.at_least is None or check.metric not in OF:
+            continue
+        what = OF[check.metric]
+        mean = supply.get(what, 0)
+        if check.at_least > mean + SIGMAS * math.sqrt(mean):
+            found.append(
+                f"expect.{index}.at_least: {check.at_least:,} {check.metric} are expected, but the "
+                f"{senders} offer only about {mean:,} {what} in the run"
+            )
+    return found

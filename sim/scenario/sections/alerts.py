@@ -1,0 +1,149 @@
+"""The `alerts` section, which changes the built-in alert rules and adds further ones."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import fields, replace
+from functools import cache
+from pathlib import Path
+from typing import Annotated, Any, TypeAlias
+
+from sim.protocol.units import SECOND_NS
+from sim.scenario.sections.chain import Consensus
+from sim.scenario.sections.protocols import Protocol, StreamletSettings, TendermintSettings
+from sim.settings.alerting import AlertRule, DurationRule, ShareRule
+from sim.settings.fields import ByKey, Count, Flag, OneOf, duration, settings, share
+
+RULES_FILE = Path(__file__).with_name("alert_rules.yaml")
+"""The built-in rules, in the form that a scenario uses under `alerts.rules`."""
+WRITTEN_FOR_NS = 500_000_000
+"""The longest block interval for which the shipped rules hold as they are written."""
+_PACED = {
+    "commits_stalled": ("threshold_ns",),
+    "commits_slow": ("window_ns",),
+    "block_latency_high": ("threshold_ns", "for_ns"),
+    "certificate_latency_high": ("for_ns",),
+    "request_latency_high": ("threshold_ns",),
+}
+"""The times in each built-in rule that stand for a number of blocks, and grow with the interval."""
+
+
+@cache
+def shipped_rules() -> Mapping[str, AlertRule]:
+    """Return the built-in rules by name. Reading them takes 0.2 s, so it is not done at import."""
+    from pydantic import TypeAdapter
+    from ruamel.yaml import YAML
+
+    plain = YAML(typ="safe", pure=True).load(RULES_FILE)
+    rules = TypeAdapter(tuple[AlertRule, ...]).validate_python(plain)
+    return {rule.name: rule for rule in rules}
+
+
+@settings
+class Change:
+    """A change to a built-in alert rule: another threshold, another waiting time, or turning it
+    off."""
+
+    # Annotations are evaluated lazily, so the file of rules is read only if a scenario has changes.
+    rule: Annotated[str, OneOf(tuple(shipped_rules()), "rule")]
+    """Name of the built-in rule."""
+    for_ns: Annotated[int, duration("0 s", "1 h")] | None = None
+    """How long the condition must hold before the rule fires, in whole seconds. Default: as in the
+    built-in rule."""
+    off: Annotated[bool, Flag()] = False
+    """Turn the rule off. This cannot be combined with `threshold` or `for`."""
+
+
+@settings
+class CountChange(Change):
+    """A change to a built-in alert rule whose threshold is a count."""
+
+    threshold: Annotated[int, Count(0, 2**53)] | None = None
+    """The new threshold. Default: that of the built-in rule."""
+
+
+@settings
+class DurationChange(Change):
+    """A change to a built-in alert rule whose threshold is a duration."""
+
+    threshold_ns: Annotated[int, duration("0 s", "365 d")] | None = None
+    """The new threshold. Default: that of the built-in rule."""
+
+
+@settings
+class ShareChange(Change):
+    """A change to a built-in alert rule whose threshold is a share."""
+
+    threshold_ppm: Annotated[int, share("0 %", "100000 %")] | None = None
+    """The new threshold. Default: that of the built-in rule."""
+
+
+def _change_kind(value: Mapping[str, Any]) -> type[Change] | None:
+    """Return the class for a change given as YAML values. It depends on the rule's threshold."""
+    if "rule" not in value:
+        return None
+    rule = shipped_rules().get(value["rule"]) if isinstance(value["rule"], str) else None
+    if isinstance(rule, DurationRule):
+        return DurationChange
+    return ShareChange if isinstance(rule, ShareRule) else CountChange
+
+
+AlertChange: TypeAlias = Annotated[
+    CountChange | DurationChange | ShareChange, ByKey("a change", _change_kind, ("rule",))
+]
+
+
+@settings
+class Alerts:
+    """Alert rules, which are evaluated once per simulated second during the run."""
+
+    enabled: Annotated[bool, Flag()] = True
+    """Whether any alert rules are evaluated."""
+    changes: tuple[AlertChange, ...] = ()
+    """Changes to built-in rules."""
+    rules: tuple[AlertRule, ...] = ()
+    """Rules of your own, in addition to the built-in ones."""
+
+
+def block_interval_ns(consensus: Consensus, protocol: Protocol) -> int:
+    """Return the time between two blocks that the settings impose, however fast the network is."""
+    if isinstance(protocol, StreamletSettings):
+        return consensus.timer_base_ns
+    pause_ns = protocol.commit_wait_ns if isinstance(protocol, TendermintSettings) else None
+    return max(consensus.min_block_interval_ns, pause_ns or 0)
+
+
+def rules_in_force(alerts: Alerts | None, interval_ns: int = 0) -> tuple[AlertRule, ...]:
+    """Return the shipped rules with a scenario's changes, followed by the scenario's own rules.
+
+    The shipped rules are first fitted to `interval_ns`, the scenario's `block_interval_ns`. What
+    the scenario states itself is taken as it is.
+    """
+    alerts = alerts or Alerts()
+    if not alerts.enabled:
+        return ()
+    changes = {change.rule: change for change in alerts.changes}
+    paced = {name: _paced(rule, interval_ns) for name, rule in shipped_rules().items()}
+    shipped = [
+        _changed(rule, changes[name]) if name in changes else rule
+        for name, rule in paced.items()
+        if name not in changes or not changes[name].off
+    ]
+    return (*shipped, *alerts.rules)
+
+
+def _paced(rule: AlertRule, interval_ns: int) -> AlertRule:
+    """Return a built-in rule fitted to a block interval, with its times rounded up to seconds."""
+    if interval_ns <= WRITTEN_FOR_NS:
+        return rule
+    longer: dict[str, Any] = {
+        name: -(-getattr(rule, name) * interval_ns // (WRITTEN_FOR_NS * SECOND_NS)) * SECOND_NS
+        for name in _PACED.get(rule.name, ())
+    }
+    return replace(rule, **longer)
+
+
+def _changed(rule: AlertRule, change: AlertChange) -> AlertRule:
+    """Return a rule with the fields that a change states replaced."""
+    stated = {item.name: getattr(change, item.name, None) for item in fields(rule)}
+    return replace(rule, **{name: value for name, value in stated.items() if value is not None})

@@ -1,0 +1,380 @@
+"""The sections of a scenario that describe the validators' network, consensus and ledger.
+
+A field's YAML key is its name without the unit: `timer_base_ns` is written `timer_base: 500 ms`.
+The suffix `_ns` means nanoseconds, `_ppm` and `_ppb` parts per million and per billion, `_nhz`
+events per 10**9 seconds, and `_micro` millionths of a bare number.
+
+The section `validators` is in the module of that name. Its classes can be imported from here too.
+"""
+
+from __future__ import annotations
+
+from dataclasses import field
+from typing import Annotated, Literal, TypeAlias
+
+from sim.faults.kinds import Rule
+from sim.protocol.pacemaker import LONGEST_TIMER, ConsensusParameters
+from sim.scenario.sections.protocols import REGIONAL, Delays
+from sim.scenario.sections.state_sync import StateSyncSettings
+from sim.scenario.sections.validators import DEALT_STAKES as DEALT_STAKES
+from sim.scenario.sections.validators import GOVERNMENT_REGIONS as GOVERNMENT_REGIONS
+from sim.scenario.sections.validators import Candidates as Candidates
+from sim.scenario.sections.validators import EqualStake as EqualStake
+from sim.scenario.sections.validators import ListedStake as ListedStake
+from sim.scenario.sections.validators import LognormalStake as LognormalStake
+from sim.scenario.sections.validators import ProcessCosts as ProcessCosts
+from sim.scenario.sections.validators import Validators as Validators
+from sim.scenario.sections.validators import Workers as Workers
+from sim.scenario.sections.validators import ZipfStake as ZipfStake
+from sim.settings.distributions import Instant
+from sim.settings.fields import (
+    ByKind,
+    Count,
+    Flag,
+    Text,
+    bandwidth,
+    decimal,
+    duration,
+    probability,
+    settings,
+    share,
+)
+from sim.settings.selection import MAX_VALIDATORS, ValidatorIndex
+
+Epochs: TypeAlias = Annotated[int, Count(1, 100_000)]
+
+Offence: TypeAlias = Literal[
+    "double_vote", "double_proposal", "stale_timeout", "tc_rule", "downtime"
+]
+
+
+@settings
+class Coordinates:
+    """Location of a region that the scenario defines. Latencies are fitted from distances."""
+
+    latitude_microdegrees: Annotated[int, decimal("-90", "90")]
+    """Latitude in degrees north."""
+    longitude_microdegrees: Annotated[int, decimal("-180", "180")]
+    """Longitude in degrees east."""
+
+
+@settings
+class NetworkSettings:
+    """Links between validators."""
+
+    bandwidth_bits_per_s: Annotated[int, bandwidth("1 Mbit/s", "1 Tbit/s")] = 10 * 10**9
+    """Bandwidth of each validator's uplink, and of its downlink."""
+    flow_limit_bits_per_s: Annotated[int, bandwidth("1 Mbit/s", "1 Tbit/s")] = 5 * 10**9
+    """Largest bandwidth of one flow between two validators. The default is the limit of EC2 between
+    placement groups."""
+    consensus_share_ppm: Annotated[int, share("1 %", "99 %")] = 500_000
+    """Share of each uplink and downlink that is reserved for consensus. Agents' traffic has the
+    rest."""
+    dissemination_share_ppm: Annotated[int, share("1 %", "99 %")] = 500_000
+    """Share of the agents' bandwidth that is reserved for transaction batches. Agents' messages
+    have the rest."""
+    lanes: Literal["isolated", "shared"] = "isolated"
+    """How the lanes (traffic classes) divide a link. With `isolated`, each has only its reserved
+    share. With `shared`, each may also use bandwidth that the other left unused in the previous 100
+    ms."""
+    loss_ppb: Annotated[int, probability("0 %", "50 %")] = 10_000
+    """Probability that a packet of 1,460 bytes is lost (assumption: 1e-5 on cloud backbones). A
+    consensus message that loses a packet arrives one round trip later. An agent's message between
+    gateways counts as one packet, and is lost with it."""
+    rules: tuple[Rule, ...] = ()
+    """Rules that delay, drop or change messages on some links. Of these rules, the first that
+    matches decides; faults act on top of it."""
+    regions: dict[str, Coordinates] = field(default_factory=dict)
+    """Regions that the scenario defines in addition to the known cloud regions, by name."""
+    delays: Delays = REGIONAL
+    """How the delay of a message between two nodes is modelled. The last mile between an agent and
+    its gateway is `agents.access`."""
+
+
+@settings
+class Star:
+    """The leader sends each message to all validators itself."""
+
+    kind: Literal["star"] = "star"
+
+
+@settings
+class Tree:
+    """Messages travel along a tree, drawn anew for each message."""
+
+    kind: Literal["tree"]
+    fanout: Annotated[int, Count(2, 1_000)]
+    """Number of children of each validator."""
+
+
+@settings
+class Gossip:
+    """Each validator forwards a message once, to peers drawn anew for each message."""
+
+    kind: Literal["gossip"]
+    fanout: Annotated[int, Count(2, 1_000)]
+    """Number of peers to which each validator forwards."""
+
+
+@settings
+class Mesh:
+    """Every broadcast, votes too, floods a fixed random graph of peers. Only the first copy to
+    reach a validator is simulated and counted. Link rules act on each hop."""
+
+    kind: Literal["mesh"]
+    fanout: Annotated[int, Count(2, 1_000)]
+    """Number of peers to which each validator connects. About as many others connect to it."""
+    poll_ns: Annotated[int, duration("0 s", "1 min")] = 0
+    """How often a validator checks which messages a peer lacks (CometBFT's
+    `peer_gossip_sleep_duration`). At each hop a message waits for a random part of it."""
+    flush_ns: Annotated[int, duration("0 s", "1 min")] = 0
+    """How often a busy connection is flushed (CometBFT's `flush_throttle_timeout`). At each hop a
+    message waits for a random part of it."""
+
+
+Dissemination: TypeAlias = Annotated[Star | Tree | Gossip | Mesh, ByKind()]
+
+
+@settings
+class LeaderReputation:
+    """Members that have not voted lately are skipped as leaders, as in DiemBFT and Carousel."""
+
+    blocks: Annotated[int, Count(1, 1_000)] = 5
+    """A member keeps its turn if one of this many latest committed blocks holds a vote of it. With
+    fewer blocks, dead leaders are skipped sooner, but so are slow ones."""
+
+
+_CORE = ConsensusParameters()
+"""The protocol's own defaults, which the section `consensus` takes over."""
+
+
+@settings
+class Consensus:
+    """View timers, block sizes and dissemination."""
+
+    timer_base_ns: Annotated[int, duration("1 ms", "1 h")] = _CORE.timer_base_ns
+    """How long validators wait for a view to make progress, if the previous view did."""
+    timer_backoff_ppm: Annotated[int, decimal("1", "10")] = _CORE.timer_backoff_ppm
+    """Factor by which the view timer grows with each view without progress (a bare number:
+    `1.5`)."""
+    timer_max_ns: Annotated[int, duration("1 ms", "1 d")] | None = None
+    """Upper limit of the view timer. It must exceed the time that a view takes on the slowest links
+    in use. Default: 4 times `timer_base`."""
+    min_block_interval_ns: Annotated[int, duration("0 s", "1 h")] = _CORE.min_block_interval_ns
+    """Minimum time between a leader's block and its parent."""
+    epoch_blocks: Annotated[int, Count(3, 1_000_000)] = 100
+    """Number of blocks in an epoch. Weights, membership and the quorum level change only between
+    epochs."""
+    leader: Literal["weighted", "round_robin", "shuffled"] = "weighted"
+    """How the leader of a view is chosen. `weighted` draws it at random by voting weight.
+    `round_robin` takes the validators in turn, beginning region by region. `shuffled` takes them in
+    turn in a random order that is fixed for an epoch, as sorted public keys would be."""
+    leader_reputation: LeaderReputation | None = None
+    """Give the turns of members that have stopped voting to others. `{}` selects the defaults.
+    Default: every member leads, as the design specifies."""
+    late_vote_leaders: Annotated[int, Count(0, 100)] = _CORE.late_vote_leaders
+    """Number of upcoming leaders to which a late vote is sent, so that it still counts as
+    attendance."""
+    max_block_transactions: Annotated[int, Count(1, 10**9)] = _CORE.max_block_transactions
+    """Maximum number of agents' transactions in a block."""
+    max_block_refs: Annotated[int, Count(1, 10**6)] = _CORE.max_block_refs
+    """Maximum number of payload references in a block."""
+    max_block_operations: Annotated[int, Count(1, 10_000)] = _CORE.max_block_operations
+    """Maximum number of validator operations in a block."""
+    max_block_evidence: Annotated[int, Count(1, 10_000)] = _CORE.max_block_evidence
+    """Maximum number of proofs of offences in a block."""
+    max_block_attendance: Annotated[int, Count(0, 10_000)] = _CORE.max_block_attendance
+    """Maximum number of late votes in a block."""
+    mempool_refs: Annotated[int, Count(1, 10**7)] = _CORE.mempool_refs
+    """Maximum number of payload references in a validator's mempool. Further ones are rejected, and
+    the reason is recorded."""
+    mempool_operations: Annotated[int, Count(1, 10**6)] = _CORE.mempool_operations
+    """Maximum number of validator operations in a validator's mempool."""
+    sync_blocks: Annotated[int, Count(1, 10_000)] = _CORE.sync_blocks
+    """Maximum number of blocks in one answer to a validator that is behind."""
+    store_blocks: Annotated[int, Count(16, 10**6)] = _CORE.store_blocks
+    """Number of final blocks that a validator keeps for validators that are behind. A validator
+    that needs older blocks fetches a snapshot instead. As many epoch proofs are kept for that."""
+    state_sync: StateSyncSettings | None = None
+    """How a validator rejoins if it is more than `store_blocks` behind. Default: it fetches a
+    snapshot of the ledger and of the agents' registry."""
+    peer_share_ppm: Annotated[int, share("1 %", "100 %")] | None = None
+    """The share of a validator's CPU time for consensus, and of its uplink, that one peer may use
+    beyond a burst. Further messages wait or are dropped. Default: 50 %."""
+    dissemination: Dissemination = Star()
+    """How broadcasts reach all validators."""
+    on_safety_violation: Literal["halt", "reconcile"] = "halt"
+    """What an honest validator does when it sees two conflicting commits: `halt` stops it, and
+    `reconcile` makes it settle on one of the branches."""
+
+    @property
+    def longest_timer_ns(self) -> int:
+        """Return the upper limit of the view timer, stated or not."""
+        if self.timer_max_ns is None:
+            return LONGEST_TIMER * self.timer_base_ns
+        return self.timer_max_ns
+
+
+@settings
+class Weights:
+    """Voting weight. The three shares add up to 100 %."""
+
+    stake_ppm: Annotated[int, share()] = 400_000
+    """Share of the weight that depends on stake."""
+    reputation_ppm: Annotated[int, share()] = 400_000
+    """Share of the weight that depends on reputation."""
+    uptime_ppm: Annotated[int, share()] = 200_000
+    """Share of the weight that depends on uptime."""
+    cap_ppm: Annotated[int, share("0.01 %", "100 %")] = 150_000
+    """Maximum weight of one validator. The effective cap is at least 1 / n."""
+    combine: Literal["additive", "stake_multiplied"] = "additive"
+    """`additive` adds the three shares. `stake_multiplied` multiplies stake by reputation and
+    uptime."""
+
+
+Pair: TypeAlias = tuple[Annotated[int, share()], Annotated[int, share()]]
+
+
+@settings
+class Quorum:
+    """The adaptive quorum, which is 67 % of the weight at level 0, 75 % at level 1 and 82 % at
+    level 2. Each threshold is a list of two values: the first raises the quorum to level 1, and the
+    second to level 2."""
+
+    adaptive: Annotated[bool, Flag()] | None = None
+    """With `false`, the quorum stays at `initial_level`, and the thresholds have no effect.
+    Default: `true`, as the design specifies."""
+    initial_level: Annotated[int, Count(0, 2)] = 0
+    """Quorum level in the first epoch: 0 (67 %), 1 (75 %) or 2 (82 %)."""
+    window_epochs: Annotated[int, Count(1, 1_000)] = 2
+    """Number of past epochs over which the thresholds are evaluated."""
+    cooldown_epochs: Annotated[int, Count(1, 1_000)] = 2
+    """Minimum number of epochs between a change of level and a step down."""
+    byzantine_ppm: Pair = (10_000, 50_000)
+    """Shares of weight proven Byzantine, summed over the window, that call for level 1 and for
+    level 2."""
+    timeouts_per_block_ppm: tuple[
+        Annotated[int, decimal("0", "1000")], Annotated[int, decimal("0", "1000")]
+    ] = (200_000, 500_000)
+    """Numbers of timeouts per committed block, over the window, that call for level 1 and for level
+    2."""
+    missed_ppm: Pair = (100_000, 200_000)
+    """Shares of weight that did not vote, averaged over the window, that call for level 1 and for
+    level 2."""
+    liveness_guard: Annotated[bool, Flag()] = False
+    """Raise the level only if the weight that is neither proven Byzantine nor missing can still
+    reach the higher quorum."""
+    guard_margin_ppm: Annotated[int, share()] = 20_000
+    """Share of the weight that the liveness guard requires in addition to the higher quorum."""
+
+
+@settings
+class Slash:
+    """Share of an offender's stake that is burned, for each offence."""
+
+    double_vote_ppm: Annotated[int, share()] = 50_000
+    """Share burned for two votes in one view. The default is `slash_fraction_double_sign` of the
+    Cosmos SDK."""
+    double_proposal_ppm: Annotated[int, share()] = 50_000
+    """Share burned for proposing two blocks in one view."""
+    stale_timeout_ppm: Annotated[int, share()] = 50_000
+    """Share burned for a timeout that hides a certificate on which its signer had voted."""
+    tc_rule_ppm: Annotated[int, share()] = 50_000
+    """Share burned for a vote that breaks the rule of the timeout certificate."""
+    downtime_ppm: Annotated[int, share()] = 10_000
+    """Share burned for signing less than `min_signed` of an epoch's blocks. The default is
+    `slash_fraction_downtime` of the Cosmos SDK."""
+
+
+@settings
+class Reputation:
+    """How reputation changes at the end of each epoch."""
+
+    prior_ppm: Annotated[int, share()] = 500_000
+    """Score toward which an inactive validator's reputation decays."""
+    half_life_epochs: Annotated[int, Count(1, 100_000)] = 8
+    """Number of epochs in which half of the distance to `prior` is lost."""
+    floor_ppm: Annotated[int, share()] = 10_000
+    """Lowest reputation that a validator can have."""
+    ceiling_ppm: Annotated[int, share()] = 1_000_000
+    """Highest reputation that a validator can have."""
+    attendance_gain_ppm: Annotated[int, share()] = 20_000
+    """Reputation gained by a validator that voted on all blocks of the epoch, and in proportion if
+    it voted on some. The default is an assumption."""
+    absence_loss_ppm: Annotated[int, share()] = 40_000
+    """Reputation lost by a validator that voted on no block of the epoch, and in proportion if it
+    missed some. The default is an assumption."""
+    proposal_gain_ppm: Annotated[int, share()] = 1_000
+    """Reputation gained for each committed proposal. The default is an assumption."""
+    offence_loss_ppm: Annotated[int, share()] = 500_000
+    """Fraction of its reputation that a validator loses for each proven offence. The default is an
+    assumption."""
+
+
+@settings
+class LedgerSettings:
+    """Rules of stake and reputation."""
+
+    min_stake: Annotated[int, Count(1, 10**15)] = 100_000
+    """Minimum stake of a member, in stake units."""
+    max_seats: Annotated[int, Count(4, MAX_VALIDATORS)] | None = None
+    """Maximum number of members. In each epoch the largest stakes get the seats, and among equal
+    stakes a member keeps its own. Default: no limit, as the design specifies."""
+    max_join_ppm: Annotated[int, share("0.01 %", "100 %")] | None = None
+    """Maximum share of the voting weight that newcomers and other validators may gain in one epoch,
+    all together. A larger change is spread over several epochs. Default: no limit, as the design
+    specifies."""
+    unbonding_epochs: Epochs = 4
+    """Number of epochs until unbonded stake is free. Until then it can be slashed."""
+    jail_epochs: Epochs = 2
+    """Number of epochs before a jailed validator may return."""
+    slash: Slash = Slash()
+    """Share of the stake that is burned, for each offence."""
+    correlation_multiplier: Annotated[int, Count(0, 100)] = 3
+    """Makes correlated offences cost more. Each offender also loses a share of its stake that is
+    this factor times the share of all stake convicted within `correlation_epochs`. The default is
+    that of Ethereum."""
+    correlation_epochs: Epochs = 4
+    """Number of epochs within which offences count as simultaneous."""
+    min_signed_ppm: Annotated[int, share()] = 0
+    """Share of an epoch's blocks that a validator must sign; less is downtime (Cosmos SDK: 50 %).
+    `0 %` turns the rule off."""
+    tombstone: tuple[Offence, ...] = ("double_vote", "double_proposal")
+    """Offences after which a validator is jailed forever (Cosmos SDK v0.53: double signing)."""
+    uptime_gain_ppm: Annotated[int, share("0.01 %", "100 %")] = 250_000
+    """Weight of the latest epoch in the moving average of uptime (assumption)."""
+    reputation: Reputation = Reputation()
+    """How reputation changes."""
+
+
+@settings
+class OperationSettings:
+    """Operation on a validator's stake or membership, submitted by its operator."""
+
+    kind: Literal["register", "top_up", "unbond", "unjail"]
+    """`register` makes a candidate a member, `top_up` adds stake, `unbond` withdraws stake, and
+    `unjail` asks to return from jail."""
+    validator: ValidatorIndex
+    """Number of the validator. Those under `validators.candidates`, which may join later, are
+    numbered after the genesis validators."""
+    amount: Annotated[int, Count(0, 10**15)] = 0
+    """Amount of stake, in stake units. It is required for every operation except `unjail`."""
+    at_ns: Instant
+    """Time at which the operation is submitted."""
+
+
+@settings
+class Crypto:
+    """How ML-DSA-87 signatures are simulated, and what they cost."""
+
+    signatures: Literal["modelled", "real"] = "modelled"
+    """`modelled` simulates sizes and costs only. `real` signs and verifies every message."""
+    suite: Literal["pqcrypto", "pycryptodome"] = "pycryptodome"
+    """Library that signs when signatures are real. It also selects the costs in a file that has
+    those of several suites."""
+    costs: Annotated[str, Text(200, what="a cost table or a path to one")] = "pycryptodome"
+    """The simulated CPU time of signing, verifying and hashing: the name of a built-in cost table,
+    or the path of a file written by `creto-sim calibrate`, relative to the working folder or else
+    to the scenario file. The default is the faster of the two suites that are checked against test
+    vectors, with 0.48 ms to sign and 0.16 ms to verify on one Zen 5 core. `pqcrypto`, an
+    unoptimised reference, takes 13.3 ms and 0.26 ms."""

@@ -1,0 +1,275 @@
+"""The `expect` section: what a run is expected to show.
+
+`metrics.csv` lists the metrics that an expectation may name, the dimension of each, and the part of
+a scenario that it needs. An expectation may also name a utilisation, any percentile of a latency,
+or a region. Such a metric is measured only in runs whose expectations name it.
+"""
+
+from __future__ import annotations
+
+import csv
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass, fields
+from decimal import Decimal
+from pathlib import Path
+from typing import Annotated, Any, Literal, TypeAlias
+
+from sim.settings.fields import ByKey, Count, OneOf, duration, settings, share, size
+from sim.settings.labels import Labels, labels_text
+from sim.settings.selection import REGION_NAME
+from sim.settings.spellings import one_of
+
+with Path(__file__).with_name("metrics.csv").open(encoding="utf-8") as _file:
+    _TABLE = list(csv.DictReader(_file))
+DIMENSION: dict[str, str] = {row["metric"]: row["dimension"] for row in _TABLE}
+"""The dimension of each metric, by its name without the unit suffix."""
+METRICS = tuple(DIMENSION)
+HONEST = "honest_"
+"""The prefix of a metric of requests that leaves out those which attacks sent."""
+DEADLINE_NS = 5_000_000_000
+"""The default of `request_deadline`. A healthy network meets it even after one retry."""
+
+
+def _metrics(dimension: str) -> tuple[str, ...]:
+    return tuple(name for name in METRICS if DIMENSION[name] == dimension)
+
+
+def needing(*parts: str) -> tuple[str, ...]:
+    """Return the metrics that are measured only if a scenario has one of these parts."""
+    return tuple(row["metric"] for row in _TABLE if row["needs"] in parts)
+
+
+COUNT_METRICS, SIZE_METRICS = _metrics("count"), _metrics("size")
+DURATION_METRICS, SHARE_METRICS = _metrics("duration"), _metrics("share")
+
+BATCH_METRICS = needing("batches")
+"""Metrics that only `record.batches` counts."""
+AGENT_METRICS = needing("agents", "batches")
+KEY_COUNTS, KEY_DURATIONS = needing("keys"), needing()
+TRAIL_COUNTS, TRAIL_DURATIONS = needing("trails"), needing()
+
+UTILISATIONS: Mapping[str, tuple[str, tuple[str, ...]]] = {
+    "utilisation": ("link, CPU or server", ()),
+    "cpu_utilisation": ("CPU", ("cpu",)),
+    "uplink_utilisation": ("uplink", ("uplink", "relay_uplink")),
+    "downlink_utilisation": ("downlink", ("downlink", "relay_downlink")),
+    "gateway_utilisation": ("ingress, egress or relay server", ("ingress", "egress", "relay")),
+    "directory_utilisation": ("directory server", ("shard",)),
+}
+"""For each utilisation: the resource in words, and its classes in the table `stations`. The first
+lists none, because it covers all."""
+_LATENCIES = tuple(name.removesuffix("_p50") for name in METRICS if name.endswith("_latency_p50"))
+_PERCENTILE = rf"({'|'.join(_LATENCIES)})_p(100|[1-9][0-9]?(?:\.[0-9]{{0,3}}[1-9])?)"
+_REGIONAL = re.compile(
+    r"(transactions|messages|lookups|registrations)_"
+    r"(offered|served|committed|delivered|waiting|pending|refused|refused_share|failed|dropped)"
+    r"|.*served_in_time|(commit|delivery)_share|retries|(consensus|network|cross_region)_bytes"
+    r"|(commit|delivery|lookup|registration|directory|directory_region)_latency_p.*"
+    r"|agent_(availability|minutes_lost|recovery_time)|agents_(cut_off|stranded)|.*utilisation"
+)
+
+
+def percentile_of(metric: str) -> tuple[str, int] | None:
+    """Split `commit_latency_p99.9` into its latency and its rank in ppm; None for other metrics."""
+    found = re.fullmatch(_PERCENTILE, metric)
+    return found and (found[1], int(Decimal(found[2]) * 10_000))
+
+
+def dimension_of(metric: str) -> str:
+    """Return the dimension of a metric that an expectation may name, or "" for any other text."""
+    if metric in UTILISATIONS:
+        return "share"
+    return "duration" if percentile_of(metric) else DIMENSION.get(metric, "")
+
+
+def is_regional(metric: str) -> bool:
+    """Return True if a metric can be measured for one region."""
+    return _REGIONAL.fullmatch(metric.removeprefix(HONEST)) is not None
+
+
+def listed_metric(metric: str) -> str:
+    """Return the metric of `metrics.csv` that needs the same parts of a scenario as `metric`."""
+    if found := percentile_of(metric):
+        return f"{found[0]}_p50"
+    return "retries" if metric in ("gateway_utilisation", "directory_utilisation") else metric
+
+
+@dataclass(frozen=True, slots=True)
+class _OrPercentile(OneOf):
+    """One of a list of metrics, or any percentile of a latency."""
+
+    def parse(self, value: object) -> str:
+        if isinstance(value, str) and percentile_of(value):
+            return value
+        return OneOf.parse(self, value)
+
+    def json_schema(self) -> dict[str, Any]:
+        any_rank = {"type": "string", "pattern": f"^{_PERCENTILE}$"}
+        return {"anyOf": [OneOf.json_schema(self), any_rank]}
+
+
+_ALL = (*METRICS, *UTILISATIONS)
+
+
+@settings
+class Safety:
+    """An expectation about safety."""
+
+    safety: Literal["held", "violated"]
+    """`held`: no two honest validators commit conflicting blocks. `violated`: some do, as an attack
+    is meant to show."""
+
+
+@settings
+class LivenessBound:
+    """The bound within which the network must commit in order to count as live."""
+
+    commit_within_ns: Annotated[int, duration("1 ms", "1 d")]
+    """Longest allowed time without a commit. Time under faults and attacks counts too."""
+    after_ns: Annotated[int, duration("0 s", "365 d")] | None = None
+    """Time from which the bound applies, such as the end of a partition. Default: the start of the
+    run."""
+
+
+@settings
+class LivenessCheck:
+    """An expectation that blocks keep being committed."""
+
+    liveness: LivenessBound
+    """How long the network may go without a commit, and from when."""
+
+
+@settings
+class LevelCourse:
+    """Expected course of the quorum level. Levels: 0 (67 %), 1 (75 %), 2 (82 %)."""
+
+    reached: Annotated[int, Count(0, 2)] | None = None
+    """At least one epoch must run at this level or above. Default: not checked."""
+    returned: Annotated[int, Count(0, 2)] | None = None
+    """The last epoch must run at this level or below, after an epoch at a higher level. Default:
+    not checked."""
+
+
+@settings
+class Level:
+    """An expectation about how the quorum level rises and falls."""
+
+    level: LevelCourse
+    """The level that must be reached, the level to which the quorum must return, or both."""
+
+
+@settings
+class CountCheck:
+    """An expectation that a count lies within bounds, inclusive."""
+
+    metric: Annotated[str, OneOf(_ALL, "metric")]
+    """Name of the metric."""
+    at_least: Annotated[int, Count(0, 2**53)] | None = None
+    """Smallest value that meets the expectation. Default: no lower bound."""
+    at_most: Annotated[int, Count(0, 2**53)] | None = None
+    """Largest value that meets the expectation. Default: no upper bound."""
+    region: Annotated[str, REGION_NAME] | None = None
+    """Measure only the requests of this region's agents, or the bytes and utilisation of its
+    validators. Default: all regions."""
+
+
+@settings
+class DurationCheck:
+    """An expectation that a duration lies within bounds, inclusive."""
+
+    metric: Annotated[str, _OrPercentile(DURATION_METRICS, "metric")]
+    """Name of the metric, without its unit suffix `_ns` or `_ppm`. A latency may name any
+    percentile, such as `commit_latency_p95` or `delivery_latency_p99.9`."""
+    at_least_ns: Annotated[int, duration("0 s", "365 d")] | None = None
+    """Smallest value that meets the expectation. Default: no lower bound."""
+    at_most_ns: Annotated[int, duration("0 s", "365 d")] | None = None
+    """Largest value that meets the expectation. Default: no upper bound."""
+    region: Annotated[str, REGION_NAME] | None = None
+    """Measure only the requests of this region's agents, or the bytes and utilisation of its
+    validators. Default: all regions."""
+
+
+@settings
+class SizeCheck:
+    """An expectation that a number of bytes lies within bounds, inclusive."""
+
+    metric: Annotated[str, OneOf(SIZE_METRICS, "metric")]
+    """Name of the metric."""
+    at_least_bytes: Annotated[int, size("0 B", "1000000 GB")] | None = None
+    """Smallest value that meets the expectation. Default: no lower bound."""
+    at_most_bytes: Annotated[int, size("0 B", "1000000 GB")] | None = None
+    """Largest value that meets the expectation. Default: no upper bound."""
+    region: Annotated[str, REGION_NAME] | None = None
+    """Measure only the requests of this region's agents, or the bytes and utilisation of its
+    validators. Default: all regions."""
+
+
+@settings
+class ShareCheck:
+    """An expectation that a share lies within bounds, inclusive."""
+
+    metric: Annotated[str, OneOf((*SHARE_METRICS, *UTILISATIONS), "metric")]
+    """Name of the metric, without its unit suffix `_ns` or `_ppm`. `utilisation` is the sustained
+    utilisation of the busiest link, CPU or server of any validator, and `cpu_utilisation` and the
+    like are those of one kind."""
+    at_least_ppm: Annotated[int, share()] | None = None
+    """Smallest value that meets the expectation. Default: no lower bound."""
+    at_most_ppm: Annotated[int, share()] | None = None
+    """Largest value that meets the expectation. Default: no upper bound."""
+    region: Annotated[str, REGION_NAME] | None = None
+    """Measure only the requests of this region's agents, or the bytes and utilisation of its
+    validators. Default: all regions."""
+    label: Labels | None = None
+    """Measure a utilisation only at the validators with these labels from `validators.file`, such
+    as `{hoster: OVH}`. Default: all validators."""
+
+
+MetricCheck: TypeAlias = CountCheck | DurationCheck | SizeCheck | ShareCheck
+
+
+def bounds(check: MetricCheck) -> tuple[int | None, int | None]:
+    """Return the least and the greatest value that meet a check, in the metric's unit."""
+    least, greatest = (getattr(check, item.name) for item in fields(check)[1:3])
+    return least, greatest
+
+
+def place_of(check: MetricCheck) -> str | None:
+    """Return the region or the labels to which a check is limited, or None if it covers all."""
+    return (
+        labels_text(check.label) if isinstance(check, ShareCheck) and check.label else check.region
+    )
+
+
+def subject(check: MetricCheck) -> str:
+    """Return a check's metric and place for a verdict: `commit_share in aws:us-east-1`."""
+    return f"{check.metric} in {place}" if (place := place_of(check)) else check.metric
+
+
+def summary_name(check: MetricCheck) -> str:
+    """Return the name under which a run stores the value that a check is about."""
+    return measured_name(check.metric, place_of(check))
+
+
+def measured_name(metric: str, region: str | None = None) -> str:
+    """Return the name, with region and unit, under which a metric is measured."""
+    unit = {"duration": "_ns", "share": "_ppm"}.get(dimension_of(metric), "")
+    if region is None:
+        return metric + unit
+    return f"{metric}_in_{region}{unit or ('_bytes' if dimension_of(metric) == 'size' else '')}"
+
+
+def _check_kind(value: Mapping[str, Any]) -> type[Any] | None:
+    """Return the class of an expectation, given as a map of YAML values."""
+    if "metric" in value:
+        dimension = dimension_of(one_of(str(value["metric"]), _ALL))
+        kinds = {"duration": DurationCheck, "share": ShareCheck, "size": SizeCheck}
+        return kinds.get(dimension, CountCheck)
+    stated = {"safety": Safety, "liveness": LivenessCheck, "level": Level}
+    return next((kind for key, kind in stated.items() if key in value), None)
+
+
+Check: TypeAlias = Annotated[
+    Safety | LivenessCheck | Level | CountCheck | DurationCheck | SizeCheck | ShareCheck,
+    ByKey("an expectation", _check_kind, ("safety", "liveness", "level", "metric")),
+]

@@ -1,0 +1,91 @@
+"""The `lockstep` section, which starts a run in rounds for a script or a counterexample."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Annotated, Any, Literal
+
+from sim.attacks.lies import AGAINST_ONE
+from sim.scenario.rules.rulebook import Finding, each, needs
+from sim.scenario.sections.script import ScriptRule, Validators
+from sim.settings.fields import Count, duration, settings
+
+
+@settings
+class Deed:
+    """A deviation by one validator, in one round or from that round on."""
+
+    round: Annotated[int, Count(1, 10**6)]
+    """The round in which the deviation begins. The first round is 1."""
+    node: Annotated[int, Count(0, 10**6)]
+    """Identity number of the validator."""
+    does: Literal[
+        "early",
+        "oldest_first",
+        "twin",
+        "two_faced",
+        "withhold",
+        "stale",
+        "rewrite",
+        "forge",
+        "invent",
+        "flood",
+    ]
+    """With `early`, the validator's clock jumps to its next timer. With `oldest_first`, it handles
+    the messages of each later round in the order of the certificates that they carry. The other
+    values are Byzantine actions that last until `honest_from`. `twin` starts a second copy of the
+    validator, or gives it other `peers`. `invent` and `flood` act only in the main protocol."""
+    victim: Annotated[int, Count(0, 10**6)] | None = None
+    """Identity number of the validator against which `two_faced` or `withhold` is aimed. Other
+    actions have no victim."""
+    peers: Validators | None = None
+    """The validators that exchange messages with the second copy, and not with the first. It is
+    required for `twin`. Default: none."""
+
+    @property
+    def is_byzantine(self) -> bool:
+        return self.does not in ("early", "oldest_first")
+
+
+@settings
+class Lockstep:
+    """Validators act only at the end of each round: first on all messages, in a fixed order, and
+    then on their timers."""
+
+    round_ns: Annotated[int, duration("100 us", "1 h")]
+    """Length of a round."""
+    rounds: Annotated[int, Count(1, 10**6)]
+    """Number of rounds. After them, validators handle each event when it happens."""
+    deeds: tuple[Deed, ...] = ()
+    """Early timers and Byzantine actions, each with its round and validator."""
+    honest_from: Annotated[int, Count(1, 10**6)] | None = None
+    """Round from which all validators behave honestly. Default: when the rounds end."""
+    leaders: Validators | None = None
+    """The leaders of turns 0, 1, 2 and so on, repeated for the whole run, in place of
+    `consensus.leader`. Not for the main protocol. Default: as `consensus.leader` says."""
+    byzantine: Validators | None = None
+    """The validators that `script` may make send false messages. The monitors do not check them.
+    Default: none."""
+    script: tuple[ScriptRule, ...] | None = None
+    """A scripted attack: rules that drop, delay or falsify messages by phase, view and link.
+    Default: none."""
+
+
+@needs("lockstep!", "validators", "crypto", "adversaries", "agents", "clients", "clouds")
+def _by_itself(lockstep: Lockstep, validators: Any, crypto: Any, *others: Any) -> Iterator[Finding]:
+    if any(others) or crypto.signatures == "real":
+        yield (
+            ("lockstep",),
+            "cannot be combined with adversaries, agents, clients, clouds or real signatures",
+        )
+    for path, deed in each("deeds", lockstep.deeds):
+        named = max(deed.node, deed.victim or 0, *deed.peers or ())
+        if named >= validators.count or deed.round > lockstep.rounds:
+            yield ("lockstep", *path), "names a validator or a round that does not exist"
+        if (deed.victim is not None) != (deed.does in AGAINST_ONE):
+            yield (
+                ("lockstep", *path),
+                f"`victim` is required for {' and '.join(AGAINST_ONE)}, and not allowed otherwise",
+            )
+        if bool(deed.peers) != (deed.does == "twin"):
+            yield ("lockstep", *path), "`peers` is required for twin, and not allowed otherwise"

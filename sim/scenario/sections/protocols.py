@@ -1,0 +1,303 @@
+"""Settings that choose the protocol, its clients and monitors, and the model of message delays.
+
+`rules/protocol.py` checks that the rest of a scenario fits the chosen protocol.
+"""
+
+from __future__ import annotations
+
+from dataclasses import fields
+from typing import Annotated, Any, Literal, TypeAlias
+
+from sim.protocol.rules import Rules
+from sim.settings.fields import ByKind, Count, Flag, duration, rate, settings, size
+from sim.settings.load_tables import LoadProfile, LoadTable, read_load
+from sim.settings.own import ClassName, ClassSettings, load, settings_of
+from sim.world.network.latency_tables import LatencyTable
+from sim.world.network.paths import FIRST_EDITION, LATEST_EDITION
+
+
+@settings
+class Creto:
+    """The main protocol: weighted two-phase BFT with an adaptive quorum, epochs and a ledger."""
+
+    kind: Literal["creto"] = "creto"
+
+
+CRETO = Creto()
+
+
+@settings
+class PbftSettings:
+    """PBFT, in which every validator sends `prepare` and `commit` to all others."""
+
+    kind: Literal["pbft"]
+    checkpoint_interval: Annotated[int, Count(1, 10_000)] = 16
+    """Number of blocks between checkpoints. The primary stays within two such intervals of the last
+    stable checkpoint. The default is an assumption."""
+
+
+@settings
+class HotStuffSettings:
+    """Chained HotStuff, with one vote per view. A block is final after three certificates."""
+
+    kind: Literal["hotstuff"]
+    reign: Annotated[int, Count(1, 10**9)] = 1
+    """Number of consecutive views with the same leader."""
+    repeat_votes: Annotated[bool, Flag()] | None = None
+    """Whether a validator that times out broadcasts the vote that the failed leader should have
+    collected. Without this, as in the paper, a commit needs four working leaders in a row. Default:
+    true."""
+    leave_on_vote: Annotated[bool, Flag()] | None = None
+    """Whether a validator enters the next view as soon as it has voted. Otherwise it waits for a
+    certificate, and a crashed leader costs two timeouts. Default: true."""
+
+
+@settings
+class TendermintSettings:
+    """Tendermint, in which every validator sends prevotes and precommits to all others."""
+
+    kind: Literal["tendermint"]
+    commit_wait_ns: Annotated[int, duration("0 s", "1 h")] | None = None
+    """Pause of every validator between a commit and the next height (CometBFT's `timeout_commit`).
+    Default: none."""
+
+
+@settings
+class StreamletSettings:
+    """Streamlet, whose epochs follow the clock and last `consensus.timer_base` each."""
+
+    kind: Literal["streamlet"]
+
+
+@settings
+class SimplexSettings:
+    """Simplex, in which every validator sends a vote and a finalize message to all others."""
+
+    kind: Literal["simplex"]
+
+
+GcDepth: TypeAlias = Annotated[int, Count(8, 64)]
+
+
+@settings
+class MysticetiSettings:
+    """Mysticeti-C, whose uncertified DAG commits a leader's block after three message delays."""
+
+    kind: Literal["mysticeti"]
+    leaders: Annotated[int, Count(1, 10_000)] | None = None
+    """Number of leaders in each round. Default: 2."""
+    wait_for_votes: Annotated[bool, Flag()] | None = None
+    """Whether a validator waits for the votes on the previous round's leaders before it leaves a
+    round. The authors' code does not, and Byzantine validators can then delay commits. Default:
+    true."""
+    suspect_after: Annotated[int, Count(1, 16)] | None = None
+    """Number of rounds without a block after which validators stop waiting for a leader. It stands
+    for the broken connection by which the authors' code notices a crash. Default: they always wait
+    for `consensus.timer_base`."""
+    gc_depth: GcDepth | None = None
+    """A commit leaves out blocks that are this many rounds below the previous commit, or half of
+    `consensus.store_blocks` if that is less. Default: 50."""
+
+
+@settings
+class BullsharkSettings:
+    """The partially synchronous Bullshark, which orders Narwhal's certified DAG."""
+
+    kind: Literal["bullshark"]
+    gc_depth: GcDepth | None = None
+    """A commit leaves out blocks that are this many rounds below the previous commit, or half of
+    `consensus.store_blocks` if that is less. Default: 50."""
+
+
+@settings
+class TuskSettings:
+    """Tusk, which orders Narwhal's certified DAG without waiting for leaders."""
+
+    kind: Literal["tusk"]
+    gc_depth: GcDepth | None = None
+    """A commit leaves out blocks that are this many rounds below the previous commit, or half of
+    `consensus.store_blocks` if that is less. Default: 50."""
+
+
+@settings
+class OwnProtocol:
+    """A protocol of your own: a subclass of `sim.protocol.rules.Rules`."""
+
+    kind: ClassName
+    """The class, as `file.py:Class` with a path relative to the scenario file, or as
+    `package.module:Class`."""
+    settings: ClassSettings | None = None
+    """Values for the annotated attributes of the class, by name. Default: the values in the
+    class."""
+
+
+Protocol: TypeAlias = Annotated[
+    Creto
+    | PbftSettings
+    | HotStuffSettings
+    | TendermintSettings
+    | StreamletSettings
+    | SimplexSettings
+    | MysticetiSettings
+    | BullsharkSettings
+    | TuskSettings
+    | OwnProtocol,
+    ByKind(),
+]
+
+
+def rules_of(protocol: Protocol) -> tuple[type[Rules], dict[str, Any]]:
+    """Return the class of any protocol but the main one, and its settings by attribute."""
+    if isinstance(protocol, OwnProtocol):
+        rules = load(protocol.kind)
+        return rules, settings_of(rules, Rules, protocol.settings)[0]
+    values = {item.name: getattr(protocol, item.name) for item in fields(protocol)[1:]}
+    stated = {name: value for name, value in values.items() if value is not None}
+    return load(f"sim.protocol.baselines.{protocol.kind}:{type(protocol).__name__}"), stated
+
+
+def is_chained(protocol: Protocol) -> bool:
+    """Return whether a protocol's blocks form a chain, and not a DAG."""
+    return isinstance(protocol, Creto) or rules_of(protocol)[0].chained
+
+
+@settings
+class OwnMonitor:
+    """An invariant of your own: a subclass of `sim.protocol.invariant.Invariant`."""
+
+    kind: ClassName
+    """The class, as `file.py:Class` with a path relative to the scenario file, or as
+    `package.module:Class`."""
+    settings: ClassSettings | None = None
+    """Values for the annotated attributes of the class, by name. Default: the values in the
+    class."""
+
+
+@settings
+class Tcp:
+    """A TCP connection between each pair of validators, with slow start at first and after idle
+    time."""
+
+    initial_window: Annotated[int, Count(1, 10**6)] = 10
+    """Number of segments of 1,460 bytes that a new or idle connection sends in its first round
+    trip. The default is that of Linux."""
+    nagle: Annotated[bool, Flag()] = True
+    """Whether the end of a batch waits for the next batch or an acknowledgement, as it does without
+    `TCP_NODELAY`."""
+
+
+@settings
+class ClientBatches:
+    """Each validator sends its clients' transactions to all others in batches, using the agents'
+    share of the links. Blocks refer to batches, and a validator votes for a block once it has
+    them."""
+
+    size_bytes: Annotated[int, size("1 B", "1 GiB")]
+    """Size at which a batch is closed."""
+    age_ns: Annotated[int, duration("1 ms", "1 h")] | None = None
+    """Time after which a batch is closed even if it is not full. Default: only full batches are
+    closed."""
+    acknowledged: Annotated[bool, Flag()] = False
+    """Whether a validator proposes one of its own batches only after validators with more than two
+    thirds of the weight, or all that are up, have acknowledged it."""
+    tcp: Tcp | None = None
+    """A model of TCP that delays batches at their sender. Default: only the bandwidth delays
+    them."""
+
+
+CpuTime: TypeAlias = Annotated[int, duration("0 s", "10 s")]
+
+
+@settings
+class ClientCosts:
+    """The CPU time that a transaction takes on one core. The workers of `validators.workers.agents`
+    receive, verify, hash and store it. `creto-sim fit` adjusts these costs to measurements."""
+
+    receive_ns: CpuTime = 1_400
+    """Time to receive a transaction from a client, which only that client's validator spends. The
+    default is one read of 512 B from a TCP socket, measured on an AMD EPYC."""
+    verify_ns: CpuTime | None = None
+    """Time for each validator to verify a transaction. Default: that of one signature of the
+    scheme in `signatures`."""
+    hash_per_kib_ns: CpuTime | None = None
+    """Time for each validator to hash 1 KiB of transactions. Default: that of SHA-256 in
+    `crypto.costs`."""
+    store_per_kib_ns: CpuTime = 6_200
+    """Time for each validator to store 1 KiB of transactions. The default is that of RocksDB for
+    values of 500 kB, measured on an AMD EPYC."""
+    execute_ns: CpuTime = 0
+    """Time for each validator to execute a committed transaction. A transaction's latency ends when
+    more than two thirds of the validators have executed it."""
+    execution_workers: Annotated[int, Count(1, 1_024)] = 1
+    """Number of further workers that execute a block's transactions in parallel."""
+    delay_ns: Annotated[int, duration("0 s", "1 h")] = 0
+    """Time that is added to the latency of every transaction and occupies no worker, such as the
+    round trip between a client and its validator."""
+
+
+@settings
+class Clients:
+    """A stream of transactions without agents, at a constant rate or at the rates of a table."""
+
+    rate_nhz: Annotated[int, rate("0.001 /s", "10000000 /s")] | None = None
+    """Rate at which all clients together submit transactions. It is required unless there are
+    `arrivals`."""
+    arrivals: LoadTable | None = None
+    """A table of rates over time, in place of `rate`. Default: none."""
+    size_bytes: Annotated[int, size("1 B", "1 MiB")] = 512
+    """Size of one transaction."""
+    batches: ClientBatches | None = None
+    """How transactions are disseminated ahead of the blocks. Default: every leader that can hear
+    their validator knows them at once, and they travel inside the blocks."""
+    costs: ClientCosts | None = None
+    """The CPU time of a transaction. `{}` selects measured values. Default: a transaction costs
+    only the time to send it."""
+    mempool: Annotated[int, Count(1, 10**12)] | None = None
+    """Number of its own clients' transactions that a validator holds until they are committed and
+    executed. It refuses further ones. Default: no limit."""
+
+    def profile(self) -> LoadProfile:
+        """Return the rate over time."""
+        if self.arrivals is not None:
+            return read_load(self.arrivals)
+        assert self.rate_nhz is not None
+        return LoadProfile.constant(self.rate_nhz)
+
+
+@settings
+class Regional:
+    """Delays that depend on the regions of both ends, with jitter."""
+
+    kind: Literal["regional"] = "regional"
+    edition: Annotated[int, Count(FIRST_EDITION, LATEST_EDITION)] | None = None
+    """The built-in latencies. Those of 2025 have measurements for all commercial regions of AWS and
+    Azure, and those of 2024 for a few. Default: 2024, except for validators that a file places
+    by coordinates, and for regions of your own within about 500 km of another."""
+
+
+REGIONAL = Regional()
+
+
+@settings
+class Constant:
+    """Every message has the same delay, whatever the regions."""
+
+    kind: Literal["constant"]
+    delay_ns: Annotated[int, duration("1 us", "1 h")]
+    """One-way delay of every message."""
+
+
+@settings
+class Normal:
+    """Independent, normally distributed delays, whatever the regions, as in models without
+    geography."""
+
+    kind: Literal["normal"]
+    mean_ns: Annotated[int, duration("1 us", "1 h")]
+    """Mean one-way delay."""
+    deviation_ns: Annotated[int, duration("0 s", "1 h")]
+    """Standard deviation of the delay. It may be at most a fifth of the mean, so that no delay is
+    negative."""
+
+
+Delays: TypeAlias = Annotated[Regional | LatencyTable | Constant | Normal, ByKind()]

@@ -1,0 +1,278 @@
+"""The rules of a scripted attack, which decide the fate of messages by phase, view and link.
+
+A script is the key `lockstep.script`. `sim/docs/how-to/script-an-attack.md` is the guide, and
+`sim.engine.validators.script` carries it out.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterator
+from dataclasses import dataclass
+from types import NoneType, UnionType
+from typing import Annotated, Any, Literal, TypeAlias, get_args, get_origin
+
+from sim.protocol.types import Block
+from sim.protocol.words import DEEPEST, BlockWord, Certificate, Phase, phases_of
+from sim.scenario.rules.rulebook import Finding, each, hint, needs
+from sim.scenario.sections.protocols import Creto, Protocol, rules_of
+from sim.settings.fields import Count, Marker, settings
+from sim.settings.quantities import QuantityError
+
+FALSIFYING = ("replace", "send")
+"""The actions that only a Byzantine validator can take."""
+MAIN_PHASES = ("Proposal", "Vote", "Timeout")
+"""The messages of the main protocol that a rule can name."""
+REQUESTS = ("BlocksRequest", "BlocksResponse", "Missing", "Again")
+"""The messages without a view that a rule can name, by which validators catch up."""
+NEVER = 1 << 60
+_VIEW = (
+    r"(?:view (?P<view>\d{1,9})|(?P<back>this|the previous) view)"
+    r"(?: (?:at )?height (?P<height>\d{1,9}))?(?: by (?P<by>\d{1,9}))?"
+)
+TERMS = {
+    "constant": re.compile(r"same|none|nil|twin|genesis|new block on genesis"),
+    "block": re.compile(rf"(?P<what>block of|twin of|new block on) {_VIEW}"),
+    "certificate": re.compile(rf"(?P<phase>\w+) certificate of {_VIEW}"),
+    "message": re.compile(rf"(?P<phase>\w+) of {_VIEW}"),
+}
+"""The forms of text by which a false message names its contents."""
+_EXAMPLES = (
+    "a whole number, a list, `same`, `none`, `nil`, `genesis`, `twin`, `block of view 1`, `twin of "
+    "view 1`, `new block on view 1`, `Vote certificate of view 1` or `Vote of view 1 by 0`"
+)
+_NUMBER = Count(0, 10**9)
+
+
+def term(text: str) -> tuple[str, re.Match[str]] | None:
+    """Return which of `TERMS` a text is, with its parts, or None if it is none of them."""
+    matches = ((form, pattern.fullmatch(text)) for form, pattern in TERMS.items())
+    return next(((form, match) for form, match in matches if match), None)
+
+
+@dataclass(frozen=True, slots=True)
+class Numbers:
+    """Some views, heights or rounds: those listed, or else every `every`-th one of a range."""
+
+    listed: tuple[int, ...] = ()
+    lowest: int = 0
+    highest: int | None = None
+    every: int = 1
+
+    def __contains__(self, number: int) -> bool:
+        if self.listed:
+            return number in self.listed
+        inside = self.lowest <= number and (self.highest is None or number <= self.highest)
+        return inside and (number - self.lowest) % self.every == 0
+
+    def after(self, number: int) -> int:
+        """Return the first of these numbers above `number`, or `NEVER`."""
+        start = max(self.lowest, number + 1)
+        later = self.listed or (start + (self.lowest - start) % self.every,)
+        return min((each for each in later if each > number and each in self), default=NEVER)
+
+
+@dataclass(frozen=True, slots=True)
+class SomeNumbers(Marker):
+    """`3`, `[3, 5]` or `{from: 3, to: 9, every: 2}`, kept as `Numbers`."""
+
+    def parse(self, value: object) -> Numbers:
+        if isinstance(value, int | list) and value != []:
+            return Numbers(tuple(map(_NUMBER.parse, value if isinstance(value, list) else [value])))
+        if not isinstance(value, dict) or not value or set(value) - {"from", "to", "every"}:
+            raise QuantityError("expected a number, a list, or `{from: 2, to: 9, every: 4}`")
+        given = {key: _NUMBER.parse(number) for key, number in value.items()}
+        found = Numbers((), given.get("from", 0), given.get("to"), given.get("every", 1))
+        if not found.every or found.lowest not in found:
+            raise QuantityError("`every` must be at least 1, and `to` at least `from`")
+        return found
+
+    def plain(self, value: Numbers) -> object:
+        if value.listed:
+            return list(value.listed) if len(value.listed) > 1 else value.listed[0]
+        highest = {} if value.highest is None else {"to": value.highest}
+        return {
+            "from": value.lowest,
+            **highest,
+            **({"every": value.every} if value.every > 1 else {}),
+        }
+
+    def json_schema(self) -> dict[str, Any]:
+        number = _NUMBER.json_schema()
+        keys = dict.fromkeys(("from", "to", "every"), number)
+        span = {"type": "object", "properties": keys, "additionalProperties": False}
+        return {"oneOf": [number, {"type": "array", "items": number, "minItems": 1}, span]}
+
+
+@dataclass(frozen=True, slots=True)
+class PhaseNames(Marker):
+    """The name of a phase or a list of such names, kept as a tuple."""
+
+    def parse(self, value: object) -> tuple[str, ...]:
+        names = value if isinstance(value, list) else [value]
+        if not names or not all(isinstance(name, str) for name in names):
+            raise QuantityError("expected the name of a phase, such as `Vote`, or a list of them")
+        return tuple(map(str, names))
+
+    def plain(self, value: tuple[str, ...]) -> object:
+        return list(value) if len(value) > 1 else value[0]
+
+    def json_schema(self) -> dict[str, Any]:
+        return {"type": ["string", "array"], "items": {"type": "string"}}
+
+
+@dataclass(frozen=True, slots=True)
+class ScriptedContents(Marker):
+    """The contents of a false message: a number, one of `TERMS`, or nested lists of these."""
+
+    def parse(self, value: object, depth: int = 0) -> Any:
+        if isinstance(value, list) and depth < DEEPEST:
+            return tuple(self.parse(item, depth + 1) for item in value)
+        if isinstance(value, str) and term(value):
+            return str(value)
+        if type(value) is int:
+            return _NUMBER.parse(value)
+        raise QuantityError(f"expected {_EXAMPLES}")
+
+    def plain(self, value: Any) -> object:
+        return [self.plain(item) for item in value] if isinstance(value, tuple) else value
+
+    def json_schema(self) -> dict[str, Any]:
+        return {"type": ["string", "integer", "array"]}
+
+
+Validators: TypeAlias = tuple[Annotated[int, Count(0, 10**6)], ...]
+
+
+@settings
+class ScriptRule:
+    """What happens to the messages that match. For each message and receiver, the first matching
+    rule decides."""
+
+    phase: Annotated[tuple[str, ...], PhaseNames()] | None = None
+    """The class of the message, or a list of classes. Default: all messages, including requests for
+    blocks and for retransmission."""
+    view: Annotated[Numbers, SomeNumbers()] | None = None
+    """The view of the message: a number, a list, or `{from, to, every}`. Default: any."""
+    height: Annotated[Numbers, SomeNumbers()] | None = None
+    """The height of the message, in protocols whose messages have one. Default: any."""
+    round: Annotated[Numbers, SomeNumbers()] | None = None
+    """The round in which the message is sent. Default: any before `honest_from`."""
+    source: Validators | None = None
+    """The senders. Default: all."""
+    target: Validators | None = None
+    """The receivers. Default: all."""
+    does: Literal["deliver", "drop", "delay", "replace", "send"]
+    """`deliver` makes an exception from later rules. With `replace`, a Byzantine sender changes its
+    message. With `send`, it signs a further one as soon as it is in that view or round."""
+    rounds: Annotated[int, Count(1, 10**6)] | None = None
+    """Number of rounds by which the message is late. It is required for `delay`. Default: none."""
+    value: Annotated[Any, ScriptedContents()] | None = None
+    """The value of the false message, such as `twin`, `nil` or `[0, block of view 1, none]`.
+    Default: unchanged, or no value for `send`."""
+    proof: Annotated[Any, ScriptedContents()] | None = None
+    """The certificates and signed messages to attach, such as `[Vote certificate of view 1]`.
+    Default: unchanged, or none for `send`."""
+
+
+def _texts(contents: Any) -> Iterator[str]:
+    if isinstance(contents, tuple):
+        for item in contents:
+            yield from _texts(item)
+    elif isinstance(contents, str):
+        yield contents
+
+
+@needs("lockstep!", "validators", "protocol")
+def _fits(lockstep: Any, validators: Any, protocol: Protocol) -> Iterator[Finding]:
+    byzantine, last = lockstep.byzantine or (), validators.count - 1
+    for key in ("byzantine", "leaders"):
+        if max(getattr(lockstep, key) or (), default=0) > last:
+            yield ("lockstep", key), f"expected validators from 0 to {last}"
+    if lockstep.leaders and isinstance(protocol, Creto):
+        yield ("lockstep", "leaders"), "the main protocol's leaders follow from `consensus.leader`"
+    phases: dict[str, Phase | None] = dict.fromkeys(MAIN_PHASES)
+    if lockstep.script and not isinstance(protocol, Creto):
+        try:
+            phases = {phase.__name__: phase for phase in phases_of(rules_of(protocol)[0])}
+        except (Exception, SystemExit):
+            return  # Loading the protocol reports this error at its line.
+    for path, rule in each("script", lockstep.script or ()):
+        for key, ids in (("from", rule.source), ("to", rule.target)):
+            if ids is not None and not 0 <= max(ids, default=-1) <= last:
+                yield ("lockstep", *path, key), f"expected validators from 0 to {last}"
+        for key, text in (*_unknown_phases(rule, phases), *_misuses(rule, byzantine, phases)):
+            yield ("lockstep", *path, key), text
+
+
+def _unknown_phases(rule: ScriptRule, phases: Collection[str]) -> Iterator[tuple[str, str]]:
+    named = [("phase", name) for name in rule.phase or () if name not in REQUESTS]
+    for key, contents in (("value", rule.value), ("proof", rule.proof)):
+        parts = (found[1].groupdict() for found in map(term, _texts(contents)) if found)
+        named += [(key, part["phase"]) for part in parts if "phase" in part]
+    for key, name in named:
+        if name not in phases:
+            known = hint(name, list(phases), f"it has {', '.join(phases)}")
+            yield key, f"the protocol has no phase `{name}`; {known}"
+
+
+def _misuses(
+    rule: ScriptRule, byzantine: Validators, phases: dict[str, Phase | None]
+) -> Iterator[tuple[str, str]]:
+    """Yield the key and the error for each setting that does not go with the rule's action."""
+    if rule.does == "delay" and rule.rounds is None:
+        yield "does", "`delay` needs the number of `rounds`"
+    if rule.does in ("deliver", "drop") and rule.rounds is not None:
+        yield "rounds", f"has no effect with `{rule.does}`; use `does: delay`"
+    given = [key for key in ("value", "proof") if getattr(rule, key) is not None]
+    if rule.does not in FALSIFYING:
+        yield from ((key, "needs `does: replace` or `does: send`") for key in given)
+        return
+    if None in phases.values():
+        yield "does", "the main protocol's messages cannot be falsified here; use `deeds`"
+        return
+    if rule.source is None or not set(rule.source) <= set(byzantine):
+        yield "does", f"`{rule.does}` needs senders in `from` that `lockstep.byzantine` lists"
+    if rule.phase is None or set(rule.phase) & set(REQUESTS):
+        yield "does", f"`{rule.does}` needs the `phase` of a signed message"
+    if rule.does == "replace" and not given:
+        yield "does", "`replace` needs a `value` or a `proof`"
+    if rule.does == "send" and rule.view is None:
+        yield "does", "`send` needs a `view`"
+    if rule.proof is not None and not isinstance(rule.proof, tuple):
+        yield "proof", "expected a list of certificates and signed messages"
+    for phase in filter(None, map(phases.get, rule.phase or ())):
+        is_absent = rule.value is None
+        if is_absent and rule.does == "replace":
+            continue
+        if not (phase.holds is bytes if is_absent else _may_hold(rule, rule.value, phase.holds)):
+            holds = "a block" if issubclass(phase, BlockWord) else _type_text(phase.holds)
+            yield "does" if is_absent else "value", f"`{phase.__name__}` holds {holds}"
+
+
+def _type_text(holds: Any) -> str:
+    return re.sub(r"\w+\.|<class '|'>", "", str(holds))
+
+
+def _may_hold(rule: ScriptRule, contents: Any, holds: Any) -> bool:
+    """Return whether scripted contents can have the type that a phase declares in `holds`."""
+    kinds = get_args(holds)
+    if get_origin(holds) is UnionType:
+        return any(_may_hold(rule, contents, kind) for kind in kinds)
+    if isinstance(contents, tuple):
+        if get_origin(holds) is not tuple:
+            return False
+        kinds = kinds[:1] * len(contents) if kinds[-1] is Ellipsis else kinds
+        pairs = zip(contents, kinds, strict=False)
+        return len(kinds) == len(contents) and all(_may_hold(rule, *pair) for pair in pairs)
+    found = term(contents) if isinstance(contents, str) else None
+    if found is None:
+        return holds is int
+    if contents in ("same", "twin") and rule.does == "send":
+        return False
+    if found[0] == "message":
+        return bool(getattr(holds, "__name__", "") == found[1]["phase"])
+    allowed = {"none": (None, NoneType), "nil": (bytes,), "certificate": (Certificate,)}
+    return contents == "same" or holds in allowed.get(
+        contents, allowed.get(found[0], (bytes, Block))
+    )

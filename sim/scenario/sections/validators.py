@@ -1,0 +1,228 @@
+"""The section `validators` of a scenario: their number, places, stakes and CPUs."""
+
+from __future__ import annotations
+
+from dataclasses import field
+from typing import Annotated, Literal, TypeAlias
+
+from sim.scenario.files.roster import Roster, RosterPlacement
+from sim.settings.fields import (
+    ByKind,
+    Count,
+    Placed,
+    Placement,
+    Text,
+    decimal,
+    duration,
+    settings,
+    share,
+)
+from sim.settings.labels import LabelColumns
+from sim.settings.selection import MAX_VALIDATORS, REGION_NAME
+from sim.settings.table_files import TableFile
+from sim.world.cloud.machines import ByPlace, Disk, MachineChoice, MachineTable
+
+Stake: TypeAlias = Annotated[int, Count(0, 10**15)]
+
+GOVERNMENT_REGIONS = Placement(
+    (
+        *("aws:us-gov-west-1", "aws:us-gov-east-1"),
+        *("az:usgovarizona", "az:usgovtexas", "az:usgovvirginia"),
+    )
+)
+
+
+@settings
+class EqualStake:
+    """Every validator has the same stake."""
+
+    kind: Literal["equal"] = "equal"
+    amount: Annotated[int, Count(1, 10**15)] = 1_000_000
+    """Stake of each validator, in stake units."""
+
+
+@settings
+class ZipfStake:
+    """Zipf stakes, largest / rank**exponent rounded down, assigned at random in each replicate."""
+
+    kind: Literal["zipf"]
+    largest: Annotated[int, Count(1, 10**15)]
+    """Stake of rank 1, in stake units."""
+    exponent_micro: Annotated[int, decimal("0", "4")] = 1_000_000
+    """Exponent. With 0, all stakes are equal."""
+
+
+@settings
+class LognormalStake:
+    """Lognormal stakes at evenly spaced quantiles, assigned at random in each replicate."""
+
+    kind: Literal["lognormal"]
+    median: Annotated[int, Count(1, 10**15)]
+    """Median stake, in stake units."""
+    sigma_micro: Annotated[int, decimal("0", "4")]
+    """Standard deviation of the stake's logarithm."""
+
+
+@settings
+class ListedStake:
+    """One stake for each validator, in the order of identities.
+
+    Identities are numbered region by region, so the first region gets the first stakes. To give
+    each stake its own place, use `validators.file`.
+    """
+
+    kind: Literal["listed"]
+    amounts: tuple[Stake, ...]
+    """Stakes, in stake units."""
+
+
+Stakes: TypeAlias = Annotated[EqualStake | ZipfStake | LognormalStake | ListedStake, ByKind()]
+DEALT_STAKES = (ZipfStake, LognormalStake)
+"""The distributions whose stakes are shuffled among the validators. Otherwise the first region
+would get all the large stakes."""
+
+
+@settings
+class Workers:
+    """Number of CPU workers of a validator, by what they do."""
+
+    consensus: Annotated[int, Count(1, 1_024)] = 4
+    """Workers that verify, sign and hash for consensus."""
+    agents: Annotated[int, Count(1, 1_024)] = 4
+    """Workers that verify agents' transactions, or those of clients with `clients.costs`."""
+
+
+@settings
+class HardwareFactors:
+    """Factors on the hardware of every validator, whichever setting states it.
+
+    `creto-sim capacity` uses them to confirm a bottleneck. Bills and exported plans keep the
+    machine types, and warn if those are smaller.
+    """
+
+    bandwidth_micro: Annotated[int, decimal("1", "1000")] = 1_000_000
+    """Factor on the bandwidth of its link."""
+    cores: Annotated[int, Count(1, 100)] = 1
+    """Factor on the cores of its machine. It does not change the number of workers."""
+    consensus_workers: Annotated[int, Count(1, 100)] = 1
+    """Factor on its workers for consensus."""
+    agent_workers: Annotated[int, Count(1, 100)] = 1
+    """Factor on its workers for transactions."""
+
+
+CpuTime: TypeAlias = Annotated[int, duration("0 s", "10 s")]
+
+
+@settings
+class ProcessCosts:
+    """Models each validator as a single thread that pays CPU time for every message and block.
+
+    The defaults were measured by `creto-sim live`, with eight validators in Python on an AMD EPYC.
+    """
+
+    cores: Annotated[int, Count(1, MAX_VALIDATORS)] | None = None
+    """Number of cores that all validators share: validator i runs on core i modulo this number.
+    Default: each has its own."""
+    receive_ns: CpuTime = 130_000
+    """CPU time to read, decode and handle a message, without its signatures."""
+    send_ns: CpuTime = 30_000
+    """CPU time to write one copy of a message."""
+    block_ns: CpuTime = 390_000
+    """Further CPU time to receive a message that proposes a block."""
+    propose_ns: CpuTime = 450_000
+    """CPU time to make and encode a block."""
+    storage_ns: CpuTime = 450_000
+    """Time that a validator waits for its own signed message to reach the disk before it sends it.
+    With `0 s`, nothing is written."""
+    sign_ns: CpuTime | None = None
+    """Mean CPU time to sign. Default: that of `signatures` or `crypto.costs`."""
+    verify_ns: CpuTime | None = None
+    """CPU time to verify a signature. Default: that of `signatures` or `crypto.costs`."""
+
+
+@settings
+class Candidates:
+    """Validators without stake at genesis that may register later."""
+
+    placement: Annotated[Placement, Placed(Count(1, MAX_VALIDATORS), even=False)]
+    """Number of candidates in each region. They are numbered after the genesis validators, in this
+    order."""
+
+
+@settings
+class Validators(TableFile):
+    """Validators at genesis, given by `count` or listed in a `file`.
+
+    Identities are numbered from 0: in the order of the file's rows, or else region by region, in
+    the order written.
+    """
+
+    file: Annotated[str, Text(300, what="the path of a table")] | None = None  # type: ignore[assignment]
+    """Path of a table with one row for each validator, or of a CometBFT genesis file, in place of
+    `count`, `placement` and `stake`. The roles of its columns are `stake`, `name`, `region`,
+    `city`, `latitude`, `longitude`, `coordinates`, `bandwidth`, `cores` and `machine`. Every other
+    column is a label, by which faults and attacks can select. Default: none."""
+    unplaced: tuple[Annotated[str, REGION_NAME], ...] | None = None
+    """Regions that take turns to get the validators to which `file` gives no place. Default: the
+    places of the other validators, or the default of `placement` if the file has none."""
+    count: Annotated[int, Count(1, MAX_VALIDATORS)] = field(default_factory=int)
+    """Number of validators. It is required unless there is a `file`. A scenario in which fewer
+    than 4 hold the minimum stake is refused."""
+    placement: Annotated[Placement, Placed(Count(0, MAX_VALIDATORS))] = GOVERNMENT_REGIONS
+    """Number of validators in each region, or a list of regions to spread them over evenly. The
+    default is the five US government regions of AWS and Azure."""
+    stake: Stakes = EqualStake()
+    """Distribution of stake at genesis."""
+    initial_reputation_ppm: Annotated[int, share()] = 500_000
+    """Reputation of every validator at genesis."""
+    initial_uptime_ppm: Annotated[int, share()] = 1_000_000
+    """Uptime of every validator at genesis."""
+    workers: Workers = Workers()
+    """CPU workers of each validator."""
+    process: ProcessCosts | None = None
+    """Fixed CPU costs of messages and storage, and cores that validators share. `{}` selects the
+    measured defaults. It needs `workers: {consensus: 1}`. Default: only signatures and bytes cost
+    time."""
+    candidates: Candidates | None = None
+    """Validators that may join later. Default: none."""
+    machine: Annotated[MachineChoice, ByPlace()] | None = None
+    """The machine type of all validators, such as `aws:m6i.4xlarge`, or a type for each region or
+    provider. Its sustained bandwidth replaces `network.bandwidth`, and its physical cores are
+    divided in the ratio of `workers`. `creto-sim machines` lists the types. Default: none."""
+    machine_types: MachineTable | None = None
+    """A table of further machine types. Default: only the built-in types."""
+    disk: Disk | None = None
+    """Size, retention and speed of each validator's disk. Default: a volume that holds the last
+    `consensus.store_blocks` blocks, and that is fast enough."""
+    max_connections: Annotated[int, Count(1, 10**9)] | None = None
+    """The most connections that a validator's machine can hold: one for each other validator, and
+    one for each of its online agents. More overload it. Default: no limit."""
+    hardware_factors: HardwareFactors | None = None
+    """Factors on the bandwidth, cores and workers of every validator. Default: none."""
+
+    @property
+    def roster(self) -> Roster | None:
+        """The validators that `file` lists, or None if there is no file."""
+        return self.placement.roster if isinstance(self.placement, RosterPlacement) else None
+
+    @property
+    def computed_keys(self) -> tuple[str, ...]:
+        """The keys whose values come from `file`, and so are not written with the scenario."""
+        if self.roster is None:
+            return ()
+        return (
+            ("count", "placement", "stake") if self.roster.stake_column else ("count", "placement")
+        )
+
+    @property
+    def labels(self) -> LabelColumns:
+        """For each label of the file, the value of every genesis validator."""
+        return {} if self.roster is None else self.roster.labels
+
+    def regions(self) -> list[str]:
+        """Return the region of every identity: genesis validators first, then candidates."""
+        found = self.placement.each(self.count)
+        if self.candidates is not None:
+            placement = self.candidates.placement
+            found += placement.each(sum(placement.amounts or ()) or len(placement.regions))
+        return found

@@ -1,0 +1,128 @@
+"""The goals that are priced, and the known attacks that are tried for each."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from sim.protocol.adaptive_quorum import LEVELS
+from sim.scenario.model import Scenario
+from sim.search.worst.plans import VICTIM
+from sim.search.worst.trial import AttackOutcome
+
+_BELOW_TOP, _AT_TOP = {"level": {"at_most": 1}}, {"level": {"at_least": 2}}
+_NO_PROPOSALS = {"kind": "withhold", "what": ["proposals"]}
+_VETO = {"kind": "censor", "validators": VICTIM, "refuse_votes": True}
+
+
+@dataclass(frozen=True, slots=True)
+class KnownAttack:
+    """An attack, as entries of `adversaries` without their `nodes`."""
+
+    name: str
+    moves: tuple[Mapping[str, Any], ...]
+    suits: Callable[[Scenario], bool] = lambda _: True
+    """Whether the attack is worth trying on a design."""
+    more_epochs: int = 0
+    """The epochs for which it is followed beyond those that the design needs to react."""
+    provokes: bool = False
+    """Whether a quarter of the identities vote twice instead of making the moves."""
+
+
+@dataclass(frozen=True, slots=True)
+class Goal:
+    """A goal of `sim.worst`, perhaps with a further condition, and the attacks on it."""
+
+    judged_as: str
+    attacks: tuple[KnownAttack, ...]
+    is_unslashed: bool = False
+    needs_downtime_slashing: bool = False
+
+    def is_reached(self, outcome: AttackOutcome) -> bool:
+        if not outcome.reached or (self.is_unslashed and outcome.burned):
+            return False
+        checks = [each.get("metric") for each in (outcome.proof or {})["expect"]]
+        return not self.needs_downtime_slashing or "victims_jailed" in checks
+
+    def weight(self, scenario: Scenario) -> float | None:
+        """Return the share of the weight that the goal needs, if the quorum alone decides that."""
+        quorum = scenario.quorum
+        shares = [top / bottom for top, bottom in LEVELS]
+        if self.judged_as == "fork":
+            return 2 * shares[quorum.initial_level] - 1
+        if self.judged_as in ("halt", "censor"):
+            return 1 - shares[quorum.initial_level if quorum.adaptive is False else -1]
+        return None
+
+
+def _adapts(design: Scenario) -> bool:
+    return design.quorum.adaptive is not False
+
+
+def _skips_leaders(design: Scenario) -> bool:
+    return design.consensus.leader_reputation is not None
+
+
+_QUIET_HALTS = (
+    KnownAttack("fall silent", ({"kind": "silent"},)),
+    KnownAttack(
+        "withhold proposals until the quorum is 82 %, then fall silent",
+        ({**_NO_PROPOSALS, "when": _BELOW_TOP}, {"kind": "silent", "when": _AT_TOP}),
+        suits=_adapts,
+    ),
+)
+_PROVOKED_HALT = KnownAttack(
+    "a quarter vote twice, and the rest fall silent once the quorum is 82 %",
+    ({"kind": "silent", "when": _AT_TOP},),
+    suits=_adapts,
+    provokes=True,
+)
+_VETOES = (
+    KnownAttack(
+        "a quarter vote twice, and the rest refuse to vote for the operation",
+        (_VETO,),
+        suits=_adapts,
+        provokes=True,
+    ),
+    KnownAttack(
+        "withhold proposals while the quorum is below 82 %, and refuse to vote for the operation",
+        ({**_NO_PROPOSALS, "when": _BELOW_TOP}, _VETO),
+        suits=_adapts,
+    ),
+    KnownAttack("refuse to vote for the operation", (_VETO,)),
+)
+_TWINS = {"kind": "twins", "cut": True, "balanced": True}
+_FORKS = (
+    KnownAttack(
+        "vote on both sides of a partition", (_TWINS,), lambda each: not _skips_leaders(each)
+    ),
+    # Newcomers lead only once they have voted. Without them, both sides lose most of their views.
+    KnownAttack(
+        "vote honestly for an epoch, and then on both sides of a partition",
+        ({**_TWINS, "when": {"epochs": {"from": 3}}},),
+        suits=_skips_leaders,
+        more_epochs=40,
+    ),
+)
+_DELAYS = (
+    KnownAttack("fall silent", ({"kind": "silent"},)),
+    KnownAttack("withhold proposals", (_NO_PROPOSALS,)),
+)
+_SHUNNING = KnownAttack(
+    "send the victim no proposals, votes or timeouts",
+    ({"kind": "withhold", "what": ["proposals", "votes", "timeouts"], "victims": VICTIM},),
+)
+_FRAMING = KnownAttack(
+    "send the victim no proposals, and leave its votes uncounted",
+    ({"kind": "attendance_theft", "victims": VICTIM}, {**_NO_PROPOSALS, "victims": VICTIM}),
+)
+GOALS: Mapping[str, Goal] = {
+    "halt": Goal("halt", (*_QUIET_HALTS, _PROVOKED_HALT)),
+    "halt unslashed": Goal("halt", _QUIET_HALTS, is_unslashed=True),
+    "fork": Goal("fork", _FORKS),
+    "censor": Goal("censor", _VETOES),
+    "slow": Goal("slow", _DELAYS),
+    "isolate": Goal("isolate", (_SHUNNING,)),
+    "frame": Goal("isolate", (_FRAMING,), needs_downtime_slashing=True),
+}

@@ -1,0 +1,156 @@
+"""Find the least stake with which one of the known attacks reaches a goal on one network."""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from dataclasses import dataclass, replace
+from typing import Any
+
+from sim.protocol.units import PPM
+from sim.search.worst.networks import CalmNetwork
+from sim.search.worst.plans import VICTIM
+from sim.search.worst.prices.arithmetic import Market
+from sim.search.worst.prices.attacks import Goal, KnownAttack
+from sim.search.worst.runs import Runs
+from sim.search.worst.strategy import STAKES_PPM, epochs_followed
+from sim.search.worst.trial import AttackOutcome, Job
+
+_GUESSED_WEIGHT = {"slow": 0.12, "isolate": 0.45}
+"""Where the bisection starts for goals that the quorum does not decide."""
+_RAISING = {"halt": 1.3, "censor": 1.6}
+"""Raising the quorum costs weight, so the bisection starts this many times above the limit."""
+_FEWEST_EPOCHS = {"slow": 6, "isolate": 6}
+"""These goals depend on the draw of leaders, so every design gives them the same time."""
+_PRECISION = 2
+"""A bracket is narrowed to this many steps of `STAKES_PPM`, which is 4 % of the price."""
+
+
+@dataclass(frozen=True, slots=True)
+class StakeOffer:
+    """A stake, and the `nodes` that the attacker makes of it."""
+
+    stake: float
+    identities: int
+    ids: tuple[int, ...] = ()
+    """The validators that it buys, if it cannot register any."""
+
+    def nodes(self, first: int, count: int) -> dict[str, Any]:
+        """Return the selection of `count` of the identities, from the one numbered `first`."""
+        if self.ids:
+            return {"ids": list(self.ids[first : first + count])}
+        # Round up to 0.001 %, or an identity could fall just short of the minimum stake.
+        thousandths = -(-round(self.stake * PPM) * count // (10 * self.identities))
+        return {"stake": f"{thousandths / 1000:g} %", "identities": count, "name": f"from{first}"}
+
+
+@dataclass(frozen=True, slots=True)
+class AttackPrice:
+    """The cheapest success, and its outcome under each seed."""
+
+    attack: KnownAttack
+    offer: StakeOffer
+    outcomes: tuple[AttackOutcome, ...]
+
+
+def _later(attack: dict[str, Any], epochs: int) -> dict[str, Any]:
+    """Return an attack that starts some epochs later, unless the quorum triggers it."""
+    when = attack.get("when", {})
+    first = when.get("epochs", {"from": 2})["from"] + epochs
+    return attack if "level" in when else {**attack, "when": {"epochs": {"from": first}}}
+
+
+@dataclass(frozen=True, slots=True)
+class Bisection:
+    """Prices one goal on one network. An attack counts only if it succeeds under every seed."""
+
+    network: CalmNetwork
+    goal: Goal
+    runs: Runs
+    seeds: int
+    is_open: bool = True
+
+    def offers(self) -> list[StakeOffer]:
+        """Return the stakes that are tried, in ascending order."""
+        market = Market(self.network.calm)
+        if not self.is_open:
+            bought = (market.bought(ppm / PPM) for ppm in STAKES_PPM)
+            offers = (StakeOffer(share, len(ids), tuple(ids)) for ids, share in bought if ids)
+            return list(dict.fromkeys(offers))
+        stakes = [ppm / PPM for ppm in STAKES_PPM[::-_PRECISION][::-1]]
+        return [StakeOffer(each, count) for each in stakes if (count := market.identities(each))]
+
+    def job(self, attack: KnownAttack, offer: StakeOffer, seed: int) -> Job:
+        """Return the run of an attack. Its victim is the largest validator."""
+        network, length = self.network, self.network.epoch_blocks
+        calm = replace(network.calm, seed=seed)
+        market = Market(calm)
+        victim, count = market.largest(), offer.identities
+        if offer.ids:
+            # The seed decides which validators have the smallest stakes.
+            offer = replace(offer, ids=tuple(market.bought(offer.stake)[0]))
+        others = max(1, round(count / 4)) if attack.provokes and count > 1 else 0
+        adversaries = [{"kind": "double_vote", "nodes": offer.nodes(0, others)}] if others else []
+        for move in attack.moves:
+            aimed = {key: {"ids": [victim]} if v == VICTIM else v for key, v in move.items()}
+            adversaries.append({**aimed, "nodes": offer.nodes(others, count - others)})
+        if (join_ppm := calm.ledger.max_join_ppm) and not offer.ids:
+            # The attacker waits until its weight is in. Slowing needs too little weight for that.
+            wait = 0 if self.goal.judged_as == "slow" else -(-PPM // 2 // join_ppm)
+            adversaries = [_later(each, wait) for each in adversaries]
+        fewest = _FEWEST_EPOCHS.get(self.goal.judged_as, 0)
+        blocks = max(fewest, epochs_followed(network) + attack.more_epochs) * length
+        job = Job(scenario=calm, goal="calm", blocks=blocks, epoch_blocks=length)
+        if self.goal.judged_as == "slow":
+            job = replace(job, calm_ns=self.runs.outcomes([job])[0].ended_ns)
+        attacked = CalmNetwork.of({**network.plain, "seed": seed, "adversaries": adversaries})
+        return replace(job, scenario=attacked.calm, goal=self.goal.judged_as, victim=victim)
+
+    def test(self, attack: KnownAttack, offer: StakeOffer, seeds: int) -> AttackPrice | None:
+        """Run an attack under each seed until one fails. Raises RuntimeError if a run breaks."""
+        outcomes = []
+        for number in range(seeds):
+            seed = (self.network.calm.seed + number) % 2**63
+            outcomes += self.runs.outcomes([self.job(attack, offer, seed)])
+            if outcomes[-1].error:
+                raise RuntimeError(f"the attack `{attack.name}` failed: {outcomes[-1].error}")
+            if not self.goal.is_reached(outcomes[-1]):
+                return None
+        return AttackPrice(attack, offer, tuple(outcomes))
+
+    def cheapest(self) -> AttackPrice | None:
+        """Return the cheapest success, or None if all attacks fail with half of the stake."""
+        calm, offers, best = self.network.calm, self.offers(), None
+        weight = self.goal.weight(calm) or _GUESSED_WEIGHT[self.goal.judged_as]
+        if calm.quorum.adaptive is not False:
+            weight *= _RAISING.get(self.goal.judged_as, 1)
+        guess = Market(calm, self.is_open).price(weight)
+        start = bisect_left([each.stake for each in offers], guess)
+        if self.goal.judged_as == "fork":
+            # Two quorums cannot overlap in less weight, and runs that fail to fork are the longest.
+            offers, start = offers[start:], 0
+        for attack in self.goal.attacks:
+            if offers and attack.suits(calm):
+                best = self.bisect(attack, offers, start) or best
+            if best is not None:
+                # A further attack matters only if it is cheaper.
+                offers = offers[: offers.index(best.offer)] if best.offer in offers else offers
+                start = len(offers)
+        return best
+
+    def bisect(
+        self, attack: KnownAttack, offers: list[StakeOffer], start: int
+    ) -> AttackPrice | None:
+        """Leave `start` in doubling steps until the price is bracketed, and then bisect."""
+        low, high, best = -1, len(offers), None
+        rank, step = min(start, high - 1), 1
+        while high - low > 1:
+            if found := self.test(attack, offers[rank], self.seeds):
+                best, high = found, rank
+            else:
+                low = rank
+            if best is None:
+                rank = min(low + step, high - 1)
+            else:
+                rank = max(high - step, 0) if low < 0 else (low + high) // 2
+            step *= 2
+        return best

@@ -1,0 +1,131 @@
+"""`sim.price_attacks`: price the known attacks on a design, and return one row per goal."""
+
+from __future__ import annotations
+
+import hashlib
+import os
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Any
+
+import polars as pl
+
+from sim.record.folder.naming import folder_name
+from sim.record.machine import versions
+from sim.scenario.loading.inputs import input_files
+from sim.scenario.loading.load import scenario_of
+from sim.scenario.model import Scenario
+from sim.search.worst.networks import CalmNetwork, full_network, small_network
+from sim.search.worst.prices.arithmetic import Market
+from sim.search.worst.prices.attacks import GOALS, Goal
+from sim.search.worst.prices.bisection import Bisection
+from sim.search.worst.request import SMALL
+from sim.search.worst.runs import Runs
+from sim.settings.quantities import Share
+from sim.study.workers import local_slots
+
+MIN_SIGNED = "50 %"
+"""The rule for downtime under which the goal `frame` is priced if the scenario has none."""
+_SCHEMA = {
+    "goal": pl.String,
+    "stake": pl.Float64,
+    "attack": pl.String,
+    "identities": pl.Int64,
+    "weight": pl.Float64,
+    "lost": pl.Float64,
+    "validators": pl.Int64,
+    "seeds": pl.Int64,
+    "arithmetic": pl.Float64,
+    "stake_text": pl.String,
+}
+
+
+def price_attacks(
+    scenario: Scenario | str | os.PathLike[str] | Mapping[str, Any],
+    goals: str | Sequence[str] = tuple(GOALS),
+    *,
+    small: int = SMALL,
+    seeds: int = 2,
+    open_registration: bool = True,
+    out: str | os.PathLike[str] = "results",
+) -> pl.DataFrame:
+    """Return the least stake with which a known attack reaches each goal.
+
+    This takes seconds per goal, and suits comparisons of designs. Unlike `sim.worst`, it looks for
+    no new attacks and confirms nothing at full size. Each price is an upper bound. Runs are stored,
+    so the same call continues where it was stopped.
+
+    Args:
+        scenario: A scenario of the main protocol without a sweep. Only its validators run.
+        goals: Some of "halt", "halt unslashed", "fork" (with a partition), "censor", "slow",
+            "isolate" and "frame". The last gets an honest validator slashed for downtime, with
+            `ledger.min_signed: 50 %` unless the scenario has such a rule.
+        small: The number of validators of the copy that is attacked.
+        seeds: The number of seeds under which an attack must succeed.
+        open_registration: With False, the attacker cannot register and buys the smallest members.
+        out: The folder below which the runs are stored.
+
+    Returns:
+        One row per goal, with shares as fractions of 1. `stake` is the price, or null if every
+        attack failed with half of the stake. `attack` and `identities` say how it was reached,
+        `weight` is the attacker's largest voting weight, and `lost` is the share of its stake that
+        was slashed until then. `arithmetic` is the stake that buys the weight which the quorum
+        makes necessary, among all of the scenario's validators. `stake_text` is the price as
+        `with_attack`, `sweep` and `worst` take it, such as "4.6 %".
+
+    Raises:
+        ValueError: An argument is wrong, or the scenario cannot be attacked this way.
+    """
+    loaded, names = scenario_of(scenario), [goals] if isinstance(goals, str) else goals
+    known = ", ".join(GOALS)
+    problems = [
+        f"`{name}` is not a goal; choose from {known}" for name in names if name not in GOALS
+    ]
+    if small < 4 or seeds < 1:
+        problems.append("small must be at least 4, and seeds at least 1")
+    if loaded.sweep is not None or loaded.protocol.kind != "creto":
+        problems.append("give a scenario of the main protocol without a `sweep`")
+    if problems:
+        raise ValueError("; ".join(problems))
+    full, rows = full_network(loaded), []
+    with local_slots(0) as slots:
+        runs = Runs(_store(loaded, Path(out)), slots, float("inf"))
+        for name in names:
+            network = small_network(_for_goal(full, GOALS[name]), small)
+            bisection = Bisection(network, GOALS[name], runs, seeds, open_registration)
+            rows.append({"goal": name, **_row(bisection, Market(full.calm, open_registration))})
+    return pl.DataFrame(rows, schema=_SCHEMA)
+
+
+def _store(scenario: Scenario, out: Path) -> Path:
+    """Return the file of the runs, which holds only for this program and these input files."""
+    digest = hashlib.sha256(repr((versions(), input_files(scenario))).encode()).hexdigest()[:8]
+    folder = out / folder_name(scenario.name)
+    folder.mkdir(parents=True, exist_ok=True)
+    return folder / f"price-runs-{digest}.jsonl"
+
+
+def _for_goal(network: CalmNetwork, goal: Goal) -> CalmNetwork:
+    if not goal.needs_downtime_slashing or network.calm.ledger.min_signed_ppm:
+        return network
+    ledger = {**network.plain.get("ledger", {}), "min_signed": MIN_SIGNED}
+    return CalmNetwork.of({**network.plain, "ledger": ledger})
+
+
+def _row(bisection: Bisection, market: Market) -> dict[str, Any]:
+    weight = bisection.goal.weight(market.scenario)
+    row: dict[str, Any] = {
+        "validators": bisection.network.count,
+        "seeds": bisection.seeds,
+        "arithmetic": None if weight is None else market.price(weight),
+    }
+    if price := bisection.cheapest():
+        row |= {
+            "stake": price.offer.stake,
+            "stake_text": Share(price.offer.stake).text,
+            "attack": price.attack.name,
+            "identities": price.offer.identities,
+            "weight": max(each.weight for each in price.outcomes),
+            "lost": max(each.burned for each in price.outcomes),
+        }
+    return row

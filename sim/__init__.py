@@ -118,7 +118,15 @@ _install_moved()
 _MODULES = {"experiments": "sim.experiments", "plots": "sim.plots", "stats": "sim.api.stats"}
 _HOMES = {
     "sim.analysis.compare": ("Comparison",),
+    "sim.api.checks": ("replay", "verify"),
     "sim.api.cost": ("Bill", "cost"),
+    "sim.api.experiments": (
+        *("baselines", "dht", "phase", "published", "recovery", "run_live", "targets"),
+    ),
+    "sim.api.folders": ("open", "resume"),
+    "sim.search.answer": ("Answer",),
+    "sim.search.fuzz.campaign": ("fuzz",),
+    "sim.search.fuzz.shrink": ("shrink",),
     "sim.api.curves": ("Curves", "Fit", "curve", "fit"),
     "sim.api.places": ("regions",),
     "sim.api.planning": ("Plan", "open_plan", "plan"),

@@ -28,6 +28,7 @@ class TextTable:
     rows: Sequence[Sequence[str]]
     labels: int = 1
     notes: Sequence[str] = ()
+    title: str = ""
 
     def text(self) -> list[str]:
         """Return the lines of the table and of its notes."""
@@ -40,7 +41,7 @@ class TextTable:
             ).rstrip()
             for row in rows
         ]
-        return [*lines, *self.notes]
+        return [*filter(None, [self.title]), *lines, *self.notes]
 
     def html(self) -> str:
         """Return the table and its notes as HTML."""
@@ -50,12 +51,13 @@ class TextTable:
             return _row(*(_cell(tag, *pair) for pair in zip(cells, sides, strict=True)))
 
         rows = [row(self.heads, "th"), *(row(cells, "td") for cells in self.rows)]
-        return _table(rows if self.rows else ()) + "".join(map(_note, self.notes))
+        title = f"<div><b>{escape(self.title)}</b></div>" if self.title else ""
+        return title + _table(rows if self.rows else ()) + "".join(map(_note, self.notes))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Card:
-    """A title with a verdict, an answer, labelled lines, a table and a footer, in plain text.
+    """A title with a verdict, an answer, labelled lines, tables and a footer, in plain text.
 
     `warnings` and `lines` are (label, text) pairs; warnings come first and stand out.
     """
@@ -66,14 +68,21 @@ class Card:
     warnings: Sequence[tuple[str, str]] = ()
     lines: Sequence[tuple[str, str]] = ()
     table: TextTable | None = None
+    more_tables: Sequence[TextTable] = ()
     footer: str = ""
+
+    @property
+    def tables(self) -> list[TextTable]:
+        """All tables of the card."""
+        return [*filter(None, [self.table]), *self.more_tables]
 
     def text(self) -> str:
         """Return the card as plain text."""
         pairs = [*self.warnings, *self.lines]
         width = max((len(label) for label, _ in pairs), default=0) + 2
         lines = [label.ljust(width) + t.replace("\n", "\n" + " " * width) for label, t in pairs]
-        body = [*lines, *(self.table.text() if self.table else ()), *filter(None, [self.footer])]
+        tables = (line for each in self.tables for line in each.text())
+        body = [*lines, *tables, *filter(None, [self.footer])]
         answer = wrap(self.answer, _ANSWER_COLUMNS, break_on_hyphens=False)
         head = f"{self.title}: {self.verdict}" if self.verdict else self.title
         return "\n".join([head, *answer, *body]).replace("\n", "\n  ")
@@ -98,7 +107,8 @@ class Card:
             'padding:8px 12px;max-width:95%;overflow-x:auto">'
             f"<div><b>{escape(self.title)}</b>{badge if self.verdict else ''}</div>"
             f"{answer if self.answer else ''}"
-            f"{_table(rows)}{self.table.html() if self.table else ''}{_note(self.footer)}</div>"
+            f"{_table(rows)}{''.join(map(TextTable.html, self.tables))}"
+            f"{_note(self.footer)}</div>"
         )
 
 

@@ -10,7 +10,6 @@ from typing import Any
 
 from sim.api.running import ScenarioLike
 from sim.api.scenarios import load_scenario
-from sim.search.capacity.resources import Unworkable
 from sim.search.curve.curves import Curves, make_curves
 from sim.search.curve.fitting import Fit, make_fit
 from sim.search.curve.measured import read_points
@@ -18,6 +17,7 @@ from sim.search.curve.runs import MOST_POINTS, CurveProgress
 from sim.search.curve.samples import STATISTICS, Statistic
 from sim.search.curve.testbeds import Crashed
 from sim.search.curve.variants import labelled
+from sim.search.errors import Unworkable
 from sim.study.runner import WorkerPool
 
 __all__ = ["Curves", "Fit", "curve", "fit"]

@@ -7,7 +7,6 @@ from pathlib import Path
 from typing import TypeAlias
 
 from sim.analysis.frames import csv_text
-from sim.api.plan_page import plan_page
 from sim.export.report.page import NAME, filled, write_report
 from sim.plots.catalogue import save_plots
 from sim.plots.style import save_figure, svg
@@ -16,6 +15,7 @@ from sim.record.folder.store import write_text
 from sim.search.capacity.answer import Capacity
 from sim.search.capacity.resources import amount_text
 from sim.search.capacity.store import is_capacity, open_capacity
+from sim.search.plan.page import plan_page
 from sim.search.plan.result import Plan, is_plan, open_plan
 
 Reported: TypeAlias = Run | Capacity | Plan | str | os.PathLike[str]

@@ -2,16 +2,12 @@
 
 from __future__ import annotations
 
-import linecache
-import logging
 import os
-import sys
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Literal, TypeAlias
 
 from sim.api.processes import Process, starter
-from sim.api.progress import displayed, ipython_shell
 from sim.api.results import Result, result_of
 from sim.api.scenarios import load_scenario
 from sim.engine import run as engine
@@ -20,10 +16,9 @@ from sim.engine.run import Detail, Progress, RunOutcome
 from sim.record.folder.runs import Run
 from sim.scenario.model import Scenario
 from sim.study import runner
+from sim.study.display import displayed, ipython_shell
 from sim.study.progress import RunStatus, StudyStatus
 from sim.study.runner import StudyProgress, WorkerPool
-
-log = logging.getLogger("creto-sim")
 
 ScenarioLike: TypeAlias = Scenario | str | os.PathLike[str] | Mapping[str, Any]
 """A scenario, or anything that `load_scenario` accepts."""
@@ -168,7 +163,7 @@ def run_study(
         ScenarioErrors: If the scenario is not valid.
         OSError: If `out` cannot be written.
     """
-    loaded, pool = load_scenario(scenario), _pool(workers)
+    loaded, pool = load_scenario(scenario), runner.pool_of(workers)
     with displayed(StudyStatus(), progress) as report:
         outcome = runner.run_study(
             loaded,
@@ -204,27 +199,10 @@ def resume_study(
         RunError: If there is nothing to resume, or another version of creto-sim made the run.
     """
     folder = path.path if isinstance(path, Run) else Path(path)
-    pool = _pool(workers)
+    pool = runner.pool_of(workers)
     with displayed(StudyStatus(), progress) as report:
         outcome = runner.resume_study(folder, workers=pool, progress=report, started=started)
     return _study_result(outcome)
-
-
-def _pool(workers: WorkerPool | int | None) -> WorkerPool | int:
-    """Return the workers to use. By default a script that they would run again gets none."""
-    if workers is not None:
-        return workers
-    main = sys.modules["__main__"]
-    file = getattr(main, "__file__", None) or ""
-    source = "".join(linecache.getlines(file))
-    # Worker processes do not import the `__main__.py` of a package.
-    if source and "__name__" not in source and Path(file).stem != "__main__":
-        log.warning(
-            'using one core; to use all, put the code of %s below `if __name__ == "__main__":`',
-            Path(file).name,
-        )
-        return 0
-    return WorkerPool()
 
 
 def _study_result(outcome: RunOutcome) -> Result:

@@ -36,7 +36,7 @@ from sim.cli.options import (
 )
 from sim.cli.scenarios import find, label, load, print_found
 from sim.cli.terminal import console, figures, interval, percent, print_hanging, table
-from sim.study.progress import StudyStatus, study_progress
+from sim.study.progress import SearchStatus, study_progress
 
 if TYPE_CHECKING:
     from sim.search.capacity.answer import Capacity
@@ -112,8 +112,8 @@ def capacity(
 
 def _search(scenario: str, of: Resource, search: Callable[..., Capacity]) -> int:
     """Call the search with a progress display, print its answer, and return the exit code."""
-    from sim.search.capacity.resources import Unworkable
     from sim.search.capacity.search import SearchCallbacks, SearchInterrupted
+    from sim.search.errors import Unworkable
     from sim.study.workers import ExecutorLost
 
     screen = console()
@@ -121,7 +121,7 @@ def _search(scenario: str, of: Resource, search: Callable[..., Capacity]) -> int
     try:
         # Without a terminal that can redraw a line, one line for each trial is enough.
         moves = screen.is_terminal and not screen.is_dumb_terminal
-        with study_progress(screen) if moves else nullcontext(StudyStatus()) as status:
+        with study_progress(screen) if moves else nullcontext(SearchStatus()) as status:
             callbacks = SearchCallbacks(
                 started=screen.out,
                 tried=lambda t: print_hanging(screen, "  ", t.describe(of), "dim"),

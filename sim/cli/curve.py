@@ -218,8 +218,8 @@ def _table_file(path: str, settings: Sequence[str] | None) -> dict[str, Any]:
 @contextmanager
 def _simulating(screen: Console) -> Iterator[CurveProgress]:
     """Display the progress of the runs, and turn their errors into those of a command."""
-    from sim.search.capacity.resources import Unworkable
     from sim.search.curve.runs import CurveProgress
+    from sim.search.errors import Unworkable
     from sim.settings.table_files import TableErrors
     from sim.study.workers import ExecutorLost
 

@@ -17,6 +17,7 @@ from rich.markup import escape
 
 from sim.escapes import printable
 from sim.extras import MissingLibrary
+from sim.search.errors import Unworkable
 
 MET, FAILED, USAGE, INCONCLUSIVE, INTERNAL, INTERRUPTED = 0, 1, 2, 3, 70, 130
 
@@ -79,6 +80,9 @@ def _error_code(error: Exception) -> int:
             print_error(str(each))
         count = len(error.errors)
         print_error(f"creto-sim: {count} error{'s' if count > 1 else ''}; nothing was run")
+        return USAGE
+    if isinstance(error, Unworkable):
+        print_error(f"creto-sim: {error.text('--')}")
         return USAGE
     if type(error).__name__ == "AuthorError":
         print_error(str(error))

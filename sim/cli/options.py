@@ -36,7 +36,7 @@ WorkerCount = Annotated[
     typer.Option(
         "--workers",
         min=0,
-        help="Worker processes for sweeps and replicates; 0 runs them in this process. Default: as "
+        help="Worker processes; 0 runs everything in this process. Default: as "
         "many as cores and memory allow.",
     ),
 ]
@@ -54,6 +54,20 @@ TimeLimit = Annotated[
         help="Wall-clock limit for each replicate, such as '10 min'. A replicate that reaches it "
         "saves a checkpoint and is paused until `creto-sim resume` continues it.",
     ),
+]
+Budget = Annotated[
+    str | None,
+    typer.Option(
+        metavar="TIME",
+        help="Wall-clock time after which the search stops and says what it has tried, such as "
+        "'10 min'. `creto-sim resume` continues it.",
+    ),
+]
+Csv = Annotated[bool, typer.Option("--csv", help="Print the main data as CSV instead.")]
+Json = Annotated[bool, typer.Option("--json", help="Print the whole answer as JSON instead.")]
+RowsJson = Annotated[bool, typer.Option("--json", help="Print the main data as JSON instead.")]
+Whole = Annotated[
+    bool, typer.Option("--whole", help="With --json: print the whole answer, not only its rows.")
 ]
 ATTEMPTS = 3
 Attempts = Annotated[
@@ -89,7 +103,10 @@ def duration_ns(option: str, text: str) -> int:
 
 
 def workers_of(
-    count: int | None, scheduler: str | None, time_limit: str | None, attempts: int
+    count: int | None,
+    scheduler: str | None,
+    time_limit: str | None = None,
+    attempts: int = ATTEMPTS,
 ) -> WorkerPool:
     """Return the workers that the options of a study ask for."""
     from sim.study.runner import WorkerPool

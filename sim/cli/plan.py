@@ -24,7 +24,7 @@ from sim.cli.options import (
 )
 from sim.cli.scenarios import load, print_found
 from sim.cli.terminal import console, figures, print_hanging, table
-from sim.study.progress import StudyStatus, study_progress
+from sim.study.progress import SearchStatus, study_progress
 
 if TYPE_CHECKING:
     from sim.analysis.card import TextTable
@@ -100,7 +100,7 @@ def plan(
     command to continue an interrupted plan. It exits with 1 if a demand has no deployment.
     """
     from sim.api import planning
-    from sim.search.capacity.resources import Unworkable
+    from sim.search.errors import Unworkable
     from sim.search.plan.runs import PlanCallbacks
     from sim.study.workers import ExecutorLost
 
@@ -109,7 +109,7 @@ def plan(
     print_found(screen, scenario)
     try:
         moves = screen.is_terminal and not screen.is_dumb_terminal
-        with study_progress(screen) if moves else nullcontext(StudyStatus()) as status:
+        with study_progress(screen) if moves else nullcontext(SearchStatus()) as status:
             status.ended = lambda _: None  # Each test has a line of its own.
             callbacks = PlanCallbacks(
                 screen.out,

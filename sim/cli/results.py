@@ -3,23 +3,20 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from string import ascii_uppercase
 from typing import TYPE_CHECKING, Annotated
 
 import typer
 from rich.console import Console
-from rich.measure import Measurement
-from rich.table import Column, Table
-from rich.text import Text
 
-from sim.analysis.card import TextTable
 from sim.analysis.formatting import join, plural
 from sim.cli import options
+from sim.cli.answers import print_table
 from sim.cli.exit_codes import INCONCLUSIVE, MET, UsageError, command_line, with_exit_code
 from sim.cli.scenarios import find
-from sim.cli.terminal import COLOURS, console, figures, print_data, print_hanging, table
+from sim.cli.terminal import COLOURS, console, print_data, print_hanging
 
 if TYPE_CHECKING:
     import polars as pl
@@ -42,8 +39,6 @@ TROUBLE_STYLES = {
     "unserved": "red",
     "overloaded": "yellow",
 }
-Csv = Annotated[bool, typer.Option("--csv", help="Print the data as CSV instead.")]
-Json = Annotated[bool, typer.Option("--json", help="Print the data as JSON instead.")]
 
 
 def print_glance(screen: Console, outcome: RunOutcome, scenario: Scenario | None) -> None:
@@ -156,8 +151,8 @@ def show(
     replicates: options.Replicates = None,
     metric: options.MetricNames = None,
     confidence: options.Confidence = 0.95,
-    csv: Csv = False,
-    json: Json = False,
+    csv: options.Csv = False,
+    json: options.RowsJson = False,
     table_: Annotated[
         str | None,
         typer.Option(
@@ -262,54 +257,18 @@ def _show_run(run: Run, metrics: Sequence[str], confidence: float) -> None:
     if metrics or not is_single(run) or run.state != "complete" or left_out(run):
         print_points(screen, run, metrics, confidence)
     if (indices := sobol_table(run, metrics, confidence)) is not None:
-        _print_table(screen, indices, len(indices.heads))
+        print_table(screen, indices, len(indices.heads))
 
 
 def print_points(screen: Console, run: Run, metrics: Sequence[str], confidence: float) -> None:
     """Print the means of each point, and what is missing from them."""
     from sim.analysis.story.overview import ENDINGS, left_out, point_table
 
-    _print_table(screen, point_table(run, metrics, confidence, ROWS), 4)
+    print_table(screen, point_table(run, metrics, confidence, ROWS), 4)
     for line in left_out(run):
         screen.out(line)
     if ended := ENDINGS.get(run.state):
         screen.out(f"the run {ended}; {command_line('resume', run.path)} runs what is missing")
-
-
-def _print_table(screen: Console, text: TextTable, repeated: int) -> None:
-    """Print a table and its notes.
-
-    A table that is too wide is split into several, which all repeat the first `repeated` columns.
-    """
-
-    def draw(chosen: Sequence[int]) -> Table:
-        places, widest = [*range(repeated), *chosen], screen.width * 2 // 5 if chosen else None
-        labels = (Column(h, overflow="fold", max_width=widest) for h in text.heads[: text.labels])
-        drawn = table(*labels, *figures(*(text.heads[place] for place in places[text.labels :])))
-        for row in text.rows:
-            drawn.add_row(*(Text(row[place]) for place in places))
-        return drawn
-
-    rest = range(repeated, len(text.heads))
-    if text.rows:
-        for part in _fitting(screen, rest, draw) if rest else [draw(())]:
-            screen.print(part)
-    for note in text.notes:
-        print_hanging(screen, "", note, "dim")
-
-
-def _fitting(
-    screen: Console, columns: Sequence[int], draw: Callable[[Sequence[int]], Table]
-) -> Iterator[Table]:
-    """Yield tables that share out the `columns`, each no wider than the screen if possible."""
-    wide = screen.options.update(max_width=2 * screen.width)
-    begin = 0
-    for end in range(1, len(columns) + 1):
-        more = draw(columns[begin : end + 1])
-        full = Measurement.get(screen, wide, more).maximum > screen.width
-        if end == len(columns) or full:
-            yield draw(columns[begin:end])
-            begin = end
 
 
 @app.command(epilog="Example: creto-sim compare results/a/latest results/b/latest")
@@ -323,8 +282,8 @@ def compare(
     ] = None,
     metric: options.MetricNames = None,
     confidence: options.Confidence = 0.95,
-    csv: Csv = False,
-    json: Json = False,
+    csv: options.Csv = False,
+    json: options.RowsJson = False,
 ) -> int:
     """Compare runs or studies with the same seed by their paired differences, point by point.
 
@@ -351,7 +310,7 @@ def compare(
         for settings, differences in found.point_tables().items():
             if len(found.runs[1].settings) > 1:
                 screen.out(settings)
-            _print_table(screen, differences, len(differences.heads))
+            print_table(screen, differences, len(differences.heads))
         for note in found.notes():
             print_hanging(screen, "", note, "dim")
     return MET if found.differences or found.equal else INCONCLUSIVE

@@ -43,13 +43,13 @@ class _TextConsole(Console):
             yield segment if segment.control else Segment(printable(segment.text), segment.style)
 
 
-def console() -> Console:
-    """Return the console of standard output, at most `WIDEST` columns wide.
+def console(*, stderr: bool = False) -> Console:
+    """Return the console of standard output or error, at most `WIDEST` columns wide.
 
     It prints text as it is: `[eu]` in a folder's name is no markup, `:on:` in a title no emoji. Its
     method `out` prints a line without wrapping it.
     """
-    screen = _TextConsole(highlight=False, markup=False, emoji=False)
+    screen = _TextConsole(stderr=stderr, highlight=False, markup=False, emoji=False)
     if screen.width > WIDEST:
         screen.width = WIDEST
     return screen

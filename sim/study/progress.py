@@ -257,13 +257,6 @@ class StudyStatus:
         # Replicates take seconds, so their pace needs a longer window than that of one run.
         self._pace = Pace(window_s=20.0, least_s=2.0)
         self._reached = 0.0
-        self._purpose = ""
-
-    def trying(self, purpose: str) -> None:
-        """Set the label of the next study, for a search that runs many studies."""
-        self._purpose, self._since_s = f"{purpose}: ", time.monotonic()
-        self._progress, self._reached = None, 0.0
-        self._pace.restart()
 
     def __call__(self, progress: StudyProgress) -> None:
         """Record how far the study has advanced."""
@@ -287,8 +280,8 @@ class StudyStatus:
         """Return one line that sums up all replicates."""
         progress = self._progress
         if progress is None:
-            return self._purpose + with_elapsed("starting", time.monotonic() - self._since_s)
-        return self._purpose + study_line(progress, self._pace)
+            return with_elapsed("starting", time.monotonic() - self._since_s)
+        return study_line(progress, self._pace)
 
     def details(self) -> RenderableType:
         """Return a progress bar for the study, and a line for each running replicate."""
@@ -310,6 +303,25 @@ class StudyStatus:
             )
         bar = ProgressBar(total=max(1, progress.units), completed=runs_done(progress), width=60)
         return Group(Padding(bar), units)  # Padding ends the line of the bar.
+
+
+class SearchStatus(StudyStatus):
+    """The status of a search: what it is doing, and how far its current study is, if it has one."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._purpose, self._began_s = "starting: ", time.monotonic()
+
+    def trying(self, purpose: str) -> None:
+        """Say what the search does next."""
+        self._purpose, self._progress, self._reached = f"{purpose}: ", None, 0.0
+        self._pace.restart()
+
+    def line(self) -> str:
+        """Return the purpose with the progress of its study, or with the time of the search."""
+        if self._progress is not None:
+            return self._purpose + super().line()
+        return with_elapsed(self._purpose.removesuffix(": "), time.monotonic() - self._began_s)
 
 
 @contextmanager

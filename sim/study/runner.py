@@ -7,7 +7,10 @@ which replicates there are, and `sim.study.units` holds what a worker does with 
 
 from __future__ import annotations
 
+import linecache
+import logging
 import shutil
+import sys
 import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
@@ -58,6 +61,8 @@ from sim.study.workers import (
     local_slots,
 )
 
+log = logging.getLogger("creto-sim")
+
 _GRACE_S = 5.0
 """The least time that a replicate gets beyond its time limit to save its checkpoint."""
 
@@ -100,7 +105,7 @@ def run_study(
 
     Raises ExecutorLost if there is no scheduler or no usable worker, and OSError for the disk.
     """
-    scenario, pool = scenario_of(scenario), _pool(workers)
+    scenario, pool = scenario_of(scenario), pool_of(workers)
     if detail is not None:
         scenario = replace(scenario, record=scenario.record.at(detail))
     refuse_broken_fork()
@@ -128,7 +133,7 @@ def resume_study(
     behaves as `run_study`.
     """
     refuse_broken_fork()
-    pool = _pool(workers)
+    pool = pool_of(workers)
     run = open_run(path)
     if changed := "; ".join(changes(run.path, run.manifest)):
         raise RunError(f"{changed}: restore the file, or run the scenario again")
@@ -142,8 +147,21 @@ def resume_study(
     return outcome
 
 
-def _pool(workers: WorkerPool | int) -> WorkerPool:
-    return workers if isinstance(workers, WorkerPool) else WorkerPool(count=workers)
+def pool_of(workers: WorkerPool | int | None) -> WorkerPool:
+    """Return the workers to use. By default a script that they would run again gets none."""
+    if workers is not None:
+        return workers if isinstance(workers, WorkerPool) else WorkerPool(count=workers)
+    main = sys.modules["__main__"]
+    file = getattr(main, "__file__", None) or ""
+    source = "".join(linecache.getlines(file))
+    # Worker processes do not import the `__main__.py` of a package.
+    if source and "__name__" not in source and Path(file).stem != "__main__":
+        log.warning(
+            'using one core; to use all, put the code of %s below `if __name__ == "__main__":`',
+            Path(file).name,
+        )
+        return WorkerPool(count=0)
+    return WorkerPool()
 
 
 def _run(

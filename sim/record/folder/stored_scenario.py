@@ -44,8 +44,8 @@ class RunCode:
         return ", ".join(self.actions)
 
 
-def code_of(run: Run, scenario: Scenario, *, checkpoints: bool = False) -> RunCode:
-    """Return the code that simulating a run would execute; with `checkpoints`, resuming it."""
+def code_actions(scenario: Scenario) -> dict[str, None]:
+    """Return a phrase for each file or module that a stored scenario executes."""
     actions: dict[str, None] = {}
     for plain in scenario.plain_points():
         for _, part in own_parts(plain):
@@ -57,6 +57,12 @@ def code_of(run: Run, scenario: Scenario, *, checkpoints: bool = False) -> RunCo
                 actions |= dict.fromkeys(f"execute {prefix}{name}" for name in names)
             else:
                 actions[f"import the installed module {kind.rpartition(':')[0]}"] = None
+    return actions
+
+
+def code_of(run: Run, scenario: Scenario, *, checkpoints: bool = False) -> RunCode:
+    """Return the code that simulating a run would execute; with `checkpoints`, resuming it."""
+    actions = code_actions(scenario)
     is_own = not actions or is_made_here(run.manifest)
     for file in sorted(run.path.glob("checkpoints/*/world")) if checkpoints else ():
         actions[f"unpickle {file.relative_to(run.path).as_posix()}"] = None

@@ -153,7 +153,8 @@ def rules_of(protocol: Protocol) -> tuple[type[Rules], dict[str, Any]]:
         return rules, settings_of(rules, Rules, protocol.settings)[0]
     values = {item.name: getattr(protocol, item.name) for item in fields(protocol)[1:]}
     stated = {name: value for name, value in values.items() if value is not None}
-    return load(f"sim.protocol.baselines.{protocol.kind}:{type(protocol).__name__}"), stated
+    name = type(protocol).__name__.removesuffix("Settings")
+    return load(f"sim.protocol.baselines.{protocol.kind}:{name}"), stated
 
 
 def is_chained(protocol: Protocol) -> bool:

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from math import isqrt, sqrt
 
 from sim.protocol.units import PPM
-from sim.search.capacity.resources import Unworkable
+from sim.search.errors import Unworkable
 
 _FURTHEST = 8
 """A prediction moves the amount by at most this factor, because large trials are slow."""

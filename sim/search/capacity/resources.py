@@ -26,6 +26,7 @@ from sim.scenario.model import Scenario, validate
 from sim.scenario.sections.checks import UTILISATIONS, Check, CountCheck, Level, ShareCheck
 from sim.scenario.sections.validators import HardwareFactors
 from sim.search.capacity.resize import resized, why_fixed
+from sim.search.errors import Unworkable
 from sim.settings.fields import to_plain, yaml_key
 from sim.settings.load_tables import LoadTable
 from sim.settings.quantities import BANDWIDTH, DURATION, RATE, SIZE
@@ -61,10 +62,6 @@ _LANES = {
     "agents": "agents' messages",
     ALL_LANES: "all traffic",
 }
-
-
-class Unworkable(ValueError):
-    """The scenario cannot be searched or scaled as asked. The message gives the reason."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -28,7 +28,7 @@ from sim.scenario.notes.estimate import memory_shortage
 from sim.search.capacity import resources
 from sim.search.capacity.answer import Capacity
 from sim.search.capacity.edge import Bracket, find_edge
-from sim.search.capacity.resources import Unworkable, grows
+from sim.search.capacity.resources import grows
 from sim.search.capacity.result import CapacityRequest, Relieved
 from sim.search.capacity.store import open_capacity, search_folder, write_capacity
 from sim.search.capacity.trend import (
@@ -46,6 +46,7 @@ from sim.search.capacity.trials import (
     stored_or_run,
     trial_of,
 )
+from sim.search.errors import Unworkable
 from sim.settings.fields import to_plain
 from sim.settings.quantities import DURATION
 from sim.study.runner import StudyProgress, WorkerPool

@@ -20,11 +20,11 @@ from sim.plots.curve import Line, Mark, plot_curves
 from sim.plots.style import COLOURS, save_figure
 from sim.record.folder.store import write_text
 from sim.scenario.model import Scenario
-from sim.search.capacity.resources import Unworkable
 from sim.search.curve.knee import CurvePoint, is_knee_coarse, knee_of, saturated
 from sim.search.curve.measured import MeasuredCurve
 from sim.search.curve.runs import CurveProgress, Trace, digest_of, open_runs
 from sim.search.curve.samples import STATISTICS, WARM_UP_PARTS, Statistic, own_load, significant
+from sim.search.errors import Unworkable
 from sim.settings.fields import to_plain
 from sim.settings.table_files import folded
 from sim.study.runner import WorkerPool

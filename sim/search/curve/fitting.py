@@ -16,7 +16,6 @@ from sim.plots.curve import plot_curves
 from sim.record.folder.store import write_text
 from sim.scenario.loading.own import seen_from
 from sim.scenario.model import Scenario
-from sim.search.capacity.resources import Unworkable
 from sim.search.curve.costs import CostSolver, check_names
 from sim.search.curve.curves import (
     REPLICATES,
@@ -31,6 +30,7 @@ from sim.search.curve.measured import MeasuredCurve
 from sim.search.curve.runs import CurveProgress, digest_of, open_runs
 from sim.search.curve.samples import STATISTICS, own_load, significant
 from sim.search.curve.testbeds import TOLERANCE, Check, Crashed, Testbed, with_costs
+from sim.search.errors import Unworkable
 from sim.settings.document import written
 from sim.settings.fields import to_plain
 from sim.study.runner import WorkerPool

@@ -15,9 +15,9 @@ import numpy as np
 from sim.analysis.formatting import join, percent
 from sim.analysis.stats.intervals import F64
 from sim.scenario.loading.library import shipped
-from sim.search.capacity.resources import Unworkable
 from sim.search.curve.knee import knee_of
 from sim.search.curve.samples import MOST_PER_S, Statistic
+from sim.search.errors import Unworkable
 from sim.settings.input_files import frame_input
 from sim.settings.quantities import DURATION, RATE
 from sim.settings.reading import read_fields

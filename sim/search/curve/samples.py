@@ -19,7 +19,8 @@ from sim.record.metrics.outcomes import Tables
 from sim.scenario.model import Scenario
 from sim.scenario.notes.offered import offered
 from sim.scenario.sections.recording import Record
-from sim.search.capacity.resources import WHOLE, Unworkable, scaled
+from sim.search.capacity.resources import WHOLE, scaled
+from sim.search.errors import Unworkable
 
 Statistic: TypeAlias = Literal["mean", "p50", "p99"]
 STATISTICS: dict[Statistic, str] = {"mean": "mean", "p50": "median", "p99": "99th percentile"}

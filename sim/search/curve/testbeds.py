@@ -13,10 +13,10 @@ from sim.protocol.units import SECOND_NS
 from sim.scenario.loading.load import from_values
 from sim.scenario.model import Scenario
 from sim.search.capacity.resize import resized, why_fixed
-from sim.search.capacity.resources import Unworkable
 from sim.search.curve.knee import knee_of
 from sim.search.curve.measured import MeasuredCurve, Measurement
 from sim.search.curve.runs import Trace
+from sim.search.errors import Unworkable
 from sim.settings.fields import to_plain
 
 Crashed: TypeAlias = Literal["first", "last"]

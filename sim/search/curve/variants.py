@@ -11,7 +11,7 @@ from sim.analysis.formatting import join
 from sim.plots.style import COLOURS
 from sim.scenario.loading.load import from_values
 from sim.scenario.model import Scenario
-from sim.search.capacity.resources import Unworkable
+from sim.search.errors import Unworkable
 from sim.search.text import flow
 from sim.settings.fields import to_plain
 

@@ -16,7 +16,8 @@ from sim.analysis.cost.bill import priced
 from sim.analysis.cost.prices import Prices
 from sim.analysis.cost.usage import Usage, measured
 from sim.scenario.model import Scenario
-from sim.search.capacity.resources import Unworkable, checked
+from sim.search.capacity.resources import checked
+from sim.search.errors import Unworkable
 from sim.search.plan import costs, pauses, tolerance
 from sim.search.plan.records import Deployment, Rejection
 from sim.search.plan.runs import Bench, TestedPoint

@@ -15,7 +15,7 @@ from sim.record.machine import source_digest
 from sim.scenario.loading.inputs import input_files
 from sim.scenario.model import Scenario
 from sim.scenario.notes.estimate import memory_shortage
-from sim.search.capacity.resources import Unworkable
+from sim.search.errors import Unworkable
 from sim.search.plan.records import PlanRequest
 from sim.search.plan.result import REQUEST, Plan, write_plan
 from sim.search.plan.runs import Bench, PlanCallbacks

@@ -10,7 +10,8 @@ from sim.protocol.units import PPM
 from sim.scenario.model import Scenario
 from sim.scenario.rules.validators import LEAST_VALIDATORS
 from sim.search.capacity.resize import why_fixed
-from sim.search.capacity.resources import Unworkable, has_own_hardware
+from sim.search.capacity.resources import has_own_hardware
+from sim.search.errors import Unworkable
 from sim.search.plan.records import PlanRequest, Survive
 from sim.settings.selection import MAX_VALIDATORS
 

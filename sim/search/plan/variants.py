@@ -27,6 +27,7 @@ from sim.scenario.sections.sweep import Zip
 from sim.scenario.sections.validators import Workers
 from sim.search.capacity import resources
 from sim.search.capacity.resize import resized
+from sim.search.errors import Unworkable
 from sim.search.plan.records import Deployment, Survive
 from sim.settings.fields import to_plain
 from sim.world.agents.directory_settings import OneHop
@@ -185,7 +186,7 @@ def thinned(scenario: Scenario) -> Scenario:
     few = replace(few, workload=replace(few.workload, transactions=flow), directory=directory)
     try:
         return resources.checked(replace(scenario, agents=few, expect=tuple(expect)), "")
-    except resources.Unworkable:
+    except Unworkable:
         return scenario
 
 

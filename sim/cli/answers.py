@@ -1,0 +1,156 @@
+"""How every command calls its function of `sim`, and prints the answer."""
+
+from __future__ import annotations
+
+import inspect
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import ExitStack
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from rich.console import Console
+from rich.measure import Measurement
+from rich.table import Column, Table
+from rich.text import Text
+
+from sim.analysis.card import Card, TextTable
+from sim.cli.exit_codes import INTERRUPTED, UsageError, command_line, print_error
+from sim.cli.scenarios import print_found
+from sim.cli.terminal import COLOURS, console, figures, print_data, print_hanging, table
+from sim.study.progress import SearchStatus, live_line
+
+if TYPE_CHECKING:
+    from sim.search.answer import Answer
+
+
+def answer(
+    function: Callable[..., Answer],
+    /,
+    *given: Any,
+    csv: bool = False,
+    json: bool = False,
+    names: Sequence[str] = (),
+    **named: Any,
+) -> int:
+    """Call a function with a progress display, print its answer, and return the exit code.
+
+    `names` are the scenarios as the user gave them. With `csv` or `json`, standard output gets only
+    the data, and the progress goes to standard error.
+    """
+    from sim.search.work import Callbacks
+    from sim.study.workers import ExecutorLost
+
+    screen, status, folders = screen_for(csv, json), SearchStatus(), list[Path]()
+    for name in names:
+        print_found(screen, name)
+
+    def started(folder: Path) -> None:
+        folders.append(folder)
+        screen.out(folder)
+
+    def remedy() -> str:
+        resume = f", or use: {command_line('resume', folders[0])}" if folders else ""
+        return f"repeat the command to continue{resume}"
+
+    try:
+        with ExitStack() as stack:
+            if "progress" in inspect.signature(function).parameters:
+                stack.enter_context(live_line(screen, status.line, status.details))
+                named["progress"] = Callbacks(
+                    started, status.trying, lambda t: print_hanging(screen, "  ", t, "dim"), status
+                )
+            found = function(*given, **named)
+    except ExecutorLost as error:
+        raise UsageError(f"{error}; {remedy()}") from None
+    except KeyboardInterrupt:
+        print_error(f"creto-sim: interrupted; {remedy()}")
+        return INTERRUPTED
+    print_answer(found, csv, json, _written(found.path) if folders else ())
+    return found.exit_code
+
+
+def _written(folder: Path | None) -> list[Path]:
+    from sim.search.stored import read_search
+
+    stored = None if folder is None else read_search(folder)
+    return [] if folder is None or stored is None else [folder / n for n in stored.get("files", ())]
+
+
+def screen_for(csv: bool, json: bool) -> Console:
+    """Return the console for people: standard error if standard output is to get data."""
+    if csv and json:
+        raise UsageError("give either --csv or --json, not both")
+    return console(stderr=csv or json)
+
+
+def print_answer(found: Answer, csv: bool, json: bool, files: Sequence[Path] = ()) -> None:
+    """Print an answer as its card with its files and its folder, as CSV, or as JSON."""
+    from sim.analysis.frames import csv_text
+
+    screen = screen_for(csv, json)
+    if json:
+        print_data(found.to_json() + "\n")
+    elif csv:
+        print_card(screen, Card(title="", warnings=found.card().warnings))
+        print_data(csv_text(found.frame()))
+    else:
+        print_card(screen, found.card())
+        for file in files:
+            screen.out(f"wrote {file}")
+        if found.path is not None:
+            screen.out(found.path)
+
+
+def print_card(screen: Console, card: Card) -> None:
+    """Print a card, wrapped to the screen."""
+    if card.title:
+        head = f"{card.title}: {card.verdict}" if card.verdict else card.title
+        screen.out(head, style=f"bold {COLOURS.get(card.verdict, '')}")
+    if card.answer:
+        print_hanging(screen, "", card.answer, "bold")
+    width = max((len(label) + 2 for label, _ in (*card.warnings, *card.lines) if label), default=0)
+    for pairs, style in ((card.warnings, "yellow"), (card.lines, None)):
+        for label, text in pairs:
+            print_hanging(screen, label.ljust(width), text, "bold" if label == "answer" else style)
+    for each in card.tables:
+        print_table(screen, each, max(1, each.labels))
+    if card.footer:
+        screen.out(card.footer)
+
+
+def print_table(screen: Console, text: TextTable, repeated: int) -> None:
+    """Print a table and its notes.
+
+    A table that is too wide is split into several, which all repeat the first `repeated` columns.
+    """
+
+    def draw(chosen: Sequence[int]) -> Table:
+        places, widest = [*range(repeated), *chosen], screen.width * 2 // 5 if chosen else None
+        labels = (Column(h, overflow="fold", max_width=widest) for h in text.heads[: text.labels])
+        drawn = table(*labels, *figures(*(text.heads[place] for place in places[text.labels :])))
+        for row in text.rows:
+            drawn.add_row(*(Text(row[place]) for place in places))
+        return drawn
+
+    rest = range(repeated, len(text.heads))
+    if text.title:
+        screen.out(text.title, style="bold")
+    if text.rows:
+        for part in _fitting(screen, rest, draw) if rest else [draw(())]:
+            screen.print(part)
+    for note in text.notes:
+        print_hanging(screen, "", note, "dim")
+
+
+def _fitting(
+    screen: Console, columns: Sequence[int], draw: Callable[[Sequence[int]], Table]
+) -> Iterator[Table]:
+    """Yield tables that share out the `columns`, each no wider than the screen if possible."""
+    wide = screen.options.update(max_width=2 * screen.width)
+    begin = 0
+    for end in range(1, len(columns) + 1):
+        more = draw(columns[begin : end + 1])
+        full = Measurement.get(screen, wide, more).maximum > screen.width
+        if end == len(columns) or full:
+            yield draw(columns[begin:end])
+            begin = end

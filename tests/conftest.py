@@ -17,7 +17,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 os.environ.setdefault("CRETO_SIM_COMPILED", "0")
-pytest_plugins = ["tests.shared_runs", "tests.tiers"]
+pytest_plugins = ["tests.shared_runs", "tests.tiers", "tests.rotation"]
 
 
 def _leave_to_the_system(file: object) -> None:

@@ -172,16 +172,26 @@ def test_the_exhaustive_search_works_once_compiled(built: Path, protocol: str) -
     assert "nothing up to 1 fault" in said
 
 
-@pytest.mark.parametrize("suite", SUITES)
-def test_suites_pass_on_machine_code(built: Path, suite: str) -> None:
+def run_tests(built: Path, marks: str, *suites: str) -> subprocess.CompletedProcess[str]:
+    """Run those tests of some suites that have the marks and can run on machine code."""
     ignored = [f"--deselect={test}" for test in INTERPRETED_ONLY]
-    quick = ["-q", "-m", "not slow and not benchmark", "-p", "no:cacheprovider"]
-    ended = subprocess.run(
-        [sys.executable, "-m", "pytest", *quick, *ignored, f"tests/{suite}"],
+    options = ["-q", "-m", marks, "-p", "no:cacheprovider", *ignored]
+    return subprocess.run(
+        [sys.executable, "-m", "pytest", *options, *(f"tests/{suite}" for suite in suites)],
         cwd=ROOT,
         env=environment(built, "1"),
         capture_output=True,
         text=True,
         check=False,
     )
+
+
+def test_the_quick_tests_pass_on_machine_code(built: Path) -> None:
+    ended = run_tests(built, "quick", *SUITES)
     assert ended.returncode == 0, ended.stdout[-4000:]
+
+
+@pytest.mark.parametrize("suite", SUITES)
+def test_the_second_tier_passes_on_machine_code(built: Path, suite: str) -> None:
+    ended = run_tests(built, "not quick and not slow and not benchmark", suite)
+    assert ended.returncode in (0, pytest.ExitCode.NO_TESTS_COLLECTED), ended.stdout[-4000:]

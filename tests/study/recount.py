@@ -59,7 +59,8 @@ def recount(read: Read, *, halted: bool = False) -> dict[str, int | None]:
             found[f"{name}_{p}_ns"] = quantile(ends, open_ones, q)
     times = pl.concat([pl.Series([0]), chain["committed_ns"].sort()])
     gaps, waited = times.diff().drop_nulls().sort(), ended - int(times[-1])
-    if not len(gaps):
+    if not (chain["quorum_committed_ns"] >= 0).any():
+        # A block's latency ends when a quorum has committed it, which after a fork may be never.
         found |= {"block_latency_p50_ns": None, "block_latency_p99_ns": None}
     elif halted or waited > max(10 * gaps[len(gaps) // 2], gaps[len(gaps) * 99 // 100]):
         # It stands still, and owes a block for so much of the run.

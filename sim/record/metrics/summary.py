@@ -251,7 +251,7 @@ def _request_latency(kinds: tuple[str, ...], ppm: int, shared: Shared) -> int | 
 
 
 def _block_latency(ppm: int, shared: Shared) -> int | None:
-    """Return a quantile of the latencies of all proposed blocks; None before the first commit.
+    """Return a quantile of the latencies of all proposed blocks; None until a quorum commits.
 
     A stalled or halted chain is still waiting for a block. If its waits cover a larger share of the
     run than the quantile's tail (1 % for p99), the result is a lower bound that includes the wait,

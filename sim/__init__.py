@@ -26,10 +26,11 @@ if TYPE_CHECKING:
     from sim.api import stats
     from sim.api.cost import Bill, cost
     from sim.api.curves import Curves, Fit, curve, fit
+    from sim.api.folders import open as open
+    from sim.api.folders import report, resume
     from sim.api.places import regions
     from sim.api.planning import Plan, open_plan, plan
     from sim.api.processes import Network
-    from sim.api.reports import report
     from sim.api.resilience import Resilience, resilience
     from sim.api.results import (
         Result,
@@ -48,16 +49,20 @@ if TYPE_CHECKING:
     from sim.api.scenarios import Scenario, load_scenario
     from sim.docs.lookup import explain
     from sim.record.folder.runs import RunError
+    from sim.search.answer import Answer
     from sim.search.capacity.search import Capacity, capacity, open_capacity
     from sim.search.explore.flaws import flaws
     from sim.search.explore.portfolio import Explored, explore
+    from sim.search.stored import StoredAnswer
     from sim.search.worst.prices.table import price_attacks
     from sim.search.worst.search import Worst, worst
     from sim.settings.errors import ScenarioErrors
     from sim.settings.quantities import Share
     from sim.study.runner import WorkerPool
 
+# `open` is left out, so that `from sim import *` does not hide the built-in function.
 __all__ = [
+    "Answer",
     "Bill",
     "Capacity",
     "Comparison",
@@ -73,6 +78,7 @@ __all__ = [
     "Scenario",
     "ScenarioErrors",
     "Share",
+    "StoredAnswer",
     "WorkerPool",
     "Worst",
     "__version__",
@@ -100,6 +106,7 @@ __all__ = [
     "regions",
     "report",
     "resilience",
+    "resume",
     "resume_study",
     "run",
     "run_study",
@@ -123,7 +130,8 @@ _HOMES = {
     "sim.api.experiments": (
         *("baselines", "dht", "phase", "published", "recovery", "run_live", "targets"),
     ),
-    "sim.api.folders": ("open", "resume"),
+    "sim.api.folders": ("open", "report", "resume"),
+    "sim.search.stored": ("StoredAnswer",),
     "sim.search.answer": ("Answer",),
     "sim.search.fuzz.campaign": ("fuzz",),
     "sim.search.fuzz.shrink": ("shrink",),
@@ -131,7 +139,6 @@ _HOMES = {
     "sim.api.places": ("regions",),
     "sim.api.planning": ("Plan", "open_plan", "plan"),
     "sim.api.processes": ("Network",),
-    "sim.api.reports": ("report",),
     "sim.api.resilience": ("Resilience", "resilience"),
     "sim.api.results": (
         *("Result", "compare", "diagnosis", "frame", "means", "open_run"),
@@ -162,4 +169,4 @@ def __getattr__(name: str) -> Any:
 
 
 def __dir__() -> list[str]:
-    return __all__
+    return [*__all__, "open"]

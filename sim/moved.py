@@ -8,6 +8,7 @@ from importlib.machinery import ModuleSpec
 from types import ModuleType
 
 MOVED = {
+    "sim.api.reports": "sim.api.folders",
     "sim.record.outcomes": "sim.record.metrics.outcomes",
     "sim.study.agent_plane": "sim.engine.agents.parameters",
     "sim.study.baselines": "sim.experiments.protocols",

@@ -4,21 +4,25 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 from sim.api.running import ScenarioLike
 from sim.api.scenarios import load_scenario
-from sim.search.curve.curves import Curves, make_curves
-from sim.search.curve.fitting import Fit, make_fit
-from sim.search.curve.measured import read_points
-from sim.search.curve.runs import MOST_POINTS, CurveProgress
-from sim.search.curve.samples import STATISTICS, Statistic
+from sim.search.curve.costs import check_names
+from sim.search.curve.curves import Curves, make_curves, paired
+from sim.search.curve.fitting import Fit, divided, make_fit
+from sim.search.curve.measured import read_points, table_file
+from sim.search.curve.runs import MOST_POINTS
+from sim.search.curve.samples import STATISTICS, Statistic, own_load
 from sim.search.curve.testbeds import Crashed
 from sim.search.curve.variants import labelled
-from sim.search.errors import Unworkable
-from sim.study.runner import WorkerPool
+from sim.search.errors import OutOfTime
+from sim.search.stored import StoredAnswer
+from sim.search.work import SearchProgress, Work, Workers, folder_for
+from sim.settings.input_files import InputPath
 
 __all__ = ["Curves", "Fit", "curve", "fit"]
 
@@ -35,9 +39,10 @@ def curve(
     statistic: Statistic | None = None,
     replicates: int | None = None,
     out: str | os.PathLike[str] = "results",
-    workers: WorkerPool | int | None = None,
-    progress: bool | CurveProgress = True,
-) -> Curves:
+    budget: str | None = None,
+    workers: Workers = None,
+    progress: SearchProgress = True,
+) -> Curves | StoredAnswer:
     """Raise the load from idle to past saturation, and draw latency against committed throughput.
 
     The loads are chosen from the results so far. The figure is written as PDF, SVG and PNG at the
@@ -57,29 +62,36 @@ def curve(
         replicates: The number of runs of each point. The default is the scenario's if that is above
             1, and otherwise 3.
         out: The folder below which the results are stored.
+        budget: The wall-clock time after which the search stops and lists what it has tried, such
+            as "10 min". `sim.resume` continues it.
         workers: The number of worker processes, or a `WorkerPool` with a Dask scheduler. The
             default is one per core, and 0 runs everything in this process.
-        progress: Whether to print a line after each point.
+        progress: Whether to print a line after each point, or a function that takes these lines.
 
     Raises:
         ValueError: An argument, a scenario or the table is not valid.
         RunError: A simulation failed.
     """
+    problems = _problems(replicates)
     if not _LEAST_POINTS <= points <= MOST_POINTS:
-        raise Unworkable(f"a curve has {_LEAST_POINTS} to {MOST_POINTS} points, not {points}")
+        problems.append(f"a curve has {_LEAST_POINTS} to {MOST_POINTS} points, not {points}")
     if statistic is not None and statistic not in STATISTICS:
-        raise Unworkable(f"the statistic is one of {', '.join(STATISTICS)}, not `{statistic}`")
+        problems.append(f"the statistic is one of {', '.join(STATISTICS)}, not `{statistic}`")
     if where and beside is None:
-        raise Unworkable("`where` chooses rows of the table `beside`, and there is none")
-    loaded = [load_scenario(each) for each in scenarios]
-    measured = [] if beside is None else read_points(beside, where)
-    return make_curves(
-        labelled(loaded, vary or {}),
-        measured,
-        points=points,
-        statistic=statistic or (measured[0].statistic if measured else "mean"),
-        **_running(replicates, out, workers, progress),
-    )
+        problems.append("`where` chooses rows of the table `beside`, and there is none")
+    with Work(workers, progress, budget, problems) as work, suppress(OutOfTime):
+        loaded = [load_scenario(each) for each in scenarios]
+        measured = [] if beside is None else read_points(beside, where)
+        axes = {key: [v] if isinstance(v, str) else list(v) for key, v in (vary or {}).items()}
+        curves = labelled(loaded, axes)
+        loads, colours = list(map(own_load, curves.values())), paired(measured, curves)
+        statistic = statistic or (measured[0].statistic if measured else "mean")
+        asked = {"points": points, "statistic": statistic, "replicates": replicates}
+        folder = folder_for(out, loaded[0], "curve", *curves.values(), loads, measured, asked)
+        table = None if beside is None else _stored_table(beside)
+        work.begin("curve", folder, *loaded, vary=axes, beside=table, where=where, **asked)
+        return make_curves(curves, colours, points, statistic, replicates, work)
+    return work.unanswered("Latency against throughput")
 
 
 def fit(
@@ -92,9 +104,10 @@ def fit(
     where: Mapping[str, object] | None = None,
     replicates: int | None = None,
     out: str | os.PathLike[str] = "results",
-    workers: WorkerPool | int | None = None,
-    progress: bool | CurveProgress = True,
-) -> Fit:
+    budget: str | None = None,
+    workers: Workers = None,
+    progress: SearchProgress = True,
+) -> Fit | StoredAnswer:
     """Fit at most three costs of a transaction to measured points, and test them on the others.
 
     The fit sees the points of one network size without crashes. It then predicts the knee and the
@@ -117,37 +130,40 @@ def fit(
         replicates: The number of runs of each point. The default is the scenario's, and at least
             3 with crashes.
         out: The folder below which the results are stored.
+        budget: As for `curve`.
         workers: As for `curve`.
-        progress: Whether to print a line after each point.
+        progress: As for `curve`.
 
     Raises:
         ValueError: An argument, the scenario or the table is not valid, or the points cannot
             determine the costs.
         RunError: A simulation failed.
     """
+    problems = _problems(replicates)
     if crashed not in ("first", "last"):
-        raise Unworkable(f"`crashed` is first or last, not `{crashed}`")
-    found = make_fit(
-        load_scenario(scenario),
-        read_points(points, where),
-        costs=[costs] if isinstance(costs, str) else costs,
-        sizes=[size] if isinstance(size, int) else size,
-        crashed=crashed,
-        **_running(replicates, out, workers, progress),
-    )
-    return replace(found, scenario=load_scenario(found.scenario))
+        problems.append(f"`crashed` is first or last, not `{crashed}`")
+    with Work(workers, progress, budget, problems) as work, suppress(OutOfTime):
+        loaded, measured = load_scenario(scenario), read_points(points, where)
+        costs = [costs] if isinstance(costs, str) else costs
+        names = list(dict.fromkeys(name.removeprefix("clients.costs.") for name in costs))
+        check_names(names)
+        sizes = [size] if isinstance(size, int) else list(size)
+        seen, unseen = divided(loaded, measured, sizes, crashed)
+        asked = {"costs": names, "size": sizes, "crashed": crashed, "replicates": replicates}
+        folder = folder_for(out, loaded, "fit", measured, asked)
+        work.begin("fit", folder, loaded, points=_stored_table(points), where=where, **asked)
+        found = make_fit(loaded, seen, unseen, names, replicates, work)
+        return replace(found, scenario=load_scenario(found.scenario))
+    return work.unanswered(f"Costs fitted for {loaded.name}")
 
 
-def _running(
-    replicates: int | None,
-    out: str | os.PathLike[str],
-    workers: WorkerPool | int | None,
-    progress: bool | CurveProgress,
-) -> dict[str, Any]:
-    """Return the arguments that say how to simulate."""
-    if replicates is not None and replicates < 1:
-        raise Unworkable(f"a point needs at least 1 replicate, not {replicates}")
-    if not isinstance(progress, CurveProgress):
-        progress = CurveProgress(print) if progress else CurveProgress()
-    pool = workers if isinstance(workers, WorkerPool) else WorkerPool(count=workers)
-    return {"replicates": replicates, "out": Path(out), "pool": pool, "progress": progress}
+def _problems(replicates: int | None) -> list[str]:
+    is_valid = replicates is None or replicates >= 1
+    return [] if is_valid else [f"a point needs at least 1 replicate, not {replicates}"]
+
+
+def _stored_table(source: Any) -> dict[str, Any]:
+    """Return the keys of a table, with its file in a form that the stored request copies."""
+    table = table_file(source)
+    keys = {key: value for key in table.__dataclass_fields__ if (value := getattr(table, key))}
+    return keys | {"file": table.file if isinstance(table.file, InputPath) else Path(table.file)}

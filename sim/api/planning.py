@@ -3,18 +3,21 @@
 from __future__ import annotations
 
 import os
+from contextlib import suppress
 from pathlib import Path
+from typing import Any
 
 from sim.analysis.cost.prices import price_table
-from sim.api.reports import report
+from sim.record.machine import source_digest
 from sim.scenario.loading.load import scenario_of
 from sim.scenario.model import Scenario
-from sim.search.plan.planner import make_plan
+from sim.search.errors import OutOfTime
+from sim.search.plan.planner import check_plannable, make_plan
 from sim.search.plan.request import request_of
 from sim.search.plan.result import Plan, open_plan
-from sim.search.plan.runs import PlanCallbacks
+from sim.search.stored import StoredAnswer
+from sim.search.work import SearchProgress, Work, Workers, folder_for
 from sim.settings.quantities import Share
-from sim.study.runner import WorkerPool
 
 __all__ = ["Plan", "open_plan", "plan"]
 
@@ -32,9 +35,10 @@ def plan(
     prices: str | os.PathLike[str] | None = None,
     replicates: int = 3,
     out: str | Path = "results",
-    workers: int | WorkerPool | None = None,
-    progress: bool | PlanCallbacks = True,
-) -> Plan:
+    budget: str | None = None,
+    workers: Workers = None,
+    progress: SearchProgress = True,
+) -> Plan | StoredAnswer:
     """Find the cheapest deployment that meets a scenario's expectations, and confirm it by runs.
 
     The plan chooses the machine types, the shares of bandwidth, relays for transaction batches, the
@@ -54,27 +58,30 @@ def plan(
         prices: A table of prices that replace or add to the built-in ones.
         replicates: The number of full runs that must hold, both with and without the outage.
         out: The folder below which the plan is stored.
+        budget: The wall-clock time after which the search stops and lists what it has tried, such
+            as "10 min". `sim.resume` continues it.
         workers: The number of worker processes, or a `WorkerPool` with a Dask scheduler. The
             default is one per core, and 0 runs everything in this process.
-        progress: Whether to print a line after each test.
+        progress: Whether to print a line after each test, or a function that takes these lines.
 
     Raises:
         ValueError: An argument is out of range, or the scenario cannot be planned for.
         KeyboardInterrupt: The plan was stopped. The finished runs are kept.
     """
     loaded = scenario_of(scenario)
-    request = request_of(
-        loaded,
-        {"low": low, "expected": agents, "high": high},
-        headroom=headroom.text if isinstance(headroom, Share) else headroom,
-        survive=survive,
-        keep_validators=keep_validators,
-        min_validators=min_validators,
-        replicates=replicates,
-    )
-    if not isinstance(progress, PlanCallbacks):
-        progress = PlanCallbacks(tried=print) if progress else PlanCallbacks()
-    pool = workers if isinstance(workers, WorkerPool) else WorkerPool(count=workers)
-    found = make_plan(loaded, request, price_table(prices), Path(out), pool, progress)
-    report(found)
-    return found
+    asked: dict[str, Any] = {
+        "headroom": headroom.text if isinstance(headroom, Share) else headroom,
+        "survive": survive,
+        "keep_validators": keep_validators,
+        "min_validators": min_validators,
+        "replicates": replicates,
+    }
+    request = request_of(loaded, {"low": low, "expected": agents, "high": high}, **asked)
+    with Work(workers, progress, budget) as work, suppress(OutOfTime):
+        table = price_table(prices)
+        check_plannable(loaded, request, table, work)
+        folder = folder_for(out, loaded, "plan", source_digest(), request, table.tables[:-1])
+        file = Path(prices) if isinstance(prices, str | os.PathLike) else None
+        work.begin("plan", folder, loaded, agents=agents, low=low, high=high, prices=file, **asked)
+        return make_plan(loaded, request, table, work)
+    return work.unanswered(f"Deployment plan: {loaded.title}")

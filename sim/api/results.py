@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import inspect
 import os
+import sys
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property, wraps
@@ -15,7 +16,7 @@ import polars as pl
 
 from sim.analysis import compare as comparisons
 from sim.analysis import frames
-from sim.analysis.card import Card, Displayed
+from sim.analysis.card import Card
 from sim.analysis.compare import Comparison
 from sim.analysis.diagnosis import Diagnosis, diagnose
 from sim.analysis.result_frame import ResultFrame
@@ -26,8 +27,10 @@ from sim.api.scenarios import Scenario, load_scenario
 from sim.engine.run import RunOutcome, verdict_of
 from sim.monitor.verdict import Verdict, VerdictLine, by_point
 from sim.plots import catalogue
+from sim.plots.simple import note
 from sim.record.folder import runs
 from sim.record.folder.runs import ReplicateResult, Run, RunError
+from sim.search.answer import Answer
 from sim.settings.quantities import DURATION
 
 if TYPE_CHECKING:
@@ -95,12 +98,13 @@ class VerdictWord(str):
 
 
 @dataclass(frozen=True, repr=False)
-class Result(Displayed, Run):
+class Result(Answer, Run):
     """A stored run or study. It displays as a card, and gives frames and plots.
 
     `sim.run`, `sim.sweep` and `sim.open_run` return it. All its data are in the folder `path`.
     """
 
+    kind = "run"
     _fresh: RunOutcome | None = field(default=None, compare=False)
     """The outcome that the engine returned, if the run was made in this process."""
 
@@ -158,6 +162,15 @@ class Result(Displayed, Run):
         """Return the summary that a notebook displays and that `print` shows."""
         return result_card(self, self.verdict.outcome)
 
+    def values(self) -> dict[str, Any]:
+        """Return the verdict, its evidence, the state and the digest."""
+        found = {"verdict": self.verdict.outcome, "evidence": self.verdict.evidence}
+        return found | {"state": self.state, "digest": self.digest}
+
+    def frames(self) -> dict[str, pl.DataFrame]:
+        """Return the frames `runs` and `means`, as `frame()` and `means()` give them."""
+        return {"runs": self.frame(empty=True), "means": self.means()}
+
     def frame(
         self,
         table: str | None = None,
@@ -182,6 +195,8 @@ class Result(Displayed, Run):
         Raises:
             RunError: If there is no such table, metric, point or replicate.
         """
+        if table == "means":
+            return self.means(metrics)
         found = frames.frame_of(self, table, _names(metrics), point, replicate)
         return found if empty or table or metrics else ResultFrame.without_empty(found)
 
@@ -200,7 +215,7 @@ class Result(Displayed, Run):
 
     def plot(
         self,
-        name: str,
+        name: str | None = None,
         ax: Axes | None = None,
         *,
         kind: str | None = None,
@@ -211,7 +226,8 @@ class Result(Displayed, Run):
         """Draw a plot of one replicate, or a metric over the whole study; return the figure.
 
         Args:
-            name: One of `plots()`, such as `"latency"`, or any metric: `"block_latency_p50"`.
+            name: One of `plots()`, such as `"latency"`, or any metric: `"block_latency_p50"`. The
+                default is the first of `plots()`.
             ax: Matplotlib axes to draw into. By default the plot gets a figure of its own.
             kind: How to draw a metric: `curves`, `heat_map`, `differences`, `sensitivity` or
                 `replicates`. The default suits the sweep.
@@ -222,6 +238,8 @@ class Result(Displayed, Run):
         Raises:
             RunError: If there is no such plot, or the run has nothing to draw.
         """
+        if not (name := name or next(iter(self.plots()), "")):
+            return note("This run has recorded nothing to draw.", ax)
         return catalogue.plot_of(self, name, point, replicate, confidence, kind).figure(ax)
 
     def plot_data(
@@ -332,7 +350,9 @@ def _function(
     name, signature = method.__name__, inspect.signature(method)
 
     def call(result: ResultLike, /, *given: _Options.args, **named: _Options.kwargs) -> _Value:
-        opened = result if hasattr(result, name) else open_run(result)
+        # Any answer has frames and a plot, so any folder will do for these.
+        opener = sys.modules["sim"].open if hasattr(Answer, name) else open_run
+        opened = result if hasattr(result, name) else opener(result)
         found: _Value = getattr(opened, name)(*given, **named)
         return found
 

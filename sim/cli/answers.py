@@ -5,6 +5,7 @@ from __future__ import annotations
 import inspect
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -92,9 +93,10 @@ def print_answer(found: Answer, csv: bool, json: bool, files: Sequence[Path] = (
         print_data(found.to_json() + "\n")
     elif csv:
         print_card(screen, Card(title="", warnings=found.card().warnings))
-        print_data(csv_text(found.frame()))
+        print_data(csv_text(next(iter(found.frames().values()), found.frame())))
     else:
-        print_card(screen, found.card())
+        card = found.card()
+        print_card(screen, replace(card, footer="") if card.footer == str(found.path) else card)
         for file in files:
             screen.out(f"wrote {file}")
         if found.path is not None:

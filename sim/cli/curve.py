@@ -3,33 +3,18 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any, Literal
+from typing import Annotated, Any, Literal
 
 import typer
-from rich.console import Console
 
-from sim.cli.exit_codes import FAILED, MET, UsageError, with_exit_code
-from sim.cli.options import (
-    ATTEMPTS,
-    Out,
-    Overrides,
-    ScenarioFile,
-    Scheduler,
-    Seed,
-    WorkerCount,
-    workers_of,
-)
+import sim
+from sim.cli import options
+from sim.cli.answers import answer
+from sim.cli.exit_codes import UsageError, with_exit_code
 from sim.cli.scenarios import load
-from sim.cli.terminal import console, print_hanging
-from sim.study.progress import live_line
-
-if TYPE_CHECKING:
-    from sim.api.curves import Curves, Fit
-    from sim.search.curve.runs import CurveProgress
 
 app = typer.Typer()
 
@@ -93,14 +78,17 @@ def curve(
         Literal["mean", "p50", "p99"] | None,
         typer.Option(help="The latency to draw. Default: that of the table, or else the mean."),
     ] = None,
-    set_: Overrides = None,
-    seed: Seed = None,
+    set_: options.Overrides = None,
+    seed: options.Seed = None,
     replicates: Annotated[
         int | None, typer.Option(min=1, help="Runs of each point. Default: the scenario's, or 3.")
     ] = None,
-    out: Out = Path("results"),
-    workers: WorkerCount = None,
-    scheduler: Scheduler = None,
+    out: options.Out = Path("results"),
+    workers: options.WorkerCount = None,
+    scheduler: options.Scheduler = None,
+    budget: options.Budget = None,
+    csv: options.Csv = False,
+    json: options.Json = False,
 ) -> int:
     """Draw latency against committed throughput, from idle to past saturation.
 
@@ -109,20 +97,15 @@ def curve(
     numbers as CSV. Finished runs are kept, so repeat the command to continue after an interruption.
     It exits with 1 if a run violated an invariant.
     """
-    from sim.api import curves
-
-    screen, pool = console(), workers_of(workers, scheduler, None, ATTEMPTS)
+    pool = options.workers_of(workers, scheduler)
     if table and beside is None:
         raise UsageError("--table says how to read the file of --beside, and there is none")
-    loaded = [load(each, set_, seed) for each in scenarios]
-    with _simulating(screen) as progress:
-        found = curves.curve(
-            *loaded, beside=beside and _table_file(beside, table), where=_conditions(where),
-            vary=_axes(vary), points=points, statistic=statistic, replicates=replicates, out=out,
-            workers=pool, progress=progress,
-        )  # fmt: skip
-    _show(screen, found)
-    return FAILED if found.is_violated else MET
+    return _answer(
+        sim.curve, *(load(each, set_, seed) for each in scenarios), vary=_axes(vary),
+        beside=beside and _table_file(beside, table), where=_conditions(where), points=points,
+        statistic=statistic, replicates=replicates, out=out, workers=pool, budget=budget, csv=csv,
+        json=json,
+    )  # fmt: skip
 
 
 @app.command(
@@ -131,7 +114,7 @@ def curve(
 )
 @with_exit_code
 def fit(
-    scenario: ScenarioFile,
+    scenario: options.ScenarioFile,
     points: Annotated[
         str, typer.Argument(metavar="POINTS", help="A table of measured loads and latencies.")
     ],
@@ -143,16 +126,19 @@ def fit(
     ] = "last",
     where: _Where = None,
     table: _Table = None,
-    set_: Overrides = None,
-    seed: Seed = None,
+    set_: options.Overrides = None,
+    seed: options.Seed = None,
     replicates: Annotated[
         int | None,
         typer.Option(min=1, help="Runs of each point. Default: the scenario's; 3 with crashes."),
     ] = None,
-    out: Out = Path("results"),
-    workers: WorkerCount = None,
-    scheduler: Scheduler = None,
-) -> None:
+    out: options.Out = Path("results"),
+    workers: options.WorkerCount = None,
+    scheduler: options.Scheduler = None,
+    budget: options.Budget = None,
+    csv: options.Csv = False,
+    json: options.Json = False,
+) -> int:
     """Fit at most three costs of a transaction to measured points, and test them on the others.
 
     The fit sees the points of one network size without crashes, and predicts the knee and the
@@ -160,18 +146,15 @@ def fit(
     CSV, and a figure. A value that is more than 25 % off is marked as a miss, which does not change
     the exit code.
     """
-    from sim.api import curves
+    from sim.api.curves import USUAL_COSTS
 
-    screen, pool = console(), workers_of(workers, scheduler, None, ATTEMPTS)
-    loaded = load(scenario, set_, seed)
+    pool = options.workers_of(workers, scheduler)
     costs = [name.strip() for each in cost or () for name in each.split(",")]
-    with _simulating(screen) as progress:
-        found = curves.fit(
-            loaded, _table_file(points, table), costs=costs or curves.USUAL_COSTS, size=size or (),
-            crashed=crashed, where=_conditions(where), replicates=replicates, out=out, workers=pool,
-            progress=progress,
-        )  # fmt: skip
-    _show(screen, found)
+    return _answer(
+        sim.fit, load(scenario, set_, seed), _table_file(points, table), costs=costs or USUAL_COSTS,
+        size=size or (), crashed=crashed, where=_conditions(where), replicates=replicates, out=out,
+        workers=pool, budget=budget, csv=csv, json=json,
+    )  # fmt: skip
 
 
 def _pairs(option: str, texts: Sequence[str] | None) -> dict[str, str]:
@@ -215,38 +198,13 @@ def _table_file(path: str, settings: Sequence[str] | None) -> dict[str, Any]:
     return keys
 
 
-@contextmanager
-def _simulating(screen: Console) -> Iterator[CurveProgress]:
-    """Display the progress of the runs, and turn their errors into those of a command."""
-    from sim.search.curve.runs import CurveProgress
-    from sim.search.errors import Unworkable
+def _answer(function: Callable[..., sim.Answer], *given: Any, **named: Any) -> int:
+    """Print an answer. Advice about a table is written for YAML, so rewrite it for `--table`."""
     from sim.settings.table_files import TableErrors
-    from sim.study.workers import ExecutorLost
 
-    progress = CurveProgress(lambda line: screen.out(line, style="dim"))
     try:
-        with live_line(screen, progress.line):
-            yield progress
-    except Unworkable as error:
-        raise UsageError(str(error)) from None
+        return answer(function, *given, **named)
     except TableErrors as errors:
-        # The advice is written for scenario files, where the keys of a table are YAML.
         keys, option = r"`columns: \{(\w+): (.*?)\}`", r"`--table columns.\1=\2`"
         found = [replace(e, message=re.sub(keys, option, e.message)) for e in errors.errors]
         raise TableErrors(found) from None
-    except ExecutorLost as error:
-        raise UsageError(f"{error}; repeat the command to continue") from None
-
-
-def _show(screen: Console, found: Curves | Fit) -> None:
-    heads, *rows = found.table().text() or [""]
-    screen.out(f"\n{heads}", style="bold")
-    screen.out("\n".join([*rows, ""]))
-    summary = found.summary()
-    width = max(len(label) for label, _ in summary) + 2
-    for label, text in summary:
-        print_hanging(screen, label.ljust(width), text)
-    for note in found.notes:
-        print_hanging(screen, "note: ", note, "yellow")
-    screen.out(f"wrote {', '.join(sorted(file.name for file in found.path.iterdir()))} in")
-    screen.out(found.path)

@@ -2,33 +2,16 @@
 
 from __future__ import annotations
 
-from contextlib import nullcontext
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
-from rich.console import Console
-from rich.table import Column, Table
-from rich.text import Text
 
-from sim.cli.exit_codes import FAILED, INTERRUPTED, MET, UsageError, print_error, with_exit_code
-from sim.cli.options import (
-    ATTEMPTS,
-    Out,
-    Overrides,
-    ScenarioFile,
-    Scheduler,
-    Seed,
-    WorkerCount,
-    workers_of,
-)
-from sim.cli.scenarios import load, print_found
-from sim.cli.terminal import console, figures, print_hanging, table
-from sim.study.progress import SearchStatus, study_progress
-
-if TYPE_CHECKING:
-    from sim.analysis.card import TextTable
-    from sim.search.plan.result import Plan
+import sim
+from sim.cli import options
+from sim.cli.answers import answer
+from sim.cli.exit_codes import with_exit_code
+from sim.cli.scenarios import load
 
 app = typer.Typer()
 
@@ -74,7 +57,7 @@ _Replicates = Annotated[
 )
 @with_exit_code
 def plan(
-    scenario: ScenarioFile,
+    scenario: options.ScenarioFile,
     agents: _Agents = None,
     low: _Low = None,
     high: _High = None,
@@ -83,12 +66,15 @@ def plan(
     keep_validators: _Keep = False,
     min_validators: _Least = None,
     prices: _Prices = None,
-    set_: Overrides = None,
-    seed: Seed = None,
+    set_: options.Overrides = None,
+    seed: options.Seed = None,
     replicates: _Replicates = 3,
-    out: Out = Path("results"),
-    workers: WorkerCount = None,
-    scheduler: Scheduler = None,
+    out: options.Out = Path("results"),
+    workers: options.WorkerCount = None,
+    scheduler: options.Scheduler = None,
+    budget: options.Budget = None,
+    csv: options.Csv = False,
+    json: options.Json = False,
 ) -> int:
     """Find the cheapest deployment that carries a demand with headroom and survives an outage.
 
@@ -99,68 +85,10 @@ def plan(
     It writes the best scenario, a CSV of all candidates, and one page for management. Repeat the
     command to continue an interrupted plan. It exits with 1 if a demand has no deployment.
     """
-    from sim.api import planning
-    from sim.search.errors import Unworkable
-    from sim.search.plan.runs import PlanCallbacks
-    from sim.study.workers import ExecutorLost
-
-    screen, pool = console(), workers_of(workers, scheduler, None, ATTEMPTS)
-    loaded = load(scenario, set_, seed)
-    print_found(screen, scenario)
-    try:
-        moves = screen.is_terminal and not screen.is_dumb_terminal
-        with study_progress(screen) if moves else nullcontext(SearchStatus()) as status:
-            status.ended = lambda _: None  # Each test has a line of its own.
-            callbacks = PlanCallbacks(
-                screen.out,
-                status.trying,
-                lambda line: print_hanging(screen, "  ", line, "dim"),
-                status,
-            )
-            found = planning.plan(
-                loaded, agents, headroom=headroom, survive=survive, low=low, high=high,
-                keep_validators=keep_validators, min_validators=min_validators, prices=prices,
-                replicates=replicates, out=out, workers=pool, progress=callbacks,
-            )  # fmt: skip
-    except Unworkable as error:
-        raise UsageError(str(error)) from None
-    except ExecutorLost as error:
-        raise UsageError(f"{error}; repeat the command to continue") from None
-    except KeyboardInterrupt:
-        print_error("creto-sim: interrupted; repeat the command to continue the plan")
-        return INTERRUPTED
-    show(screen, found)
-    for file in sorted(
-        [*found.path.glob("best*.yaml"), found.path / "plan.csv", found.path / "report.html"]
-    ):
-        screen.out(f"wrote {file}")
-    screen.out(found.path)
-    return MET if all(each.best for each in found.demands.values()) else FAILED
-
-
-def show(screen: Console, found: Plan) -> None:
-    """Print the answer for the expected demand, the next best deployments, and other demands."""
-    words = found.wording()
-    screen.print(Text(found.title, style="bold"))
-    screen.print(Text(" ".join(words.answer())))
-    facts = Table.grid(padding=(0, 2))
-    facts.add_column(no_wrap=True, style="dim")
-    facts.add_column(overflow="fold")
-    for name, text in words.facts():
-        facts.add_row(name, Text(text))
-    screen.print(facts)
-    _print_table(screen, words.options() if found.best else words.turned_down())
-    if len(found.demands) > 1:
-        _print_table(screen, found.by_demand())
-    for caution in words.cautions():
-        print_hanging(screen, "note: ", caution, "dim")
-
-
-def _print_table(screen: Console, shown: TextTable) -> None:
-    labels = (Column(head, overflow="fold") for head in shown.heads[: shown.labels])
-    made = table(*labels, *figures(*shown.heads[shown.labels :]))
-    for row in shown.rows:
-        made.add_row(*map(Text, row))
-    screen.print(made)
-    for note in shown.notes:
-        screen.print(Text(note, style="dim"))
+    pool = options.workers_of(workers, scheduler)
+    return answer(
+        sim.plan, load(scenario, set_, seed), agents, headroom=headroom, survive=survive, low=low,
+        high=high, keep_validators=keep_validators, min_validators=min_validators, prices=prices,
+        replicates=replicates, out=out, workers=pool, budget=budget, names=[scenario], csv=csv,
+        json=json,
+    )  # fmt: skip

@@ -17,9 +17,7 @@ app = typer.Typer()
 @app.command(epilog="Example: creto-sim report results/smoke/latest --figures figures")
 @with_exit_code
 def report(
-    run: Annotated[
-        Path, typer.Argument(metavar="RUN", help="The folder of a run, study or capacity search.")
-    ],
+    run: Annotated[Path, typer.Argument(metavar="RUN", help="The folder of any result.")],
     out: ReportFile = None,
     figures: Annotated[
         Path | None,
@@ -30,14 +28,14 @@ def report(
         ),
     ] = None,
 ) -> None:
-    """Write the report of a run, a study or a capacity search as one HTML page.
+    """Write the report of any run, study, search or experiment as one HTML page.
 
     The page opens with the answer: what happened, why, and what limits the network. It needs no
     network and no scripts. This command needs the extra `report`.
     """
-    from sim.api import reports
+    from sim.api import folders
 
-    page = reports.report(run, out)
+    page = folders.report(run, out)
     if figures is not None:
-        print_error(f"{plural(len(reports.save_figures(run, figures)), 'file')} in {figures}")
+        print_error(f"{plural(len(folders.save_figures(run, figures)), 'file')} in {figures}")
     print(page)

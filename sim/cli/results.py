@@ -11,9 +11,10 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 from rich.console import Console
 
+import sim
 from sim.analysis.formatting import join, plural
 from sim.cli import options
-from sim.cli.answers import print_table
+from sim.cli.answers import print_answer, print_card, print_table, screen_for
 from sim.cli.exit_codes import INCONCLUSIVE, MET, UsageError, command_line, with_exit_code
 from sim.cli.scenarios import find
 from sim.cli.terminal import COLOURS, console, print_data, print_hanging
@@ -21,7 +22,6 @@ from sim.cli.terminal import COLOURS, console, print_data, print_hanging
 if TYPE_CHECKING:
     import polars as pl
 
-    from sim.engine.run import RunOutcome
     from sim.monitor.verdict import VerdictLine
     from sim.record.folder.runs import Run
     from sim.scenario.model import Scenario
@@ -41,16 +41,14 @@ TROUBLE_STYLES = {
 }
 
 
-def print_glance(screen: Console, outcome: RunOutcome, scenario: Scenario | None) -> None:
+def print_glance(screen: Console, run: sim.Result, scenario: Scenario | None) -> None:
     """Print the answer of a run or study that has just ended, its troubles and its main figures."""
     from sim.analysis.results import is_single, shown_replicate
     from sim.analysis.story.answer import answer, answer_of
     from sim.analysis.story.headlines import Headlines
-    from sim.record.folder.runs import open_run
 
-    if scenario is None or not any(result.tables for result in outcome.results):
+    if scenario is None or not any(result.tables for result in run.results):
         return
-    run = open_run(outcome.path)
     if is_single(run) and (stored := shown_replicate(run)) is not None:
         lines = Headlines(run, scenario.points()[0].scenario, stored.result)
         _print_answer(screen, answer_of(lines, stored))
@@ -78,7 +76,7 @@ def _print_labelled(screen: Console, lines: Sequence[tuple[str, str]]) -> None:
         print_hanging(screen, f"{label:<14}", text, TROUBLE_STYLES.get(label))
 
 
-def print_verdict(screen: Console, outcome: RunOutcome) -> None:
+def print_verdict(screen: Console, outcome: sim.Result) -> None:
     """Print each expectation that was not met, a count of the others, and the verdict.
 
     The last line has the time and memory that the run took, and its digest.
@@ -105,11 +103,12 @@ def print_verdict(screen: Console, outcome: RunOutcome) -> None:
     ending = "" if outcome.state == "complete" else f" (the run {ENDINGS[outcome.state]})"
     screen.out(f"verdict: {verdict.outcome}{ending}", style=f"bold {COLOURS[verdict.outcome]}")
     peak_bytes = max((result.peak_memory_bytes for result in outcome.results), default=0)
+    digest = outcome.digest or ""
     taken = join(
         f"{outcome.wall_ns / 1e9:.1f} s wall clock",
         f"{outcome.cpu_ns / 1e9:.1f} s of CPU",
         f"{peak_bytes / 2**20:,.0f} MiB at most" if peak_bytes else "",
-        f"run digest {outcome.digest[:16]}" if any(r.tables for r in outcome.results) else "",
+        f"run digest {digest[:16]}" if any(r.tables for r in outcome.results) else "",
         by=", ",
     )
     screen.out(taken, style="dim")
@@ -153,37 +152,38 @@ def show(
     confidence: options.Confidence = 0.95,
     csv: options.Csv = False,
     json: options.RowsJson = False,
+    whole: options.Whole = False,
     table_: Annotated[
         str | None,
         typer.Option(
             "--table",
             metavar="NAME",
-            help="With --csv or --json: a recorded table, such as blocks.",
+            help="With --csv or --json: a recorded table, such as blocks, or a frame of a search.",
         ),
     ] = None,
 ) -> None:
-    """Print the results of a run, a study or a capacity search, or a scenario with its defaults.
+    """Print the answer in the folder of any result, or a scenario with its defaults.
 
     A run has its answer, all its figures and every expectation. A study has means over the
     replicates of each point, with confidence intervals. --csv and --json print one row for each
     replicate instead, with its settings and metrics; times are in seconds and shares in per cent. A
     scenario is printed with its `extends` and overrides resolved.
     """
-    _check_format(csv, json)
-    if table_ is not None and not (csv or json):
-        raise UsageError("--table needs --csv or --json")
-    if csv or json or Path(scenario).is_dir() or Path(scenario).name == "latest":
-        from sim.analysis.frames import frame_of
-        from sim.record.folder.runs import open_run
-
-        if any((Path(scenario) / name).exists() for name in ("plan.json", "request.json")):
-            _show_search(Path(scenario), csv, json)
-            return
-        run = open_run(scenario)
-        if csv or json:
-            _print_frame(frame_of(run, table_, metric or ()), csv)
+    screen = screen_for(csv, json)
+    if table_ is not None and (whole or not (csv or json)):
+        raise UsageError("--table needs --csv or --json, without --whole")
+    if csv or json or whole or Path(scenario).is_dir() or Path(scenario).name == "latest":
+        found = sim.open(scenario)
+        if whole:
+            print_answer(found, csv, True)
+        elif isinstance(found, sim.Result) and (csv or json):
+            _print_frame(found.frame(table_, metrics=metric or (), empty=True), csv)
+        elif isinstance(found, sim.Result):
+            _show_run(found, metric or (), confidence)
+        elif csv or json:
+            _print_frame(found.frame(table_), csv)
         else:
-            _show_run(run, metric or (), confidence)
+            print_card(screen, found.card())
         return
     from sim.scenario.loading.load import load_scenario
 
@@ -194,20 +194,6 @@ def show(
         console().print(Syntax(text, "yaml", background_color="default"))
     else:
         print_data(text)
-
-
-def _show_search(folder: Path, csv: bool, json: bool) -> None:
-    from sim.cli import capacity, plan
-    from sim.search.capacity.store import open_capacity
-    from sim.search.plan.result import Plan, is_plan, open_plan
-
-    found = open_plan(folder) if is_plan(folder) else open_capacity(folder)
-    if csv or json:
-        _print_frame(found.frame(), csv)
-    elif isinstance(found, Plan):
-        plan.show(console(), found)
-    else:
-        capacity.show(console(), found)
 
 
 def _check_format(csv: bool, json: bool) -> None:

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from contextlib import nullcontext
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any, get_args
+from typing import TYPE_CHECKING, Annotated, Any, NamedTuple, get_args
 
 import typer
 from rich.box import ROUNDED
@@ -12,7 +13,9 @@ from rich.console import Console, Group
 from rich.panel import Panel
 from rich.text import Text
 
+import sim
 from sim.cli import options
+from sim.cli.answers import answer, print_answer, screen_for
 from sim.cli.consent import NoCode, ask_for_consent
 from sim.cli.exit_codes import (
     USAGE,
@@ -29,14 +32,10 @@ from sim.cli.results import (
     supervision_line,
 )
 from sim.cli.scenarios import load, print_found, size_of
-from sim.cli.terminal import (
-    console,
-)
 from sim.escapes import printable
 from sim.study.progress import run_progress, study_progress
 
 if TYPE_CHECKING:
-    from sim.engine.run import RunOutcome
     from sim.scenario.model import Scenario
 
 app = typer.Typer()
@@ -65,6 +64,8 @@ def run(
         ),
     ] = False,
     quiet: options.Quiet = False,
+    csv: options.Csv = False,
+    json: options.Json = False,
 ) -> int:
     """Run a scenario, and print its answer and its verdict. `creto-sim show` prints the rest.
 
@@ -76,8 +77,7 @@ def run(
     workers.
     """
     from sim.engine.run import Detail
-    from sim.engine.run import run as simulate
-    from sim.study.runner import WorkerPool, run_study
+    from sim.study.runner import WorkerPool
 
     asked = options.workers_of(workers, scheduler, time_limit, attempts)
     loaded = load(scenario, set_, seed, replicates)
@@ -86,7 +86,7 @@ def run(
     if detail not in (None, *get_args(Detail)):
         raise UsageError(f"--detail {detail}: expected one of {', '.join(get_args(Detail))}")
     recorded: dict[str, Any] = {"detail": detail, "command": invocation()}
-    screen = console()
+    output = _Output(screen := screen_for(csv, json), quiet, csv, json)
 
     def introduce(path: Path) -> None:
         screen.out(path)
@@ -95,35 +95,61 @@ def run(
 
     if loaded.sweep is not None or loaded.replicates > 1 or asked != WorkerPool():
         return _supervise(
-            lambda **display: run_study(loaded, out, workers=asked, **recorded, **display),
-            quiet,
+            lambda **display: sim.run_study(loaded, out, workers=asked, **recorded, **display),
+            output,
             introduce,
             options.worker_words(workers, scheduler, time_limit, attempts),
         )
     if quiet:
-        outcome, code = _until_stopped(lambda: simulate(loaded, out, **recorded))
-        _print_quietly(outcome)
+        result, code = _until_stopped(lambda: sim.run(loaded, out, progress=False, **recorded))
+        output.end(result, None)
         return code
     with run_progress(screen, sparse=True) as status:
         recorded |= {"progress": status, "phase": status.phase, "started": introduce}
-        outcome, code = _until_stopped(lambda: simulate(loaded, out, **recorded))
-    print_glance(screen, outcome, loaded)
-    print_verdict(screen, outcome)
-    _print_end(screen, outcome, loaded)
+        result, code = _until_stopped(lambda: sim.run(loaded, out, **recorded))
+    print_glance(screen, result, loaded)
+    print_verdict(screen, result)
+    output.end(result, loaded)
     return code
 
 
-def _until_stopped(work: Callable[[], RunOutcome]) -> tuple[RunOutcome, int]:
-    """Return the outcome of `work` and the exit code, also if SIGTERM has stopped it."""
+class _Output(NamedTuple):
+    """Where the lines for people go, and what the options ask to print."""
+
+    screen: Console
+    quiet: bool
+    csv: bool
+    json: bool
+
+    def end(self, result: sim.Result, scenario: Scenario | None, words: Sequence[str] = ()) -> None:
+        """Print how to continue a run that ended early, its folder, and its data if asked for."""
+        from sim.scenario.notes.estimate import compile_advice
+
+        if scenario is not None and (advice := compile_advice(scenario, result.cpu_ns / 1e9)):
+            self.screen.out(advice, style="yellow")
+        if result.state != "complete" and self.quiet:
+            print_error(f"{result.state}; {_resume_hint(result.path, words)}")
+        elif result.state != "complete":
+            self.screen.out(_resume_hint(result.path, words))
+        self.screen.out(result.path)
+        if self.csv or self.json:
+            print_answer(result, self.csv, self.json)
+
+
+def _until_stopped(work: Callable[[], sim.Result]) -> tuple[sim.Result, int]:
+    """Return the result of `work` and the exit code, also if Ctrl-C or SIGTERM has stopped it."""
+    from sim.api.results import result_of
     from sim.engine.stopping import TERMINATED, Terminated
 
     try:
-        outcome = work()
+        result = work()
+    except sim.Interrupted as stopped:
+        result = stopped.result
     except Terminated as stopped:
-        outcome = stopped.outcome
-        if outcome.state == "interrupted":
-            return outcome, TERMINATED
-    return outcome, outcome.exit_code
+        result = result_of(stopped.outcome)
+        if result.state == "interrupted":
+            return result, TERMINATED
+    return result, result.exit_code
 
 
 def _refuse_too_large(scenario: Scenario) -> None:
@@ -137,37 +163,49 @@ def _refuse_too_large(scenario: Scenario) -> None:
 @app.command(epilog="Example: creto-sim resume results/million_agents/latest")
 @with_exit_code
 def resume(
-    run: options.RunFolder,
+    run: Annotated[Path, typer.Argument(metavar="RUN", help="The folder of any result.")],
     workers: options.WorkerCount = None,
     scheduler: options.Scheduler = None,
     time_limit: options.TimeLimit = None,
     attempts: options.Attempts = options.ATTEMPTS,
     quiet: options.Quiet = False,
     no_code: NoCode = False,
+    budget: Annotated[
+        str | None,
+        typer.Option(metavar="TIME", help="Further time for a search. Default: its own budget."),
+    ] = None,
+    csv: options.Csv = False,
+    json: options.Json = False,
 ) -> int:
-    """Finish a run or a study that ended early.
+    """Finish a run, a study, a search or an experiment that ended early.
 
     Complete replicates are kept if their tables still have the recorded digests. The others resume
-    from their checkpoints. A checkpoint can execute code, so resume only runs that you trust.
+    from their checkpoints. A checkpoint can execute code, so resume only folders that you trust. A
+    search repeats its stored request, and reuses every run that had finished.
     """
-    from sim.record.folder.runs import check_resumable, open_run
-    from sim.study.runner import resume_study
+    from sim.record.folder.runs import check_resumable
 
     asked = options.workers_of(workers, scheduler, time_limit, attempts)
-    opened = open_run(run)
+    output, opened = _Output(screen_for(csv, json), quiet, csv, json), sim.open(run)
+    if not isinstance(opened, sim.Result):
+        if isinstance(opened, sim.StoredAnswer) and not opened.is_complete:
+            ask_for_consent(opened.path, no_code)
+        return answer(sim.resume, run, budget=budget, workers=asked, csv=csv, json=json)
+    if budget is not None:
+        raise UsageError("--budget is for searches; --time-limit limits the replicates of a run")
     check_resumable(opened)
     ask_for_consent(opened.path, no_code, checkpoints=True)
     return _supervise(
-        lambda **display: resume_study(opened.path, workers=asked, **display),
-        quiet,
-        console().out,
+        lambda **display: sim.resume_study(opened, workers=asked, **display),
+        output,
+        output.screen.out,
         options.worker_words(workers, scheduler, time_limit, attempts),
     )
 
 
 def _supervise(
-    study: Callable[..., RunOutcome],
-    quiet: bool,
+    study: Callable[..., sim.Result],
+    output: _Output,
     introduce: Callable[[Path], None],
     words: Sequence[str],
 ) -> int:
@@ -176,43 +214,39 @@ def _supervise(
     `words` are the options that a later `resume` should repeat.
     """
     from sim.analysis.results import is_single, readable_scenario
-    from sim.record.folder.runs import open_run
     from sim.study.workers import ExecutorLost
 
-    screen = console()
-    folders: list[Path] = []
+    screen, folders = output.screen, list[Path]()
 
     def started(path: Path) -> None:
         folders.append(path)
-        if not quiet:
+        if not output.quiet:
             introduce(path)
 
     try:
-        if quiet:
-            outcome, code = _until_stopped(lambda: study(started=started))
-            _print_quietly(outcome, words)
-            return code
-        with study_progress(screen) as status:
-            outcome, code = _until_stopped(lambda: study(progress=status, started=started))
+        with nullcontext(False) if output.quiet else study_progress(screen) as status:
+            run, code = _until_stopped(lambda: study(progress=status, started=started))
     except ExecutorLost as error:
         remedy = f"; {_resume_hint(folders[0], words)}" if folders else ""
         raise UsageError(f"{error}{remedy}") from None
-    run = open_run(outcome.path)
-    texts = (text for result in outcome.results for text in result.evidence)
+    if output.quiet:
+        output.end(run, None, words)
+        return code
+    texts = (text for result in run.results for text in result.evidence)
     if own := next((text for text in texts if "AuthorError: " in text), None):
         # The user's own class has failed. Resuming cannot help until the file is fixed.
         print_error(own.partition("AuthorError: ")[2])
-        screen.out(outcome.path)
+        screen.out(run.path)
         return USAGE
     scenario = readable_scenario(run)
-    print_glance(screen, outcome, scenario)
-    print_verdict(screen, outcome)
+    print_glance(screen, run, scenario)
+    print_verdict(screen, run)
     if not is_single(run):
         screen.out(supervision_line(run.summary["supervision"]), style="dim")
         print_points(screen, run, (), 0.95)
     if "error" in run.manifest:
         screen.out(f"not finished: {run.manifest['error']}")
-    _print_end(screen, outcome, scenario, words)
+    output.end(run, scenario, words)
     return code
 
 
@@ -242,21 +276,3 @@ def print_banner(screen: Console, scenario: Scenario) -> None:
 
 def _resume_hint(path: Path, words: Sequence[str]) -> str:
     return f"to continue: {command_line('resume', path, *words)}"
-
-
-def _print_quietly(outcome: RunOutcome, words: Sequence[str] = ()) -> None:
-    if outcome.state != "complete":
-        print_error(f"{outcome.state}; {_resume_hint(outcome.path, words)}")
-    print(outcome.path)
-
-
-def _print_end(
-    screen: Console, outcome: RunOutcome, scenario: Scenario | None, words: Sequence[str] = ()
-) -> None:
-    from sim.scenario.notes.estimate import compile_advice
-
-    if scenario is not None and (advice := compile_advice(scenario, outcome.cpu_ns / 1e9)):
-        screen.out(advice, style="yellow")
-    if outcome.state != "complete":
-        screen.out(_resume_hint(outcome.path, words))
-    screen.out(outcome.path)

@@ -66,8 +66,8 @@ def _default(parameter: Any) -> str:
 
 
 def python_api() -> str:
-    """Return an overview of the names in `sim.__all__`, functions first, and their sections."""
-    named = [(f"sim.{name}", getattr(sim, name)) for name in sim.__all__ if name[0] != "_"]
+    """Return an overview of the public names of `sim`, functions first, and their sections."""
+    named = [(f"sim.{name}", getattr(sim, name)) for name in dir(sim) if name[0] != "_"]
     public = dict(sorted(named, key=lambda n: (inspect.ismodule(n[1]), inspect.isclass(n[1]))))
     rows = [
         (f"[{code(name)}]({anchor(name)})", first_sentence(inspect.getdoc(value) or ""))

@@ -16,7 +16,11 @@ class Unworkable(ValueError):
 
     def text(self, prefix: str = "") -> str:
         """Return all problems, with a prefix such as `--` before the names of arguments."""
-        return "; ".join(p if isinstance(p, str) else prefix + " ".join(p) for p in self.args)
+        dash = "-" if prefix else "_"
+        return "; ".join(
+            p if isinstance(p, str) else f"{prefix}{p[0].replace('_', dash)} {p[1]}"
+            for p in self.args
+        )
 
 
 class OutOfTime(Exception):

@@ -60,7 +60,7 @@ class Journal(Generic[J, R]):
         self.work, self.deadline_s = work, work.deadline_s
         """No job starts after the deadline, which a search may bring forward for a step."""
         self.slots = slots or work.slots
-        self._file, self._run, self._on_error = file, run, on_error
+        self.file, self._run, self._on_error = file, run, on_error
         self.results: dict[str, R] = {}
         self.asked: dict[str, None] = {}
         """The keys of the jobs that this search has asked for, in that order."""
@@ -108,7 +108,7 @@ class Journal(Generic[J, R]):
         self.work.cpu_s += cpu_s
         if found is not None:
             line = json.dumps([task.key, asdict(found), round(cpu_s, 3)])  # type: ignore[call-overload]
-            with self._file.open("a", encoding="utf-8") as file:
+            with self.file.open("a", encoding="utf-8") as file:
                 file.write(f"\n{line}")
             self._keep(task.key, found)
 

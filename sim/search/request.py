@@ -20,6 +20,7 @@ from sim.record.folder.stored_scenario import RunCode, code_actions
 from sim.scenario.loading.inputs import input_files
 from sim.scenario.loading.load import load_scenario
 from sim.scenario.model import Scenario
+from sim.settings.input_files import InputPath, frame_input
 from sim.settings.own import COPIES
 from sim.settings.quantities import Share
 
@@ -45,13 +46,13 @@ def write_request(folder: Path, given: Sequence[Any], named: Mapping[str, Any]) 
             write_text(folder / name, text)
             files[name] = hashlib.sha256(text.encode()).hexdigest()
             return {_SCENARIO: name}
-        if isinstance(value, Path):
-            copied("", {(name := f"tables/{value.name}"): (value, value.read_bytes())})
+        if isinstance(value, Path | InputPath):
+            name = f"tables/{Path(value).name}"
+            content = value.read_bytes() if isinstance(value, Path) else value.content or b""
+            copied("", {name: (Path(value), content)})
             return {_FILE: f"{COPIES}/{name}"}
-        if hasattr(value, "columns"):  # A data frame of Polars or pandas.
-            text = value.write_csv() if hasattr(value, "write_csv") else value.to_csv(index=False)
-            copied("", {"tables/frame.csv": (folder, text.encode())})
-            return {_FILE: f"{COPIES}/tables/frame.csv"}
+        if (table := frame_input(value)) is not None:
+            return plain(table)
         if isinstance(value, Mapping):
             return {str(key): plain(each) for key, each in value.items()}
         if isinstance(value, Iterable) and not isinstance(value, str):

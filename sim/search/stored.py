@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import json
+import re
 from base64 import b64encode
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -16,7 +17,7 @@ import polars as pl
 
 from sim.analysis.card import Card, TextTable
 from sim.record.folder.runs import RunError
-from sim.search.answer import INCONCLUSIVE, MET, Answer
+from sim.search.answer import FAILED, INCONCLUSIVE, MET, Answer
 
 if TYPE_CHECKING:
     from matplotlib.figure import Figure
@@ -30,9 +31,11 @@ def read_search(folder: Path) -> dict[str, Any] | None:
         return None
     try:
         stored: dict[str, Any] = json.loads((folder / NAME).read_bytes())
-        if stored["format"] == FORMAT and {"kind", "state", "request"} <= stored.keys():
+        if stored["format"] == FORMAT:
+            if not (stored["kind"].isalpha() and stored["state"] and stored["request"]):
+                raise ValueError("it has no kind, state or request")
             return stored
-    except (ValueError, KeyError, TypeError) as error:
+    except (AttributeError, ValueError, KeyError, TypeError) as error:
         raise RunError(f"{folder / NAME}: this file is damaged: {error}") from None
     raise RunError(f"{folder / NAME}: this version of creto-sim reads only the format {FORMAT}")
 
@@ -110,12 +113,14 @@ def open_stored(folder: Path) -> StoredAnswer | None:
     try:
         fields = dict(stored["card"])
         tables = [TextTable(**each) for each in fields.pop("tables")]
+        # The footer may name a file, and the folder may have been moved.
+        fields["footer"] = fields["footer"].replace(stored["path"], str(folder))
         card = Card(**fields, more_tables=tables)
         files = tuple(folder / Path(name).name for name in stored["files"])
         return StoredAnswer(
             folder, kind, is_complete, card, stored["exit_code"], stored["values"], files
         )
-    except (KeyError, TypeError, ValueError) as error:
+    except (AttributeError, KeyError, TypeError, ValueError) as error:
         raise RunError(f"{folder / NAME}: this file is damaged: {error}") from None
 
 
@@ -135,8 +140,10 @@ _SHOWN_ROWS, _SHOWN_COLUMNS = 40, 8
 def _of_a_release(folder: Path) -> StoredAnswer | None:
     """Return the text, frames and picture that a release stored for a search or an experiment."""
     kind = next((kind for kind, name in _RELEASED.items() if any(folder.glob(name))), None)
-    if kind is None or (folder / "manifest.json").exists():
+    if (folder / "manifest.json").exists():
         return None
+    if kind is None:
+        return _counterexamples(folder)
     files = tuple(sorted(folder.iterdir()))
     frame = StoredAnswer(folder, kind, True, Card(title=""), MET, {}, files).frame()
     shown = frame[:_SHOWN_ROWS, :_SHOWN_COLUMNS]
@@ -147,6 +154,18 @@ def _of_a_release(folder: Path) -> StoredAnswer | None:
         return StoredAnswer(folder, kind, True, card, MET, {}, files)
     title, *lines = (folder / "answer.txt").read_text(encoding="utf-8").splitlines()
     is_complete = not any(line.startswith("  unfinished") for line in lines)
-    code = 1 if (folder / "attack.yaml").exists() else MET if is_complete else INCONCLUSIVE
+    code = FAILED if (folder / "attack.yaml").exists() else MET if is_complete else INCONCLUSIVE
     card = Card(title=title, lines=[("", "\n".join(line[2:] for line in lines))])
     return StoredAnswer(folder, kind, is_complete, card, code, {}, files)
+
+
+def _counterexamples(folder: Path) -> StoredAnswer | None:
+    """Return the comments that open the scenarios which `fuzz` or `explore` wrote to a folder."""
+    kind, lines = "", []
+    for file in sorted(folder.glob("*.yaml")):
+        text = file.read_text(encoding="utf-8", errors="replace")
+        if found := re.match(r"# creto-sim (fuzz|explore).*(\n#.*)*", text):
+            kind = found[1]
+            lines.append((file.name, re.sub(r"(?m)^# ?", "", found[0])))
+    card = Card(title=f"{kind}: {folder.name}", lines=lines)
+    return StoredAnswer(folder, kind, True, card, FAILED, {}, ()) if lines else None

@@ -52,8 +52,7 @@ _Found = TypeVar("_Found", bound=Answer)
 
 @dataclass(frozen=True, slots=True)
 class Callbacks:
-    """Functions that a search calls with its folder, its status, each finding, and a study's
-    progress."""
+    """What a search calls with its folder, its status, each finding, and a study's progress."""
 
     started: Callable[[Path], None] = field(default=lambda _: None)
     trying: Callable[[str], None] = field(default=lambda _: None)
@@ -267,6 +266,7 @@ class Work(ExitStack):
                 written += save_figure(answer.plot(), self.path, name, pdf=pdf)
         ending = {
             "state": "complete" if is_complete else "unfinished",
+            "path": str(self.path),
             "cpu_s": round(self.cpu_s, 3),
             "files": [file.name for file in (*written, *files)],
         }
@@ -274,11 +274,13 @@ class Work(ExitStack):
         return answer
 
     def unanswered(self, title: str) -> stored.StoredAnswer:
-        """Store and return the findings so far of a search that ran out of time before any
-        answer."""
+        """Store and return what a search has tried that ran out of time before any answer."""
         table = TextTable(["tried so far"], [[line] for line in self._findings])
         card = Card(title=title, warnings=[("unfinished", self.shortfall())], table=table)
-        write_frame(file := self.path / "tried.parquet", pl.DataFrame({"tried": self._findings}))
+        write_frame(
+            file := self.path / "tried.parquet",
+            pl.DataFrame(table.rows, {"tried": pl.String}, orient="row"),
+        )
         kind = str(self._stored["kind"])
         found = stored.StoredAnswer(self.path, kind, False, card, INCONCLUSIVE, {}, (file,))
         return self.finish(found, figure="", is_complete=False)

@@ -39,11 +39,10 @@ def test_a_share_is_accepted_and_the_same_bare_number_is_refused(fraction: float
         net.set({"weights.cap": fraction})
 
 
-def test_the_headroom_of_a_capacity_is_accepted_by_a_plan(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_headroom_of_a_capacity_is_accepted_by_a_plan(monkeypatch, tmp_path) -> None:
     found = sim.open_capacity(sim.experiments.example("capacity"))
     monkeypatch.setattr("sim.api.planning.make_plan", lambda scenario, request, *rest: request)
-    monkeypatch.setattr("sim.api.planning.report", lambda plan: None)
-    request = sim.plan("smoke", headroom=found.headroom)
+    request = sim.plan("smoke", headroom=found.headroom, out=tmp_path)
     assert request.headroom_ppm == round(found.headroom * 10**6) > 0
     with pytest.raises(ValueError, match="with the per cent sign"):
         sim.plan("smoke", headroom=float(found.headroom))
@@ -59,8 +58,9 @@ def test_each_operation_on_a_result_is_a_method_and_a_function() -> None:
     public = {name: getattr(sim, name) for name in sim.__all__}
     functions = {n for n, f in public.items() if inspect.isfunction(f) and takes_a_result(f)}
     methods = {n for n, f in vars(sim.Result).items() if inspect.isfunction(f) and n[0] != "_"}
-    # Two functions make a result, `card` is how one displays, and `sim.plots` is a module.
-    assert functions - {"open_run", "resume_study"} == methods - {"card", "plots"}
+    # Three functions make a result, three methods serve its display, and `sim.plots` is a module.
+    others = {"card", "values", "frames", "plots"}
+    assert functions - {"open_run", "resume_study", "resume"} == methods - others
     assert {"report", "cost", "compare", "timeline", "diagnosis", "view"} <= functions
 
 

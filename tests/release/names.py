@@ -7,6 +7,7 @@ import inspect
 import json
 import pkgutil
 import re
+import types
 import typing
 from collections.abc import Iterable
 from pathlib import Path
@@ -54,6 +55,8 @@ def _described(name: str) -> Facts:
     facts: Facts = {name: "there", **_parameters(name, found)}
     is_of_sim = name.removeprefix("sim.") in sim.__all__
     given = typing.get_type_hints(found).get("return") if is_of_sim else found
+    # A search that may run out of time names its usual answer first.
+    given = typing.get_args(given)[0] if isinstance(given, types.UnionType) else given
     if inspect.isclass(given) and given.__module__.startswith("sim."):
         members = {m for m in {*dir(given), *given.__annotations__} if m[0] != "_"}
         facts |= {f"{name} -> {member}": "member" for member in members}

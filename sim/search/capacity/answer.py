@@ -1,37 +1,55 @@
 """The answer of a capacity search for people: sentences, frames and a figure.
 
 A trial runs the scenario with one amount of the varied resource, such as the load. It holds if the
-scenario's expectations are met and no backlog grows. The knee is the capacity limit: the most
-demanding amount that held.
+scenario's expectations are met and no backlog grows. The capacity is the most demanding
+amount that held.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from typing import TYPE_CHECKING
+from collections.abc import Iterator, Sequence
+from typing import TYPE_CHECKING, Any
 
 import polars as pl
 
-from sim.analysis.card import Card, Displayed
+from sim.analysis.card import Card, TextTable
 from sim.analysis.diagnosis.limits import lane_remark, unlimited_link
 from sim.analysis.formatting import amount, in_words, plural, time_text
+from sim.search.answer import FAILED, INCONCLUSIVE, MET, Answer
 from sim.search.capacity.plot import draw
 from sim.search.capacity.resources import WHOLE, amount_text, grows, turned
 from sim.search.capacity.result import Relieved, SearchResult
+from sim.search.capacity.tables import SIMULATOR, forecast_table, trial_table, utilisation_table
 from sim.search.capacity.trials import MOST_MISSED, predicted_limit
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
     from matplotlib.figure import Figure
 
-_SIMULATOR = ("memory_bytes", "cpu_s_per_simulated_s")
-"""Forecasts that are about the simulator's own cost, and not about the network."""
 
-
-class Capacity(Displayed, SearchResult):
+class Capacity(Answer, SearchResult):
     """A finished capacity search. It prints as its answer, and displays as a card in a notebook."""
 
     __slots__ = ()
+    kind = "capacity"
+
+    @property
+    def exit_code(self) -> int:
+        """0 if the unchanged scenario holds, 1 if it does not, and 3 if that is undecided."""
+        own = self.trial(self.own)
+        if own is None or own.verdict in ("inconclusive", "not tested"):
+            return INCONCLUSIVE
+        return MET if own.held else FAILED
+
+    def values(self) -> dict[str, Any]:
+        """Return the amounts that held and failed, the headroom, and the confirmed bottleneck."""
+        ends = {"held": self.bracket.held, "failed": self.bracket.failed}
+        return {
+            "of": self.plan.of,
+            **{k: e / WHOLE if e and self.plan.of == "load" else e for k, e in ends.items()},
+            "headroom": self.headroom,
+            "bottleneck": self.reliefs[-1].load.resource if self.confirmed else None,
+        }
 
     @property
     def title(self) -> str:
@@ -81,9 +99,9 @@ class Capacity(Displayed, SearchResult):
                 yield "unlimited", unlimited_link(self.scenario, rate, f" at {where}")
 
     def facts(self) -> list[tuple[str, str]]:
-        """Return the findings as (label, text): the limit ("knee"), headroom, bottleneck, etc."""
+        """Return the findings as (label, text): the capacity, labelled "knee", then the others."""
         of, edge = self.plan.of, self.bracket
-        facts = [("knee", self._knee())]
+        facts = [("knee", self._limit())]
         if self.headroom is not None:
             more, own = "at least " if edge.failed is None else "", amount_text(of, self.own)
             share = f"{self.headroom * 100:+.0f} %"
@@ -101,8 +119,8 @@ class Capacity(Displayed, SearchResult):
         odd = (amount_text(of, trial.amount) for trial in self.odd)
         return facts + [("odd", f"{each} failed although a harder trial held") for each in odd]
 
-    def frame(self) -> pl.DataFrame:
-        """Return one row per trial, in the order in which they ran.
+    def frames(self) -> dict[str, pl.DataFrame]:
+        """Return `capacity`, with one row per trial in the order run, and `extrapolated`.
 
         The first column is the amount, named after the resource: `load` (a multiple of the
         scenario's), `agents`, `validators` or `bandwidth` (bits per second). `doubled` names the
@@ -123,7 +141,8 @@ class Capacity(Displayed, SearchResult):
             }
             for trial in self.trials
         ]
-        return pl.DataFrame(rows, schema_overrides={"doubled": pl.String, "missed": pl.String})
+        trials = pl.DataFrame(rows, schema_overrides={"doubled": pl.String, "missed": pl.String})
+        return {"capacity": trials, "extrapolated": self.forecast_frame()}
 
     def forecast_frame(self) -> pl.DataFrame:
         """Return the utilisation of each resource, extrapolated to 10 and 100 million agents.
@@ -136,7 +155,7 @@ class Capacity(Displayed, SearchResult):
         rows = [
             (names[each.figure], each.agents, *(100 * x for x in (at.estimate, at.lower, at.upper)))
             for each in self.forecasts
-            if each.figure not in _SIMULATOR and each.line.rises()
+            if each.figure not in SIMULATOR and each.line.rises()
             for at in [each.value]
         ]
         percents = ("utilisation_percent", "lower_percent", "upper_percent")
@@ -149,9 +168,18 @@ class Capacity(Displayed, SearchResult):
 
     def card(self) -> Card:
         """Return the summary that is printed, and displayed in a notebook."""
-        return Card(title=self.title, lines=self.facts())
+        return Card(
+            title=self.title,
+            answer=" ".join(self.answer()),
+            lines=[("capacity", self._limit()), *self.facts()[1:]],
+            table=utilisation_table(self),
+            more_tables=[*filter(None, [forecast_table(self)])],
+        )
 
-    def _knee(self) -> str:
+    def _page(self, more: Sequence[TextTable] = ()) -> str:
+        return super()._page([trial_table(self)])
+
+    def _limit(self) -> str:
         of, edge = self.plan.of, self.bracket
         if edge.held is None:
             return f"nothing held: {edge.why}"
@@ -180,7 +208,7 @@ class Capacity(Displayed, SearchResult):
             yield "bottleneck", "unknown, because no trial failed"
             yield "busiest", self.bottleneck.description
         else:
-            yield "bottleneck", "none confirmed: no relief that was tried moved the knee"
+            yield "bottleneck", "none confirmed: no relief that was tried moved the capacity"
         for each in self.reliefs:
             if not each.moved:
                 label = "not tried" if each.bracket.why else "ruled out"
@@ -193,7 +221,7 @@ class Capacity(Displayed, SearchResult):
             return new.why
         step = f"raising {relief.setting} from {relief.before} to {relief.after}"
         if not relieved.moved or new.held is None:
-            return f"{step} does not move the knee"
+            return f"{step} does not move the capacity"
         trial = self.trial(new.held, relief.setting)
         if new.failed is None and not new.why and trial is not None:
             limit = predicted_limit(trial, self.scenario) or 0
@@ -202,7 +230,7 @@ class Capacity(Displayed, SearchResult):
                 if limit > new.held
                 else ""
             )
-            return f"{step} moves the knee beyond {amount_text(of, new.held)}{ahead}"
+            return f"{step} moves the capacity beyond {amount_text(of, new.held)}{ahead}"
         bound = "" if new.failed is not None else "at least " if grows(of) else "at most "
         gain = "" if old.held is None else f" ({(new.held / old.held - 1) * 100:+.0f} %)"
-        return f"{step} moves the knee to {bound}{amount_text(of, new.held)}{gain}"
+        return f"{step} moves the capacity to {bound}{amount_text(of, new.held)}{gain}"

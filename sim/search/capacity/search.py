@@ -9,7 +9,7 @@ scenario that holds at some amount also holds at every easier one.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -22,6 +22,7 @@ from sim.engine.validators.servers import LEADER
 from sim.monitor.verdict import NOT_TESTED
 from sim.protocol.units import PPM, SECOND_NS
 from sim.record.folder.runs import Run
+from sim.record.machine import source_digest
 from sim.scenario.loading.load import scenario_of
 from sim.scenario.model import Scenario, validate
 from sim.scenario.notes.estimate import memory_shortage
@@ -30,7 +31,7 @@ from sim.search.capacity.answer import Capacity
 from sim.search.capacity.edge import Bracket, find_edge
 from sim.search.capacity.resources import grows
 from sim.search.capacity.result import CapacityRequest, Relieved
-from sim.search.capacity.store import open_capacity, search_folder, write_capacity
+from sim.search.capacity.store import open_capacity, write_capacity, write_request
 from sim.search.capacity.trend import (
     CALM,
     FULL_PPM,
@@ -38,18 +39,17 @@ from sim.search.capacity.trend import (
     QUEUE_GROWTH,
 )
 from sim.search.capacity.trials import (
-    SearchInterrupted,
     Trial,
     growing_backlog,
     overruled,
     predicted_limit,
-    stored_or_run,
     trial_of,
 )
-from sim.search.errors import Unworkable
+from sim.search.errors import OutOfTime, SearchInterrupted, Unworkable
+from sim.search.stored import StoredAnswer
+from sim.search.work import Callbacks, SearchProgress, Work, Workers, folder_for
 from sim.settings.fields import to_plain
 from sim.settings.quantities import DURATION
-from sim.study.runner import StudyProgress, WorkerPool
 from sim.world.memory import machine_memory_bytes
 
 __all__ = [
@@ -72,18 +72,8 @@ _SHORT_NS = 15 * SECOND_NS
 """The length of the short runs that may stand in for trials that are at least twice as long."""
 
 
-@dataclass(frozen=True, slots=True)
-class SearchCallbacks:
-    """Functions that the search calls with its folder, around each trial, and on progress."""
-
-    started: Callable[[Path], None] = field(default=lambda _: None)
-    trying: Callable[[str], None] = field(default=lambda _: None)
-    tried: Callable[[Trial], None] = field(default=lambda _: None)
-    progress: Callable[[StudyProgress], None] | None = None
-
-
-ALL_CORES = WorkerPool()
-NO_CALLBACKS = SearchCallbacks()
+class SearchCallbacks(Callbacks):
+    """An earlier form of the argument `progress`, whose `tried` gets each `Trial` and no line."""
 
 
 def capacity(
@@ -94,9 +84,10 @@ def capacity(
     replicates: int = 1,
     precision: float = 10.0,
     out: str | Path = "results",
-    workers: int | WorkerPool | None = None,
-    progress: bool | SearchCallbacks = True,
-) -> Capacity:
+    budget: str | None = None,
+    workers: Workers = None,
+    progress: SearchProgress = True,
+) -> Capacity | StoredAnswer:
     """Find the highest load that a scenario sustains, and the resource that limits it.
 
     The same call continues a search that was stopped, and returns a finished one at once.
@@ -111,9 +102,11 @@ def capacity(
         precision: The search ends when the amounts that held and failed are within this many
             per cent of each other.
         out: The folder below which the search is stored.
-        workers: The number of worker processes. The default is one per core, and 0 runs the
-            trials in this process.
-        progress: Whether to print a line after each trial.
+        budget: The wall-clock time after which the search stops and lists what it has tried, such
+            as "10 min". `sim.resume` continues it.
+        workers: The number of worker processes, or a `WorkerPool` with a Dask scheduler. The
+            default is one per core, and 0 runs everything in this process.
+        progress: Whether to print a line after each trial, or a function that takes these lines.
 
     Raises:
         ValueError: An argument is out of range, or the scenario cannot be searched this way.
@@ -137,11 +130,9 @@ def capacity(
         duration_ns=trial_ns,
         precision_ppm=round(precision * 10_000),
     )
-    if not isinstance(progress, SearchCallbacks):
-        printing = SearchCallbacks(tried=lambda trial: print(trial.describe(plan.of)))
-        progress = printing if progress else NO_CALLBACKS
-    pool = workers if isinstance(workers, WorkerPool) else WorkerPool(count=workers)
-    return measure_capacity(loaded, plan, out, workers=pool, callbacks=progress)
+    with Work(workers, progress, budget) as work, suppress(OutOfTime):
+        return _measured(loaded, plan, out, work)
+    return work.unanswered(f"{loaded.title}: {of}")
 
 
 def measure_capacity(
@@ -149,10 +140,16 @@ def measure_capacity(
     plan: CapacityRequest,
     out: str | Path = "results",
     *,
-    workers: WorkerPool = ALL_CORES,
-    callbacks: SearchCallbacks = NO_CALLBACKS,
+    workers: Workers = None,
+    callbacks: SearchProgress = False,
 ) -> Capacity:
-    """Run the search that `plan` describes, and store it. See `capacity`.
+    """Do what `capacity` does, for a request that is already checked."""
+    with Work(workers, callbacks) as work:
+        return _measured(scenario, plan, out, work)
+
+
+def _measured(scenario: Scenario, plan: CapacityRequest, out: str | Path, work: Work) -> Capacity:
+    """Run the search that `plan` describes, and store it.
 
     All trials use the scenario's seed, so replicates with the same number share their random
     numbers.
@@ -166,8 +163,16 @@ def measure_capacity(
     )
     if untested := foreseen(first):
         raise Unworkable(f"no trial would test what is expected: {'; '.join(untested)}")
-    search = _Search(search_folder(scenario, plan, Path(out)), scenario, plan, workers, callbacks)
-    callbacks.started(search.path)
+    duration = (
+        None if plan.duration_ns == scenario.duration_ns else DURATION.format(plan.duration_ns)
+    )
+    work.begin(
+        "capacity", folder_for(out, scenario, f"capacity-{plan.of}", source_digest(), plan),
+        scenario, of=plan.of, duration=duration, replicates=plan.replicates,
+        precision=plan.precision_ppm / 10_000,
+    )  # fmt: skip
+    write_request(work.path, plan)
+    search = _Search(scenario, plan, work)
     bracket = find_edge(
         own,
         search.holds,
@@ -181,23 +186,21 @@ def measure_capacity(
         search.add_points(bracket)
     found = replace(search.found(bracket), reliefs=reliefs)
     write_capacity(found)
-    return found
+    return work.finish(found)
 
 
 @dataclass(slots=True)
 class _Search:
     """The trials of one search, each run once."""
 
-    path: Path
     scenario: Scenario
     plan: CapacityRequest
-    workers: WorkerPool
-    callbacks: SearchCallbacks
+    work: Work
     trials: list[Trial] = field(default_factory=list)
 
     def found(self, bracket: Bracket) -> Capacity:
         """Return the result of the trials so far."""
-        return Capacity(self.path, self.scenario, self.plan, bracket, tuple(self.trials))
+        return Capacity(self.work.path, self.scenario, self.plan, bracket, tuple(self.trials))
 
     def holds(self, amount: int) -> bool:
         """Return True if the scenario meets its expectations at an amount, and no backlog grows."""
@@ -224,16 +227,19 @@ class _Search:
         if shortage is not None:
             raise Unworkable(shortage)
         words = resources.amount_text(plan.of, amount)
-        self.callbacks.trying(words if not setting else f"{words}, {setting} doubled")
+        self.work.status(words if not setting else f"{words}, {setting} doubled")
         if (short := self._short(amount, relieve, is_aside=is_aside)) is not None:
             trial = short
         else:
-            run = self._run(asked)
-            trial = trial_of(run, asked, amount, setting, self.path)
+            run = self.work.study(asked, "trials")
+            trial = trial_of(run, asked, amount, setting, self.work.path)
             if trial.verdict in ("met", NOT_TESTED):
                 trial = self._sustained(trial, run, asked)
         self.trials.append(trial)
-        self.callbacks.tried(trial)
+        if isinstance(self.work.callbacks, SearchCallbacks):
+            self.work.callbacks.tried(trial)
+        else:
+            self.work.say(trial.describe(plan.of))
         return trial
 
     def _asked(
@@ -270,9 +276,9 @@ class _Search:
         demand = amount / limit if limit else 0.0
         if not is_aside and demand <= 1:
             return None
-        if (run := self._run(short)).state != "complete":
+        if (run := self.work.study(short, "trials")).state != "complete":
             return None
-        trial = trial_of(run, short, amount, setting, self.path)
+        trial = trial_of(run, short, amount, setting, self.work.path)
         if trial.is_overloaded:
             return trial
         words = growing_backlog(run, short, calm=False)
@@ -300,12 +306,9 @@ class _Search:
             if (
                 last
                 or validate(to_plain(asked))[1]
-                or (run := self._run(asked)).state != "complete"
+                or (run := self.work.study(asked, "trials")).state != "complete"
             ):
                 return overruled(trial, NOT_TESTED, f"a trial of {length} is too short to tell")
-
-    def _run(self, asked: Scenario) -> Run:
-        return stored_or_run(asked, self.path / "trials", self.workers, self.callbacks.progress)
 
     def reliefs(self, bracket: Bracket) -> Iterator[Relieved]:
         """Double one resource after another, the busiest first, until the capacity limit moves."""

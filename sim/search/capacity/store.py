@@ -5,7 +5,7 @@
         scenario.yaml      the resolved scenario
         trials/<name>/...  one study for each trial
         trials.parquet, stations.parquet, forecasts.parquet, summary.json
-        DONE               written last
+        DONE               written after these
 
 The digest covers the scenario, the request and the source code. The same search therefore finds the
 same folder, and runs only the trials that are missing there.
@@ -13,7 +13,6 @@ same folder, and runs only the trials that are missing there.
 
 from __future__ import annotations
 
-import hashlib
 import json
 from collections.abc import Iterator
 from dataclasses import asdict, replace
@@ -25,14 +24,9 @@ import polars as pl
 from sim.analysis.utilisation import (
     ClassLoad,
 )
-from sim.record.folder.naming import folder_name
-from sim.record.folder.own_files import keep
 from sim.record.folder.runs import RunError
 from sim.record.folder.store import write_frame, write_json, write_text
-from sim.record.machine import source_digest
-from sim.scenario.loading.inputs import input_files
 from sim.scenario.loading.load import load_scenario
-from sim.scenario.model import Scenario
 from sim.search.capacity import resources
 from sim.search.capacity.answer import Capacity
 from sim.search.capacity.edge import Bracket
@@ -46,19 +40,9 @@ from sim.search.capacity.trials import (
 SCHEMA = "creto-sim-capacity/1"
 
 
-def search_folder(scenario: Scenario, plan: CapacityRequest, out: Path) -> Path:
-    """Create the folder of this search if it is new, and return it."""
-    asked = {"scenario": scenario.digest, "source": source_digest(), **asdict(plan)}
-    asked |= {
-        name: hashlib.sha256(text).hexdigest() for name, (_, text) in input_files(scenario).items()
-    }
-    digest = hashlib.sha256(json.dumps(asked, sort_keys=True).encode()).hexdigest()
-    path = out / folder_name(scenario.name) / f"capacity-{plan.of}-{digest[:8]}"
-    path.mkdir(parents=True, exist_ok=True)
-    write_json(path / "plan.json", {"schema": SCHEMA, **asked})
-    keep(path, input_files(scenario))
-    write_text(path / "scenario.yaml", scenario.to_yaml())
-    return path
+def write_request(path: Path, plan: CapacityRequest) -> None:
+    """Write what a search was asked into its folder."""
+    write_json(path / "plan.json", {"schema": SCHEMA, **asdict(plan)})
 
 
 def open_capacity(path: str | Path) -> Capacity:

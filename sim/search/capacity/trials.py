@@ -6,7 +6,7 @@ replicates.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
@@ -20,9 +20,7 @@ from sim.analysis.utilisation import (
     ClassLoad,
     never_idle,
 )
-from sim.record.folder.naming import folder_name
-from sim.record.folder.runs import Run, RunError, open_run
-from sim.record.machine import versions
+from sim.record.folder.runs import Run
 from sim.record.metrics.outcomes import Outcomes
 from sim.scenario.model import Scenario
 from sim.search.capacity import resources
@@ -32,15 +30,10 @@ from sim.search.capacity.trend import (
     growth,
 )
 from sim.settings.quantities import DURATION
-from sim.study.runner import StudyProgress, WorkerPool, resume_study, run_study
 
 MOST_MISSED = 2
 """A sentence names at most this many missed expectations of a trial. The tables have them all."""
 _OVERLOADED = "an overloaded machine"
-
-
-class SearchInterrupted(KeyboardInterrupt):
-    """The user stopped the search. Its folder keeps the trials that had finished."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -115,45 +108,6 @@ class Trial:
         doubled = f" with {self.setting} doubled" if self.setting else ""
         why = "" if self.held else f": {'; '.join(self.missed[:MOST_MISSED])}"
         return f"{resources.amount_text(of, self.amount)}{doubled}: {self.verdict}{why}"
-
-
-def found_before(folder: Path, asked: Scenario) -> Run | None:
-    """Return the stored results of this scenario from this version of the code, or None."""
-    for path in sorted(folder.glob("*/manifest.json")):
-        if path.parent.is_symlink():
-            continue
-        try:
-            run = open_run(path.parent)
-        except RunError:
-            continue
-        same = run.manifest["scenario"]["digest"] == asked.digest
-        if same and run.manifest["versions"] == versions() and run.state != "running":
-            return run
-    return None
-
-
-def stored_or_run(
-    asked: Scenario,
-    out: Path,
-    workers: WorkerPool,
-    progress: Callable[[StudyProgress], None] | None,
-) -> Run:
-    """Return the study of a scenario below `out`. It is run or resumed unless it is complete.
-
-    By default a single replicate runs in this process, which saves starting another.
-    """
-    if workers == WorkerPool() and asked.replicates == 1 and len(asked.points()) == 1:
-        workers = WorkerPool(count=0)
-    found = found_before(out / folder_name(asked.name), asked)
-    if found is not None and found.state == "complete":
-        return found
-    if found is not None:
-        outcome = resume_study(found.path, workers=workers, progress=progress)
-    else:
-        outcome = run_study(asked, out, workers=workers, progress=progress)
-    if outcome.state == "interrupted":
-        raise SearchInterrupted(str(out.parent))
-    return open_run(outcome.path)
 
 
 def predicted_limit(trial: Trial, scenario: Scenario) -> float | None:

@@ -19,7 +19,7 @@ from sim.engine.validators.client_work import TransactionCosts
 from sim.protocol.units import SECOND_NS
 from sim.scenario.hardware import hardware_of
 from sim.search.curve.knee import NEAR_KNEE, CurvePoint, knee_of
-from sim.search.curve.runs import Runs, Trace
+from sim.search.curve.runs import CurveRuns, Trace
 from sim.search.curve.testbeds import MESSAGE, Testbed, with_costs
 from sim.search.errors import Unworkable
 from sim.settings.spellings import hint
@@ -66,7 +66,7 @@ class CostSolver:
 
     names: Sequence[str]
     testbeds: Sequence[Testbed]
-    runs: Runs
+    runs: CurveRuns
     replicates: int
 
     def __post_init__(self) -> None:

@@ -3,31 +3,32 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import count
 from math import isnan, nan
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import polars as pl
 
-from sim.analysis.card import Card, Displayed, TextTable
+from sim.analysis.card import Card, TextTable
 from sim.analysis.diagnosis.limits import unlimited_link
 from sim.analysis.formatting import amount, join, rounded
 from sim.analysis.frames import csv_text
 from sim.plots.curve import Line, Mark, plot_curves
-from sim.plots.style import COLOURS, save_figure
+from sim.plots.style import COLOURS
 from sim.record.folder.store import write_text
 from sim.scenario.model import Scenario
+from sim.search.answer import FAILED, MET, Answer
 from sim.search.curve.knee import CurvePoint, is_knee_coarse, knee_of, saturated
 from sim.search.curve.measured import MeasuredCurve
-from sim.search.curve.runs import CurveProgress, Trace, digest_of, open_runs
+from sim.search.curve.runs import CurveRuns, Trace
 from sim.search.curve.samples import STATISTICS, WARM_UP_PARTS, Statistic, own_load, significant
 from sim.search.errors import Unworkable
+from sim.search.work import Work
 from sim.settings.fields import to_plain
 from sim.settings.table_files import folded
-from sim.study.runner import WorkerPool
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
@@ -114,9 +115,10 @@ def _unlimited(traces: Sequence[Trace]) -> list[str]:
 
 
 @dataclass(frozen=True, repr=False)
-class Curves(Displayed):
+class Curves(Answer):
     """Curves of latency against committed throughput, as `sim.curve` returns them."""
 
+    kind = "curve"
     points: dict[str, tuple[CurvePoint, ...]]
     """The points of each curve in order of load, by its label."""
     statistic: Statistic
@@ -139,8 +141,17 @@ class Curves(Displayed):
         """Whether any run broke an invariant."""
         return any(s.violated for each in self.points.values() for p in each for s in p.samples)
 
-    def frame(self) -> pl.DataFrame:
-        """Return one row for each simulated or measured point, as `curve.csv` has them.
+    @property
+    def exit_code(self) -> int:
+        """1 if a run broke an invariant, and otherwise 0."""
+        return FAILED if self.is_violated else MET
+
+    def values(self) -> dict[str, Any]:
+        """Return the `knees`, and the `statistic` of the latency that decides them."""
+        return {"knees": self.knees, "statistic": self.statistic}
+
+    def frames(self) -> dict[str, pl.DataFrame]:
+        """Return the frame `curve`, with one row for each simulated or measured point.
 
         The columns `low` and `high` hold the 95 % confidence interval of a simulated point, and the
         range of the runs of a measured one.
@@ -161,7 +172,7 @@ class Curves(Displayed):
                 times = (series.statistic, each.latency_ms, each.lowest_ms, each.highest_ms)
                 rows.append((*head, *times, *[None] * 3, each is series.knee, *[None] * 4))
         frame = pl.DataFrame(rows, _COLUMNS, orient="row").fill_nan(None)
-        return frame.with_columns(pl.col(pl.Float64).round(3))
+        return {"curve": frame.with_columns(pl.col(pl.Float64).round(3))}
 
     def plot(self, ax: Axes | None = None) -> Figure:
         """Draw the curves at the width of a paper's column, or into the Matplotlib axes `ax`."""
@@ -197,7 +208,7 @@ class Curves(Displayed):
                     took += f" ± {significant(latency.half_width, 1)}"
                 rates = significant(point.offered), significant(rate.estimate) + spread
                 use = f"{100 * point.busiest.utilisation:.0f} %"
-                rows.append((label * (point is points[0]), state, *rates, took, use))
+                rows.append((label if point is points[0] else "", state, *rates, took, use))
         latencies = f"{STATISTICS[self.statistic]} latency, ms"
         heads = ("curve", "", "offered/s", "committed/s", latencies, "busiest resource")
         return TextTable(heads, rows, labels=2)
@@ -231,7 +242,7 @@ def _knee_text(points: Sequence[CurvePoint]) -> str:
     return f"{text}; at most {most}." + (f" {limit[0].upper()}{limit[1:]}." if limit else "")
 
 
-def _paired(
+def paired(
     measured: Sequence[MeasuredCurve], curves: Mapping[str, Scenario]
 ) -> dict[MeasuredCurve, int]:
     """Return a colour index for each measured curve.
@@ -271,32 +282,20 @@ def _unrivalled(pairs: set[tuple[MeasuredCurve, int]]) -> dict[MeasuredCurve, in
     return {series: look for series, look in pairs if uses[series] == uses[look] == 1}
 
 
-def save(folder: Path, name: str, frame: pl.DataFrame, draw: Callable[[], Figure]) -> None:
-    """Write a table and its figure. The table is written even if Matplotlib is missing."""
-    folder.mkdir(exist_ok=True)
-    write_text(folder / f"{name}.csv", csv_text(frame))
-    save_figure(draw(), folder, name, pdf=True)
-
-
 def make_curves(
     curves: Mapping[str, Scenario],
-    measured: Sequence[MeasuredCurve],
-    *,
+    beside: dict[MeasuredCurve, int],
     points: int,
     statistic: Statistic,
     replicates: int | None,
-    out: Path,
-    pool: WorkerPool,
-    progress: CurveProgress,
+    work: Work,
 ) -> Curves:
     """Simulate each scenario from idle to past saturation, and write the table and the figure."""
-    beside = _paired(measured, curves)
     traces = []
     for label, each in curves.items():
         runs_each = replicates or (each.replicates if each.replicates > 1 else REPLICATES)
         traces.append(Trace(label, each, statistic, runs_each, [own_load(each)], points))
-    with open_runs(list(curves.values()), out, pool, progress) as (runs, parent):
-        runs.complete(traces)
+    CurveRuns(work, list(curves.values())).complete(traces)
     notes = [note for each in traces for note in cautions(each.label, each.scenario, each.points)]
     notes += [
         f"{each.label}: the points are far apart, so the knee is rough; raise `--points`."
@@ -304,15 +303,14 @@ def make_curves(
         if is_knee_coarse(each.points)
     ]
     notes += _unlimited(traces)
-    notes += dict.fromkeys(note for each in measured for note in each.notes)
+    notes += dict.fromkeys(note for each in beside for note in each.notes)
     notes += [
         f"{_name(each) or 'The table'} has the {STATISTICS[each.statistic]} latency, but the "
         f"curves have the {STATISTICS[statistic]}."
-        for each in measured
+        for each in beside
         if each.statistic != statistic
     ]
-    folder = parent / f"curve-{digest_of(sorted(runs.used), statistic, measured)[:8]}"
     traced = {each.label: tuple(each.points) for each in traces}
-    found = Curves(traced, statistic, folder, tuple(notes), beside)
-    save(folder, "curve", found.frame(), found.plot)
-    return found
+    found = Curves(traced, statistic, work.path, tuple(notes), beside)
+    write_text(table := work.path / "curve.csv", csv_text(found.frame()))
+    return work.finish(found, table, pdf=True)

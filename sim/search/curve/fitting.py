@@ -6,34 +6,35 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 from statistics import median
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import polars as pl
 
-from sim.analysis.card import Card, Displayed, TextTable
+from sim.analysis.card import Card, TextTable
 from sim.analysis.formatting import amount, plural
+from sim.analysis.frames import csv_text
 from sim.plots.curve import plot_curves
 from sim.record.folder.store import write_text
 from sim.scenario.loading.own import seen_from
 from sim.scenario.model import Scenario
-from sim.search.curve.costs import CostSolver, check_names
+from sim.search.answer import Answer
+from sim.search.curve.costs import CostSolver
 from sim.search.curve.curves import (
     REPLICATES,
     cautions,
     measured_line,
     milliseconds,
-    save,
     simulated_line,
 )
 from sim.search.curve.knee import CurvePoint, knee_of
 from sim.search.curve.measured import MeasuredCurve
-from sim.search.curve.runs import CurveProgress, digest_of, open_runs
+from sim.search.curve.runs import CurveRuns
 from sim.search.curve.samples import STATISTICS, own_load, significant
 from sim.search.curve.testbeds import TOLERANCE, Check, Crashed, Testbed, with_costs
 from sim.search.errors import Unworkable
+from sim.search.work import Work
 from sim.settings.document import written
 from sim.settings.fields import to_plain
-from sim.study.runner import WorkerPool
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
@@ -41,9 +42,10 @@ if TYPE_CHECKING:
 
 
 @dataclass(frozen=True, repr=False)
-class Fit(Displayed):
+class Fit(Answer):
     """Costs that were fitted to measured points, and their errors, as `sim.fit` returns them."""
 
+    kind = "fit"
     costs_ns: dict[str, int]
     """The fitted costs in nanoseconds, by name."""
     scenario: Scenario
@@ -64,8 +66,12 @@ class Fit(Displayed):
         """The checks of the values that the fit did not see."""
         return [each for each in self.checks if not each.seen]
 
-    def frame(self) -> pl.DataFrame:
-        """Return one row for each check, as `fit.csv` has them."""
+    def values(self) -> dict[str, Any]:
+        """Return the fitted costs."""
+        return {"costs_ns": self.costs_ns}
+
+    def frames(self) -> dict[str, pl.DataFrame]:
+        """Return the frame `fit`, with one row for each check."""
         rows = [
             {
                 "network": each.network,
@@ -80,9 +86,8 @@ class Fit(Displayed):
             }
             for each in self.checks
         ]
-        return pl.DataFrame(rows, infer_schema_length=None).with_columns(
-            pl.col(pl.Float64).round(1)
-        )
+        frame = pl.DataFrame(rows, infer_schema_length=None)
+        return {"fit": frame.with_columns(pl.col(pl.Float64).round(1))}
 
     def plot(self, ax: Axes | None = None) -> Figure:
         """Draw the simulated curves and the measured points, or draw them into the axes `ax`."""
@@ -115,7 +120,9 @@ class Fit(Displayed):
             )
             error = "" if each.error is None else f"{round(100 * each.error):+} %"
             marks = ("seen" if each.seen else ""), ("miss" if not each.within else "")
-            rows.append((each.network * (each.network != last), what, *values, error, *marks))
+            rows.append(
+                ("" if each.network == last else each.network, what, *values, error, *marks)
+            )
             last = each.network
         return TextTable(("network", "value", "measured", "simulated", "error", "", ""), rows, 2)
 
@@ -144,10 +151,13 @@ def _errors_text(checks: Sequence[Check]) -> str:
     return text
 
 
-def _divided(
+def divided(
     scenario: Scenario, measured: Sequence[MeasuredCurve], sizes: Sequence[int], crashed: Crashed
 ) -> tuple[list[Testbed], list[Testbed]]:
     """Return the curves to fit to, and those to predict. Raises Unworkable."""
+    if scenario.clients is None or scenario.sweep is not None:
+        raise Unworkable(f"{scenario.name}: a fit needs a scenario with `clients` and no `sweep`")
+    own_load(scenario)
     if len(systems := dict.fromkeys(each.system for each in measured)) > 1:
         raise Unworkable(
             f"the table has points of {', '.join(f'`{each}`' for each in systems)}; choose one "
@@ -197,49 +207,38 @@ def _capacity_cautions(curves: dict[MeasuredCurve, tuple[CurvePoint, ...]]) -> I
 
 def make_fit(
     scenario: Scenario,
-    measured: Sequence[MeasuredCurve],
-    *,
-    costs: Sequence[str],
-    sizes: Sequence[int],
-    crashed: Crashed,
+    seen: list[Testbed],
+    unseen: list[Testbed],
+    names: Sequence[str],
     replicates: int | None,
-    out: Path,
-    pool: WorkerPool,
-    progress: CurveProgress,
+    work: Work,
 ) -> Fit:
     """Fit the named costs, predict the other curves, and write the results. Raises Unworkable."""
-    names = list(dict.fromkeys(name.removeprefix("clients.costs.") for name in costs))
-    check_names(names)
-    if scenario.clients is None or scenario.sweep is not None:
-        raise Unworkable(f"{scenario.name}: a fit needs a scenario with `clients` and no `sweep`")
-    own_load(scenario)
-    seen, unseen = _divided(scenario, measured, sizes, crashed)
     count = replicates or scenario.replicates
-    scenarios = [each.scenario for each in seen + unseen]
-    with open_runs(scenarios, out, pool, progress) as (runs, parent):
-        found, traces = CostSolver(names, seen, runs, count).solve()
-        fitting = len(runs.used)
-        # The places of crashed validators among the leaders, and so the latency, vary by seed.
-        crashing = replicates or max(count, REPLICATES)
-        traces += [e.trace(found, crashing if e.series.crashed else count) for e in unseen]
-        runs.complete(traces[len(seen) :])
+    runs = CurveRuns(work, [each.scenario for each in seen + unseen])
+    found, traces = CostSolver(names, seen, runs, count).solve()
+    fitting = len(runs.asked)
+    # The places of crashed validators among the leaders, and so the latency, vary by seed.
+    crashing = replicates or max(count, REPLICATES)
+    traces += [e.trace(found, crashing if e.series.crashed else count) for e in unseen]
+    runs.complete(traces[len(seen) :])
     checks, curves = list[Check](), dict[MeasuredCurve, tuple[CurvePoint, ...]]()
     for at, (testbed, trace) in enumerate(zip(seen + unseen, traces, strict=True)):
         checks += testbed.checks(trace, seen=at < len(seen))
         points = (*curves.get(testbed.series, ()), *trace.points)
         curves[testbed.series] = tuple(sorted(points, key=lambda point: point.load))
     notes = [note for each in traces for note in cautions(each.label, each.scenario, each.points)]
-    notes += [note for each in measured for note in each.notes]
+    notes += [note for each in curves for note in each.notes]
     fit = Fit(
         found,
         with_costs(scenario, found),
         tuple(checks),
         curves,
-        (fitting, len(runs.used) - fitting),
-        parent / f"fit-{digest_of(sorted(runs.used), measured, found)[:8]}",
+        (fitting, len(runs.asked) - fitting),
+        work.path,
         (*dict.fromkeys(notes), *_cautions(found, checks), *_capacity_cautions(curves)),
     )
-    fit.path.mkdir(exist_ok=True)
-    write_text(fit.path / "fitted.yaml", written(seen_from(fit.path, to_plain(fit.scenario))))
-    save(fit.path, "fit", fit.frame(), fit.plot)
-    return fit
+    file, table = work.path / "fitted.yaml", work.path / "fit.csv"
+    write_text(file, written(seen_from(work.path, to_plain(fit.scenario))))
+    write_text(table, csv_text(fit.frame()))
+    return work.finish(fit, table, file, pdf=True)

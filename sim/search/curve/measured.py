@@ -108,7 +108,7 @@ def read_points(source: Any, where: Mapping[str, object] | None = None) -> list[
     `source` is a path, a data frame, or a dict with the keys of a table file. `where` keeps the
     rows whose cell in each named column has a value, or one of a list of values.
     """
-    table = read_table(_file_of(source), ROLES)
+    table = read_table(table_file(source), ROLES)
     kept = _kept(table, where or {})
     rates = {role: table.find(role) for role in ("offered", "committed")}
     if not any(rates.values()):
@@ -189,7 +189,8 @@ def _merged(points: Sequence[Measurement]) -> tuple[Measurement, ...]:
     )
 
 
-def _file_of(source: Any) -> TableFile:
+def table_file(source: Any) -> TableFile:
+    """Return the file that a path, a data frame or the keys of a table file stand for."""
     keys = dict(source) if isinstance(source, Mapping) else {"file": source}
     valid, findings = read_fields(TableFile, keys | {"file": "table"} if "file" in keys else keys)
     if findings:

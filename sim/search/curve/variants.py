@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from itertools import product
 from math import prod
 from typing import Any
@@ -19,13 +19,12 @@ MOST_CURVES = 3 * len(COLOURS)
 
 
 def labelled(
-    scenarios: Sequence[Scenario], vary: Mapping[str, Iterable[Any]]
+    scenarios: Sequence[Scenario], axes: Mapping[str, Sequence[Any]]
 ) -> dict[str, Scenario]:
     """Return the scenario of each curve by its label.
 
-    Each point of a sweep is a curve, with each combination of the values in `vary`.
+    Each point of a sweep is a curve, with each combination of the values in `axes`.
     """
-    axes = {key: [each] if isinstance(each, str) else list(each) for key, each in vary.items()}
     points = [(scenario.name, point) for scenario in scenarios for point in scenario.points()]
     if not 0 < (count := len(points) * prod(map(len, axes.values()))) <= MOST_CURVES:
         raise Unworkable(f"a figure holds 1 to {MOST_CURVES} curves, and these are {count}")

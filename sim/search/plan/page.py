@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Any
 
 from sim.analysis.card import TextTable
@@ -9,27 +10,26 @@ from sim.analysis.cost.bill import dollars
 from sim.analysis.formatting import time_text
 from sim.export.report.page import filled
 from sim.search.plan import tolerance
-from sim.search.plan.records import Option
-from sim.search.plan.result import Plan, scenario_file
-from sim.search.plan.wording import fleet_text, limits_of, money, rough
+from sim.search.plan.records import Option, scenario_name
+from sim.search.plan.wording import Wording, fleet_text, limits_of, money, rough
 
 _LIMITS = 6
 """The page shows this many resources, the busiest first."""
 
 
-def plan_page(plan: Plan) -> str:
+def plan_page(title: str, demands: Mapping[str, Wording], by_demand: TextTable) -> str:
     """Return the page of a plan as HTML."""
-    words, best = plan.wording(), plan.best
+    words, best = demands["expected"], demands["expected"].plan.best
     values: dict[str, Any] = {
-        "heading": plan.title,
+        "heading": title,
         "answer": words.answer(),
-        "tiles": _tiles(plan, best) if best else [],
+        "tiles": _tiles(words, best) if best else [],
         "options": words.options(),
-        "by_demand": plan.by_demand(),
+        "by_demand": by_demand,
         "design_agents": words.design_agents,
-        "duration": time_text(plan.scenario.duration_ns),
+        "duration": time_text(words.scenario.duration_ns),
         "cautions": words.cautions(),
-        "demands": [_details(plan, name) for name in plan.demands],
+        "demands": [_details(each) for each in demands.values()],
     }
     if best is not None:
         items = sorted(best.cost.items.items(), key=lambda item: -item[1])
@@ -41,12 +41,12 @@ def plan_page(plan: Plan) -> str:
     return filled("plan.html.j2", values)
 
 
-def _tiles(plan: Plan, best: Option) -> list[tuple[str, str, str]]:
-    request, each = plan.request, best.cost.per_million_transactions_usd
-    down, _ = tolerance.tolerated(plan.scenario, best.deployment.validators)
+def _tiles(words: Wording, best: Option) -> list[tuple[str, str, str]]:
+    request, each = words.request, best.cost.per_million_transactions_usd
+    down, _ = tolerance.tolerated(words.scenario, best.deployment.validators)
     survives = "no outage" if request.survive == "none" else f"a lost {request.survive}"
     live = f"stays live with {down} of {best.deployment.validators} validators down"
-    carried = f"tested with {plan.wording().design_agents:,} agents"
+    carried = f"tested with {words.design_agents:,} agents"
     return [
         (
             "per month",
@@ -63,16 +63,15 @@ def _tiles(plan: Plan, best: Option) -> list[tuple[str, str, str]]:
     ]
 
 
-def _details(plan: Plan, name: str) -> dict[str, Any]:
-    words = plan.wording(name)
+def _details(words: Wording) -> dict[str, Any]:
     return {
-        "name": name,
+        "name": words.plan.name,
         "agents": words.plan.agents,
         "answer": words.answer(),
         "facts": words.facts(),
         "options": words.options(),
         "by_region": words.by_region(),
-        "file": scenario_file(plan, name).name,
+        "file": scenario_name(words.plan.name),
         "changes": TextTable(("setting", "scenario", "plan"), words.plan.changes, 3),
         "turned_down": words.turned_down(),
     }

@@ -171,3 +171,8 @@ def next_cheaper(best: Option, options: Iterable[Option]) -> Option | None:
     cheaper = (each for each in options if each.reason and each.cost.usd < best.cost.usd)
     others = (each for each in cheaper if each.fleet != best.fleet)
     return max(others, key=lambda each: each.cost.usd, default=None)
+
+
+def scenario_name(demand: str) -> str:
+    """Return the name of the file with the scenario of a demand's best deployment."""
+    return "best.yaml" if demand == "expected" else f"best-{demand}.yaml"

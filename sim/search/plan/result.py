@@ -15,25 +15,31 @@ therefore finds the same folder, and runs only the tests that are missing there.
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import asdict, dataclass
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import polars as pl
 
-from sim.analysis.card import Card, Displayed, TextTable, title_of
+from sim.analysis.card import Card, TextTable, title_of
 from sim.analysis.cost.lines import ITEMS
 from sim.analysis.frames import csv_text
+from sim.plots.simple import bars
 from sim.record.folder.runs import RunError
 from sim.record.folder.store import write_json, write_text
 from sim.scenario.loading.load import load_scenario
 from sim.scenario.model import Scenario
+from sim.search.answer import FAILED, MET, Answer
 from sim.search.plan import tolerance
-from sim.search.plan.records import DemandPlan, Option, PlanRequest
+from sim.search.plan.page import plan_page
+from sim.search.plan.records import DemandPlan, Option, PlanRequest, scenario_name
 from sim.search.plan.search import scenarios_for
 from sim.search.plan.variants import deployed
 from sim.search.plan.wording import RANKS, Wording, binding, fleet_text, money
+
+if TYPE_CHECKING:
+    from matplotlib.figure import Figure
 
 SCHEMA = "creto-sim-plan/1"
 REQUEST, ANSWER = "request.json", "answer.json"
@@ -41,12 +47,13 @@ _TEXTS = ("demand", "rank", "machines", "test", "fails_because", "binds_first")
 
 
 @dataclass(frozen=True, slots=True, repr=False)
-class Plan(Displayed):
+class Plan(Answer):
     """The cheapest deployment for each demand. It prints as its answer.
 
     `demands` has the findings by name: `expected`, and `low` and `high` if they were asked for.
     """
 
+    kind = "plan"
     path: Path
     scenario: Scenario
     request: PlanRequest
@@ -61,6 +68,23 @@ class Plan(Displayed):
     def best(self) -> Option | None:
         """The best deployment for the expected demand, or None if there is none."""
         return self.demands["expected"].best
+
+    @property
+    def exit_code(self) -> int:
+        """1 if a demand has no deployment, and otherwise 0."""
+        return MET if all(each.best for each in self.demands.values()) else FAILED
+
+    def values(self) -> dict[str, Any]:
+        """Return the monthly cost of the best deployment for each demand, in US dollars."""
+        return {"usd_per_month": {k: e.best and e.best.cost.usd for k, e in self.demands.items()}}
+
+    def plot(self) -> Figure:
+        """Draw the monthly cost of the best deployment for the expected demand, by item."""
+        items = sorted(self.best.cost.items.items() if self.best else (), key=lambda e: -e[1])
+        return bars(self.title, "US dollars per month", {name: usd for name, usd in items if usd})
+
+    def _page(self, more: Sequence[TextTable] = ()) -> str:
+        return plan_page(self.title, {e: self.wording(e) for e in self.demands}, self.by_demand())
 
     def wording(self, demand: str = "expected") -> Wording:
         """Return the sentences and tables for one demand."""
@@ -93,15 +117,15 @@ class Plan(Displayed):
         heads = ("demand", "machines", "binds first", "agents", "validators", "per month")
         return TextTable(heads, rows, 3)
 
-    def frame(self) -> pl.DataFrame:
-        """Return one row for each deployment that was tested or ruled out, for each demand.
+    def frames(self) -> dict[str, pl.DataFrame]:
+        """Return the frame `plan`: each deployment that was tested or ruled out for each demand.
 
         `rank` is `best`, `second`, `third` or `failed`, and `test` is the last test that it had.
         The columns that begin with `usd` are monthly costs at the demand, without the headroom.
         """
         rows = [row for plan in self.demands.values() for row in self._rows(plan)]
         texts = {name: pl.String for name in _TEXTS if any(name in row for row in rows)}
-        return pl.DataFrame(rows, schema_overrides=texts, infer_schema_length=None)
+        return {"plan": pl.DataFrame(rows, schema_overrides=texts, infer_schema_length=None)}
 
     def _rows(self, plan: DemandPlan) -> Iterator[dict[str, Any]]:
         ranked = zip(RANKS, (plan.best, *plan.others), strict=False)
@@ -148,32 +172,29 @@ class Plan(Displayed):
     def card(self, demand: str = "expected") -> Card:
         """Return the summary that is printed, and displayed in a notebook."""
         words = self.wording(demand)
-        others = [name for name in self.demands if name != demand]
+        options = words.options() if words.plan.best else words.turned_down()
         return Card(
             title=self.title,
-            lines=[
-                ("answer", "\n".join(words.answer())),
-                *words.facts(),
-                *((f"{name} demand", self.answer(name)[0]) for name in others),
-            ],
-            table=words.options() if words.plan.best else words.turned_down(),
-            footer=" ".join(words.cautions()),
+            answer=" ".join(words.answer()),
+            lines=[*words.facts(), *(("note", each) for each in words.cautions())],
+            table=options,
+            more_tables=[self.by_demand()] if len(self.demands) > 1 else [],
         )
 
 
-def scenario_file(plan: Plan, demand: str) -> Path:
-    """Return the file with the scenario of a demand's best deployment."""
-    return plan.path / ("best.yaml" if demand == "expected" else f"best-{demand}.yaml")
-
-
-def write_plan(plan: Plan) -> None:
-    """Write the scenarios, the table and the answer of a finished plan."""
-    for name, found in plan.demands.items():
-        if found.best is not None:
-            write_text(scenario_file(plan, name), plan.best_scenario(name).to_yaml())
-    write_text(plan.path / "plan.csv", csv_text(plan.frame()))
+def write_plan(plan: Plan) -> list[Path]:
+    """Write the files of a finished plan, and return those that are meant for people."""
+    texts = {
+        scenario_name(name): plan.best_scenario(name).to_yaml()
+        for name, found in plan.demands.items()
+        if found.best is not None
+    }
+    texts["plan.csv"] = csv_text(plan.frame())
+    for name, text in texts.items():
+        write_text(plan.path / name, text)
     demands = [asdict(each) for each in plan.demands.values()]
     write_json(plan.path / ANSWER, {"schema": SCHEMA, "demands": demands})
+    return [plan.path / name for name in texts]
 
 
 def is_plan(path: str | Path) -> bool:

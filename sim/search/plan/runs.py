@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import shutil
-from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass, field, replace
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
 from functools import partial
-from pathlib import Path
 from typing import NamedTuple
 
 import polars as pl
@@ -16,7 +14,6 @@ from sim.analysis.results import results_of
 from sim.engine.machine_use import MachineAccount
 from sim.monitor.verdict import NOT_TESTED, judge
 from sim.protocol.units import SECOND_NS
-from sim.record.folder.naming import folder_name, point_latest
 from sim.record.folder.runs import Run, RunError
 from sim.record.metrics.asked import asked_metric
 from sim.record.metrics.outcomes import GROUPS, Outcomes, Tables
@@ -25,7 +22,6 @@ from sim.scenario.model import Point, Scenario
 from sim.scenario.sections.checks import Check, MetricCheck
 from sim.search.capacity.resources import checked
 from sim.search.capacity.trend import growth
-from sim.search.capacity.trials import found_before, stored_or_run
 from sim.search.plan.loads import (
     MachineWork,
     busiest,
@@ -44,7 +40,7 @@ from sim.search.plan.variants import (
     unreachable_share,
     with_losses,
 )
-from sim.study.runner import StudyProgress, WorkerPool
+from sim.search.work import Callbacks, Work
 
 UNSERVED = 0.01
 """The largest share of requests that may fail or be refused at a limit in a run's last quarter."""
@@ -53,16 +49,8 @@ SHOWN = (
     *("agent_recovery_time_ns", "agents_failed_over"),
 )
 """The metrics that are kept as evidence. For all of them, more is worse."""
-
-
-@dataclass(frozen=True, slots=True)
-class PlanCallbacks:
-    """Functions that a plan calls with its folder, before and after each test, and on progress."""
-
-    started: Callable[[Path], None] = field(default=lambda _: None)
-    trying: Callable[[str], None] = field(default=lambda _: None)
-    tried: Callable[[str], None] = field(default=lambda _: None)
-    progress: Callable[[StudyProgress], None] | None = None
+PlanCallbacks = Callbacks
+"""The earlier name of a form of the argument `progress`."""
 
 
 class TestedPoint(NamedTuple):
@@ -77,15 +65,13 @@ class TestedPoint(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Bench:
-    """Runs the tests of one plan below `path`.
+    """Runs the tests of one plan in the folder of its `work`.
 
     A test is not run again if it is stored there, or in another plan of the same scenario.
     """
 
-    path: Path
+    work: Work
     survive: Survive
-    workers: WorkerPool
-    callbacks: PlanCallbacks
 
     def test(
         self, scenario: Scenario, stage: Stage, label: str, places: Sequence[str] = ()
@@ -109,35 +95,17 @@ class Bench:
         ]
         failed = next((each.evidence for each in found if each.evidence.missed), None)
         why = failed and (failed.reason if len(places) > 1 else failed.missed[0])
-        self.callbacks.tried(f"{words}: {f'fails: {why}' if why else 'holds'}")
+        self.work.say(f"{words}: {f'fails: {why}' if why else 'holds'}")
         return found
 
     def run(self, scenario: Scenario, words: str) -> Run:
         """Return the complete study of a scenario. Raises RunError if a replicate cannot finish."""
-        self.callbacks.trying(words)
-        self._borrow(scenario)
-        run = stored_or_run(scenario, self.path / "runs", self.workers, self.callbacks.progress)
+        self.work.status(words)
+        run = self.work.study(scenario, "runs")
         if run.state != "complete":
             why = run.manifest.get("error", f"the run is {run.state}")
             raise RunError(f"{words}: {why}; repeat the command to continue the plan")
         return run
-
-    def _borrow(self, scenario: Scenario) -> None:
-        """Copy the complete study of a scenario from another plan, unless this plan has one."""
-        name = folder_name(scenario.name)
-        own = self.path / "runs" / name
-        if found_before(own, scenario) is not None:
-            return
-        for folder in sorted(self.path.parent.glob(f"plan-*/runs/{name}")):
-            found = found_before(folder, scenario)
-            if found and found.state == "complete" and not (own / found.path.name).exists():
-                # A copy that is interrupted must not look like a complete study.
-                partial_copy = self.path / "copying"
-                shutil.rmtree(partial_copy, ignore_errors=True)
-                shutil.copytree(found.path, partial_copy)
-                own.mkdir(exist_ok=True)
-                point_latest(partial_copy.rename(own / found.path.name))
-                return
 
     def _judged(
         self, run: Run, point: Point, blank: TestedLoad, settled: Sequence[Check], whole: Scenario
@@ -180,7 +148,7 @@ class Bench:
             limits=top,
             metrics=metrics,
             gateway_share=max(map(gateway_share, works)),
-            folder=run.path.relative_to(self.path).as_posix(),
+            folder=run.path.relative_to(self.work.path).as_posix(),
         )
         return TestedPoint(evidence, works[0], run, scale)
 

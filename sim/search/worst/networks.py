@@ -18,8 +18,8 @@ from sim.protocol.units import PPM
 from sim.scenario.model import Scenario, validate
 from sim.scenario.notes.exposure import genesis_stakes
 from sim.scenario.sybils import evenly, honest_stake, seats_taken
+from sim.search.errors import Unworkable
 from sim.search.worst.plans import CORRUPTS, EVERYBODY, VICTIM, Plan, Space
-from sim.search.worst.request import Unsearchable
 from sim.settings.errors import Finding
 from sim.settings.fields import is_settings, to_plain, yaml_key
 from sim.settings.quantities import SHARE
@@ -45,7 +45,7 @@ class CalmNetwork:
     def of(cls, plain: dict[str, Any]) -> CalmNetwork:
         calm, findings = validate({**plain, "duration": _LONGEST})
         if calm is None:
-            raise Unsearchable(f"the validators cannot run alone: {findings_text(findings)}")
+            raise Unworkable(f"the validators cannot run alone: {findings_text(findings)}")
         return cls(plain, calm)
 
     @property

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import TypeAlias
+
+from sim.search.errors import Problem
 
 GOALS: Mapping[str, str] = {
     "halt": "halt the chain",
@@ -25,21 +26,6 @@ TRIALS = 200
 SMALL = 12
 SEEDS = 3
 DHT_IDENTITIES = 256
-Problem: TypeAlias = str | tuple[str, str]
-
-
-class Unsearchable(ValueError):
-    """The search cannot be carried out as asked. The text says why, and what to do.
-
-    Each problem is a sentence, or the name of an argument and the words that follow it.
-    """
-
-    def __str__(self) -> str:
-        return self.text()
-
-    def text(self, prefix: str = "") -> str:
-        """Return all problems, with a prefix such as `--` before the names of arguments."""
-        return "; ".join(p if isinstance(p, str) else prefix + " ".join(p) for p in self.args)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

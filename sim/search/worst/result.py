@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -10,9 +11,10 @@ from typing import TYPE_CHECKING, Any
 
 import polars as pl
 
-from sim.analysis.card import Card, Displayed, TextTable
+from sim.analysis.card import Card, TextTable
 from sim.analysis.formatting import clock, plural, rounded, time_text
 from sim.protocol.units import PPM
+from sim.search.answer import FAILED, INCONCLUSIVE, MET, Answer
 from sim.search.text import flow
 from sim.search.worst.networks import IDENTITIES_PER_VALIDATOR
 from sim.search.worst.request import GOALS, POWERS, WorstRequest
@@ -127,12 +129,13 @@ class Attempt:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True, repr=False)
-class Worst(Displayed):
+class Worst(Answer):
     """The cheapest attack that a search found, or with a given stake the most damaging one.
 
     Its stake is an upper bound on the true price: a cheaper attack may exist.
     """
 
+    kind = "worst"
     title: str
     request: WorstRequest
     best: Attempt | None
@@ -147,8 +150,8 @@ class Worst(Displayed):
     scope: tuple[tuple[str, str], ...]
     """What the search covered and what it did not, as labelled sentences."""
     errors: tuple[str, ...]
-    is_complete: bool
-    """False if the time ran out. The same call then continues the search."""
+    shortfall: str
+    """If the time ran out, the sentences that say so."""
     path: Path
     scenario_file: Path | None
     """A scenario that repeats the best attack, if that reached the goal."""
@@ -157,6 +160,24 @@ class Worst(Displayed):
     def stake(self) -> Share | None:
         """The share of all stake, from 0 to 1, that reached the goal at full size, or None."""
         return Share(self.best.stake) if self.best is not None and self.best.reached else None
+
+    @property
+    def is_complete(self) -> bool:
+        """False if the time ran out. The same call, or `sim.resume`, then continues the search."""
+        return not self.shortfall
+
+    @property
+    def exit_code(self) -> int:
+        """1 if an attack reached the goal, 0 if none was found, and 3 if that is undecided."""
+        if self.stake is not None:
+            return FAILED
+        is_unconfirmed = self.best is None and self.candidate is not None
+        return INCONCLUSIVE if is_unconfirmed or self.errors or self.shortfall else MET
+
+    def values(self) -> dict[str, Any]:
+        """Return the goal, the stake that reached it, and the attack as a scenario states it."""
+        attack = self.best and self.best.adversaries
+        return {"goal": self.request.goal, "stake": self.stake, "adversaries": attack}
 
     def answer(self) -> str:
         """Return the result in a sentence or two."""
@@ -190,9 +211,12 @@ class Worst(Displayed):
 
     def frame(self, what: str = "curve") -> pl.DataFrame:
         """Return the damage over the stake (`curve`), or every attack that was `tried`."""
-        if what not in ("curve", "tried"):
-            raise ValueError(f"there is no frame {what!r}: choose curve or tried")
-        return pl.DataFrame([a.row() for a in (self.tried if what == "tried" else self._points())])
+        return Answer.frame(self, what)
+
+    def frames(self) -> dict[str, pl.DataFrame]:
+        """Return the frames `curve` and `tried`."""
+        attempts = {"curve": self._points(), "tried": self.tried}
+        return {name: pl.DataFrame([a.row() for a in each]) for name, each in attempts.items()}
 
     def _points(self) -> list[Attempt]:
         best = [self.best] if self.best is not None and self.best not in self.curve else []
@@ -225,13 +249,14 @@ class Worst(Displayed):
         ]
         warnings = [("error", text) for text in self.errors]
         if not self.is_complete:
-            warnings.append(("unfinished", "The time ran out. Repeat the search to continue it."))
+            warnings.append(("unfinished", self.shortfall))
+        repeat = shlex.join(["creto-sim", "run", str(self.scenario_file)])
         return Card(
             title=self.title,
             warnings=warnings,
             lines=[*lines, ("powers", "; ".join(powers)), *self.scope],
             table=_table(self._points()),
-            footer=f"scenario: {self.scenario_file}" if self.scenario_file else "",
+            footer=f"repeat the attack: {repeat}" if self.scenario_file else "",
         )
 
 
@@ -301,7 +326,7 @@ def scope_of(
     alone = [("without stake", _unstaked_text(unstaked))] if unstaked else []
     if any(each.reached for each in unstaked) and not strategy.tried:
         return (*alone, ("not tried", "attacks with stake"))
-    space, small, used = strategy.space, strategy.small, strategy.runs.used.values()
+    space, small, used = strategy.space, strategy.small, strategy.runs.used
     moves = Counter(t.plan[role] for t in strategy.tried for role in {"main", "second"} & {*t.plan})
     kinds = ", ".join(f"{kind} ({moves[kind]})" for kind in space.moves if moves[kind])
     blocks = epochs_followed(small) * small.epoch_blocks

@@ -1,81 +1,46 @@
-"""Run the jobs of a search on workers, and keep every outcome in a file.
-
-A search makes the same choices whenever it gets the same outcomes. It is therefore resumed by
-starting it again: the runs that are in the file take no time.
-"""
+"""Run attacks on the workers of a search, and keep every outcome in a file."""
 
 from __future__ import annotations
 
-import hashlib
-import json
-import time
 from collections.abc import Sequence
-from contextlib import suppress
-from dataclasses import asdict, replace
+from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
-from sim.search.worst.trial import AttackOutcome, Job, OutOfTime, run_job
-from sim.study.workers import Supervisor, WorkerSlot
+from sim.record.machine import versions
+from sim.scenario.loading.inputs import input_files
+from sim.scenario.model import Scenario
+from sim.search.journal import Journal
+from sim.search.work import Work, digest_of
+from sim.search.worst.trial import AttackOutcome, Job, run_job
+
+_MOST_WORKERS = 8
+"""The search never has more runs to give out at once."""
 
 
-def _work(task: _Task) -> AttackOutcome | None:
-    return run_job(task.job)
+class AttackRuns(Journal[Job, AttackOutcome]):
+    """The outcomes of attacks on a scenario, in a file that all its searches share."""
 
+    def __init__(self, work: Work, folder: Path, stem: str, scenario: Scenario) -> None:
+        contents = [content for _, content in input_files(scenario).values()]
+        super().__init__(
+            work,
+            folder / f"{stem}-runs-{digest_of(versions(), contents)[:8]}.jsonl",
+            run_job,
+            AttackOutcome,
+            on_error=lambda _, reason: AttackOutcome(error=reason),
+            slots=partial(work.slots, _MOST_WORKERS),
+        )
 
-class _Task:
-    """A job with the key under which its outcome is stored."""
-
-    def __init__(self, job: Job) -> None:
-        self.job = job
-        limits = (job.goal, job.blocks, job.victim, job.calm_ns)
-        self.key = hashlib.sha256(f"{job.scenario.digest}{limits}".encode()).hexdigest()[:24]
-
-
-class Runs:
-    """The outcomes of jobs: read from `file` if they are there, and else run and appended."""
-
-    def __init__(self, file: Path, slots: Sequence[WorkerSlot], deadline_s: float) -> None:
-        self._file, self._slots, self.deadline_s = file, slots, deadline_s
-        self._stored: dict[str, AttackOutcome] = {}
-        self.used: dict[str, AttackOutcome] = {}
+    @property
+    def used(self) -> list[AttackOutcome]:
         """The outcomes that this search has asked for."""
-        self._waiting: list[_Task] = []
-        for line in file.read_bytes().splitlines() if file.exists() else ():
-            # A process that was killed may have left half a line.
-            with suppress(ValueError, TypeError):
-                key, values = json.loads(line)
-                self._stored[key] = AttackOutcome(**values)
-
-    @property
-    def width(self) -> int:
-        """How many jobs can run at once."""
-        return len(self._slots)
-
-    @property
-    def known(self) -> int:
-        """How many outcomes are at hand."""
-        return len(self._stored)
+        return [self.results[key] for key in self.asked if key in self.results]
 
     def outcomes(self, jobs: Sequence[Job]) -> list[AttackOutcome]:
         """Return the outcome of each job. Raises OutOfTime if the deadline passes first."""
-        tasks = [_Task(replace(job, deadline_s=self.deadline_s)) for job in jobs]
-        self._waiting = list({t.key: t for t in tasks if t.key not in self._stored}.values())
-        if self._waiting and time.time() < self.deadline_s:
-            Supervisor(source=self, slots=self._slots, work=_work).run()
-        if any(task.key not in self._stored for task in tasks):
-            raise OutOfTime
-        self.used |= {task.key: self._stored[task.key] for task in tasks}
-        return [self._stored[task.key] for task in tasks]
-
-    def next(self) -> _Task | None:
-        return self._waiting.pop(0) if self._waiting else None
-
-    def done(self, task: _Task, result: AttackOutcome | None) -> None:
-        if result is not None:
-            self._stored[task.key] = result
-            with self._file.open("a", encoding="utf-8") as file:
-                file.write(f"\n{json.dumps([task.key, asdict(result)])}")
-
-    def failed(self, task: _Task, reason: str) -> None:
-        """Keep an error for this search only, so that the next one tries the job again."""
-        self._stored[task.key] = AttackOutcome(error=reason)
+        keys = [digest_of(j.scenario.digest, j.goal, j.blocks, j.victim, j.calm_ns) for j in jobs]
+        timed = (replace(job, deadline_s=self.deadline_s) for job in jobs)
+        self.ask(dict(zip(keys, timed, strict=True)))
+        self.finish()
+        return [self.results[key] for key in keys]

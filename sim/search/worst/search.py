@@ -2,55 +2,40 @@
 
 from __future__ import annotations
 
-import hashlib
 import os
 import re
 import time
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import Any
 
 from sim.analysis.card import title_of
 from sim.analysis.formatting import plural
-from sim.cgroups import cores
-from sim.record.folder.naming import folder_name
-from sim.record.folder.store import write_frame, write_text
-from sim.record.machine import versions
-from sim.scenario.loading.inputs import input_files
+from sim.record.folder.store import write_text
 from sim.scenario.loading.load import scenario_of
 from sim.scenario.loading.own import seen_from
 from sim.scenario.model import Scenario
+from sim.search.errors import OutOfTime, Problem
 from sim.search.text import scenario_text
-from sim.search.worst.networks import Attacked, full_network, left_out, small_network
+from sim.search.work import SearchProgress, Work, Workers, folder_for
+from sim.search.worst.networks import Attacked, CalmNetwork, full_network, left_out, small_network
 from sim.search.worst.plans import space_of
-from sim.search.worst.request import (
-    SEEDS,
-    SMALL,
-    TRIALS,
-    Problem,
-    Unsearchable,
-    WorstRequest,
-)
+from sim.search.worst.request import SEEDS, SMALL, TRIALS, WorstRequest
 from sim.search.worst.result import Attempt, Worst, scope_of
-from sim.search.worst.runs import Runs
+from sim.search.worst.runs import AttackRuns
 from sim.search.worst.screening import screen
 from sim.search.worst.strategy import Strategy, TestedAttack, epochs_followed, optimiser
-from sim.search.worst.trial import OutOfTime
 from sim.search.worst.unstaked import PowerSearch
 from sim.settings.quantities import DURATION, SHARE, QuantityError, Share
-from sim.study.workers import local_slots
 
 __all__ = ["Worst", "worst"]
 
-_MOST_WORKERS = 8
-"""The search never has more runs to give out at once."""
 _MOST_ERRORS = 3
 _DAY_NS = 86_400 * 10**9
 _EXPECTED = {
-    "stake": "a share with its unit, such as '10 %'",
-    "budget": "a time with its unit, such as '15 min'",
     "corruption": "a time of at most a day, such as 'corruption=2s'",
     "dht": "a number of identities from 1 to 1000000, such as 'dht=20'",
 }
@@ -68,8 +53,8 @@ def worst(
     seeds: int = SEEDS,
     small: int = SMALL,
     out: str | os.PathLike[str] = "results",
-    workers: int | None = None,
-    progress: bool | Callable[[str], None] = True,
+    workers: Workers = None,
+    progress: SearchProgress = True,
     status: Callable[[str], None] | None = None,
 ) -> Worst:
     """Find the least stake with which an attacker reaches a goal.
@@ -93,8 +78,8 @@ def worst(
         seeds: The number of seeds under which an attack must succeed.
         small: The number of validators of the small network.
         out: The folder below which the search is stored.
-        workers: The number of worker processes. The default is one per core, and 0 runs everything
-            in this process. The answer does not depend on it.
+        workers: The number of worker processes, or a `WorkerPool`. The default is one per core, and
+            0 runs everything in this process. The answer does not depend on it.
         progress: Whether to print a line for each finding, or a function that takes these lines.
         status: A function that is told how far the search is, such as "tried 16 of 200 attacks".
 
@@ -103,9 +88,9 @@ def worst(
         ModuleNotFoundError: The extra `search` is not installed.
     """
     loaded, problems = scenario_of(scenario), list[Problem]()
-    stake_ppm = None if stake is None else _parsed(SHARE.parse, "stake", stake, problems)
-    budget_s = (_parsed(DURATION.parse, "budget", budget, problems) or 0) / 1e9
-    granted = _granted([grant] if isinstance(grant, str) else grant, problems)
+    stake_ppm = _stake_ppm(stake, problems)
+    grant = [grant] if isinstance(grant, str) else list(grant)
+    granted = _granted(grant, problems)
     request = WorstRequest(
         goal=goal, stake_ppm=stake_ppm, seed=seed, trials=trials, seeds=seeds, small=small,
         **granted,
@@ -114,48 +99,34 @@ def worst(
     problems += request.problems(loaded.protocol.kind, has_dht=has_dht)
     if loaded.sweep is not None:
         problems.append("the search takes one design at a time: remove `sweep`")
-    if workers is not None and workers < 0:
-        problems.append(("workers", "must not be negative"))
-    if problems:
-        raise Unsearchable(*problems)
-    report = progress if callable(progress) else print if progress else lambda _: None
-    count = min(cores() if workers is None else workers, _MOST_WORKERS)
-    return _searched(
-        loaded, request, Path(out), budget_s, count, report, status or (lambda _: None)
-    )
+    with Work(workers, progress, budget, problems) as work:
+        work.callbacks = replace(work.callbacks, trying=status or work.callbacks.trying)
+        optimiser(seed)  # Report a missing extra before anything is written.
+        full = full_network(loaded)
+        networks = small_network(full, small), full
+        work.begin(
+            "worst", folder_for(out, loaded, f"worst-{goal}", request), loaded, goal=goal,
+            stake=stake, grant=grant, trials=trials, seed=seed, seeds=seeds, small=small,
+        )  # fmt: skip
+        return _searched(loaded, request, networks, work)
 
 
 def _searched(
-    loaded: Scenario,
-    request: WorstRequest,
-    out: Path,
-    budget_s: float,
-    workers: int,
-    report: Callable[[str], None],
-    status: Callable[[str], None],
+    loaded: Scenario, request: WorstRequest, networks: tuple[CalmNetwork, CalmNetwork], work: Work
 ) -> Worst:
-    optimiser(request.seed)  # Report a missing extra before anything is written.
-    full = full_network(loaded)
-    networks = small_network(full, request.small), full
-    space = space_of(loaded, request, epochs_followed(full))
-    parent = out / folder_name(loaded.name)
-    folder = parent / f"worst-{request.goal}-{_digest(loaded.digest, request)}"
-    folder.mkdir(parents=True, exist_ok=True)
-    stored = parent / f"worst-runs-{_digest(versions(), input_files(loaded))}.jsonl"
-
     def say(tested: TestedAttack) -> None:
-        report(Attempt.of(tested, strategy).describe())
+        work.say(Attempt.of(tested, strategy).describe())
 
-    with local_slots(workers) as slots:
-        runs = Runs(stored, slots, 0.0)
-        if runs.known:
-            report(f"reusing {plural(runs.known, 'run')} of earlier searches, from {stored}")
-        strategy = Strategy(request, space, networks, runs, say, status)
-        powers = PowerSearch(
-            loaded, strategy, lambda each: report(Attempt.unstaked(each).describe())
+    runs = AttackRuns(work, work.path.parent, "worst", loaded)
+    if runs.results:
+        work.say(
+            f"reusing {plural(len(runs.results), 'run')} of earlier searches, from {runs.file}"
         )
-        is_complete = _within(budget_s, strategy, powers)
-    return _stored(loaded, strategy, powers, folder, is_complete=is_complete)
+    space = space_of(loaded, request, epochs_followed(networks[1]))
+    strategy = Strategy(request, space, networks, runs, say, work.status)
+    powers = PowerSearch(loaded, strategy, lambda each: work.say(Attempt.unstaked(each).describe()))
+    is_complete = _within(work.budget_s, strategy, powers)
+    return _stored(loaded, strategy, powers, work, is_complete=is_complete)
 
 
 def _granted(grants: Sequence[str], problems: list[Problem]) -> dict[str, Any]:
@@ -177,18 +148,12 @@ def _granted(grants: Sequence[str], problems: list[Problem]) -> dict[str, Any]:
     return {"powers": tuple(sorted(names)), **amounts}
 
 
-def _parsed(
-    parse: Callable[[object], int], name: str, text: object, problems: list[Problem]
-) -> int | None:
+def _stake_ppm(stake: str | Share | None, problems: list[Problem]) -> int | None:
     try:
-        return parse(text)
+        return None if stake is None else SHARE.parse(stake)
     except QuantityError:
-        problems.append((name, f"{text}: expected {_EXPECTED[name]}"))
+        problems.append(("stake", f"{stake}: expected a share with its unit, such as '10 %'"))
         return None
-
-
-def _digest(*parts: object) -> str:
-    return hashlib.sha256(repr(parts).encode()).hexdigest()[:8]
 
 
 def _within(budget_s: float, strategy: Strategy, powers: PowerSearch) -> bool:
@@ -215,14 +180,14 @@ def _within(budget_s: float, strategy: Strategy, powers: PowerSearch) -> bool:
 
 
 def _stored(
-    scenario: Scenario, strategy: Strategy, powers: PowerSearch, folder: Path, *, is_complete: bool
+    scenario: Scenario, strategy: Strategy, powers: PowerSearch, work: Work, *, is_complete: bool
 ) -> Worst:
     """Return the answer of a search, and write its files."""
 
     def attempts(tests: Sequence[TestedAttack | None]) -> tuple[Attempt, ...]:
         return tuple(Attempt.of(each, strategy) for each in tests if each and each.outcomes)
 
-    best, file = strategy.confirmed, folder / "attack.yaml"
+    best, folder, file = strategy.confirmed, work.path, work.path / "attack.yaml"
     answer, curve = next(iter(attempts([best])), None), attempts(strategy.curve)
     unstaked = tuple(map(Attempt.unstaked, powers.tried))
     file.unlink(missing_ok=True)
@@ -236,7 +201,7 @@ def _stored(
         attacked = best.network.attacked(strategy.space, best.plan, best.stake_ppm, seed)
         assert attacked is not None
         write_text(file, _repeating(answer, attacked, strategy, folder))
-    errors = dict.fromkeys(each.error for each in strategy.runs.used.values() if each.error)
+    errors = dict.fromkeys(each.error for each in strategy.runs.used if each.error)
     found = Worst(
         title=title_of(scenario),
         request=strategy.request,
@@ -247,14 +212,12 @@ def _stored(
         tried=(*unstaked, *attempts(strategy.tried)),
         scope=scope_of(strategy, unstaked, left_out(scenario)),
         errors=tuple(f"some runs failed: {text}" for text in errors)[:_MOST_ERRORS],
-        is_complete=is_complete,
+        shortfall="" if is_complete else work.shortfall(),
         path=folder,
         scenario_file=file if file.exists() else None,
     )
     write_text(folder / "answer.txt", f"{found!r}\n")
-    for name in ("curve", "tried"):
-        write_frame(folder / f"{name}.parquet", found.frame(name))
-    return found
+    return work.finish(found, figure="damage", is_complete=is_complete)
 
 
 def _repeating(best: Attempt, attacked: Attacked, strategy: Strategy, folder: Path) -> str:

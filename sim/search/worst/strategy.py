@@ -19,7 +19,7 @@ from sim.protocol.units import PPM
 from sim.search.worst.networks import Attacked, CalmNetwork
 from sim.search.worst.plans import Plan, Space, simpler
 from sim.search.worst.request import WorstRequest
-from sim.search.worst.runs import Runs
+from sim.search.worst.runs import AttackRuns
 from sim.search.worst.trial import AttackOutcome, Job
 
 STAKES_PPM = tuple(sorted({int(float(f"{500_000 / 1.02**rung:.3g}")) for rung in range(315)}))
@@ -89,7 +89,7 @@ class Strategy:
         request: WorstRequest,
         space: Space,
         networks: tuple[CalmNetwork, CalmNetwork],
-        runs: Runs,
+        runs: AttackRuns,
         say: Callable[[TestedAttack], None],
         status: Callable[[str], None],
     ) -> None:
@@ -142,7 +142,7 @@ class Strategy:
         seeds = self.seeds(network)
         while len(found) < len(seeds) and (every or all(each.reached for each in found)):
             # Most attacks fail under the first seed, so it runs alone.
-            some = seeds[len(found) :][: self.runs.width if found or every else 1]
+            some = seeds[len(found) :][: len(self.runs.slots()) if found or every else 1]
             jobs = [self._job(network, plan, stake_ppm, seed) for seed in some]
             if None in jobs:
                 return TestedAttack(plan, network, stake_ppm, ())

@@ -23,6 +23,7 @@ from sim.record.tables.recorder import NullRecorder
 from sim.scenario.model import Scenario
 from sim.scenario.notes.exposure import genesis_stakes
 from sim.scenario.sections.chain import OperationSettings
+from sim.search.errors import OutOfTime
 from sim.settings.quantities import DURATION, SHARE
 
 PATIENCE = 20
@@ -35,10 +36,6 @@ FOUND_PPM = 250_000
 """An agent is hidden if at most this share of the lookups for it succeed."""
 _NEARLY = 0.95
 """The most damage that an attack can do without reaching its goal, unless that is `slow`."""
-
-
-class OutOfTime(Exception):
-    """The search has used up its time."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -11,8 +11,8 @@ from dataclasses import dataclass
 from typing import Any
 
 from sim.scenario.model import Scenario, validate
+from sim.search.errors import Unworkable
 from sim.search.worst.networks import Attacked, CalmNetwork, findings_text, stated
-from sim.search.worst.request import Unsearchable
 from sim.search.worst.strategy import Strategy
 from sim.search.worst.trial import AttackOutcome, Job
 
@@ -132,7 +132,7 @@ class PowerSearch:
             if scenario is None and identities > 1:
                 return None
             if scenario is None:
-                raise Unsearchable(f"the DHT cannot run alone: {findings_text(findings)}")
+                raise Unworkable(f"the DHT cannot run alone: {findings_text(findings)}")
             job = Job(scenario=scenario, goal="hide", blocks=0, epoch_blocks=0)
             runs.append((Attacked({**plain, "seed": seed}, scenario, 0), job))
         found = self._run(runs, identities)

@@ -11,7 +11,7 @@ from sim.search.worst.networks import CalmNetwork
 from sim.search.worst.plans import VICTIM
 from sim.search.worst.prices.arithmetic import Market
 from sim.search.worst.prices.attacks import Goal, KnownAttack
-from sim.search.worst.runs import Runs
+from sim.search.worst.runs import AttackRuns
 from sim.search.worst.strategy import STAKES_PPM, epochs_followed
 from sim.search.worst.trial import AttackOutcome, Job
 
@@ -65,7 +65,7 @@ class Bisection:
 
     network: CalmNetwork
     goal: Goal
-    runs: Runs
+    runs: AttackRuns
     seeds: int
     is_open: bool = True
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import hashlib
 import os
 from collections.abc import Mapping, Sequence
 from pathlib import Path
@@ -11,18 +10,16 @@ from typing import Any
 import polars as pl
 
 from sim.record.folder.naming import folder_name
-from sim.record.machine import versions
-from sim.scenario.loading.inputs import input_files
 from sim.scenario.loading.load import scenario_of
 from sim.scenario.model import Scenario
+from sim.search.work import SearchProgress, Work, Workers
 from sim.search.worst.networks import CalmNetwork, full_network, small_network
 from sim.search.worst.prices.arithmetic import Market
 from sim.search.worst.prices.attacks import GOALS, Goal
 from sim.search.worst.prices.bisection import Bisection
 from sim.search.worst.request import SMALL
-from sim.search.worst.runs import Runs
+from sim.search.worst.runs import AttackRuns
 from sim.settings.quantities import Share
-from sim.study.workers import local_slots
 
 MIN_SIGNED = "50 %"
 """The rule for downtime under which the goal `frame` is priced if the scenario has none."""
@@ -48,11 +45,13 @@ def price_attacks(
     seeds: int = 2,
     open_registration: bool = True,
     out: str | os.PathLike[str] = "results",
+    workers: Workers = 0,
+    progress: SearchProgress = False,
 ) -> pl.DataFrame:
     """Return the least stake with which a known attack reaches each goal.
 
     This takes seconds per goal, and suits comparisons of designs. Unlike `sim.worst`, it looks for
-    no new attacks and confirms nothing at full size. Each price is an upper bound. Runs are stored,
+    no new attacks and confirms nothing at full size. Each price is an upper bound. AttackRuns are stored,
     so the same call continues where it was stopped.
 
     Args:
@@ -64,6 +63,8 @@ def price_attacks(
         seeds: The number of seeds under which an attack must succeed.
         open_registration: With False, the attacker cannot register and buys the smallest members.
         out: The folder below which the runs are stored.
+        workers: A number of worker processes, or a `WorkerPool`. One attack runs at a time.
+        progress: Whether to print a line for each goal, or a function that takes these lines.
 
     Returns:
         One row per goal, with shares as fractions of 1. `stake` is the price, or null if every
@@ -85,24 +86,16 @@ def price_attacks(
         problems.append("small must be at least 4, and seeds at least 1")
     if loaded.sweep is not None or loaded.protocol.kind != "creto":
         problems.append("give a scenario of the main protocol without a `sweep`")
-    if problems:
-        raise ValueError("; ".join(problems))
-    full, rows = full_network(loaded), []
-    with local_slots(0) as slots:
-        runs = Runs(_store(loaded, Path(out)), slots, float("inf"))
+    with Work(workers, progress, None, problems) as work:
+        full, rows, folder = full_network(loaded), [], Path(out, folder_name(loaded.name))
+        folder.mkdir(parents=True, exist_ok=True)
+        runs = AttackRuns(work, folder, "price", loaded)
         for name in names:
             network = small_network(_for_goal(full, GOALS[name]), small)
             bisection = Bisection(network, GOALS[name], runs, seeds, open_registration)
             rows.append({"goal": name, **_row(bisection, Market(full.calm, open_registration))})
+            work.say(f"{name}: {rows[-1].get('stake_text', 'no known attack succeeds')}")
     return pl.DataFrame(rows, schema=_SCHEMA)
-
-
-def _store(scenario: Scenario, out: Path) -> Path:
-    """Return the file of the runs, which holds only for this program and these input files."""
-    digest = hashlib.sha256(repr((versions(), input_files(scenario))).encode()).hexdigest()[:8]
-    folder = out / folder_name(scenario.name)
-    folder.mkdir(parents=True, exist_ok=True)
-    return folder / f"price-runs-{digest}.jsonl"
 
 
 def _for_goal(network: CalmNetwork, goal: Goal) -> CalmNetwork:

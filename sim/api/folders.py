@@ -1,0 +1,120 @@
+"""Open, report and resume the folder of any run, study, search or experiment."""
+
+from __future__ import annotations
+
+import inspect
+import os
+import sys
+from pathlib import Path
+from typing import Any
+
+from sim.analysis.frames import csv_text
+from sim.api.results import Result, open_run
+from sim.api.running import resume_study
+from sim.plots.style import save_figure
+from sim.record.folder.runs import Run, RunError
+from sim.record.folder.store import write_text
+from sim.search.answer import Answer
+from sim.search.capacity.store import is_capacity, open_capacity
+from sim.search.plan.result import is_plan, open_plan
+from sim.search.request import read_request
+from sim.search.stored import StoredAnswer, open_stored, read_search
+from sim.search.work import RESUMED, SearchProgress, Workers
+
+_RESUMABLE = {
+    **{kind: kind for kind in ("capacity", "curve", "fit", "plan", "worst")},
+    **{kind: kind for kind in ("fuzz", "explore", "flaws", "phase", "baselines", "dht")},
+    **{kind: kind for kind in ("recovery", "resilience", "targets", "published")},
+    "live": "run_live",
+}
+"""For each kind of search, its function in `sim`. A stored request can call no other."""
+
+
+def open(path: Answer | Run | str | os.PathLike[str]) -> Answer:
+    """Open the folder of any run, study, search or experiment, without executing any of its code.
+
+    A run or study opens as a `Result`, a finished capacity search as a `Capacity`, a finished plan
+    as a `Plan`, and everything else as a `StoredAnswer`.
+
+    Args:
+        path: The folder that a command printed, or the `path` of an answer.
+
+    Raises:
+        RunError: The folder holds no result, or one of its files is damaged.
+    """
+    if not isinstance(path, str | os.PathLike):
+        return path if isinstance(path, Answer) else open_run(path)
+    folder = Path(path).expanduser()
+    if (stored := read_search(folder)) is None or stored["state"] == "complete":
+        if is_plan(folder):
+            return open_plan(folder)
+        if is_capacity(folder):
+            return open_capacity(folder)
+    return open_stored(folder) or open_run(folder)
+
+
+def resume(
+    path: Answer | Run | str | os.PathLike[str],
+    *,
+    budget: str | None = None,
+    workers: Workers = None,
+    progress: SearchProgress = True,
+) -> Answer:
+    """Continue any run, study, search or experiment, and return its answer.
+
+    One that is complete is returned as it is. Resuming executes the Python files and checkpoints in
+    the folder, so resume only folders that you trust.
+
+    Args:
+        path: The folder that a command printed, or an answer.
+        budget: The further wall-clock time for a search, such as "10 min". The default is the
+            budget that it had.
+        workers: The number of worker processes, or a `WorkerPool`.
+        progress: Whether to show the progress, or a function that takes the lines of a search.
+
+    Raises:
+        RunError: The folder holds no result, is damaged, or cannot be resumed by this version.
+    """
+    found = open(path.path if isinstance(path, Answer) and path.path else path)
+    if isinstance(found, Result) and found.state != "complete":
+        return resume_study(found, workers=workers, progress=None if progress else False)
+    if not isinstance(found, StoredAnswer) or found.is_complete:
+        return found
+    if (stored := read_search(found.path)) is None or found.kind not in _RESUMABLE:
+        raise RunError(f"{found.path}: this search cannot be resumed; repeat its command")
+    function = getattr(sys.modules["sim"], _RESUMABLE[found.kind])
+    scenarios, named = read_request(found.path, stored["request"])
+    more: dict[str, Any] = {"budget": budget or stored.get("budget"), "workers": workers}
+    more |= {"progress": progress, "out": found.path.parent}
+    accepted = inspect.signature(function).parameters
+    named |= {key: value for key, value in more.items() if key in accepted and value is not None}
+    token = RESUMED.set(found.path)
+    try:
+        answer: Answer = function(*scenarios, **named)
+    finally:
+        RESUMED.reset(token)
+    return answer
+
+
+def report(
+    result: Answer | Run | str | os.PathLike[str], file: str | os.PathLike[str] | None = None
+) -> Path:
+    """Write the HTML report of any run, study, search or experiment, and return its path.
+
+    Args:
+        result: An answer, or its folder.
+        file: The file to write. By default it is `report.html` in the result's folder.
+
+    Raises:
+        RunError: If the folder holds no result.
+    """
+    return open(result).report(file)
+
+
+def save_figures(result: Answer | str | os.PathLike[str], folder: Path) -> list[Path]:
+    """Write each figure of a result as SVG, PNG and PDF, with its data as CSV; return the files."""
+    if isinstance(found := open(result), Result):
+        return found.save_plots(folder)
+    folder.mkdir(parents=True, exist_ok=True)
+    write_text(data := folder / f"{found.kind}.csv", csv_text(found.frame()))
+    return [*save_figure(found.plot(), folder, found.kind, pdf=True), data]

@@ -1,0 +1,103 @@
+"""The tables of a capacity search: utilisations, extrapolations and trials."""
+
+from __future__ import annotations
+
+from sim.analysis.card import TextTable
+from sim.analysis.formatting import amount, percent
+from sim.search.capacity.resources import amount_text
+from sim.search.capacity.result import Forecast, SearchResult
+
+SIMULATOR = {
+    "memory_bytes": "simulator memory",
+    "cpu_s_per_simulated_s": "simulator CPU-s per simulated s",
+}
+"""The forecasts that are about the simulator's own cost, and not about the network."""
+_RESOURCES = 9
+"""The table shows this many resources, the busiest first."""
+_TIMES = 10
+"""From this multiple of the capacity on, a utilisation is printed as a factor."""
+_FURTHEST = 1_000
+"""No forecast is printed for a population of more than this many times the largest trial."""
+
+
+def utilisation_table(found: SearchResult) -> TextTable:
+    """Return the sustained utilisation of each resource at a few amounts around the capacity."""
+    of, edge = found.plan.of, found.bracket
+    plain = sorted((t for t in found.trials if not t.setting), key=lambda t: t.amount)
+    shown = [t for t in plain if t.amount in (found.own, edge.held, edge.failed)]
+    below = [t for t in plain if t not in shown and t.held]
+    shown = sorted([*below[:1], *shown], key=lambda t: t.amount)
+    marks = {edge.held: " holds", edge.failed: " fails"}
+    heads = [
+        amount_text(of, t.amount).removesuffix(f" {of}") + marks.get(t.amount, "") for t in shown
+    ]
+    used = [{e.name: f"{e.sustained_ppm / 1e4:.1f} %" for e in trial.loads} for trial in shown]
+    rows = [
+        (
+            load.resource,
+            f"{load.node} {load.region}" if load.node >= 0 else "-",
+            *(each.get(load.name, "-") for each in used),
+        )
+        for load in (found.at_limit.loads[:_RESOURCES] if found.at_limit else ())
+    ]
+    return TextTable(("busiest of each resource", "validator", *heads), rows, 2)
+
+
+def forecast_table(found: SearchResult) -> TextTable | None:
+    """Return figures for larger populations, extrapolated from the trials below the capacity."""
+    forecasts = found.forecasts
+    if not forecasts or (first := forecasts[0]).agents > _FURTHEST * first.run_up_to:
+        return None
+    words = SIMULATOR | {load.name: load.resource for trial in found.trials for load in trial.loads}
+    rising = [each for each in forecasts if each.line.rises()]
+    rows = [
+        (words[name], *(_forecast(each) for each in rising if each.figure == name))
+        for name in dict.fromkeys(each.figure for each in rising)
+    ]
+    note = (
+        f"These values extend a straight line through {first.line.n} runs of up to "
+        f"{first.run_up_to:,} agents, with its {percent(first.value.confidence)} prediction "
+        "interval. A resource above 100 % has to grow by that factor. Effects that are not linear "
+        "are not included."
+    )
+    if found.plan.of == "load":
+        note += " More load is counted as more agents who send at the scenario's rates."
+    if flat := dict.fromkeys(words[each.figure] for each in forecasts if not each.line.rises()):
+        note += f" These do not clearly rise: {'; '.join(flat)}."
+    heads = dict.fromkeys(f"{each.agents // 10**6} M agents" for each in forecasts)
+    return TextTable(("extrapolated", *heads), rows, 1, [note])
+
+
+def _forecast(each: Forecast) -> str:
+    value, half = each.value.estimate, each.value.half_width
+    if each.figure == "memory_bytes":
+        return f"{amount(value, 'bytes', 3)} ± {amount(half, 'bytes', 2)}"
+    if each.figure in SIMULATOR:
+        return f"{_plain(value)} ± {_plain(half)}"
+    if value >= _TIMES:
+        return f"{_plain(value)} times ± {_plain(half)}"
+    return f"{_plain(value * 100)} % ± {_plain(half * 100)}"
+
+
+def _plain(value: float) -> str:
+    return f"{value:,.0f}" if abs(value) >= 10 else f"{value:.2g}"
+
+
+def trial_table(found: SearchResult) -> TextTable:
+    """Return the verdict of each trial, in order of the amount."""
+    rows = [
+        (
+            amount_text(found.plan.of, trial.amount),
+            trial.setting,
+            trial.verdict,
+            trial.loads[0].description if trial.loads else "",
+            "; ".join(trial.missed),
+        )
+        for trial in sorted(found.trials, key=lambda trial: (trial.setting, trial.amount))
+    ]
+    heads = (found.plan.of, "doubled setting", "verdict", "busiest resource", "why it failed")
+    note = (
+        "A trial holds if all its runs meet the scenario's expectations and no backlog grows. The "
+        "capacity lies between the hardest trial that held and the easiest one that failed."
+    )
+    return TextTable(heads, rows, len(heads), [note], "trials")

@@ -7,6 +7,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
+from sim.analysis.card import title_of
 from sim.analysis.cost.prices import price_table
 from sim.record.machine import source_digest
 from sim.scenario.loading.load import scenario_of
@@ -84,4 +85,4 @@ def plan(
         file = Path(prices) if isinstance(prices, str | os.PathLike) else None
         work.begin("plan", folder, loaded, agents=agents, low=low, high=high, prices=file, **asked)
         return make_plan(loaded, request, table, work)
-    return work.unanswered(f"Deployment plan: {loaded.title}")
+    return work.unanswered(f"Deployment plan: {title_of(loaded)}")

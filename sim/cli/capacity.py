@@ -54,12 +54,12 @@ def capacity(
 ) -> int:
     """Find the highest load that a scenario sustains, and the resource that limits it.
 
-    The capacity is the point at which the scenario stops meeting its expectations or a backlog starts
-    to grow. A first run predicts it, and further runs on both sides confirm it. At k times the
-    load, the expected counts of traffic are also multiplied by k.
+    The capacity is the point at which the scenario stops meeting its expectations or a backlog
+    starts to grow. A first run predicts it, and further runs on both sides confirm it. At k times
+    the load, the expected counts of traffic are also multiplied by k.
 
-    A bottleneck is confirmed only if doubling that resource moves the capacity. Up to three resources
-    are tried, the busiest first.
+    A bottleneck is confirmed only if doubling that resource moves the capacity. Up to three
+    resources are tried, the busiest first.
 
     Repeat the command to continue an interrupted search. It exits with 0 if the unchanged scenario
     is within its capacity.

@@ -47,6 +47,7 @@ RESUMED: ContextVar[Path | None] = ContextVar("RESUMED", default=None)
 """The folder of the search that is being resumed, which may have been moved or renamed."""
 _SAVING_S = 10.0
 """The time after its budget that a study gets to save its checkpoints."""
+_SO_FAR = "so_far.parquet"
 _Found = TypeVar("_Found", bound=Answer)
 
 
@@ -178,6 +179,7 @@ class Work(ExitStack):
         self.path = RESUMED.get() or folder
         RESUMED.set(None)
         self.path.mkdir(parents=True, exist_ok=True)
+        (self.path / _SO_FAR).unlink(missing_ok=True)
         request = write_request(self.path, scenarios, arguments)
         self._stored: dict[str, Any] = {"format": stored.FORMAT, "kind": kind, "request": request}
         self._stored |= {"budget": self._budget, "versions": versions()}
@@ -278,7 +280,7 @@ class Work(ExitStack):
         table = TextTable(["tried so far"], [[line] for line in self._findings])
         card = Card(title=title, warnings=[("unfinished", self.shortfall())], table=table)
         write_frame(
-            file := self.path / "tried.parquet",
+            file := self.path / _SO_FAR,
             pl.DataFrame(table.rows, {"tried": pl.String}, orient="row"),
         )
         kind = str(self._stored["kind"])

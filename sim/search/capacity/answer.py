@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 import polars as pl
 
-from sim.analysis.card import Card, TextTable
+from sim.analysis.card import Card, TextTable, title_of
 from sim.analysis.diagnosis.limits import lane_remark, unlimited_link
 from sim.analysis.formatting import amount, in_words, plural, time_text
 from sim.search.answer import FAILED, INCONCLUSIVE, MET, Answer
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from matplotlib.figure import Figure
 
 
-class Capacity(Answer, SearchResult):
+class Capacity(SearchResult, Answer):
     """A finished capacity search. It prints as its answer, and displays as a card in a notebook."""
 
     __slots__ = ()
@@ -56,7 +56,7 @@ class Capacity(Answer, SearchResult):
         """The scenario's title, the resource that was varied, and the size of a trial."""
         plan = self.plan
         runs = f"{plural(plan.replicates, 'run')} of {time_text(plan.duration_ns)} per trial"
-        return f"{self.scenario.title}: {plan.of}, {runs}"
+        return f"{title_of(self.scenario)}: {plan.of}, {runs}"
 
     def answer(self) -> list[str]:
         """Return up to three sentences: the limit, how the scenario fails there, and the cause."""

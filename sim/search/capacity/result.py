@@ -74,7 +74,7 @@ class Relieved:
     moved: bool
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, repr=False)
 class SearchResult:
     """The trials of a search, and the numbers that follow from them."""
 

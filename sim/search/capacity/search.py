@@ -14,6 +14,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
+from sim.analysis.card import title_of
 from sim.analysis.utilisation import (
     ClassLoad,
 )
@@ -132,7 +133,7 @@ def capacity(
     )
     with Work(workers, progress, budget) as work, suppress(OutOfTime):
         return _measured(loaded, plan, out, work)
-    return work.unanswered(f"{loaded.title}: {of}")
+    return work.unanswered(f"{title_of(loaded)}: {of}")
 
 
 def measure_capacity(

@@ -209,7 +209,7 @@ class Worst(Answer):
             f"{best.row()['reached']} of {plural(runs, 'seed')}. A worse attack may exist."
         )
 
-    def frame(self, what: str = "curve") -> pl.DataFrame:
+    def frame(self, what: str | None = "curve") -> pl.DataFrame:
         """Return the damage over the stake (`curve`), or every attack that was `tried`."""
         return Answer.frame(self, what)
 

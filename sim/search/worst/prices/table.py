@@ -51,7 +51,7 @@ def price_attacks(
     """Return the least stake with which a known attack reaches each goal.
 
     This takes seconds per goal, and suits comparisons of designs. Unlike `sim.worst`, it looks for
-    no new attacks and confirms nothing at full size. Each price is an upper bound. AttackRuns are stored,
+    no new attacks and confirms nothing at full size. Each price is an upper bound. Runs are stored,
     so the same call continues where it was stopped.
 
     Args:

@@ -15,6 +15,7 @@ from sim.experiments.published_quirks import QUIRKS
 
 FOLDER = Path(__file__).parents[2] / "scenarios" / "published"
 PAGE = FOLDER.parents[1] / "sim/docs/model/published-deployments.md"
+TABLES = PAGE.parents[1] / "reference/published-tables.md"
 NAMED = {one.name: one for one in deployments()}
 
 
@@ -66,7 +67,7 @@ def test_the_page_shows_what_the_command_prints(words: str) -> None:
     name, *options = words.split()
     result = CliRunner().invoke(app, ["published", name, "--causes", *options])
     assert result.exit_code == 0
-    lines, page = result.output.splitlines(), PAGE.read_text("utf-8")
+    lines, page = result.output.splitlines(), PAGE.read_text("utf-8") + TABLES.read_text("utf-8")
     assert max(map(len, lines)) <= 80
     assert name in result.output
     assert [line for line in lines if line not in page and "within" not in line] == []

@@ -20,18 +20,22 @@ NoCode = Annotated[
 ]
 
 
-def ask_for_consent(path: Path, no_code: bool, *, checkpoints: bool = False) -> None:
-    """Raise UsageError if the user does not allow the code in a result to be executed."""
+def ask_for_consent(
+    path: Path, no_code: bool, *, checkpoints: bool = False, of_search: bool = False
+) -> None:
+    """Raise UsageError if the user does not allow the code in a run or a search to be executed."""
     from sim.record.folder.runs import open_run
     from sim.record.folder.stored_scenario import code_of, recorded_scenario
     from sim.search.request import code_of_request
     from sim.search.stored import read_search
 
-    if (search := read_search(path)) is not None:
-        code = code_of_request(path, search["request"])
-    else:
+    if not of_search:
         run = open_run(path)
         code = code_of(run, recorded_scenario(run), checkpoints=checkpoints)
+    elif search := read_search(path):
+        code = code_of_request(path, search["request"])
+    else:
+        return
     if code.actions and no_code:
         raise UsageError(f"{path}: refused by --no-code, because this would {code}")
     if code.is_own or not (sys.stdin and sys.stdin.isatty()):

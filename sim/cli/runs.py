@@ -189,7 +189,7 @@ def resume(
     output, opened = _Output(screen_for(csv, json), quiet, csv, json), sim.open(run)
     if not isinstance(opened, sim.Result):
         if isinstance(opened, sim.StoredAnswer) and not opened.is_complete:
-            ask_for_consent(opened.path, no_code)
+            ask_for_consent(opened.path, no_code, of_search=True)
         return answer(sim.resume, run, budget=budget, workers=asked, csv=csv, json=json)
     if budget is not None:
         raise UsageError("--budget is for searches; --time-limit limits the replicates of a run")

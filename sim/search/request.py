@@ -20,11 +20,14 @@ from sim.record.folder.stored_scenario import RunCode, code_actions
 from sim.scenario.loading.inputs import input_files
 from sim.scenario.loading.load import load_scenario
 from sim.scenario.model import Scenario
+from sim.search.stored import read_search
 from sim.settings.input_files import InputPath, frame_input
 from sim.settings.own import COPIES
 from sim.settings.quantities import Share
 
 _SCENARIO, _FILE = "stored scenario", "stored file"
+_SCENARIO_ARGUMENTS = ("scenario", "protocol", "topology")
+"""As text, these arguments could name a file outside the folder, whose code would be executed."""
 
 
 def write_request(folder: Path, given: Sequence[Any], named: Mapping[str, Any]) -> dict[str, Any]:
@@ -39,7 +42,8 @@ def write_request(folder: Path, given: Sequence[Any], named: Mapping[str, Any]) 
         nonlocal scenarios
         if isinstance(value, Scenario):
             scenarios += 1
-            place, text = "" if scenarios == 1 else f"scenario-{scenarios}", value.to_yaml()
+            text = value.to_yaml()
+            place = "" if scenarios == 1 and _is_free(folder, text) else f"scenario-{scenarios}"
             (folder / place).mkdir(exist_ok=True)
             copied(place, input_files(value))
             name = Path(place, "scenario.yaml").as_posix()
@@ -62,6 +66,14 @@ def write_request(folder: Path, given: Sequence[Any], named: Mapping[str, Any]) 
     request = {"scenarios": plain(given), "arguments": plain(named), "files": files}
     stored: dict[str, Any] = json.loads(json.dumps(request, default=str))
     return stored | {"signature": signature(_signed(stored))}
+
+
+def _is_free(folder: Path, text: str) -> bool:
+    """Return whether `scenario.yaml` may get this text. In a user's folder it may be their file."""
+    if not (file := folder / "scenario.yaml").exists() or file.read_bytes() == text.encode():
+        return True
+    written = (read_search(folder) or {}).get("request", {}).get("files", {})
+    return bool(written.get(file.name) == hashlib.sha256(file.read_bytes()).hexdigest())
 
 
 def _signed(request: Mapping[str, Any]) -> bytes:
@@ -96,7 +108,8 @@ def read_request(folder: Path, request: Mapping[str, Any]) -> tuple[list[Any], d
         given, named = value(request["scenarios"]), dict(value(request["arguments"]))
     except (KeyError, TypeError, ValueError) as error:
         raise RunError(f"{folder}: the stored request is damaged: {error}") from None
-    if not all(isinstance(each, Scenario) for each in given) or {"scenario", "protocol"} & {*named}:
+    scenarios = [*given, *(named[name] for name in _SCENARIO_ARGUMENTS if named.get(name))]
+    if not all(isinstance(each, Scenario) for each in scenarios):
         raise RunError(f"{folder}: the stored request names a scenario outside its folder")
     return given, named
 
@@ -104,7 +117,8 @@ def read_request(folder: Path, request: Mapping[str, Any]) -> tuple[list[Any], d
 def code_of_request(folder: Path, request: Mapping[str, Any]) -> RunCode:
     """Return the code that resuming a search would execute."""
     given, named = read_request(folder, request)
-    actions = [action for each in given for action in code_actions(each)]
+    scenarios = [each for each in (*given, *named.values()) if isinstance(each, Scenario)]
+    actions = [action for each in scenarios for action in code_actions(each)]
     classes = re.findall(r"[\w./-]+:[A-Z]\w*", json.dumps(named, default=str))
     actions += [f"load the class {name}" for name in classes]
     is_own = not actions or is_signed(_signed(request), request.get("signature"))

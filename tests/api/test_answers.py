@@ -1,0 +1,160 @@
+"""The four rules that hold for every command and every answer."""
+
+import inspect
+import io
+import json
+import shutil
+import signal
+import subprocess
+import sys
+import time
+from pathlib import Path
+
+import polars as pl
+import pytest
+import typer
+from matplotlib.figure import Figure
+from typer.testing import CliRunner
+
+import sim
+from sim.cli.main import GROUPS, app
+from sim.search.stored import read_search
+
+COMMANDS = typer.main.get_command(app).commands
+FILES = {
+    "lab.yaml": "duration: 2 s\nvalidators: {count: 4}\n"
+    "consensus: {min_block_interval: 100 ms}\nclients: {rate: 200 /s, costs: {verify: 2 ms}}\n",
+    "gateways.yaml": "duration: 4 s\nvalidators: {count: 4, placement: [aws:us-gov-west-1]}\n"
+    "consensus: {min_block_interval: 500 ms}\n"
+    "agents: {count: 80, workload: {messages: {arrivals: {kind: poisson, rate: 1 /s}}},\n"
+    "  ingress: {servers: 1, service: 20 ms}}\n"
+    "expect: [{metric: delivery_latency_p99, at_most: 250 ms}]\n",
+    "points.csv": "offered,committed,latency (ms)\n100,100,420\n200,200,430\n300,300,440\n",
+}
+CASES = {
+    "run": "run lab.yaml",
+    "capacity": "capacity gateways.yaml --precision 100 --workers 0",
+    "curve": "curve lab.yaml --points 3 --replicates 1 --workers 0",
+    "fit": "fit lab.yaml points.csv --cost delay --workers 0",
+    "plan": "plan gateways.yaml --survive none --keep-validators --replicates 1 --workers 0",
+    "worst": "worst lab.yaml --trials 1 --seeds 1 --small 4 --stake 60% --workers 0",
+}
+"""A small case of each command that stores an answer."""
+SEARCHES = [name for name in GROUPS["Search"] if name != "shrink"]
+
+
+def invoke(*words):
+    return CliRunner().invoke(app, [str(word) for word in words], catch_exceptions=False)
+
+
+def flags(name):
+    return {flag for each in COMMANDS[name].params for flag in each.opts}
+
+
+@pytest.fixture
+def place(tmp_path, monkeypatch):
+    (tmp_path / "here").mkdir()
+    monkeypatch.chdir(tmp_path / "here")
+    for name, text in FILES.items():
+        Path(name).write_text(text)
+    return tmp_path
+
+
+@pytest.mark.parametrize("name", CASES)
+def test_an_answer_is_printed_stored_opened_reported_and_resumed(name, place, monkeypatch):
+    ran = invoke(*CASES[name].split(), "--json")
+    printed = json.loads(ran.stdout)
+    assert (printed["format"], printed["kind"]) == ("creto-sim-answer/1", name)
+    assert printed["exit_code"] == ran.exit_code
+    # The folder needs nothing outside itself.
+    folder = shutil.copytree(printed["path"], place / "moved")
+    monkeypatch.chdir(place)
+    shutil.rmtree("here")
+    found = sim.open(folder)
+    assert isinstance(found, sim.Answer)
+    assert (found.kind, found.exit_code) == (name, ran.exit_code)
+    again = json.loads(invoke("show", folder, "--json", "--whole").stdout)
+    assert (again["values"], again["frames"]) == (printed["values"], printed["frames"])
+    assert printed["values"]
+    rows = next(iter(printed["frames"].values()))
+    assert pl.read_csv(io.StringIO(invoke("show", folder, "--csv").stdout)).height == len(rows) > 0
+    assert isinstance(found.plot(), Figure)
+    assert found.card().title == printed["card"]["title"]
+    shown = invoke("show", folder)
+    assert (shown.exit_code, bool(shown.stdout)) == (0, True)
+    assert invoke("report", folder).exit_code == 0
+    assert "<h1" in (folder / "report.html").read_text()
+    assert sim.resume(folder, progress=False).exit_code == ran.exit_code
+
+
+@pytest.mark.parametrize("name", SEARCHES)
+def test_every_search_takes_the_same_options(name):
+    assert {"--workers", "--scheduler", "--budget", "--seed", "--out"} <= flags(name)
+    assert {"workers", "budget", "progress"} <= {*inspect.signature(getattr(sim, name)).parameters}
+
+
+@pytest.mark.parametrize("name", ["capacity", "curve", "fit", "plan", "worst"])
+def test_a_spent_budget_claims_nothing_and_resuming_gives_the_whole_answer(name, place):
+    cut = invoke(*CASES[name].split(), "--budget", "1 us", "--json")
+    printed = json.loads(cut.stdout)
+    assert cut.exit_code == 3
+    assert not any(value for key, value in printed["values"].items() if key != "goal")
+    assert "0 s of CPU time" in dict(printed["card"]["warnings"])["unfinished"]
+    assert "unfinished" in invoke("show", printed["path"]).stdout
+    whole = json.loads(invoke(*CASES[name].split(), "--out", "other", "--json").stdout)
+    for file in FILES:
+        Path(file).unlink()
+    lines = []
+    pool = sim.WorkerPool(count=0)
+    resumed = sim.resume(printed["path"], budget="1 h", workers=pool, progress=lines.append)
+    assert lines
+    assert all(isinstance(line, str) for line in lines)
+    assert str(resumed.path) == printed["path"]
+    assert json.loads(resumed.to_json())["frames"] == whole["frames"]
+    assert read_search(resumed.path)["state"] == "complete"
+
+
+def test_a_killed_search_resumes_without_repeating_its_runs(place):
+    words = [sys.executable, "-m", "sim", *CASES["curve"].split(), "--points", "8"]
+    with subprocess.Popen(words, stdout=subprocess.DEVNULL) as search:
+        while not any(Path("results").glob("*/*.jsonl")) and search.poll() is None:
+            time.sleep(0.01)
+        time.sleep(0.02)
+        search.kill()
+    assert search.returncode == -signal.SIGKILL
+    (folder,), (journal,) = (list(Path("results").glob(f"lab/curve-*{e}")) for e in ("/", ".jsonl"))
+    assert "no answer yet" in invoke("show", folder).stdout
+    assert invoke("resume", folder, "--workers", "0").exit_code == 0
+    keys = [json.loads(line)[0] for line in journal.read_text().split("\n") if line]
+    assert len(keys) == len(set(keys)) == sim.open(folder).frame().height
+
+
+def test_resuming_asks_about_code_and_refuses_a_changed_file(place):
+    Path("own.py").write_text(
+        "from sim.protocol.baselines.pbft import Pbft\n\n\nclass Own(Pbft):\n    pass\n"
+    )
+    words = (*CASES["curve"].split(), "--set", "protocol.kind=own.py:Own", "--budget", "1 us")
+    folder = Path(json.loads(invoke(*words, "--json").stdout)["path"])
+    Path("own.py").unlink()
+    refused = invoke("resume", folder, "--no-code")
+    assert (refused.exit_code, "own.py" in refused.stderr) == (2, True)
+    copy = shutil.copytree(folder, place / "copy")
+    with (copy / "scenario.yaml").open("a") as file:
+        file.write("# changed\n")
+    assert "is not the file that the search has used" in invoke("resume", copy).stderr
+    assert invoke("resume", folder, "--budget", "1 h", "--workers", "0").exit_code == 0
+
+
+@pytest.mark.parametrize("text", ["{", "[]", '{"format": "creto-sim-search/1", "kind": 1}'])
+def test_a_damaged_folder_is_named(text, tmp_path):
+    (tmp_path / "search.json").write_text(text)
+    for command in ("show", "report", "resume"):
+        failed = invoke(command, tmp_path)
+        assert (failed.exit_code, "search.json: this file is damaged" in failed.stderr) == (2, True)
+
+
+def test_importing_all_names_leaves_the_built_in_open():
+    names = {}
+    exec("from sim import *", names)
+    assert "open" not in names
+    assert names["resume"] is sim.resume

@@ -114,11 +114,6 @@ def top(state: ReputationState, count: int) -> tuple[tuple[ValidatorId, int], ..
     return tuple(ranked[:count])
 
 
-def at_epoch(state: ReputationState, epoch: int) -> tuple[int, ...] | None:
-    """Return the scores of `epoch`, or None if they are not yet or no longer known."""
-    return dict((*state.past, (state.epoch, state.scores))).get(epoch)
-
-
 def _moved(score: int, activity: Activity, parameters: ReputationParameters) -> int:
     """Return a score after one epoch's activity."""
     expected, attended, proposals, offences = activity

@@ -14,7 +14,7 @@ import pytest
 from typer.testing import CliRunner
 
 import sim
-from sim.analysis.cost.bill import Bill, machines_usd, priced
+from sim.analysis.cost.bill import Bill, priced
 from sim.analysis.cost.prices import candidates, mean_usd, price_table
 from sim.analysis.cost.usage import Usage
 from sim.cli.main import app
@@ -129,7 +129,6 @@ def test_a_missing_price_is_never_zero() -> None:
     assert amounts["egress between clouds"] == "no price"
     assert amounts["machines"] == "> $2,827"
     assert "lacks 3 lines without a price" in found.warnings[0]
-    assert machines_usd(found.scenario) is None
     assert found.price_frame().filter(item="internet")["usd"].to_list() == [None]
 
 

@@ -26,10 +26,11 @@ from sim.protocol.pacemaker import ConsensusParameters
 from sim.protocol.types import Operation
 from sim.protocol.validator import Validator
 from sim.world.chance import Chance
-from sim.world.crypto.signer import ModelledSigner, RealSigner, Signer
+from sim.world.crypto.signer import RealSigner, Signer
 from sim.world.crypto.signing import Signatures
 from sim.world.crypto.suites import SIGNATURE_BYTES, suite
 from sim.world.payload import NoPayload, Payload
+from tests.support.signers import ModelledSigner
 
 MAX_IDENTITIES = 16
 """Sockets grow with the square: 16 identities hold 496, both ends counted."""

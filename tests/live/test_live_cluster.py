@@ -16,12 +16,13 @@ from sim.protocol.effects import Committed, Observation, Rejected
 from sim.protocol.messages import EvidenceMessage, LateVotes, Message, VoteMessage, wire_size_bytes
 from sim.protocol.state_sync.messages import StateSyncParameters
 from sim.protocol.types import Block, Evidence, PayloadRef, Vote
-from sim.world.crypto.signer import ModelledSigner, RealSigner, Signer
+from sim.world.crypto.signer import RealSigner, Signer
 from sim.world.crypto.suites import SIGNATURE_BYTES, suite
 from sim.world.payload import NoPayload
 from tests.live.cluster import Cluster, ClusterPlan, ClusterRun, run_cluster
 from tests.protocol.harness import MS, accounts, rules
 from tests.protocol.harness import settings as consensus
+from tests.support.signers import ModelledSigner
 
 SEED = 3
 S = 1_000 * MS

@@ -9,7 +9,6 @@ from hypothesis import strategies as st
 from sim.protocol.reputation_tracker import (
     Activity,
     ReputationParameters,
-    at_epoch,
     decayed,
     genesis_reputation,
     history,
@@ -108,7 +107,6 @@ def test_queries() -> None:
     assert score(state, 0) == 560_000
     assert history(state, 0) == ((2, 520_000), (3, 540_000), (4, 560_000))
     assert top(state, 2) == ((0, 560_000), (1, seen[3][1]))
-    assert [at_epoch(state, e) for e in range(1, 6)] == [None, *seen[1:], None]
 
 
 def test_ties_rank_by_lowest_id() -> None:

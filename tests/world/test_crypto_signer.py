@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from sim.world.crypto.signer import FORGED, ModelledSigner, RealSigner, Signer, key_seed, make_keys
+from sim.world.crypto.signer import FORGED, RealSigner, Signer, key_seed, make_keys
 from sim.world.crypto.suites import PqcryptoSuite, PycryptodomeSuite
+from tests.support.signers import ModelledSigner
 
 
 class _Counting(PycryptodomeSuite):

@@ -327,9 +327,3 @@ def bill(
     if scenario.faults:
         doubts.append("The run has faults. The month is billed as if they recurred all the time.")
     return replace(found, warnings=(*overloads[:1], *found.warnings, *doubts))
-
-
-def machines_usd(scenario: Scenario, prices: PriceSource = None) -> float | None:
-    """Return the monthly price of a scenario's machines, or None if one of them has no price."""
-    lines = list(items.machine_lines(scenario, sizing.fleet(scenario), price_table(prices)))
-    return None if any(line.usd is None for line in lines) else priced_usd(lines)

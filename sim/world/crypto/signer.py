@@ -1,4 +1,4 @@
-"""The validators' keys and signature operations, either `modelled` or `real`.
+"""The validators' keys and real signature operations.
 
 Nothing here advances simulated time. The driver charges the cost of verification at every receiver,
 whether or not the result was cached here.
@@ -39,25 +39,6 @@ class Signer(Protocol):
 
     def verify_all(self, statements: Sequence[Statement]) -> bool:
         """Return whether the signatures of all statements are valid."""
-
-
-class ModelledSigner:
-    """A signer without cryptography: the empty string is valid, and anything else is invalid.
-
-    This is sound because attacks only edit the effects of protocol cores and cannot sign for other
-    validators. Whatever they forge carries the signature FORGED.
-    """
-
-    __slots__ = ()
-
-    def sign(self, signer: int, message: bytes) -> bytes:
-        return b""
-
-    def verify(self, signer: int, message: bytes, signature: bytes) -> bool:
-        return not signature
-
-    def verify_all(self, statements: Sequence[Statement]) -> bool:
-        return not any(signature for _, _, signature in statements)
 
 
 class RealSigner:

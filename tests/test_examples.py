@@ -14,7 +14,6 @@ import typer
 
 import sim
 from sim.cli.main import app
-from sim.experiments.dht import STUDIES
 
 ROOT = Path(__file__).parents[1]
 COMMANDS: Any = typer.main.get_command(app)
@@ -101,13 +100,13 @@ LONG_WORK: dict[str, tuple[str, object]] = {
     "curve": ("sim.search.curve.runs.CurveRuns.complete", begin),
     "fit": ("sim.search.curve.runs.CurveRuns.complete", begin),
     "worst": ("sim.search.worst.search._searched", begin),
-    "dht": ("sim.experiments.dht.STUDIES", dict.fromkeys(STUDIES, begin)),
-    "baselines": ("sim.experiments.protocols.compare", begin),
+    "dht": ("sim.experiments.work.ExperimentWork.starmap", begin),
+    "baselines": ("sim.experiments.work.ExperimentWork.starmap", begin),
     "targets": ("sim.experiments.targets.MEASURED", (begin,)),
     "timeline": ("sim.engine.run.run", begin),
-    "phase": ("sim.experiments.phase_diagram.phase_diagram", begin),
+    "phase": ("sim.experiments.work.ExperimentWork.starmap", begin),
     "recovery": ("sim.experiments.recovery.recoveries", begin),
-    "published": ("sim.experiments.published.compare", begin),
+    "published": ("sim.experiments.work.ExperimentWork.starmap", begin),
     "fuzz": ("sim.search.fuzz.campaign.search", begin),
     "shrink": ("sim.search.fuzz.campaign.probe", begin),
     "explore": ("sim.search.explore.portfolio._Search.run", begin),

@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from sim.world.cloud.deployment import CloudDeployment
 
 app = typer.Typer()
+OldOut = Annotated[Path | None, typer.Option("--to", hidden=True)]
 
 
 @app.command(epilog="Example: creto-sim evidence results/erasure/latest --framework gdpr")
@@ -88,10 +89,10 @@ def _controls(lines: list[ControlEvidence]) -> Table:
 @with_exit_code
 def metrics(
     run: RunFolder,
-    to: Annotated[
+    out: Annotated[
         Path | None,
         typer.Option(
-            "--to",
+            "--out",
             metavar="FILE",
             help="File to write. Default: metrics.txt in the run.",
             dir_okay=False,
@@ -100,6 +101,7 @@ def metrics(
     point: Annotated[int, typer.Option(min=0, help="Point of a sweep.")] = 0,
     replicate: Annotated[int, typer.Option(min=0, help="Replicate of the point.")] = 0,
     no_code: NoCode = False,
+    to: OldOut = None,
 ) -> None:
     """Write the values that a run's alert rules saw in each second, as OpenMetrics.
 
@@ -119,7 +121,7 @@ def metrics(
             opened, point=point, number=replicate, progress=status, phase=status.phase
         )
     stamp = str(opened.manifest["started_utc"])
-    file = openmetrics.write_exposition(opened, found, to)
+    file = openmetrics.write_exposition(opened, found, out or to)
     names = dict.fromkeys(series.metric.name for series in found.series)
     screen.out(
         f"{plural(len(names), 'metric')}, {len(found.series)} series, "
@@ -134,12 +136,13 @@ def metrics(
     )
 
 
-@app.command(epilog="Example: creto-sim export million_agents --to plans")
+@app.command(epilog="Example: creto-sim export million_agents --out plans")
 @with_exit_code
 def export(
-    to: Annotated[
-        Path, typer.Option("--to", metavar="DIR", help="Folder for the plans.", file_okay=False)
-    ],
+    out: Annotated[
+        Path | None,
+        typer.Option(metavar="DIR", help="Folder for the plans. Required.", file_okay=False),
+    ] = None,
     scenario: ScenarioFile = "seven_nodes",
     overrides: Overrides = None,
     run: Annotated[
@@ -151,6 +154,7 @@ def export(
             "run of three simulated seconds, if that is quick.",
         ),
     ] = None,
+    to: OldOut = None,
 ) -> int:
     """Write plans that deploy a scenario's validators, with its alert rules and dashboards.
 
@@ -165,6 +169,8 @@ def export(
     from sim.live.deployed import only_simulated
     from sim.record.folder.runs import open_run
 
+    if (to := out or to) is None:
+        raise UsageError("name the folder for the plans with --out")
     loaded = load(scenario, overrides)
     limits = None if run is None else stored_limits(loaded, open_run(run))
     try:

@@ -1,27 +1,58 @@
-"""The summary table of an experiment as plain text, without any terminal layout."""
+"""What experiments share: the form of their answer, and of their tables."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, TypeAlias
+
+import polars as pl
+
+from sim.analysis.card import Card, TextTable
+from sim.plots.simple import note
+from sim.search.answer import MET, Answer
 
 if TYPE_CHECKING:
-    import polars as pl
+    from matplotlib.figure import Figure
+
+Starmap: TypeAlias = Callable[[Callable[..., Any], Sequence[tuple[Any, ...]]], Iterable[Any]]
+"""`itertools.starmap`, or `ExperimentWork.starmap`, which gives None for a job that did not run."""
 
 
-@dataclass(frozen=True, slots=True)
-class ShortTable:
-    """A title, column headings and rows of text. The first two columns hold names."""
+@dataclass(frozen=True, repr=False)
+class PlainAnswer(Answer):
+    """An answer that consists of a card, frames by name, a drawing function and named findings."""
 
-    title: str
-    heads: tuple[str, ...]
-    rows: Sequence[tuple[str, ...]]
+    kind: str
+    summary: Card
+    data: Mapping[str, pl.DataFrame]
+    draw: Callable[[], Figure] = field(default=partial(note, "This answer has no figure."))
+    findings: Mapping[str, Any] = field(default_factory=dict)
+    exit_code: int = MET
+    path: Path | None = None
+
+    def card(self) -> Card:
+        """Return the summary that the command prints."""
+        return self.summary
+
+    def values(self) -> dict[str, Any]:
+        """Return the main findings by name."""
+        return dict(self.findings)
+
+    def frames(self) -> dict[str, pl.DataFrame]:
+        """Return all data by name, the main frame first."""
+        return dict(self.data)
+
+    def plot(self) -> Figure:
+        """Draw the answer, and return the figure."""
+        return self.draw()
 
 
 def short_table(
-    title: str, data: pl.DataFrame, columns: Mapping[str, Callable[[dict[str, Any]], str]]
-) -> ShortTable:
+    data: pl.DataFrame, columns: Mapping[str, Callable[[dict[str, Any]], str]], title: str = ""
+) -> TextTable:
     """Format each row of `data`. `columns` maps a heading to the function that writes it."""
-    rows = [tuple(text(row) for text in columns.values()) for row in data.to_dicts()]
-    return ShortTable(title, tuple(columns), rows)
+    rows = [[text(row) for text in columns.values()] for row in data.to_dicts()]
+    return TextTable(list(columns), rows, labels=2, title=title)

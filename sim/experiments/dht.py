@@ -8,6 +8,7 @@ one row of integer totals per point and replicate.
 
 from __future__ import annotations
 
+import itertools
 import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -18,7 +19,9 @@ import numpy as np
 import polars as pl
 
 from sim.analysis.stats.theory import mean_hops, poisoned_success
+from sim.experiments.base import Starmap
 from sim.experiments.bench import isolated, main_job
+from sim.search.errors import Unworkable
 from sim.settings.fields import duration
 from sim.settings.quantities import QuantityError
 from sim.world.agents.draws import (
@@ -86,6 +89,8 @@ class StudySize:
     routing: Mapping[str, int] = field(default_factory=dict)
     """Fields of `RoutingParameters` that replace the study's own values."""
     sessions: WeibullSessions = KAD
+    first: int = 0
+    """The number of the first replicate to measure. Those before it are left out."""
 
 
 PLANS = {
@@ -201,7 +206,7 @@ def depth(plan: StudySize) -> pl.DataFrame:
     wires = build_tables(regions()[:1])
     sizes = [bits for bits in BITS if 1 << bits <= plan.nodes]
     contacts = (plan.routing["k"],) if "k" in plan.routing else CONTACTS
-    for replicate, bits, k in product(range(plan.replicates), sizes, contacts):
+    for replicate, bits, k in product(range(plan.first, plan.replicates), sizes, contacts):
         n = 1 << bits
         ids = np.arange(n, dtype=np.uint64) << np.uint64(64 - bits)
         people = agents(np.zeros(n), np.zeros(n))
@@ -226,7 +231,7 @@ def hierarchy(plan: StudySize) -> pl.DataFrame:
     counts the region borders crossed by all lookups whose target is in the source's region.
     """
     rows, wires = [], network()
-    for replicate in range(plan.replicates):
+    for replicate in range(plan.first, plan.replicates):
         chance = Chance(plan.seed, replicate)
         kinds = (routing.KADEMLIA, routing.HIERARCHICAL)
         worlds = [world(plan.nodes, chance, wires, kind=kind, **plan.routing) for kind in kinds]
@@ -270,7 +275,7 @@ def churn(plan: StudySize) -> pl.DataFrame:
     By default, sessions are those of `sessions: {kind: weibull}` (Steiner et al. 2007).
     """
     rows, wires = [], network()
-    for replicate, style, paths in product(range(plan.replicates), WAYS, PATHS):
+    for replicate, style, paths in product(range(plan.first, plan.replicates), WAYS, PATHS):
         chance = Chance(plan.seed, replicate)
         settings = {"style": style, "disjoint_paths": paths, **plan.routing}
         bundle = equilibrium(world(plan.nodes, chance, wires, **settings), chance, plan.sessions)
@@ -336,7 +341,7 @@ def attack(plan: StudySize) -> pl.DataFrame:
     """
     rows, wires = [], network()
     for replicate, style, malice, paths in product(
-        range(plan.replicates), WAYS, (routing.DROP, routing.POISON), PATHS
+        range(plan.first, plan.replicates), WAYS, (routing.DROP, routing.POISON), PATHS
     ):
         chance = Chance(plan.seed, replicate)
         bundle = world(plan.nodes, chance, wires, style=style, disjoint_paths=paths, **plan.routing)
@@ -405,24 +410,60 @@ def measure_dht(
     Raises:
         ValueError: If an argument is out of range, or has no effect in the study.
     """
+    stated: dict[str, Any] = {"k": k, "alpha": alpha, "timeout": timeout, "deadline": deadline}
+    stated |= {"online": online, "offline": offline, "shape": shape}
+    return dht_frame(study, plan_of(study, nodes, lookups, replicates, seed, stated), stated)
+
+
+def plan_of(
+    study: str,
+    nodes: int | None,
+    lookups: int | None,
+    replicates: int | None,
+    seed: int,
+    settings: Mapping[str, Any],
+) -> StudySize:
+    """Return the plan for the arguments of `measure_dht`. Raises Unworkable with all errors."""
     if study not in STUDIES:
-        raise ValueError(f"there is no study {study!r}; choose one of {', '.join(STUDIES)}")
-    usual = PLANS[study]
+        raise Unworkable(f"there is no study {study!r}; choose one of {', '.join(STUDIES)}")
+    usual, problems = PLANS[study], []
     size = nodes or usual.nodes, lookups or usual.lookups, replicates or usual.replicates
-    least = {"depth": 1 << min(BITS)}.get(study, min(SIZES))
-    if size[0] < least:
-        raise ValueError(f"the study {study!r} needs at least {least:,} nodes")
-    given = {"k": k, "alpha": alpha, "timeout": timeout, "deadline": deadline}
-    lengths = {"online": online, "offline": offline, "shape": shape}
-    stated = {
-        name: value for name, value in (*given.items(), *lengths.items()) if value is not None
-    }
-    if unused := [name for name in stated if name not in USED[study]]:
+    if size[0] < (least := {"depth": 1 << min(BITS)}.get(study, min(SIZES))):
+        problems.append(f"the study {study!r} needs at least {least:,} nodes")
+    if min(size[1:]) < 1:
+        problems.append("lookups and replicates must be at least 1")
+    stated = {name: value for name, value in settings.items() if value is not None}
+    if unused := ", ".join(name for name in stated if name not in USED[study]):
         takes = ", ".join(USED[study])
-        raise ValueError(f"the study {study!r} does not use {', '.join(unused)}; it takes {takes}")
-    data = STUDIES[study](StudySize(*size, seed, _routing(stated), _sessions(stated)))
-    text = ", ".join(f"{name} {value}" for name, value in stated.items())
-    return data.with_columns(settings=pl.lit(text)) if text else data
+        problems.append(f"the study {study!r} does not use {unused}; it takes {takes}")
+    for name, value in stated.items():
+        try:
+            _routing({name: value}), _sessions({name: value})
+        except ValueError as error:
+            problems.append(str(error))
+    if problems:
+        raise Unworkable(*problems)
+    return StudySize(*size, seed, _routing(stated), _sessions(stated))
+
+
+def dht_frame(
+    study: str, plan: StudySize, settings: Mapping[str, Any], starmap: Starmap = itertools.starmap
+) -> pl.DataFrame:
+    """Return the frame of `measure_dht`, with one job for each replicate.
+
+    "cost" measures this machine, so it runs alone and its results are never used again.
+    """
+    if study == "cost":
+        data = cost(plan)
+    else:
+        jobs = [(study, replace(plan, first=n, replicates=n + 1)) for n in range(plan.replicates)]
+        data = pl.DataFrame([row for rows in starmap(_rows_of, jobs) for row in rows or ()])
+    text = ", ".join(f"{name} {value}" for name, value in settings.items() if value is not None)
+    return data.with_columns(settings=pl.lit(text)) if text and len(data) else data
+
+
+def _rows_of(study: str, plan: StudySize) -> list[dict[str, Any]]:
+    return STUDIES[study](plan).to_dicts()
 
 
 def _routing(stated: Mapping[str, Any]) -> dict[str, int]:

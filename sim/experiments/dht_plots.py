@@ -5,15 +5,17 @@ Intervals are 95 % Student's t intervals over the replicates. A single replicate
 
 from __future__ import annotations
 
+from functools import partial
 from math import isnan, log2
 from typing import TYPE_CHECKING
 
 import numpy as np
 import polars as pl
 
+from sim.analysis.card import Card, TextTable
 from sim.analysis.stats.intervals import Interval, mean_interval, paired_interval
 from sim.experiments.axes import plain_numbers
-from sim.experiments.base import ShortTable, short_table
+from sim.experiments.base import PlainAnswer, short_table
 from sim.plots.style import COLOURS, FAINT, INK, draw_curve, draw_points, new_figure, style
 from sim.world.routing.parameters import (
     DROP,
@@ -101,9 +103,8 @@ def draw_cost(data: pl.DataFrame) -> Figure:
     return figure
 
 
-def show_cost(data: pl.DataFrame) -> ShortTable:
+def show_cost(data: pl.DataFrame) -> TextTable:
     return short_table(
-        "cost against nodes",
         data.sort("style", "nodes"),
         {
             "nodes": lambda row: f"{row['nodes']:,}",
@@ -148,7 +149,7 @@ def draw_depth(data: pl.DataFrame) -> Figure:
     return figure
 
 
-def show_depth(data: pl.DataFrame) -> ShortTable:
+def show_depth(data: pl.DataFrame) -> TextTable:
     rows = []
     ends = data.filter(pl.col("bits").is_in([data["bits"].min(), data["bits"].max()]))
     for (bits, k), part in ends.sort("bits", "k").group_by("bits", "k", maintain_order=True):
@@ -156,7 +157,7 @@ def show_depth(data: pl.DataFrame) -> ShortTable:
         found = mean(part, per_lookup("depth"))
         error = f"{(found.estimate / exact - 1) * 100:+.3f} %"
         rows.append((f"2^{bits}", str(k), plus_minus(found, 4), f"{exact:.4f}", error))
-    return ShortTable("mean depth", ("nodes", "k", "measured", "exact", "difference"), rows)
+    return TextTable(("nodes", "k", "measured", "exact", "difference"), rows, labels=2)
 
 
 # -- rings --------------------------------------------------------------------------------------
@@ -181,7 +182,7 @@ def draw_hierarchy(data: pl.DataFrame) -> Figure:
     return figure
 
 
-def show_hierarchy(data: pl.DataFrame) -> ShortTable:
+def show_hierarchy(data: pl.DataFrame) -> TextTable:
     rows = []
     for (percent,), part in data.sort("own_percent").group_by("own_percent", maintain_order=True):
         share = f"{percent} %"
@@ -193,7 +194,7 @@ def show_hierarchy(data: pl.DataFrame) -> ShortTable:
         inside = part.filter(kind=HIERARCHICAL)["own_crossings"].sum()
         rows.append((share, "crossings, own region", "", f"{inside:,}", ""))
     heads = ("own region", "metric", "flat", "rings", "rings minus flat, paired")
-    return ShortTable("rings against flat tables", heads, rows)
+    return TextTable(heads, rows, labels=2)
 
 
 # -- churn and attacks --------------------------------------------------------------------------
@@ -220,7 +221,7 @@ def draw_churn(data: pl.DataFrame) -> Figure:
     return figure
 
 
-def show_churn(data: pl.DataFrame) -> ShortTable:
+def show_churn(data: pl.DataFrame) -> TextTable:
     rows = []
     keys = ("style", "refresh_min", "paths")
     wanted = data.filter(pl.col("paths").is_in([1, 8])).sort(*keys)
@@ -237,7 +238,7 @@ def show_churn(data: pl.DataFrame) -> ShortTable:
             )
         )
     heads = ("style", "refresh", "paths", "stale %", "found %", "delay ms", "timeouts")
-    return ShortTable("lookups under churn", heads, rows)
+    return TextTable(heads, rows, labels=2)
 
 
 def draw_attack(data: pl.DataFrame) -> Figure:
@@ -263,7 +264,7 @@ def draw_attack(data: pl.DataFrame) -> Figure:
     return figure
 
 
-def show_attack(data: pl.DataFrame) -> ShortTable:
+def show_attack(data: pl.DataFrame) -> TextTable:
     rows = []
     keys = ("style", "malice", "malicious_percent")
     wanted = data.filter(pl.col("malicious_percent").is_in([10, 20, 30, 50])).sort(*keys)
@@ -276,7 +277,7 @@ def show_attack(data: pl.DataFrame) -> ShortTable:
         names = STYLES[int(str(way))], MALICE[int(str(malice))], f"{percent} %"
         rows.append((*names, *found, theory))
     heads = ("style", "nodes", "share", *DRAWN_PATHS.values(), "1 path, theory")
-    return ShortTable("found (%) among malicious nodes", heads, rows)
+    return TextTable(heads, rows, labels=2)
 
 
 FIGURES = {
@@ -293,6 +294,22 @@ SHORT_TABLES = {
     "churn": show_churn,
     "attack": show_attack,
 }
+
+
+_TITLES = {
+    "cost": "cost against nodes",
+    "depth": "mean depth",
+    "hierarchy": "rings against flat tables",
+    "churn": "lookups under churn",
+    "attack": "found (%) among malicious nodes",
+}
+
+
+def dht_answer(study: str, data: pl.DataFrame) -> PlainAnswer:
+    """Return the answer for the frame that `measure_dht` returned for a study."""
+    card = Card(title=f"DHT: {_TITLES[study]}", table=SHORT_TABLES[study](data))
+    values = {"study": study, "replicates": data["replicate"].n_unique()}
+    return PlainAnswer("dht", card, {f"dht_{study}": data}, partial(plot_dht, study, data), values)
 
 
 @style()

@@ -10,12 +10,12 @@ A cell is one combination of a quorum level and a number of Byzantine validators
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
-from concurrent.futures import Executor, ProcessPoolExecutor
-from contextlib import nullcontext
+import itertools
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from fractions import Fraction
-from multiprocessing import get_context
+from pathlib import Path
+from tempfile import TemporaryDirectory
 from typing import Literal, NamedTuple, TypeAlias, get_args
 
 import polars as pl
@@ -25,6 +25,8 @@ from sim.attacks.silence import Silent
 from sim.attacks.twins import Twins
 from sim.engine.build import Replicate
 from sim.engine.probe import Probe
+from sim.experiments.base import Starmap
+from sim.experiments.work import ExperimentWork
 from sim.monitor.binomial import interval_ppm
 from sim.protocol.adaptive_quorum import LEVELS, quorum_weight
 from sim.protocol.types import WEIGHT_UNIT
@@ -33,6 +35,7 @@ from sim.record.tables.recorder import NullRecorder
 from sim.scenario.model import Scenario
 from sim.scenario.sections.chain import Consensus, NetworkSettings, Quorum, Validators
 from sim.scenario.sections.checks import Safety
+from sim.search.errors import Problem
 from sim.settings.fields import Placement
 from sim.settings.selection import Random
 
@@ -131,29 +134,48 @@ def phase_diagram(
     byzantine: Iterable[int] | None = None,
     runs: int = 1,
     seed: int = 1,
-    executor: Executor | None = None,
+    starmap: Starmap = itertools.starmap,
 ) -> tuple[DiagramCell, ...]:
     """Simulate every cell `runs` times, ordered by level and then by count.
 
     `byzantine` lists the counts. The default is every count that leaves two honest validators,
     since one alone cannot disagree. Each run draws the attackers, sides, leaders and delays anew.
-    An `executor` spreads the runs over its workers without changing the result. Raises ValueError
-    for fewer than four validators, or a count out of range.
+    A cell is left out if `starmap` does not finish all its runs. Raises ValueError for fewer than
+    four validators, or a count out of range.
     """
     counts = tuple(range(validators - 1)) if byzantine is None else tuple(byzantine)
     if validators < 4 or not all(0 <= count <= validators - 2 for count in counts):
         raise ValueError(f"{counts} of {validators} are Byzantine: need two honest and four in all")
     places = [(level, count) for level in levels for count in counts]
     units = [
-        DiagramTask(outcome, level, validators, count, replicate, seed)
+        (DiagramTask(outcome, level, validators, count, replicate, seed),)
         for level, count in places
         for replicate in range(runs)
     ]
-    found = list(map(happened, units) if executor is None else executor.map(happened, units))
+    found = list(starmap(happened, units))
     return tuple(
-        DiagramCell(outcome, level, validators, count, runs, sum(found[i * runs : (i + 1) * runs]))
+        DiagramCell(outcome, level, validators, count, runs, sum(hits))
         for i, (level, count) in enumerate(places)
+        if None not in (hits := found[i * runs : (i + 1) * runs])
     )
+
+
+def phase_problems(validators: int, runs: int) -> Iterator[Problem]:
+    """Yield what is wrong with the size of a diagram."""
+    if not 4 <= validators <= 200:
+        yield "validators", f"{validators}: the diagram takes from 4 to 200 validators"
+    if runs < 1:
+        yield "runs", f"{runs}: each cell needs at least one run"
+
+
+def phase_frame(validators: int, runs: int, seed: int, starmap: Starmap) -> pl.DataFrame:
+    """Simulate the diagrams of both outcomes, and return the frame of `measure_phase`."""
+    cells = [
+        cell
+        for outcome in get_args(Outcome)
+        for cell in phase_diagram(outcome, validators, runs=runs, seed=seed, starmap=starmap)
+    ]
+    return frame(cells).with_columns(seed=seed) if cells else pl.DataFrame()
 
 
 def measure_phase(
@@ -171,15 +193,10 @@ def measure_phase(
         One row per cell of the diagram. `hits` of `runs` had the `outcome`, and `expected` is 1
         if counting the votes predicts it. `line_ppm` is the limit 2q - 1 or 1 - q.
     """
-    if not 4 <= validators <= 200 or runs < 1:
-        raise ValueError("the diagram takes from 4 to 200 validators, and at least one run")
-    spawn = get_context("spawn")
-    with ProcessPoolExecutor(workers, spawn) if workers > 1 else nullcontext() as executor:
-        diagrams = [
-            phase_diagram(outcome, validators, runs=runs, seed=seed, executor=executor)
-            for outcome in get_args(Outcome)
-        ]
-    return frame([cell for cells in diagrams for cell in cells]).with_columns(seed=seed)
+    problems = phase_problems(validators, runs)
+    with ExperimentWork(workers if workers > 1 else 0, False, None, problems) as work:
+        work.path = Path(work.enter_context(TemporaryDirectory()))
+        return phase_frame(validators, runs, seed, work.starmap)
 
 
 def happened(unit: DiagramTask) -> bool:

@@ -1,13 +1,18 @@
-"""Draw the phase diagram: the outcome by Byzantine share and quorum, beside its limits."""
+"""Describe and draw the phase diagram: the outcome by Byzantine share and quorum."""
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING
 
 import polars as pl
 
+from sim.analysis.card import Card, TextTable
+from sim.analysis.formatting import join
+from sim.experiments.base import PlainAnswer
 from sim.experiments.phase_diagram import Outcome
 from sim.plots.style import COLOURS, INK, new_figure, style
+from sim.search.answer import FAILED, MET
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
@@ -24,6 +29,40 @@ _STRATEGY: dict[Outcome, str] = {
 QUORUMS = ("67 %", "75 %", "82 %")
 _LABELLED = 16
 """A row of up to this many cells has room to print their counts."""
+
+
+def phase_answer(data: pl.DataFrame) -> PlainAnswer:
+    """Return the answer for a frame of `measure_phase`. Its table has only complete levels."""
+    validators, lines, rows = data["validators"][0], [], []
+    agrees = pl.col("hits") == pl.col("runs") * pl.col("expected")
+    for cells in data.partition_by("outcome"):
+        meaning, count = OUTCOMES[cells["outcome"][0]], len(cells.filter(agrees))
+        lines.append((meaning, f"{count} of {len(cells)} cells agree with the count of votes"))
+        levels = (part for part in cells.partition_by("level") if len(part) == validators - 1)
+        rows += [[meaning, *_level_cells(part.to_dict(as_series=False))] for part in levels]
+    heads = ("outcome", "level", "limit (%)", "predicted from", "observed from", "interval (%)")
+    title = f"Phase diagram of {validators} validators"
+    card = Card(title=title, lines=lines, table=TextTable(heads, rows))
+    values = {"cells": len(data), "cells_agreeing": len(data.filter(agrees))}
+    code = MET if values["cells"] == values["cells_agreeing"] else FAILED
+    return PlainAnswer("phase", card, {"phase": data}, partial(plot_phase, data), values, code)
+
+
+def _level_cells(of: dict[str, list[int]]) -> list[str]:
+    """Format one quorum level. An interval is given only if a cell has such a count of hits."""
+
+    def certain_from(column: str, always: int) -> str:
+        for place, count in enumerate(of["byzantine"]):
+            if set(of[column][place:]) == {always}:
+                return f"{count} ({of['share_ppm'][place] / 1e4:.0f} %)"
+        return "never"
+
+    runs = of["runs"][0]
+    never = f"0 to {min(of['high_ppm']) / 1e4:.1f}" if 0 in of["hits"] else ""
+    always = f"{max(of['low_ppm']) / 1e4:.1f} to 100" if runs in of["hits"] else ""
+    firsts = certain_from("expected", 1), certain_from("hits", runs)
+    limit = f"{of['line_ppm'][0] / 1e4:.0f}"
+    return [str(of["level"][0]), limit, *firsts, join(never, always, by=", ")]
 
 
 def plot_phase(data: pl.DataFrame) -> Figure:

@@ -8,16 +8,18 @@ by the clock: its epoch is set to twice the time of a proposal and a round of vo
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 import polars as pl
 
+from sim.analysis.card import Card, TextTable
 from sim.engine.build import Replicate
 from sim.engine.probe import Probe
 from sim.experiments.axes import plain_numbers, protocol_look
-from sim.experiments.base import ShortTable, short_table
+from sim.experiments.base import PlainAnswer, short_table
 from sim.plots.style import new_figure, style
 from sim.record.tables.recorder import NullRecorder
 from sim.scenario.model import Scenario
@@ -103,6 +105,14 @@ class ProtocolComparison:
     delay_ns: int = 20 * MS
     seed: int = 1
 
+    def jobs(self) -> list[tuple[Protocol, int, ProtocolComparison]]:
+        """Return the arguments of `measure` for each size and protocol."""
+        return [
+            (protocol, size, ProtocolComparison((size,), self.delay_ns, self.seed))
+            for size in self.sizes
+            for protocol in PROTOCOLS
+        ]
+
 
 def measure_protocols(
     sizes: Sequence[int] = SIZES,
@@ -124,18 +134,11 @@ def measure_protocols(
         a quorum, and the `messages` and `bytes` sent per block.
     """
     rows = []
-    for row in compare(ProtocolComparison(sizes, round(delay_ms * MS), seed)):
-        rows.append(row)
+    for job in ProtocolComparison(sizes, round(delay_ms * MS), seed).jobs():
+        rows.append(row := measure(*job))
         if progress is not None:
             progress(f"{row['protocol']}, {row['validators']} validators: done")
     return pl.DataFrame(rows)
-
-
-def compare(plan: ProtocolComparison) -> Iterator[dict[str, int | str]]:
-    """Yield the row of `measure` for each size and protocol, the smallest size first."""
-    for size in plan.sizes:
-        for protocol in PROTOCOLS:
-            yield measure(protocol, size, plan)
 
 
 def measure(protocol: Protocol, validators: int, plan: ProtocolComparison) -> dict[str, int | str]:
@@ -234,19 +237,24 @@ PANELS = (
 )
 
 
-def summary(data: pl.DataFrame) -> ShortTable:
+def baselines_answer(data: pl.DataFrame) -> PlainAnswer:
+    """Return the answer for a frame of `measure_protocols`."""
+    title = f"Protocols side by side: {data['delay_ns'][0] / MS:g} ms one way, ML-DSA-87, no faults"
+    card = Card(title=title, table=summary(data))
+    return PlainAnswer("baselines", card, {"baselines": data}, partial(plot_protocols, data))
+
+
+def summary(data: pl.DataFrame) -> TextTable:
     """Return the table that the command prints, by size and protocol."""
-    delay_ms = data["delay_ns"][0] / MS
     return short_table(
-        f"Protocols side by side: {delay_ms:g} ms one way, ML-DSA-87, no faults",
         data,
         {
             "protocol": lambda row: str(row["protocol"]),
             "validators": lambda row: f"{row['validators']:,}",
             "latency (ms)": lambda row: f"{row['latency_ns'] / MS:,.0f}",
             "interval (ms)": lambda row: f"{row['interval_ns'] / MS:,.0f}",
-            "messages per block": lambda row: f"{row['messages']:,}",
-            "MB per block": lambda row: f"{row['bytes'] / 10**6:,.2f}",
+            "messages/block": lambda row: f"{row['messages']:,}",
+            "MB/block": lambda row: f"{row['bytes'] / 10**6:,.2f}",
             "certificate (kB)": lambda row: f"{row['certificate_bytes'] / 1000:,.0f}",
         },
     )

@@ -9,24 +9,30 @@ authors' implementation that the engine's protocols lack; see `published_quirks.
 
 from __future__ import annotations
 
+import itertools
 import tomllib
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 from statistics import fmean
 from typing import Any, NamedTuple, cast
 
 import polars as pl
 
+from sim.analysis.card import Card, TextTable
 from sim.engine.probe import Probe
 from sim.engine.validators.clients import ClientPayload
+from sim.experiments.base import PlainAnswer, Starmap
 from sim.experiments.published_quirks import QUIRKS, Model
+from sim.plots.simple import bars
 from sim.protocol.types import Block, BlockId, PayloadRef
 from sim.record.tables.recorder import NullRecorder
 from sim.scenario.loading.library import shipped
 from sim.scenario.loading.load import load_scenario
 from sim.scenario.model import Scenario
 from sim.scenario.sections.chain import Star
+from sim.search.errors import Unworkable
 
 TOLERANCE = 0.25
 _MS = 1_000_000
@@ -75,10 +81,12 @@ class PublishedDeployment:
     def causes(self) -> Mapping[str, Mapping[str, Any]]:
         return _OF_COMETBFT if self.system == "cometbft" else _OF_HOTSTUFF
 
-    def scenarios(self, folder: Path, causes: int, changes: Sequence[str] = ()) -> list[Scenario]:
+    def scenarios(
+        self, folder: Path, causes: int, changes: Sequence[str] = (), first_seed: int = 1
+    ) -> list[Scenario]:
         """Return one scenario per seed, with only the first `causes` causes of latency enabled."""
         found = []
-        for seed in range(1, self.seeds + 1):
+        for seed in range(first_seed, first_seed + self.seeds):
             one = load_scenario(folder / f"{self.system}.yaml", [*self.set, *changes], seed)
             for cause in list(self.causes.values())[causes:]:
                 for path, value in cause.items():
@@ -185,35 +193,6 @@ def measure(scenario: Scenario) -> dict[str, float]:
     return {name: value / _MS for name, value in found.items()}
 
 
-def compare(
-    deployment: PublishedDeployment,
-    folder: Path,
-    changes: Sequence[str] = (),
-    *,
-    stepwise: bool = False,
-) -> list[Row]:
-    """Simulate a deployment without and with all causes of latency, or stepwise adding each."""
-    runs: dict[str, list[dict[str, float]]] = {}
-    previous: list[Scenario] = []
-    for count, name in enumerate(("counting", *deployment.causes)):
-        if stepwise or count in (0, len(deployment.causes)):
-            scenarios = deployment.scenarios(folder, count, changes)
-            if scenarios != previous:
-                previous, measured = scenarios, [measure(each) for each in scenarios]
-            runs[name] = measured
-    rows = []
-    plain, *_, last = runs.values()
-    for figure, published in deployment.ms.items():
-        steps = {name: fmean(run[figure] for run in found) for name, found in runs.items()}
-        if figure == "interval":
-            before = steps.pop("counting")
-        else:
-            before = fmean(run[f"plain {figure}"] for run in plain)
-        seeds = [run[figure] for run in last]
-        rows.append(Row(deployment.name, figure, published, {"before": before} | steps, seeds))
-    return rows
-
-
 def model(
     deployment: PublishedDeployment,
     scenario: Scenario,
@@ -228,36 +207,59 @@ def model(
     return nodes.run(scenario.duration_ns // _WARM_UP_PARTS, scenario.duration_ns)
 
 
-def compare_quirks(
-    deployment: PublishedDeployment, folder: Path, *, stepwise: bool = False
+def compare(
+    chosen: Sequence[PublishedDeployment],
+    *,
+    overrides: Sequence[str] = (),
+    stepwise: bool = False,
+    quirks: bool = False,
+    seed: int = 1,
+    starmap: Starmap = itertools.starmap,
 ) -> list[Row]:
-    """Model a deployment without and with its implementation's quirks, or stepwise adding each."""
-    scenarios = deployment.scenarios(folder, len(deployment.causes))
-    runs = {
-        name: [model(deployment, each, QUIRKS[:count]) for each in scenarios]
-        for count, name in enumerate(("before", *QUIRKS))
-        if stepwise or count in (0, len(QUIRKS))
-    }
-    lost = {"lost %": deployment.lost_percent} if deployment.lost_percent else {}
-    rows = []
-    for figure, published in {**deployment.ms, **lost}.items():
-        steps = {name: fmean(run[figure] for run in found) for name, found in runs.items()}
-        seeds = [run[figure] for run in runs[QUIRKS[-1]]]
-        rows.append(Row(deployment.name, figure, published, steps, seeds))
+    """Simulate deployments without and with all causes of latency, or stepwise adding each.
+
+    With `quirks`, the small model and its quirks take the place of the engine and the causes. A
+    deployment is left out if `starmap` does not finish all its runs.
+    """
+
+    def jobs_by_step(one: PublishedDeployment) -> Iterator[tuple[str, list[tuple[Any, ...]]]]:
+        names = ("before", *QUIRKS) if quirks else ("counting", *one.causes)
+        for count in range(len(names)) if stepwise else (0, len(names) - 1):
+            causes = len(one.causes) if quirks else count
+            runs = one.scenarios(shipped() / "published", causes, overrides, seed)
+            yield names[count], [(one, s, QUIRKS[:count]) if quirks else (s,) for s in runs]
+
+    plans, rows = [dict(jobs_by_step(one)) for one in chosen], []
+    jobs = [job for plan in plans for step in plan.values() for job in step]
+    results = iter(starmap(model if quirks else measure, jobs))
+    for one, plan in zip(chosen, plans, strict=True):
+        runs = {name: [next(results) for _ in step] for name, step in plan.items()}
+        if all(map(all, runs.values())):
+            lost = {"lost %": one.lost_percent} if quirks and one.lost_percent else {}
+            rows += [_row(one.name, *each, runs) for each in {**one.ms, **lost}.items()]
     return rows
+
+
+def _row(
+    name: str, figure: str, published: Sequence[int], runs: Mapping[str, list[dict[str, float]]]
+) -> Row:
+    plain, *_, last = runs.values()
+    steps = {step: fmean(run[figure] for run in found) for step, found in runs.items()}
+    if figure == "interval":
+        steps = {"before": steps.pop("counting")} | steps
+    elif "counting" in steps:
+        steps = {"before": fmean(run[f"plain {figure}"] for run in plain)} | steps
+    return Row(name, figure, published, steps, [run[figure] for run in last])
 
 
 def select(names: Sequence[str] = (), *, quirks: bool = False) -> list[PublishedDeployment]:
     """Return the deployments with these names or prefixes, or all. Raises ValueError for others."""
-    known = [one for one in deployments() if one.chain or not quirks]
-    chosen = {} if names else {one.name: one for one in known}
-    for name in names:
-        found = {one.name: one for one in known if name in (one.name, one.name.split("/")[0])}
-        if not found:
-            what = "model of the quirks of" if quirks else "deployment"
-            raise ValueError(f"no {what} {name}; there are {', '.join(one.name for one in known)}")
-        chosen |= found
-    return list(chosen.values())
+    known = {one.name: one for one in deployments() if one.chain or not quirks}
+    found = {name: [n for n in known if name in (n, n.split("/")[0])] for name in names or known}
+    if unknown := " or ".join(name for name in found if not found[name]):
+        what = "model of the quirks of" if quirks else "deployment"
+        raise Unworkable(f"no {what} {unknown}; there are {', '.join(known)}")
+    return [known[name] for name in dict.fromkeys(itertools.chain(*found.values()))]
 
 
 def measure_published(*names: str) -> pl.DataFrame:
@@ -271,6 +273,10 @@ def measure_published(*names: str) -> pl.DataFrame:
         One row per deployment and metric, with the mean `published_ms`, `bare_ms` for the protocol
         alone, `simulated_ms` with the authors' settings, and the `ratio` of simulated to published.
     """
+    return _frame(compare(select(names)))
+
+
+def _frame(rows: Sequence[Row]) -> pl.DataFrame:
     return pl.DataFrame(
         {
             "deployment": row.deployment,
@@ -280,6 +286,38 @@ def measure_published(*names: str) -> pl.DataFrame:
             "simulated_ms": fmean(row.seeds),
             "ratio": row.ratio,
         }
-        for one in select(names)
-        for row in compare(one, shipped() / "published")
+        for row in rows
     )
+
+
+def published_answer(rows: Sequence[Row], *, stepwise: bool) -> PlainAnswer:
+    """Return the answer for the rows of `compare`. If `stepwise`, it shows what each cause adds."""
+    within = sum(row.within for row in rows)
+    heads = ("mean, ms", "", "published", "runs", "before", "after", "seeds", "ratio", "")
+    note = f"{within} of {len(rows)} within {100 * TOLERANCE:.0f} %"
+    tables = [TextTable(heads, [_cells(row) for row in rows], 2, [note])]
+    frames = {"published": _frame(rows)}
+    if stepwise:
+        added = [(r.deployment, r.figure, *each) for r in rows for each in r.steps.items()]
+        frames["causes"] = pl.DataFrame(added, ["deployment", "metric", "step", "ms"], orient="row")
+        for causes, alike in itertools.groupby(rows, lambda row: list(row.steps)[1:]):
+            tables.append(TextTable(["added, ms", "", *causes, "left"], [*map(_added, alike)], 2))
+    ratios = {f"{row.deployment} {row.figure}": row.ratio for row in rows}
+    draw = partial(bars, "Published deployments", "simulated / published", ratios, "{:.2f}")
+    card = Card(title="Published deployments beside their simulation", more_tables=tables)
+    return PlainAnswer("published", card, frames, draw, {"rows": len(rows), "within": within})
+
+
+def _cells(row: Row) -> list[str]:
+    def mean_and_range(values: Sequence[float]) -> tuple[str, str]:
+        spread = f"{min(values):.0f}-{max(values):.0f}" if len(values) > 1 else ""
+        return f"{fmean(values):.0f}", spread
+
+    times = *mean_and_range(row.runs), f"{row.steps['before']:.0f}", *mean_and_range(row.seeds)
+    return [row.deployment, row.figure, *times, f"{row.ratio:.2f}", "" if row.within else "miss"]
+
+
+def _added(row: Row) -> list[str]:
+    """Format the latency that each cause adds, and the remainder up to the published value."""
+    steps = itertools.pairwise(map(round, [*row.steps.values(), fmean(row.runs)]))
+    return [row.deployment, row.figure, *(f"{b - a:+}" if a != b else "0" for a, b in steps)]

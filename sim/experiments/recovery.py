@@ -118,8 +118,16 @@ def measure_recovery(
         -1 if no copy is left. `rto_ns` describes the chain. `agents_cut_off` counts the agents
         that lose both gateways, and `agents_rto_ns` is the time until 99 % of them have one again.
     """
-    loaded = [scenario_of(each) for each in scenarios]
-    return pl.concat(recoveries(s, draws).with_columns(scenario=pl.lit(s.name)) for s in loaded)
+    named = by_name([scenario_of(each) for each in scenarios]).items()
+    return pl.concat(recoveries(s, draws).with_columns(scenario=pl.lit(name)) for name, s in named)
+
+
+def by_name(scenarios: Sequence[Scenario]) -> dict[str, Scenario]:
+    """Return scenarios by their names. A repeated name gets the scenario's position after it."""
+    named: dict[str, Scenario] = {}
+    for position, each in enumerate(scenarios, 1):
+        named[f"{each.name} ({position})" if each.name in named else each.name] = each
+    return named
 
 
 class RecoverySummary(NamedTuple):
@@ -268,26 +276,26 @@ def confirm(
     the next of `regions` (by default all) for good, with another seed and without agents. It waits
     for eight of the longest view timers, or for `PATIENCE_NS` if a standby site has to start.
     """
+    return (lose_region(scenario, number, regions) for number in range(runs))
+
+
+def lose_region(scenario: Scenario, number: int, regions: Sequence[str] = ()) -> tuple[str, int]:
+    """Simulate one of the runs of `confirm`, and return its region and its time to recover."""
     regions = regions or [place.name for place in places(scenario) if place.scope == "region"]
-    at_ns = LOSS_NS
-    stands = standing(scenario)
-    for number in range(runs):
-        region = regions[number % len(regions)]
-        until_ns = at_ns + 8 * scenario.consensus.longest_timer_ns
-        if region in stands:
-            until_ns = at_ns + PATIENCE_NS
-        fault = RegionOutage(kind="region_outage", regions=(region,), at_ns=at_ns)
-        alone = replace(
-            scenario,
-            agents=None,
-            faults=(fault,),
-            adversaries=(),
-            operations=(),
-            expect=(Safety(safety="held"),),
-            seed=scenario.seed + number,
-            duration_ns=until_ns,
-        )
-        yield region, back_ns(Probe(alone, rows=NullRecorder()), at_ns)
+    region = regions[number % len(regions)]
+    has_standby = region in standing(scenario)
+    waited_ns = PATIENCE_NS if has_standby else 8 * scenario.consensus.longest_timer_ns
+    alone = replace(
+        scenario,
+        agents=None,
+        faults=(RegionOutage(kind="region_outage", regions=(region,), at_ns=LOSS_NS),),
+        adversaries=(),
+        operations=(),
+        expect=(Safety(safety="held"),),
+        seed=scenario.seed + number,
+        duration_ns=LOSS_NS + waited_ns,
+    )
+    return region, back_ns(Probe(alone, rows=NullRecorder()), LOSS_NS)
 
 
 def standing(scenario: Scenario) -> tuple[str, ...]:

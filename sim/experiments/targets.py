@@ -10,19 +10,24 @@ import os
 import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, replace
+from functools import partial
+from itertools import groupby
 from pathlib import Path
-from typing import Literal, TypeAlias
+from typing import Literal, TypeAlias, get_args
 
 import polars as pl
 
-from sim.analysis.formatting import time_text
+from sim.analysis.card import Card, TextTable
+from sim.analysis.formatting import amount, time_text
 from sim.analysis.lookup_times import lookup_times
 from sim.analysis.stats.intervals import quantile_interval
 from sim.experiments import recovery, target_timings
+from sim.experiments.base import PlainAnswer
 from sim.experiments.recovery import RPO_NS, RTO_NS
+from sim.plots.simple import bars
 from sim.protocol.units import PPM
 from sim.record.folder.runs import Run
-from sim.record.folder.store import write_frame, write_json
+from sim.record.folder.store import write_json
 from sim.record.machine import platform_facts, versions
 from sim.scenario.loading.load import load_scenario, scenario_of
 from sim.scenario.model import Scenario
@@ -68,6 +73,15 @@ class TargetRow:
     note: str
     statistic: str = ""
     share_ppm: int | None = None
+
+    def text(self, value: int | None) -> str:
+        """Format the limit or the value in the row's unit."""
+        if value is None:
+            return "-"
+        if self.unit == "agents":
+            return f"{value:,}" if value % 10**6 or not value else f"{value // 10**6} M"
+        minutes, rest = divmod(value, 60 * SECOND)
+        return f"{minutes} min" if minutes and not rest else amount(value, "ns", 3)
 
 
 def _time(
@@ -173,7 +187,7 @@ def agent_rows(*runs: Run | None) -> Iterator[TargetRow]:
     """
     chosen: dict[str, tuple[Run, Scenario]] = {}
     for run in filter(None, runs):
-        scenario = load_scenario(run.path / "scenario.yaml")
+        scenario = load_scenario(run.path / "scenario.yaml", run_code=False)
         agents = scenario.agents
         one_hop = agents is None or isinstance(agents.directory.routing, OneHop)
         chosen.setdefault("one hop" if one_hop else "DHT", (run, scenario))
@@ -288,26 +302,34 @@ def exit_code(rows: Sequence[TargetRow]) -> int:
     return 3 if any(row.verdict == "open" for row in rows) else 0
 
 
-def _load_average() -> list[float] | None:
-    if sys.platform == "win32":
-        return None
-    return list(os.getloadavg())
+def targets_answer(rows: Sequence[TargetRow]) -> PlainAnswer:
+    """Return the answer for some checks of targets."""
+    cells = []
+    for target, checks in groupby(rows, lambda row: row.target):
+        cells.append([target, *[""] * 6])
+        for row in checks:
+            covers = "" if row.share_ppm is None else f"{row.share_ppm // 1_000 / 10:g} %"
+            found = row.text(row.limit), row.text(row.value), row.statistic
+            cells.append([f" {row.part}", *found, covers, row.verdict, row.kind])
+    table = TextTable(("target", "limit", "found", "", "covers", "", "how"), cells)
+    ratios = {f"{r.target}, {r.part}": r.value / r.limit for r in rows if r.value is not None}
+    draw = partial(bars, "Design targets", "found / limit", ratios, "{:.2g}")
+    counts = {name: sum(row.verdict == name for row in rows) for name in get_args(Verdict)}
+    card = Card(title="The performance targets of the Phase 7 design", table=table)
+    return PlainAnswer("targets", card, {"targets": _frame(rows)}, draw, counts, exit_code(rows))
 
 
-def write(
-    rows: Sequence[TargetRow], folder: Path, run: Run | None, dht_run: Run | None = None
-) -> list[Path]:
-    """Write the rows and a description of this machine, and return the two files."""
-    folder.mkdir(parents=True, exist_ok=True)
+def write_machine(folder: Path, run: Run | None, dht_run: Run | None) -> Path:
+    """Write a description of this machine and of the runs, and return the file."""
     facts: Mapping[str, object] = {
         "platform": platform_facts(),
         "versions": versions(),
-        "load_average": _load_average(),  # Other processes slow the measured rows down.
+        # Other processes slow the measured rows down.
+        "load_average": None if sys.platform == "win32" else list(os.getloadavg()),
         **{
             key: None if each is None else {"name": each.path.name, "digest": each.digest}
             for key, each in (("run", run), ("dht_run", dht_run))
         },
     }
-    write_frame(folder / "targets.parquet", _frame(rows))
     write_json(folder / "targets.json", facts)
-    return [folder / "targets.parquet", folder / "targets.json"]
+    return folder / "targets.json"

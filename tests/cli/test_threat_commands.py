@@ -38,7 +38,7 @@ def test_the_timeline_of_runs(tmp_path: Path) -> None:
     lines = [line for line in told.stdout.splitlines() if line.strip().startswith("silence")]
     assert len(lines) == 1
     assert f"{row['recovered_ns'] / 1e9:.2f}" in lines[0]
-    assert max(len(ln) for ln in told.stdout.splitlines() if "wrote" not in ln) <= 80
+    assert max(len(ln) for ln in told.stdout.splitlines() if str(tmp_path) not in ln) <= 80
     wide = call("timeline", done.run.path, "--file", tmp_path / "u.parquet", columns=120)
     assert "first alerts" in wide.stdout
 

@@ -218,7 +218,7 @@ def test_the_command_says_which_topology_to_choose(
         main()
     assert ended.value.code == 0
     page = capsys.readouterr().out
-    assert all(len(line) <= columns for line in page.splitlines() if "wrote" not in line)
+    assert all(len(line) <= columns for line in page.splitlines() if str(tmp_path) not in line)
     said = " ".join(page.split())
     assert "choose dr_five_regions_warm" in said
     assert "the chain continues if any one region is lost" in said

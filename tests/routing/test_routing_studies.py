@@ -100,7 +100,7 @@ def test_rings_keep_lookups_for_the_own_region_inside() -> None:
 
 def test_the_command_writes_data_and_curves(tmp_path: Path) -> None:
     pytest.importorskip("matplotlib")
-    sizes = ["--nodes", "2000", "--lookups", "200", "--replicates", "2"]
+    sizes = ["--nodes", "2000", "--lookups", "200", "--replicates", "2", "--workers", "0"]
     for name in ("depth", "hierarchy"):
         result = CliRunner().invoke(app, ["dht", name, "--out", str(tmp_path), *sizes])
         assert result.exit_code == 0, result.output

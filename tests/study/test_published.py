@@ -63,14 +63,14 @@ def test_the_page_shows_what_doubled_delays_give() -> None:
         pytest.param("3-chain/20-1 --quirks", marks=pytest.mark.slow),
     ],
 )
-def test_the_page_shows_what_the_command_prints(words: str) -> None:
-    name, *options = words.split()
+def test_the_page_shows_what_the_command_prints(words: str, tmp_path: Path) -> None:
+    name, *options = [*words.split(), "--workers", "0", "--out", str(tmp_path)]
     result = CliRunner().invoke(app, ["published", name, "--causes", *options])
     assert result.exit_code == 0
-    lines, page = result.output.splitlines(), PAGE.read_text("utf-8") + TABLES.read_text("utf-8")
-    assert max(map(len, lines)) <= 80
-    assert name in result.output
-    assert [line for line in lines if line not in page and "within" not in line] == []
+    rows = [line.split() for line in result.output.splitlines() if line.strip().startswith(name)]
+    page = [ln.split() for file in (PAGE, TABLES) for ln in file.read_text("utf-8").splitlines()]
+    assert rows
+    assert [row for row in rows if row not in page] == []
 
 
 @pytest.mark.parametrize(
@@ -82,8 +82,8 @@ def test_the_page_shows_what_the_command_prints(words: str) -> None:
         (["--quirks", "--set", "seed=2"], "no --set"),
     ],
 )
-def test_what_cannot_be_compared_is_refused(words: list[str], said: str) -> None:
-    result = CliRunner().invoke(app, ["published", *words])
+def test_what_cannot_be_compared_is_refused(words: list[str], said: str, tmp_path: Path) -> None:
+    result = CliRunner().invoke(app, ["published", *words, "--workers=0", f"--out={tmp_path}"])
     assert result.exit_code == 2
     assert said in result.output
 

@@ -44,7 +44,9 @@ def test_streamlets_epoch_has_room_for_what_it_takes() -> None:
 
 
 def test_the_command_prints_a_table_and_writes_files(tmp_path: Path) -> None:
-    result = CliRunner().invoke(app, ["baselines", "--sizes", "4", "--out", str(tmp_path)])
+    result = CliRunner().invoke(
+        app, ["baselines", "--sizes", "4", "--workers=0", f"--out={tmp_path}"]
+    )
     assert result.exit_code == 0, result.output
     for kind in KINDS:
         assert kind in result.output

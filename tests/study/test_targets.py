@@ -12,7 +12,7 @@ import polars as pl
 import pytest
 
 from sim import load_scenario, open_run, run
-from sim.cli.experiments import print_targets
+from sim.cli.answers import print_card
 from sim.cli.main import main
 from sim.experiments import target_timings, targets
 from sim.experiments.target_timings import (
@@ -24,7 +24,7 @@ from sim.experiments.target_timings import (
     query_registry,
     weigh,
 )
-from sim.experiments.targets import TargetRow, agent_rows, exit_code, recovery_rows, write
+from sim.experiments.targets import TargetRow, agent_rows, exit_code, recovery_rows
 from sim.record.folder.runs import Run
 from sim.record.metrics.histogram import quantile_ns
 from sim.scenario.model import Scenario
@@ -187,7 +187,7 @@ def test_the_table_fits_the_terminal(columns: int, capsys: pytest.CaptureFixture
         *agent_rows(None),
         *recovery_rows(topology()),
     ]  # fmt: skip
-    print_targets(Console(width=columns, highlight=False), rows)
+    print_card(Console(width=columns, highlight=False), targets.targets_answer(rows).card())
     page = capsys.readouterr().out
     assert all(len(line.rstrip()) <= columns for line in page.splitlines())
     for said in ("812 us", "61 ms", "30 min", "15 min", "simulated", "missed", "99.9 %", "p95"):
@@ -218,7 +218,6 @@ def test_the_command_writes_the_rows(
     assert rows.filter(target="multi-region recovery")["verdict"].to_list() == ["met", "met"]
     assert re.search(r"RTO +30 min", capsys.readouterr().out)
     assert (tmp_path / "targets" / "targets.json").exists()
-    assert write(list(agent_rows(None)), tmp_path / "open", None)[0].exists()
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,233 @@
+"""The fixed experiments. Each stores its data in a folder, and returns an `Answer`.
+
+`workers`, `progress` and `budget` are those of every search: see `creto-sim explain run-a-search`.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator, Sequence
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+import polars as pl
+
+from sim.api.running import ScenarioLike, run
+from sim.api.scenarios import load_scenario
+from sim.engine.run import Progress
+from sim.experiments import protocols
+from sim.experiments.dht import dht_frame, plan_of
+from sim.experiments.dht_plots import dht_answer
+from sim.experiments.phase_diagram import phase_frame, phase_problems
+from sim.experiments.phase_plot import phase_answer
+from sim.experiments.published import compare, published_answer, select
+from sim.experiments.recovery import by_name, lose_region, measure_recovery
+from sim.experiments.recovery_card import recovery_answer
+from sim.experiments.targets import target_rows, targets_answer, write_machine
+from sim.experiments.work import ExperimentWork
+from sim.record.folder.runs import Run, open_run
+from sim.scenario.model import Scenario
+from sim.search.answer import Answer
+from sim.search.errors import Problem, Unworkable
+from sim.search.work import RESUMED, SearchProgress, Workers
+from sim.study.progress import RunStatus
+from sim.study.runner import WorkerPool
+
+__all__ = ["baselines", "dht", "phase", "published", "recovery", "targets"]
+
+
+def _below(**pairs: tuple[float, int]) -> list[Problem]:
+    """Return a problem for each argument whose value is below its least one."""
+    return [(n, f"{v}: must be at least {least}") for n, (v, least) in pairs.items() if v < least]
+
+
+def phase(
+    validators: int = 7,
+    *,
+    runs: int = 3,
+    seed: int = 1,
+    out: str | os.PathLike[str] = "results/phase",
+    workers: Workers = None,
+    progress: SearchProgress = None,
+    budget: str | None = None,
+) -> Answer:
+    """Find which Byzantine share breaks safety or halts the chain at each quorum level.
+
+    The first three arguments and the frame are those of `sim.experiments.measure_phase`. The exit
+    code is 1 if a run contradicts the count of votes.
+    """
+    problems = [*phase_problems(validators, runs), *_below(seed=(seed, 0))]
+    with ExperimentWork(workers, progress, budget, problems) as work:
+        work.begin("phase", Path(out), validators=validators, runs=runs, seed=seed)
+        return work.conclude(phase_frame(validators, runs, seed, work.starmap), phase_answer)
+
+
+def baselines(
+    sizes: Sequence[int] = (),
+    *,
+    delay_ms: float = 20,
+    seed: int = 1,
+    out: str | os.PathLike[str] = "results/baselines",
+    workers: Workers = None,
+    progress: SearchProgress = None,
+    budget: str | None = None,
+) -> Answer:
+    """Compare latency, messages and bytes per block with five published protocols.
+
+    The first three arguments and the frame are those of `sim.experiments.measure_protocols`. The
+    default sizes, 4 to 512, take minutes.
+    """
+    sizes = [int(size) for size in sizes] or protocols.SIZES
+    problems = _below(sizes=(min(sizes), 4), delay_ms=(delay_ms, 1), seed=(seed, 0))
+    with ExperimentWork(workers, progress, budget, problems) as work:
+        work.begin("baselines", Path(out), sizes=sizes, delay_ms=delay_ms, seed=seed)
+        plan = protocols.ProtocolComparison(sizes, round(delay_ms * protocols.MS), seed)
+        rows = filter(None, work.starmap(protocols.measure, plan.jobs()))
+        return work.conclude(pl.DataFrame(list(rows)), protocols.baselines_answer)
+
+
+def dht(
+    study: str,
+    *,
+    nodes: int | None = None,
+    lookups: int | None = None,
+    replicates: int | None = None,
+    seed: int = 1,
+    out: str | os.PathLike[str] = "results/dht",
+    workers: Workers = None,
+    progress: SearchProgress = None,
+    budget: str | None = None,
+    **settings: Any,
+) -> Answer:
+    """Measure lookups in a distributed hash table, without the rest of the network.
+
+    The study, its size, the `settings` (such as `k` or `timeout`) and the frame are those of
+    `sim.experiments.measure_dht`. Each replicate is one job for a worker. The study "cost" measures
+    this machine, so it takes neither `workers` nor a `budget`.
+    """
+    plan = plan_of(study, nodes, lookups, replicates, seed, settings)
+    problems = _below(seed=(seed, 0))
+    if study == "cost" and (budget or workers not in (None, 0, WorkerPool(), WorkerPool(0))):
+        problems.append("the study 'cost' times this machine, so it takes no workers or budget")
+    with ExperimentWork(workers, progress, budget, problems) as work:
+        size = {"nodes": nodes, "lookups": lookups, "replicates": replicates, "seed": seed}
+        work.begin("dht", Path(out), study=study, **size, **settings)
+        work.status(f"measuring {study}")
+        data = dht_frame(study, plan, settings, work.starmap)
+        return work.conclude(data, partial(dht_answer, study))
+
+
+def recovery(
+    *scenarios: ScenarioLike,
+    draws: int = 2_000,
+    runs: int = 0,
+    out: str | os.PathLike[str] = "results/recovery",
+    workers: Workers = None,
+    progress: SearchProgress = None,
+    budget: str | None = None,
+) -> Answer:
+    """Estimate how soon networks recover from the loss of a zone, a region or a provider.
+
+    `draws` and the main frame are those of `sim.experiments.measure_recovery`. `runs` losses of a
+    region are also simulated in full for each scenario, and give the frame "simulated". Only they
+    use the workers and the budget. `values()["chosen"]` names the best topologies.
+    """
+    loaded = [load_scenario(each) for each in scenarios]
+    problems = _below(draws=(draws, 1), runs=(runs, 0))
+    problems += [] if loaded else ["name at least one scenario"]
+    with ExperimentWork(workers, progress, budget, problems) as work:
+        work.begin("recovery", Path(out), *loaded, draws=draws, runs=runs)
+        data, named = measure_recovery(loaded, draws), by_name(loaded)
+        work.say(f"{len(data):,} losses drawn")
+        asked = [(name, number) for name in named for number in range(runs)]
+        found = work.starmap(lose_region, [(named[name], number) for name, number in asked])
+        done = [(name, *each) for (name, _), each in zip(asked, found, strict=True) if each]
+        return work.conclude(data, partial(recovery_answer, named, done))
+
+
+def published(
+    deployments: str | Sequence[str] = (),
+    *,
+    causes: bool = False,
+    quirks: bool = False,
+    overrides: Sequence[str] = (),
+    seed: int = 1,
+    out: str | os.PathLike[str] = "results/published",
+    workers: Workers = None,
+    progress: SearchProgress = None,
+    budget: str | None = None,
+) -> Answer:
+    """Compare simulated latencies with published deployments of HotStuff and CometBFT.
+
+    `deployments` are names such as "comet/10" or "2-chain"; all of them take minutes. The main
+    frame is that of `sim.experiments.measure_published`. With `causes`, the causes of latency are
+    added one by one, and the frame "causes" has the value after each. `quirks` uses the small model
+    of the authors' nodes instead of the engine. `overrides` are settings such as "duration=20 s".
+    The runs of a deployment take the seeds from `seed` on.
+    """
+    names = [deployments] if isinstance(deployments, str) else list(deployments)
+    chosen, problems = select(names, quirks=quirks), _below(seed=(seed, 0))
+    if quirks and overrides:
+        problems.append(("quirks", "takes no --set: its model reads few of the settings"))
+    with ExperimentWork(workers, progress, budget, problems) as work:
+        asked: dict[str, Any] = {"quirks": quirks, "overrides": overrides, "seed": seed}
+        work.begin("published", Path(out), deployments=names, causes=causes, **asked)
+        rows = compare(chosen, stepwise=causes, starmap=work.starmap, **asked)
+        return work.conclude(rows, partial(published_answer, stepwise=causes))
+
+
+def targets(
+    agents: Run | ScenarioLike | None = None,
+    dht: Run | ScenarioLike | None = None,
+    *,
+    topology: ScenarioLike = "clouds/dr_five_regions_warm",
+    out: str | os.PathLike[str] = "results",
+    progress: SearchProgress = None,
+) -> Answer:
+    """Check the performance targets of the Phase 7 design. The timings take about half a minute.
+
+    `agents` and `dht` are each a stored run, its folder, or a scenario that is simulated below
+    `out`, such as "million_agents" and "million_agents_dht". Rows without a run stay open. The
+    regions of `topology` are lost for the rows about recovery. The frame is that of
+    `sim.experiments.measure_targets`. The exit code is 1 if a target is missed, and otherwise 3 if
+    one is open. The timings need the machine to themselves, so there are no workers.
+    """
+    lost, sources = _scenario(topology), [_run_or_scenario(each) for each in (agents, dht)]
+    runs: list[Run | None] = []
+    with ExperimentWork(0, progress) as work:
+        stored = [str(each.path) if isinstance(each, Run) else each for each in sources]
+        folder = Path(out, "targets")
+        work.begin("targets", folder, topology=lost, agents=stored[0], dht=stored[1])
+        status, rows = RunStatus(), []
+
+        def report(now: Progress) -> None:
+            status(now)
+            work.status(status.line())
+
+        def simulated() -> Iterator[Run | None]:
+            for each in sources:
+                is_new = isinstance(each, Scenario)
+                runs.append(run(each, work.path.parent, progress=report) if is_new else each)
+            yield from runs
+
+        work.status("timing")
+        for row in target_rows(lost, simulated()):
+            rows.append(row)
+            work.say(f"{row.target}, {row.part}: {row.text(row.value)} {row.verdict}")
+        return work.conclude(rows, targets_answer, write_machine(work.path, *runs))
+
+
+def _scenario(source: ScenarioLike) -> Scenario:
+    """Load a scenario. A stored request may name only those whose code its user has allowed."""
+    if RESUMED.get() and not isinstance(source, Scenario):
+        raise Unworkable(f"{source}: the stored request names neither a run nor a stored scenario")
+    return load_scenario(source)
+
+
+def _run_or_scenario(source: Run | ScenarioLike | None) -> Run | Scenario | None:
+    if source is None or isinstance(source, Run):
+        return source
+    if isinstance(source, str | os.PathLike) and Path(source, "manifest.json").exists():
+        return open_run(Path(source).resolve())
+    return _scenario(source)

@@ -1,0 +1,89 @@
+"""Run the independent jobs of an experiment on workers, within a budget and resumably."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence, Sized
+from dataclasses import dataclass, replace
+from functools import partial
+from pathlib import Path
+from typing import Any, NoReturn, TypeVar
+
+from sim.analysis.formatting import plural
+from sim.experiments.base import PlainAnswer
+from sim.record.folder.runs import RunError
+from sim.record.machine import versions
+from sim.scenario.model import Scenario
+from sim.search.answer import INCONCLUSIVE, Answer
+from sim.search.errors import OutOfTime
+from sim.search.journal import Journal
+from sim.search.stored import NAME
+from sim.search.work import RESUMED, Work, digest_of
+
+_Data = TypeVar("_Data", bound=Sized)
+
+
+@dataclass(frozen=True, slots=True)
+class _JobResult:
+    value: Any
+
+
+def _result_of(run: Callable[..., Any], job: tuple[Any, ...]) -> _JobResult:
+    return _JobResult(run(*job))
+
+
+def _fail(_: object, reason: str) -> NoReturn:
+    raise RunError(f"a run of the experiment failed: {reason}")
+
+
+class ExperimentWork(Work):
+    """The means of one experiment, whose jobs are all known before the first has run."""
+
+    is_complete = True
+
+    def begin(self, kind: str, folder: Path, /, *scenarios: Any, **arguments: Any) -> Path:
+        """Begin as any search does, but never replace a `scenario.yaml` of the user's own."""
+        is_foreign = (folder / "scenario.yaml").exists() and not (folder / NAME).exists()
+        if scenarios and is_foreign and RESUMED.get() is None:
+            folder /= kind
+        return super().begin(kind, folder, *scenarios, **arguments)
+
+    def starmap(self, run: Callable[..., Any], jobs: Sequence[tuple[Any, ...]]) -> list[Any]:
+        """Return `run(*job)` for each job, or None if the budget ended first.
+
+        The results must be JSON values. They are kept in the folder, and are used again while the
+        versions of the program and of its libraries stay the same.
+        """
+        keys = [digest_of(versions(), run.__name__, *job) for job in jobs]
+        scenarios = [each for job in jobs for each in job if isinstance(each, Scenario)]
+        slots, file = partial(self.slots, len(jobs), scenarios), self.path / "jobs.jsonl"
+        journal = Journal(
+            self, file, partial(_result_of, run), _JobResult, on_error=_fail, slots=slots
+        )
+        journal.ask(dict(zip(keys, jobs, strict=True)))
+
+        def done() -> str:
+            count = len(journal.asked.keys() & journal.results.keys())
+            return f"{count:,} of {plural(len(journal.asked), 'run')}"
+
+        if journal.asked.keys() & journal.results.keys():
+            self.say(f"{done()} were stored earlier")
+        try:
+            journal.finish(lambda: self.status(done()))
+        except OutOfTime:
+            self.is_complete = False
+        if jobs:
+            self.say(f"{done()} done")
+        return [journal.results[key].value if key in journal.results else None for key in keys]
+
+    def conclude(
+        self, data: _Data, describe: Callable[[_Data], PlainAnswer], *files: Path
+    ) -> Answer:
+        """Store and return the answer that `describe` gives for the data of the finished jobs."""
+        if not len(data):
+            return self.unanswered("The experiment has no result yet")
+        found = replace(describe(data), path=self.path)
+        if not self.is_complete:
+            warnings = [("unfinished", self.shortfall()), *found.summary.warnings]
+            card = replace(found.summary, warnings=warnings)
+            found = replace(found, summary=card, exit_code=found.exit_code or INCONCLUSIVE)
+        return self.finish(found, *files, is_complete=self.is_complete)

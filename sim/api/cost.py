@@ -5,7 +5,9 @@ from __future__ import annotations
 import os
 from dataclasses import fields
 from pathlib import Path
-from typing import TYPE_CHECKING, overload
+from typing import TYPE_CHECKING, Any, overload
+
+import polars as pl
 
 from sim.analysis.cost import bill as bills
 from sim.analysis.cost import difference
@@ -13,25 +15,57 @@ from sim.analysis.cost.bill import PriceSource
 from sim.analysis.cost.prices import price_table
 from sim.plots import cost as plots
 from sim.record.folder.runs import Run, RunError, open_run
+from sim.search.answer import INCONCLUSIVE, MET, Answer
 
 if TYPE_CHECKING:
     from matplotlib.figure import Figure
 
 
-class Bill(bills.Bill):
+class Bill(Answer, bills.Bill):
     """What a deployment costs per month, in US dollars. It displays as a card.
 
     `total_usd`, `per_million_transactions_usd`, `by_item()` and `by_region()` give the sums, and
     `frame()` every line with the source of its price. `disk` says when the disks are full.
     """
 
+    kind, path = "cost", None
+
+    @property
+    def exit_code(self) -> int:
+        """3 if a price is missing, and otherwise 0."""
+        return MET if self.is_complete else INCONCLUSIVE
+
+    def values(self) -> dict[str, Any]:
+        """Return the totals by name."""
+        names = ("total_usd", "assumed_usd", "per_million_transactions_usd", "is_complete")
+        return {name: getattr(self, name) for name in names}
+
+    def frames(self) -> dict[str, pl.DataFrame]:
+        """Return the lines of the bill, and the prices that it uses."""
+        return {"bill": bills.Bill.frame(self), "prices": self.price_frame()}
+
     def plot(self) -> Figure:
         """Draw the bill by item and by region."""
         return plots.bill(self)
 
 
-class BillDifference(difference.BillDifference):
+class BillDifference(difference.BillDifference, Answer):
     """The bills `a` and `b` of two runs. `usd` is B - A, and `frame()` has it for each item."""
+
+    kind, path = "cost", None
+
+    @property
+    def exit_code(self) -> int:
+        """3 if a price is missing, and otherwise 0."""
+        return INCONCLUSIVE if self.usd is None else MET
+
+    def values(self) -> dict[str, Any]:
+        """Return both totals and their difference."""
+        return {"a_usd": self.a.total_usd, "b_usd": self.b.total_usd, "usd": self.usd}
+
+    def frames(self) -> dict[str, pl.DataFrame]:
+        """Return the differences by item, by region and by kind of traffic."""
+        return {by: self.frame(by) for by in bills.GROUPINGS}
 
     def plot(self) -> Figure:
         """Draw the items of both bills side by side."""

@@ -2,22 +2,20 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from enum import StrEnum
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
 import typer
-from rich.table import Column
 
-from sim.cli.exit_codes import INCONCLUSIVE, MET, UsageError, print_error, with_exit_code
-from sim.cli.options import RunFolder
-from sim.cli.terminal import console, figures, print_data, print_hanging, table
+from sim.cli.answers import print_answer, print_card, print_table, screen_for
+from sim.cli.exit_codes import UsageError, with_exit_code
+from sim.cli.options import Csv, RowsJson, RunFolder, Whole
+from sim.cli.terminal import print_data
 
 if TYPE_CHECKING:
     import polars as pl
-    from rich.console import Console
-
-    from sim.analysis.card import TextTable
 
 app = typer.Typer()
 _PICTURES = (".png", ".svg", ".pdf")
@@ -31,8 +29,6 @@ PriceFile = Annotated[
         dir_okay=False,
     ),
 ]
-Csv = Annotated[bool, typer.Option("--csv", help="Print the rows as CSV.")]
-Json = Annotated[bool, typer.Option("--json", help="Print the rows as JSON.")]
 SavePrices = Annotated[
     Path | None,
     typer.Option(
@@ -71,7 +67,8 @@ def cost(
         int | None, typer.Option(min=0, help="One replicate. Default: the mean of all.")
     ] = None,
     csv: Csv = False,
-    json: Json = False,
+    json: RowsJson = False,
+    whole: Whole = False,
 ) -> int:
     """Print what a run's deployment costs per month, or the difference between two runs.
 
@@ -83,7 +80,7 @@ def cost(
     from sim.api.cost import Bill
     from sim.api.cost import cost as cost_of
 
-    _check_format(csv, json)
+    screen = screen_for(csv, json)
     if plot is not None and plot.suffix.lower() not in _PICTURES:
         raise UsageError(f"--plot {plot}: the name must end in {', '.join(_PICTURES)}")
     if save_prices is not None and other is not None:
@@ -95,28 +92,23 @@ def cost(
         if other is None
         else cost_of(run, other, prices=prices, point=point, replicate=replicate)
     )
-    screen, card = console(), found.card()
-    if csv or json:
+    card = found.card()
+    if json and whole:
+        print_answer(found, csv, json)
+    elif csv or json:
         _print_frame(found.frame() if isinstance(found, Bill) else found.frame(by.value), csv)
         for label, text in card.warnings:
-            print_error(f"{label}: {text}")
+            screen.out(f"{label}: {text}")
     else:
-        screen.out(card.title, style="bold")
-        width = max(len(label) for label, _ in (*card.lines, *card.warnings)) + 2
-        for label, text in card.lines:
-            print_hanging(screen, label.ljust(width), text)
-        _print_table(screen, found.table(by.value))
-        for label, text in card.warnings:
-            print_hanging(screen, label.ljust(width), text, "yellow")
-        print_hanging(screen, "", card.footer, "dim")
+        table = replace(found.table(by.value), notes=[card.footer])
+        print_card(screen, replace(card, table=table, footer=""))
     if save_prices is not None and isinstance(found, Bill):
         save_prices.write_text(csv_text(found.price_frame()), encoding="utf-8")
     if plot is not None:
         found.plot().savefig(plot, facecolor="white", transparent=False)
     for written in filter(None, (save_prices, plot)):
-        (print_error if csv or json else screen.out)(f"wrote {written}")
-    is_complete = found.is_complete if isinstance(found, Bill) else found.usd is not None
-    return MET if is_complete else INCONCLUSIVE
+        screen.out(f"wrote {written}")
+    return found.exit_code
 
 
 @app.command(epilog="Example: creto-sim machines --region aws:us-gov-west-1")
@@ -127,12 +119,12 @@ def machines(
     ] = None,
     prices: PriceFile = None,
     csv: Csv = False,
-    json: Json = False,
+    json: RowsJson = False,
 ) -> None:
     """List the machine types that `validators.machine` can name, with their sustained bandwidth."""
     from sim.analysis.cost.catalogue import machine_frame, machine_table
 
-    _check_format(csv, json)
+    screen = screen_for(csv, json)
     if prices is not None and region is None:
         raise UsageError("--prices needs --region, because prices depend on the region")
     try:
@@ -142,24 +134,10 @@ def machines(
     if csv or json:
         _print_frame(frame, csv)
     else:
-        _print_table(console(), machine_table(frame))
-
-
-def _check_format(csv: bool, json: bool) -> None:
-    if csv and json:
-        raise UsageError("give either --csv or --json, not both")
+        print_table(screen, machine_table(frame), 1)
 
 
 def _print_frame(frame: pl.DataFrame, csv: bool) -> None:
     from sim.analysis.frames import csv_text
 
     print_data(csv_text(frame) if csv else frame.write_json() + "\n")
-
-
-def _print_table(screen: Console, text: TextTable) -> None:
-    shown = table(Column(text.heads[0], no_wrap=True), *figures(*text.heads[1:]))
-    for row in text.rows:
-        shown.add_row(*row, style="bold" if row[0] == "total" else None)
-    screen.print(shown)
-    for note in text.notes:
-        print_hanging(screen, "", note, "dim")

@@ -8,11 +8,22 @@ from typing import Annotated
 
 import typer
 
+from sim.cli.answers import print_answer, screen_for
 from sim.cli.data_files import write_data
 from sim.cli.exit_codes import UsageError, command_line, with_exit_code
-from sim.cli.options import Out, Overrides, Replicates, ScenarioFile, Seed, WorkerCount
+from sim.cli.options import (
+    Csv,
+    Json,
+    Out,
+    Overrides,
+    Replicates,
+    ScenarioFile,
+    Scheduler,
+    Seed,
+    WorkerCount,
+    workers_of,
+)
 from sim.cli.scenarios import load, print_found
-from sim.cli.terminal import console, print_hanging
 from sim.study.progress import study_progress
 
 app = typer.Typer()
@@ -42,6 +53,9 @@ def resilience(
     replicates: Replicates = None,
     workers: WorkerCount = None,
     out: Out = Path("results"),
+    scheduler: Scheduler = None,
+    csv: Csv = False,
+    json: Json = False,
 ) -> None:
     """Find the fewest hosters, clients, regions or providers whose loss halts the chain.
 
@@ -51,12 +65,11 @@ def resilience(
     """
     from sim.api.resilience import resilience as find
     from sim.settings.errors import ScenarioErrors
-    from sim.study.runner import WorkerPool
 
     if Path(scenario.removesuffix(".gz")).suffix.lower() in _TABLES:
         first = command_line("new", "mine.yaml", "--validators", scenario)
         raise UsageError(f"{scenario}: is a table, not a scenario; write one with: {first}")
-    screen, loaded = console(), load(scenario, set_, seed, replicates)
+    screen, loaded = screen_for(csv, json), load(scenario, set_, seed, replicates)
     print_found(screen, scenario)
     with study_progress(screen) if simulate else nullcontext() as status:
         try:
@@ -66,23 +79,13 @@ def resilience(
                 largest=largest,
                 simulate=simulate,
                 out=out,
-                workers=WorkerPool(count=workers),
+                workers=workers_of(workers, scheduler),
                 progress=status,
             )
         except ScenarioErrors:
             raise
         except ValueError as error:
             raise UsageError(str(error)) from None
-    card = found.card()
-    assert card.table is not None
-    screen.out(card.title, style="bold")
-    width = max(len(label) for label, _ in (*card.warnings, *card.lines)) + 2
-    for pairs, style in ((card.warnings, "yellow"), (card.lines, None)):
-        for label, text in pairs:
-            print_hanging(screen, f"  {label:{width}}", text, style)
-    lines = card.table.text()[: len(card.table.rows) + 1]
-    screen.out("\n".join(["", *lines, ""]))
-    for note in card.table.notes:
-        print_hanging(screen, "", note, "dim")
+    print_answer(found, csv, json)
     folder = found.path or out / loaded.name
     write_data(screen, found.frame(), folder / "resilience.parquet", found.plot)

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 import polars as pl
 
-from sim.analysis.card import Card, Displayed, TextTable, title_of
+from sim.analysis.card import Card, TextTable, title_of
 from sim.analysis.concentration import AREA, PROVIDER, REGION, VALIDATOR, Group, Grouping, groupings
 from sim.analysis.formatting import rounded, time_text
 from sim.engine.resolved import resolve
@@ -28,6 +28,7 @@ from sim.scenario.notes.data_notes import latency_warnings
 from sim.scenario.notes.stake_notes import stake_warnings
 from sim.scenario.sections.protocols import Creto
 from sim.scenario.sections.validators import DEALT_STAKES
+from sim.search.answer import Answer
 from sim.settings.quantities import DURATION, AtLeast, plural
 from sim.world.chance import Chance
 from sim.world.network.paths import NEARBY_KM
@@ -56,7 +57,7 @@ class Measured(NamedTuple):
 
 
 @dataclass(frozen=True, repr=False)
-class Resilience(Displayed):
+class Resilience(Answer):
     """What a chain depends on. It displays as a table; `frame` has the data and `plot` draws it."""
 
     scenario: Scenario
@@ -69,6 +70,8 @@ class Resilience(Displayed):
     """The results of each simulated loss, by the validators that were lost."""
     path: Path | None = None
     """The folder of the study that simulated the losses, if any were simulated."""
+
+    kind = "resilience"
 
     @classmethod
     def of(cls, scenario: Scenario, by: Sequence[str], largest: int) -> Resilience:
@@ -108,7 +111,11 @@ class Resilience(Displayed):
         known = ", ".join(grouping.by for grouping in self.groupings)
         raise ValueError(f"the validators were not grouped by `{by}`, but by {known}")
 
-    def frame(self) -> pl.DataFrame:
+    def values(self) -> dict[str, Any]:
+        """Return the fewest groups whose loss halts the chain, for each grouping."""
+        return {"fewest": {each.by: self.fewest(each.by) for each in self.groupings}}
+
+    def frames(self) -> dict[str, pl.DataFrame]:
         """Return one row for each group, after a first row without any loss.
 
         `among_fewest` marks the fewest groups whose joint loss halts the chain, and `chain` says
@@ -136,7 +143,7 @@ class Resilience(Displayed):
         schema = {"by": str, "group": str, "validators": int, "weight_percent": float}
         schema |= {"among_fewest": bool, "chain": str, **dict.fromkeys(simulated, float)}
         schema |= {"p50_is_bound": bool, "p99_is_bound": bool}
-        return pl.DataFrame(rows, schema=schema, orient="row")
+        return {"resilience": pl.DataFrame(rows, schema=schema, orient="row")}
 
     def plot(self) -> Figure:
         """Draw the shares of weight, and throughput and latency after each simulated loss."""

@@ -1,0 +1,51 @@
+"""The comparison of runs or studies, as an answer."""
+
+from __future__ import annotations
+
+from dataclasses import fields
+from typing import TYPE_CHECKING, Any
+
+import polars as pl
+
+from sim.analysis import compare as comparisons
+from sim.analysis.results import plain_name, settings_text
+from sim.plots.simple import bars
+from sim.search.answer import INCONCLUSIVE, MET, Answer
+
+if TYPE_CHECKING:
+    from matplotlib.figure import Figure
+
+_DRAWN = 40
+
+
+class ComparisonAnswer(Answer, comparisons.Comparison):
+    """The paired differences of runs or studies B, C and so on from A. It displays as a card."""
+
+    kind, path = "compare", None
+
+    @classmethod
+    def of(cls, found: comparisons.Comparison) -> ComparisonAnswer:
+        """Return a comparison as an answer."""
+        return cls(*(getattr(found, field.name) for field in fields(found)))
+
+    @property
+    def exit_code(self) -> int:
+        """3 if the results have no measured metric in common, and otherwise 0."""
+        return MET if self.differences or self.equal else INCONCLUSIVE
+
+    def values(self) -> dict[str, Any]:
+        """Return the numbers of pairs, of differences and of equal metrics."""
+        return {"pairs": self.pairs, "differences": len(self.differences), "equal": self.equal}
+
+    def frames(self) -> dict[str, pl.DataFrame]:
+        """Return the frame with one row for each point and metric."""
+        return {"differences": comparisons.Comparison.frame(self)}
+
+    def plot(self) -> Figure:
+        """Draw the first differences as shares of the means of A."""
+        shares = {
+            f"{row.side}: {plain_name(row.metric)} {settings_text(row.settings)}": 100 * share
+            for row in self.differences[:_DRAWN]
+            if (share := row.relative) is not None
+        }
+        return bars("Differences from A", "relative difference (%)", shares, "{:+.3g}")

@@ -46,8 +46,6 @@ DURATION_METRICS, SHARE_METRICS = _metrics("duration"), _metrics("share")
 BATCH_METRICS = needing("batches")
 """Metrics that only `record.batches` counts."""
 AGENT_METRICS = needing("agents", "batches")
-KEY_COUNTS, KEY_DURATIONS = needing("keys"), needing()
-TRAIL_COUNTS, TRAIL_DURATIONS = needing("trails"), needing()
 
 UTILISATIONS: Mapping[str, tuple[str, tuple[str, ...]]] = {
     "utilisation": ("link, CPU or server", ()),

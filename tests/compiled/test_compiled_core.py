@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -111,11 +112,16 @@ def test_own_files_run_alike_on_machine_code(built: Path, name: str, tmp_path: P
 
 
 @pytest.mark.parametrize("kind", ["core", "hotstuff", "pbft"])
-def test_explore_meets_the_same_states_on_machine_code(built: Path, kind: str) -> None:
-    command = [sys.executable, "-m", "sim", "explore", kind, "--faults", "1"]
-    said = (subprocess.check_output(command, env=environment(built, on)) for on in "10")
-    fast, slow = (text.splitlines()[-2].rpartition(b", ")[0] for text in said)
-    assert b"states" in fast
+def test_explore_meets_the_same_states_on_machine_code(
+    built: Path, kind: str, tmp_path: Path
+) -> None:
+    command = [sys.executable, "-m", "sim", "explore", kind, "--faults", "1", "--csv", "--out"]
+    for on in "10":
+        subprocess.check_output([*command, tmp_path / on], env=environment(built, on))
+    fast, slow = (
+        re.findall(r'"states": \d+', f.read_text()) for f in tmp_path.glob("*/*/search.json")
+    )
+    assert fast
     assert fast == slow
 
 
@@ -166,8 +172,11 @@ print(core().split()[0], hash(made) == hash(tuple(made)))
 
 
 @pytest.mark.parametrize("protocol", ["core", "pbft", "bullshark"])
-def test_the_exhaustive_search_works_once_compiled(built: Path, protocol: str) -> None:
+def test_the_exhaustive_search_works_once_compiled(
+    built: Path, protocol: str, tmp_path: Path
+) -> None:
     command = [sys.executable, "-m", "sim", "explore", protocol, "--faults", "1", "--views", "1"]
+    command += ["--out", str(tmp_path)]
     said = subprocess.check_output(command, env=environment(built, "1"), text=True)
     assert "nothing up to 1 fault" in said
 

@@ -11,11 +11,14 @@ os.environ["CRETO_SIM_COMPILED"] = "0"
 
 import pytest
 
-from sim.search.explore.counterexample import Telling
+from sim.search.die import Die
+from sim.search.explore.counterexample import Counterexample
+from sim.search.explore.judging import breach, is_real, shortened
 from sim.search.explore.network import SmallNetwork
-from sim.search.explore.search import Explorer
+from sim.search.explore.search import Exploration, Explorer, random_schedule
 from sim.search.fuzz.generate import draw
-from sim.search.fuzz.probe import probe
+from sim.search.probe import probe
+from sim.world.chance import Chance
 from tests.fuzz.plants import PLANTS as FUZZED
 from tests.fuzz.plants import Plant
 from tests.protocol.schedule_plants import forgetful_restart, unbonded_go_free
@@ -40,8 +43,19 @@ PLAIN = (
 """Those that end in a conflict, a broken promise or a standstill; the rest needs `--monitors`."""
 
 
+def drawn(network: SmallNetwork, end: float) -> Exploration:
+    """Try random schedules until the CPU time `end`, and shorten the first counterexample."""
+    die = Die(Chance(network.seed, 0).stream("explore"))
+    while time.process_time() < end:
+        schedule = random_schedule(die, network, 10)
+        broke = network.play(schedule)[0] or breach(network, schedule)
+        if broke and is_real(network, schedule, broke):
+            return Exploration(broke=broke, schedule=shortened(network, schedule, broke))
+    return Exploration()
+
+
 def explored(name: str, seconds: float) -> str:
-    """Try all single faults, and then random stories."""
+    """Try all single faults, and then random schedules."""
     end, monitors = time.process_time() + seconds, name not in PLAIN + PACED
     views, blocks = (4, 3) if name in ACROSS_EPOCHS else (3 if monitors else 6, None)
     network = SmallNetwork(
@@ -49,11 +63,13 @@ def explored(name: str, seconds: float) -> str:
     )
     explorer = Explorer(network, lambda _: time.process_time() > end)
     found = explorer.exhaust(1)
-    found = found if found.broke else explorer.wander(10)
+    found = found if found.broke else drawn(network, end)
     if not found.broke:
         return "nothing"
-    broke = [each.monitor for each in Telling(network, found.story).breaches] or found.broke
-    return f"{broke} by {[step.kind for step in found.story]}"
+    broke = [
+        each.monitor for each in Counterexample(network, found.schedule).breaches
+    ] or found.broke
+    return f"{broke} by {[step.kind for step in found.schedule]}"
 
 
 def fuzzed(name: str, seconds: float) -> str:

@@ -1,4 +1,4 @@
-"""The search finds what is wrong and nothing else, and the engine repeats each of its stories."""
+"""The search finds what is wrong and nothing else, and the engine repeats each of its schedules."""
 
 from copy import copy
 from pathlib import Path
@@ -8,17 +8,17 @@ from typer.testing import CliRunner
 
 import sim
 from sim.cli.main import app
-from sim.cli.scenarios import parts_of
 from sim.engine.build import build
 from sim.scenario.model import validate
-from sim.search.explore.counterexample import Telling
+from sim.search.die import Die
+from sim.search.explore.counterexample import Counterexample
 from sim.search.explore.network import SmallNetwork, Step
-from sim.search.explore.search import Explorer, random_story
+from sim.search.explore.search import Explorer, random_schedule
 from sim.search.explore.snapshots import Snapshots
 from sim.search.explore.symmetry import SymmetricSnapshots
 from sim.search.explore.watched import CONFLICT, CONTRADICTION, STANDSTILL
-from sim.search.fuzz.generate import Die
-from sim.search.fuzz.probe import probe
+from sim.search.probe import probe
+from sim.search.protocols import parts_of
 from sim.world.chance import Chance
 from tests.fuzz.plants import forgetful_penalty
 from tests.protocol.schedule_plants import PLANTS
@@ -36,22 +36,22 @@ def network(kind, views=3, **settings):
 def test_the_engine_commits_the_same_blocks_in_the_same_rounds(kind):
     small, die, compared = network(kind), Die(Chance(1, 0).stream(kind)), 0
     for _ in range(25):
-        story, played, ran = random_story(die, small, 4), {}, Commits()
-        last = small.heal_of(story) - 1
+        schedule, played, ran = random_schedule(die, small, 4), {}, Commits()
+        last = small.heal_of(schedule) - 1
 
         def see(number, node, sent, played=played, last=last):
             for block in node.chain if number <= last else ():
                 played.setdefault((node.core.me, block), number)
 
-        small.play(story, see)
-        world = build(validate(small.scenario(story))[0], 0, ran)
+        small.play(schedule, see)
+        world = build(validate(small.scenario(schedule))[0], 0, ran)
         world.start()
         world.advance(last * small.round_ns)
         world.close(last * small.round_ns)
         engine = {(row[1], row[5]): row[0] // small.round_ns for row in ran.rows}
         honest = world.monitors.accountable
-        assert played.items() <= engine.items(), story
-        assert all(key in played for key in engine if honest >> key[0] & 1), story
+        assert played.items() <= engine.items(), schedule
+        assert all(key in played for key in engine if honest >> key[0] & 1), schedule
         compared += len(played)
     assert compared > 10
 
@@ -59,8 +59,8 @@ def test_the_engine_commits_the_same_blocks_in_the_same_rounds(kind):
 @pytest.mark.parametrize("kind", KINDS)
 def test_copies_go_on_as_their_originals_and_apart_from_them(kind):
     small, snapshots, straight, copied = network(kind), Snapshots(), [], []
-    story = (Step(2, "deaf", (1,)), Step(4, "restart", (2,)))
-    small.play(story, lambda number, node, sent: straight.append(sent))
+    schedule = (Step(2, "deaf", (1,)), Step(4, "restart", (2,)))
+    small.play(schedule, lambda number, node, sent: straight.append(sent))
 
     def exchange(number, node, sent):
         copied.append(sent)
@@ -69,7 +69,7 @@ def test_copies_go_on_as_their_originals_and_apart_from_them(kind):
         snapshots.copy(snapshots.take(node)[1]).act(number + 50, [])
         node.core = snapshots.copy(snapshot)
 
-    small.play(story, exchange)
+    small.play(schedule, exchange)
     assert copied == straight
 
 
@@ -80,14 +80,14 @@ def test_no_single_fault_breaks_a_shipped_protocol(kind):
     assert found.healed > 100
 
 
-@pytest.mark.parametrize("stories", [40, pytest.param(1_000, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("schedules", [40, pytest.param(1_000, marks=pytest.mark.slow)])
 @pytest.mark.parametrize("kind", KINDS[1:])
-def test_validators_that_count_as_equal_can_take_each_others_place(kind, stories):
-    """After each round a validator is replaced by the first of any story that had its key."""
+def test_validators_that_count_as_equal_can_take_each_others_place(kind, schedules):
+    """After each round a validator is replaced by the first of any schedule that had its key."""
     small, die, first, taken = network(kind), Die(Chance(1, 0).stream(kind)), {}, []
     snapshots = SymmetricSnapshots(small.nodes()[0])
 
-    def course(story, *, exchange):
+    def execution(schedule, *, exchange):
         seen = []
 
         def see(number, node, sent):
@@ -102,17 +102,17 @@ def test_validators_that_count_as_equal_can_take_each_others_place(kind, stories
                 taken.append(other != exact)
                 vars(node).update(vars(snapshots.copy(snapshot)))
 
-        return small.play(story, see), seen
+        return small.play(schedule, see), seen
 
-    for _ in range(stories):
-        story = random_story(die, small, 3)
-        assert course(story, exchange=True) == course(story, exchange=False), story
+    for _ in range(schedules):
+        schedule = random_schedule(die, small, 3)
+        assert execution(schedule, exchange=True) == execution(schedule, exchange=False), schedule
     assert sum(taken) > 20
 
 
-def test_the_search_ends_before_the_memory_does(monkeypatch):
-    monkeypatch.setattr("sim.cli.explore._memory_is_short", lambda second: True)
-    told = CliRunner().invoke(app, ["explore"])
+def test_the_search_ends_before_the_memory_does(monkeypatch, tmp_path):
+    monkeypatch.setattr("sim.search.explore.workers._memory_is_short", lambda second: True)
+    told = CliRunner().invoke(app, ["explore", "--out", str(tmp_path)])
     assert (told.exit_code, "memory ran short" in told.output) == (3, True)
 
 
@@ -124,7 +124,7 @@ def test_postponed_faults_save_states():
 
 def test_hotstuff_as_in_its_paper_stands_still_with_one_down():
     found = Explorer(network("hotstuff", repeat_votes=False)).exhaust(1)
-    assert (found.broke, [step.kind for step in found.story]) == (STANDSTILL, ["down"])
+    assert (found.broke, [step.kind for step in found.schedule]) == (STANDSTILL, ["down"])
 
 
 def test_a_standstill_that_the_engine_does_not_show_is_a_false_alarm(monkeypatch):
@@ -138,17 +138,17 @@ def test_a_vote_after_a_timeout_takes_one_fault(monkeypatch):
     PLANTS["vote after timeout"](monkeypatch)
     small = network("creto")
     found = Explorer(small).exhaust(2)
-    assert (found.broke, len(found.story)) == (CONTRADICTION, 1)
-    assert "vote_safety" in probe(small.scenario(found.story)).monitors
+    assert (found.broke, len(found.schedule)) == (CONTRADICTION, 1)
+    assert "vote_safety" in probe(small.scenario(found.schedule)).monitors
 
 
-def test_random_stories_are_shortened():
-    found = Explorer(network(f"{WRONG}:SmallQuorum"), lambda so_far: so_far.healed > 500).wander(6)
-    assert found.broke == CONFLICT
-    assert 1 <= len(found.story) <= 3
+def test_random_schedules_are_shortened():
+    found = sim.explore(f"{WRONG}:SmallQuorum", strategies=["random"], faults=6, workers=0)
+    assert found.finding == CONFLICT
+    assert 1 <= found.faults <= 3
 
 
-def test_a_careless_start_gets_its_story_picture_and_scenario(tmp_path, monkeypatch):
+def test_a_careless_start_gets_its_schedule_picture_and_scenario(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     runner, code = CliRunner(), Path("mine.py")
     runner.invoke(app, ["new", "--protocol", "mine.py"])
@@ -186,17 +186,17 @@ def test_monitors_find_what_ends_in_no_conflict(plant, monitor, monkeypatch, tmp
     with monkeypatch.context() as patch:
         PLANTS[plant](patch)
         found = Explorer(small).exhaust(1)
-        told = Telling(small, found.story)
+        told = Counterexample(small, found.schedule)
         assert monitor in [each.monitor for each in told.breaches]
         told.save(tmp_path / "story.yaml")
         assert sim.run(tmp_path / "story.yaml", tmp_path).verdict.outcome == "violated"
     assert sim.run(tmp_path / "story.yaml", tmp_path).verdict.outcome == "met"
 
 
-def test_monitors_see_the_story_that_is_told():
+def test_monitors_see_the_schedule_that_is_told():
     small, commits = SmallNetwork({"kind": "creto"}, 4, 3, monitors=True), []
-    story = (Step(2, "down", (1,)),)
-    for plain in (small.scenario(story), small.monitored(story)):
+    schedule = (Step(2, "down", (1,)),)
+    for plain in (small.scenario(schedule), small.monitored(schedule)):
         world = build(validate(plain)[0], 0, rows := Commits())
         world.start()
         world.advance(30 * small.round_ns)
@@ -210,10 +210,10 @@ def test_monitors_see_the_story_that_is_told():
 def test_lies_of_many_blocks_break_only_a_planted_core(plant, lie, monkeypatch):
     small = network("creto")
     first, liar = map(small.nodes()[0].core.leader, (1, 2))
-    story = (Step(1, lie, (liar,)), Step(4, "apart", tuple(sorted((first, liar)))))
-    assert not small.play(story)[0]
+    schedule = (Step(1, lie, (liar,)), Step(4, "apart", tuple(sorted((first, liar)))))
+    assert not small.play(schedule)[0]
     PLANTS[plant](monkeypatch)
-    told = Telling(small, story)
+    told = Counterexample(small, schedule)
     assert told.broke
     assert len(told.lines) < 100
 
@@ -229,7 +229,12 @@ def test_faults_strike_at_the_end_of_an_epoch(monkeypatch):
     assert probe(punished_an_epoch_later).monitors == ("penalty",)
 
 
-@pytest.mark.parametrize(("protocol", "why"), [("pbft", "core only"), ("core", "--views 4")])
+@pytest.mark.parametrize(
+    ("protocol", "why"), [("pbft", "creto only"), ("core", "--views must be 4")]
+)
 def test_epochs_that_cannot_end_are_refused(protocol, why):
-    refused = CliRunner().invoke(app, ["explore", protocol, "--epoch-blocks", "3"])
+    views = "3" if protocol == "core" else "4"
+    refused = CliRunner().invoke(
+        app, ["explore", protocol, "--epoch-blocks", "3", "--views", views]
+    )
     assert (refused.exit_code, why in refused.output) == (2, True)

@@ -4,13 +4,13 @@ from dataclasses import replace
 
 import pytest
 
-from sim.cli.scenarios import parts_of
 from sim.protocol.hosting.replica import Replica
 from sim.protocol.validator import Validator
 from sim.search.explore.network import SmallNetwork, longer
 from sim.search.explore.snapshots import Snapshots
 from sim.search.explore.symmetry import SymmetricSnapshots
 from sim.search.explore.watched import SKIPPED, WatchedNode
+from sim.search.protocols import parts_of
 
 
 def test_skipped_blocks_conflict_with_nothing_and_are_filled_in():

@@ -5,29 +5,29 @@ from pathlib import Path
 
 import pytest
 
-from sim.cli.scenarios import parts_of
 from sim.scenario.loading.load import load_scenario
-from sim.search.explore.counterexample import Telling
+from sim.search.explore.counterexample import Counterexample
 from sim.search.explore.judging import is_real
-from sim.search.explore.lanes import STRATEGIES, ExploreRequest, Lane
 from sim.search.explore.leaders import honest_leaders
 from sim.search.explore.network import SmallNetwork
+from sim.search.explore.ongoing_attack import Behaviour
 from sim.search.explore.portfolio import explore
 from sim.search.explore.result import Explored
-from sim.search.explore.schedule import BYZANTINE, SIEGE, STABLE, Step
-from sim.search.explore.siege import Manner
+from sim.search.explore.schedule import BYZANTINE, ONGOING, STABLE, Step
 from sim.search.explore.watched import LIVELOCK
-from sim.search.fuzz.probe import probe
+from sim.search.explore.workers import STRATEGIES, ExploreRequest, Worker
+from sim.search.probe import probe
+from sim.search.protocols import parts_of
 from sim.settings.fields import to_plain
 
 FLAWS = Path(__file__).parents[2] / "scenarios/flaws"
 OWN = Path(__file__).with_name("protocols.py")
 SPOILS_TWO_VIEWS = (
-    Manner("Proposal", "twin", 3, 1),
-    Manner("Vote", "blank", 0, 1),
-    Manner("NewView", "blank", 0, 1),
+    Behaviour("Proposal", "twin", 3, 1),
+    Behaviour("Vote", "blank", 0, 1),
+    Behaviour("NewView", "blank", 0, 1),
 )
-SIEGE_BY_1 = (Step(1, BYZANTINE, (1,)), Step(2, STABLE), Step(2, SIEGE, (1,), SPOILS_TWO_VIEWS))
+ONGOING_BY_1 = (Step(1, BYZANTINE, (1,)), Step(2, STABLE), Step(2, ONGOING, (1,), SPOILS_TWO_VIEWS))
 
 
 def network(kind, **settings):
@@ -58,20 +58,20 @@ def test_only_a_pipelined_commit_rule_is_granted_several_honest_leaders(kind, ne
 @pytest.mark.parametrize(("declared", "counts"), [(None, False), (3, True), (4, False)])
 def test_hotstuff_needs_more_honest_leaders_than_a_rotation_of_four_has(tmp_path, declared, counts):
     small = network(hotstuff_that_declares(tmp_path, declared))
-    assert small.play(SIEGE_BY_1)[0] == LIVELOCK
-    assert is_real(small, SIEGE_BY_1, LIVELOCK) == counts
+    assert small.play(ONGOING_BY_1)[0] == LIVELOCK
+    assert is_real(small, ONGOING_BY_1, LIVELOCK) == counts
 
 
 def test_the_engine_shows_that_livelock_and_a_reign_of_four_views_ends_it():
     small = network("hotstuff")
-    assert probe(small.scenario(SIEGE_BY_1)).monitors == ("liveness",)
-    assert not network("hotstuff", reign=4).play(SIEGE_BY_1)[0]
+    assert probe(small.scenario(ONGOING_BY_1)).monitors == ("liveness",)
+    assert not network("hotstuff", reign=4).play(ONGOING_BY_1)[0]
 
 
 def test_a_saved_livelock_is_violated_although_one_block_becomes_final(tmp_path):
-    manners = (SPOILS_TWO_VIEWS[0], Manner("Vote", "silent", 0, 1), SPOILS_TWO_VIEWS[2])
-    story = (Step(1, BYZANTINE, (2,)), Step(2, STABLE), Step(2, SIEGE, (2,), manners))
-    told = Telling(network("hotstuff"), story)
+    behaviours = (SPOILS_TWO_VIEWS[0], Behaviour("Vote", "silent", 0, 1), SPOILS_TWO_VIEWS[2])
+    schedule = (Step(1, BYZANTINE, (2,)), Step(2, STABLE), Step(2, ONGOING, (2,), behaviours))
+    told = Counterexample(network("hotstuff"), schedule)
     assert told.conclusion()[0].startswith("Only 1 block became final")
     assert not [each for each in told.conclusion() if "has received" in each]
     told.save(file := tmp_path / "livelock.yaml")
@@ -81,17 +81,17 @@ def test_a_saved_livelock_is_violated_although_one_block_becomes_final(tmp_path)
 
 def test_a_livelock_that_needs_no_rotation_counts_in_a_pipelined_protocol():
     small = network(f"{OWN}:Resentful")
-    assert (honest_leaders(small), small.play(SIEGE_BY_1)[0]) == (8, LIVELOCK)
-    assert is_real(small, SIEGE_BY_1, LIVELOCK)
+    assert (honest_leaders(small), small.play(ONGOING_BY_1)[0]) == (8, LIVELOCK)
+    assert is_real(small, ONGOING_BY_1, LIVELOCK)
 
 
 def test_the_verdict_warns_of_a_livelock_that_needs_rotation(monkeypatch):
     request = ExploreRequest({"kind": "hotstuff"}, (4,), 1, False, STRATEGIES[1:2])
-    monkeypatch.setattr("sim.search.explore.lanes.random_story", lambda *_: SIEGE_BY_1)
-    lane = Lane(request, 0)
-    lane.sample(lambda: bool(lane.covered.schedules))
-    assert (lane.covered.finding, lane.covered.rotation_livelocks) == (None, Counter({4: 1}))
-    told = str(Explored(request, request.network(4).model, (lane.covered,), 0, 1, None, False))
+    monkeypatch.setattr("sim.search.explore.workers.random_schedule", lambda *_: ONGOING_BY_1)
+    worker = Worker(request, 0)
+    worker.sample(lambda: bool(worker.covered.schedules))
+    assert (worker.covered.finding, worker.covered.rotation_livelocks) == (None, Counter({4: 1}))
+    told = str(Explored(request, request.network(4).model, (worker.covered,), 0, 1, None, False))
     for words in ("strict rotation", "among 4", "8 honest leaders", "`honest_leaders = 1`"):
         assert words in told
 

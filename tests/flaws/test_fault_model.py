@@ -6,14 +6,14 @@ from pathlib import Path
 import pytest
 
 import sim
-from sim.cli.scenarios import parts_of
 from sim.engine.probe import Probe
 from sim.protocol.rules import FaultModel, Rules
 from sim.scenario.model import validate
 from sim.scenario.notes.fault_model import excesses
 from sim.scenario.notes.warnings import warnings_of
 from sim.search.fuzz.around import draw_around
-from sim.search.fuzz.probe import probe
+from sim.search.probe import probe
+from sim.search.protocols import parts_of
 from sim.settings.errors import ScenarioErrors
 from sim.settings.fields import to_plain
 

@@ -32,7 +32,7 @@ from sim.protocol.safety import SafetyRules
 from sim.protocol.stake_manager import StakeParameters, StakeState
 from sim.protocol.types import Block, Evidence
 from sim.search.fuzz.campaign import get_ready
-from sim.search.fuzz.probe import INTERNAL_ERROR
+from sim.search.probe import INTERNAL_ERROR
 from sim.world.crypto.signing import Signatures
 from tests.protocol.test_planted_bugs import BUGS
 

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from sim import load_scenario, open_run, run
-from sim.search.fuzz.probe import probe
+from sim.search.probe import probe
 from sim.settings.fields import to_plain
 
 HERE = Path(__file__).parent

@@ -15,8 +15,8 @@ from pathlib import Path
 import pytest
 
 from sim.scenario.loading.load import load_scenario
-from sim.search.fuzz.campaign import search
-from sim.search.fuzz.probe import INTERNAL_ERROR, probe
+from sim.search.fuzz.campaign import fuzz
+from sim.search.probe import INTERNAL_ERROR, probe
 from sim.settings.fields import to_plain
 from tests.fuzz.plants import PLANTS, planted
 
@@ -37,9 +37,9 @@ app(["run", *sys.argv[2:]])
 def found_and_shrunk(name: str, out: Path) -> None:
     """Search with the bug planted; check what is found, and that the file alone reproduces it."""
     bug = PLANTS[name]
-    found = search(
-        1, runs=bug.runs, first=bug.first, workers=1, most_failures=1, out=out, warm=planted(name)
-    )
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("sim.search.fuzz.campaign.get_ready", planted(name))
+        found = fuzz(runs=bug.runs, first=bug.first, workers=1, most_failures=1, out=out)
     caught = [each for each in found.failures if each.monitor in bug.caught_by]
     assert caught, f"{found.tally.runs} scenarios: {[each.monitor for each in found.failures]}"
     for failure in caught:

@@ -15,11 +15,10 @@ from sim.monitor.binomial import upper_bound_ppm
 from sim.scenario.loading.load import load_scenario
 from sim.scenario.model import validate
 from sim.search.fuzz import campaign
-from sim.search.fuzz.campaign import failure_of, search
+from sim.search.fuzz.campaign import fuzz
 from sim.search.fuzz.generate import FEATURES, draw, heals_in_time
-from sim.search.fuzz.options import ALL_REJOIN
-from sim.search.fuzz.probe import INTERNAL_ERROR, probe
-from sim.search.fuzz.shrink import candidates, shrink, without_defaults
+from sim.search.fuzz.shrink import candidates, failure_of, minimise, without_defaults
+from sim.search.probe import ALL_REJOIN, INTERNAL_ERROR, probe
 from sim.search.text import scenario_text
 from sim.settings.fields import to_plain
 
@@ -154,15 +153,15 @@ def test_shrinking_keeps_what_matters_and_nothing_else() -> None:
             for fault in plain.get("faults", ())
         )
 
-    small = shrink(big, fails)
-    assert fails(small.plain)
-    assert small.plain["validators"]["count"] == 6
-    assert [fault["kind"] for fault in small.plain["faults"]] == ["crash"]
-    assert small.plain["faults"][0]["nodes"] == {"ids": [5]}
-    assert not {"adversaries", "agents", "weights", "quorum"} & set(small.plain)
-    assert small.lines <= 12
-    assert shrink(small.plain, fails).plain == small.plain, "no reduction is left"
-    assert shrink(big, fails) == small
+    small = minimise(big, fails)
+    assert fails(small)
+    assert small["validators"]["count"] == 6
+    assert [fault["kind"] for fault in small["faults"]] == ["crash"]
+    assert small["faults"][0]["nodes"] == {"ids": [5]}
+    assert not {"adversaries", "agents", "weights", "quorum"} & set(small)
+    assert len(scenario_text(small).splitlines()) <= 12
+    assert minimise(small, fails) == small, "no reduction is left"
+    assert minimise(big, fails) == small
 
 
 def _rich(plain: Mapping[str, Any]) -> bool:
@@ -183,7 +182,7 @@ def test_a_lack_of_commits_is_not_shrunk_to_a_network_that_never_heals() -> None
     plain["expect"] = [{"liveness": {"commit_within": "7 s", "after": "2 s"}}]
     assert heals_in_time(plain)
     seen: list[Mapping[str, Any]] = []
-    shrink(plain, lambda each: bool(seen.append(each)), healed=True)
+    minimise(plain, lambda each: bool(seen.append(each)), healed=True)
     assert seen
     assert all(heals_in_time(each) for each in seen)
     assert not heals_in_time({**plain, "faults": [{**fault, "until": "3 s"}]})
@@ -199,7 +198,7 @@ def test_a_stall_with_a_validator_that_stays_down_is_shrunk() -> None:
     # A scenario that was read from a file has all its defaults, such as `adversaries: []`.
     start = without_defaults(to_plain(validate(plain)[0]))
     assert heals_in_time(start)
-    small = shrink(start, lambda each: bool(each.get("faults")), healed=True).plain
+    small = minimise(start, lambda each: bool(each.get("faults")), healed=True)
     assert small["faults"] == [fault]
     assert small["duration"] != "30 s"
 
@@ -207,8 +206,8 @@ def test_a_stall_with_a_validator_that_stays_down_is_shrunk() -> None:
 # Searches
 
 
-def test_a_search_is_the_same_on_any_workers() -> None:
-    found = [search(2, runs=12, workers=workers).tally for workers in (0, 2)]
+def test_a_search_is_the_same_on_any_workers(tmp_path: Path) -> None:
+    found = [fuzz(seed=2, runs=12, workers=n, out=tmp_path / str(n)).tally for n in (0, 2)]
     for tally in found:
         tally.cpu_ns = 0
     assert found[0] == found[1]
@@ -216,12 +215,12 @@ def test_a_search_is_the_same_on_any_workers() -> None:
     assert found[0].failed == 0
 
 
-def test_a_search_states_its_bound_and_ends_by_time() -> None:
-    found = search(4, minutes=0.01, workers=0)
+def test_a_search_states_its_bound_and_ends_by_time(tmp_path: Path) -> None:
+    found = fuzz(seed=4, minutes=0.01, workers=0, out=tmp_path)
     assert found.tally.runs >= campaign.BATCH
     assert found.bound_ppm == upper_bound_ppm(0, found.tally.below)
     with pytest.raises(ValueError, match="budget"):
-        search(4)
+        fuzz(seed=4)
 
 
 def test_the_command_prints_a_scenario_and_the_bound(tmp_path: Path) -> None:
@@ -232,7 +231,7 @@ def test_the_command_prints_a_scenario_and_the_bound(tmp_path: Path) -> None:
     out = ["--out", str(tmp_path)]
     ran = runner.invoke(app, ["fuzz", "--runs", "5", "--seed", "5", "--workers", "0", *out])
     assert ran.exit_code == 0, ran.output
-    assert "scenarios below the limits violated an invariant: below" in ran.stdout
+    assert "violated an invariant: below" in ran.stdout
     assert runner.invoke(app, ["fuzz"]).exit_code == 2
     held = tmp_path / "held.yaml"
     held.write_text(scenario_text(SMALL), encoding="utf-8")

@@ -11,11 +11,11 @@ from typer.testing import CliRunner
 
 import sim
 from sim.cli.main import app
-from sim.cli.scenarios import parts_of
 from sim.record.folder.runs import RunError
 from sim.search.fuzz.around import draw_around
-from sim.search.fuzz.campaign import search
+from sim.search.fuzz.campaign import fuzz
 from sim.search.fuzz.probe import probe
+from sim.search.protocols import parts_of
 from sim.settings.errors import ScenarioErrors
 from sim.settings.fields import to_plain
 
@@ -238,8 +238,7 @@ def test_blocks_that_nothing_commits_are_explained(caplog):
     ],
 )
 def test_fuzz_finds_and_shrinks_wrong_protocols(name, monitor):
-    parts = parts_of(f"{ROOT}/tests/own/wrong.py:{name}")
-    found = search(1, runs=300, workers=0, most_failures=1, out=Path("f"), parts=parts, warm=int)
+    found = fuzz(f"{ROOT}/tests/own/wrong.py:{name}", runs=300, workers=0, most_failures=1, out="f")
     (failure,) = (each for each in found.failures if each.monitor == monitor)
     assert failure.lines <= 15
     assert monitor in probe(to_plain(sim.load_scenario(failure.path))).monitors

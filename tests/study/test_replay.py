@@ -239,7 +239,7 @@ def test_the_command_shows_and_compares(stall: tuple[Run, Scene]) -> None:
     first = call("replay", run.path, "--validators", "0,4-6", "--rows", "0")
     assert first.exit_code == 0, first.output
     start, end = amount(found.from_ns, "ns", 7), amount(found.to_ns, "ns", 7)
-    assert f"replaying {start} to {end} of" in first.output
+    assert f"replay of {start} to {end} of" in first.output
     assert "validators 0, 4, 5, 6" in first.output
     refused = call("verify", path)
     assert refused.exit_code == 3
@@ -249,8 +249,8 @@ def test_the_command_shows_and_compares(stall: tuple[Run, Scene]) -> None:
 @pytest.mark.parametrize(
     ("options", "words"),
     [
-        (("--from", "1 s"), "give both --from and --to"),
-        (("--from", "1", "--to", "2 s"), "--from 1: "),
+        (("--from", "1 s"), "give both the start and the end"),
+        (("--from", "1", "--to", "2 s"), "the start of the window, 1: "),
         (("--from", "1 s", "--to", "2 s", "--detail", "rounds"), "blocks or messages"),
         (("--from", "9 s", "--to", "10 s"), "not before the end of the run"),
         ((), "no violation is recorded"),

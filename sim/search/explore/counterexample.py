@@ -1,40 +1,40 @@
-"""Present a counterexample of `explore` as text, as a scenario file, and as a diagram.
-
-A story is a fault schedule: the faults of the counterexample, each with its round.
-"""
+"""Present a counterexample of `explore` as text, as a scenario file, and as a diagram."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from itertools import count
 from pathlib import Path
+from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from sim.analysis.card import TextTable
 from sim.analysis.formatting import plural
 from sim.engine.run import run
 from sim.engine.validators.lockstep import Letter
 from sim.monitor.stall import NOT_RECEIVED, explain_stall
+from sim.plots.simple import note
 from sim.plots.style import save_figure
 from sim.protocol.messages import TimeoutMessage, VoteMessage, proposed_block
 from sim.protocol.words import NIL, YES, Word
 from sim.record.folder.runs import Run, open_run
 from sim.scenario.loading.own import seen_from
 from sim.search.explore.diagram import diagram
+from sim.search.explore.history import History
 from sim.search.explore.judging import from_the_start
 from sim.search.explore.network import BREACH, SmallNetwork
 from sim.search.explore.schedule import (
     BYZANTINE,
     CUTS,
     LIFT,
+    ONGOING,
     RULE,
-    SIEGE,
     STABLE,
+    Schedule,
     Step,
-    Story,
     fault_count,
 )
 from sim.search.explore.script_rules import block_name, listed, rule_text, subject_text
-from sim.search.explore.sight import Sight
 from sim.search.explore.watched import (
     CONFLICT,
     CONTRADICTION,
@@ -44,7 +44,8 @@ from sim.search.explore.watched import (
     STANDSTILL,
     WatchedNode,
 )
-from sim.search.fuzz.probe import probe
+from sim.search.probe import probe
+from sim.search.protocols import short_name
 from sim.search.text import scenario_text
 
 if TYPE_CHECKING:
@@ -98,16 +99,16 @@ class Saved(NamedTuple):
     no_picture: str = ""
 
 
-def fault_text(step: Step, story: Story, names: Mapping[str, str]) -> str:
+def fault_text(step: Step, schedule: Schedule, names: Mapping[str, str]) -> str:
     """Return a fault as a sentence. `names` has the short name of each block that rules name."""
     if step.kind == RULE:
         return rule_text(step.detail, names)
     if step.kind == LIFT:
         return f"{subject_text(step.detail)} gets through again"
-    if step.kind == SIEGE:
-        manners = "; ".join(map(str, step.detail)) or "follows the protocol"
-        return f"{step.nodes[0]} goes on attacking. In every view, it {manners}"
-    cuts = [each for each in story[: story.index(step) + 1] if each.kind in CUTS]
+    if step.kind == ONGOING:
+        behaviours = "; ".join(map(str, step.detail)) or "follows the protocol"
+        return f"{step.nodes[0]} goes on attacking. In every view, it {behaviours}"
+    cuts = [each for each in schedule[: schedule.index(step) + 1] if each.kind in CUTS]
     replaces = step in cuts[1:] and "heal" not in (step.kind, cuts[-2].kind)
     text = _FAULTS[step.kind].format(
         *step.nodes, all=listed(step.nodes), rest=listed(step.nodes[1:])
@@ -115,14 +116,15 @@ def fault_text(step: Step, story: Story, names: Mapping[str, str]) -> str:
     return f"the partition heals, but {text}" if replaces else text
 
 
-class Telling:
+class Counterexample:
     """A counterexample that has been replayed in order to describe it.
 
     Each of `lines` has a round, whether it describes a fault, and a sentence.
     """
 
-    def __init__(self, network: SmallNetwork, story: Story) -> None:
-        self.network, self.story = network, story
+    def __init__(self, network: SmallNetwork, schedule: Schedule) -> None:
+        self.network, self.schedule = network, schedule
+        self._drawn: Figure | None = None
         self._names: dict[bytes, str] = {}
         self._acts: dict[int, list[tuple[str, list[int]]]] = {}
         """For each round, what was signed and by whom, in the order of each validator."""
@@ -130,53 +132,57 @@ class Telling:
         self._proposed: dict[tuple[int, int], list[str]] = {}
         self._final: dict[tuple[int, int], list[str]] = {}
         """For each round and validator, the labels of the blocks that it proposed and committed."""
-        self._told: set[tuple[int, str]] = set()
-        self._course = course = network.course(story)
-        course.witness, course.sight = self._see, Sight(course.nodes)
-        self.broke, last = network.outcome(course), course.number
-        self.breaches = () if self.broke else probe(network.monitored(story)).breaches
+        self._described: set[tuple[int, str]] = set()
+        self._execution = execution = network.execution(schedule)
+        execution.witness, execution.history = self._see, History(execution.nodes)
+        self.broke, last = network.outcome(execution), execution.number
+        self.breaches = () if self.broke else probe(network.monitored(schedule)).breaches
         if self.breaches:
             self.broke, last = BREACH, min(last, 1 + self.breaches[0].time_ns // network.round_ns)
-        healed = network.heal_of(story)
+        healed = network.heal_of(schedule)
         self.last = healed + _AFTER_THE_HEAL[self.broke] if self.broke in _AFTER_THE_HEAL else last
         lines = []
-        if any(step.kind not in ("down", "restart", "early", STABLE) for step in story):
-            ends = ", and Byzantine behaviour ends" if course.siege is None else ""
-            has_liars = any(node.liar for node in course.nodes.values())
-            lines.append((healed, True, "all links work again" + ends * has_liars))
-        names = {block_name(course.sight, block): name for block, name in self._names.items()}
+        if any(step.kind not in ("down", "restart", "early", STABLE) for step in schedule):
+            has_liars = any(node.liar for node in execution.nodes.values())
+            ends = ", and Byzantine behaviour ends" if has_liars and not execution.ongoing else ""
+            lines.append((healed, True, f"all links work again{ends}"))
+        names = {block_name(execution.history, block): name for block, name in self._names.items()}
         names = {key: name for key, name in names.items() if key.startswith(("block", "twin"))}
-        lines += [(s.round, True, fault_text(s, story, names)) for s in story if s.kind != STABLE]
+        lines += [
+            (s.round, True, fault_text(s, schedule, names)) for s in schedule if s.kind != STABLE
+        ]
         for at, acts in self._acts.items():
             lines += [(at, False, f"{listed(who)}: {act}") for act, who in acts]
         lines += [(at, False, f"{listed(who)}: {act}") for (at, act), who in self._commits.items()]
         self.lines = sorted((x for x in lines if x[0] <= self.last), key=lambda line: line[0])
 
     def headline(self) -> str:
-        if not fault_count(self.story):
+        if not fault_count(self.schedule):
             return f"without any fault: {HEADLINES[self.broke].replace(' after it has healed', '')}"
-        return f"{plural(fault_count(self.story), 'fault')}: {HEADLINES[self.broke]}"
+        return f"{plural(fault_count(self.schedule), 'fault')}: {HEADLINES[self.broke]}"
 
     def conclusion(self) -> list[str]:
         """Return the sentences that follow the rounds: why the network stalls, or what broke."""
-        course = self._course
+        execution = self._execution
         if self.broke not in _AFTER_THE_HEAL:
-            return [each.text for each in self.breaches] + ([course.error] if course.error else [])
-        cores = {me: node.core for me, node in course.nodes.items() if not node.liar}
-        blocks = len(course.chain) + course.blocks_due - course.goal
+            return [each.text for each in self.breaches] + (
+                [execution.error] if execution.error else []
+            )
+        cores = {me: node.core for me, node in execution.nodes.items() if not node.liar}
+        blocks = len(execution.chain) + execution.blocks_due - execution.goal
         final = f"Only {plural(blocks, 'block')}" if blocks else "No further block"
         clauses = explain_stall(cores, self._name)
         if self.broke == LIVELOCK:  # The validators are busy, so such messages are under way.
             clauses = [each for each in clauses if NOT_RECEIVED not in each]
         return [
-            f"{final} became final in {course.number - course.healed} rounds.{self._cycle()}",
+            f"{final} became final in {execution.number - execution.healed} rounds.{self._cycle()}",
             *(f"  {clause}" for clause in clauses),
         ]
 
     def _cycle(self) -> str:
         """Return a sentence on the views that recur at the end, or "" if none do."""
-        sight, views = self._course.sight, dict[tuple[int, int], set[Any]]()
-        for (phase, view, height), senders in sight.said.items() if sight else ():
+        history, views = self._execution.history, dict[tuple[int, int], set[Any]]()
+        for (phase, view, height), senders in history.said.items() if history else ():
             signed = {(phase, said.by, said.role) for said in senders.values()}
             views.setdefault((height, view), set()).update(signed)
         # The last views are incomplete.
@@ -187,20 +193,29 @@ class Telling:
                 return f" It is a cycle: the validators send the same kinds of messages {every}."
         return ""
 
-    def __str__(self) -> str:
-        rows, before = ["round  validators: event"], 0
+    def table(self) -> TextTable:
+        """Return the events round by round, with `!` before each fault, and the conclusion."""
+        rows, before = [], 0
         for number, is_fault, text in self.lines:
             rows.append(
-                f"{number if number != before else '':>5}  {'! ' if is_fault else ''}{text}"
+                [f"{number:>5}" if number != before else "", f"! {text}" if is_fault else text]
             )
             before = number
-        return "\n".join([*rows, *self.conclusion()])
+        return TextTable(["round", "validators: event"], rows, 2, self.conclusion())
+
+    def __str__(self) -> str:
+        return "\n".join(self.table().text())
+
+    @property
+    def story(self) -> Schedule:
+        """The earlier name of `schedule`."""
+        return self.schedule
 
     def _see(self, number: int, node: WatchedNode, sent: list[Letter]) -> None:
-        me, sight = node.core.me, self._course.sight
-        assert sight is not None
+        me, history = node.core.me, self._execution.history
+        assert history is not None
         # `fresh` has the latest message first, and includes those that a script rule has dropped.
-        signed = [] if node.liar else [each.message for each in sight.fresh if each.by == me]
+        signed = [] if node.liar else [each.message for each in history.fresh if each.by == me]
         messages = [*reversed(signed), *(each for _, each in sent)]
         for block in filter(None, map(proposed_block, messages)):
             if block.id not in self._names:
@@ -210,30 +225,30 @@ class Telling:
                 self._proposed.setdefault((number, me), []).append(label)
         acts = [self._words(message) for message in messages]
         proposals = [act for act in dict.fromkeys(acts) if act.startswith("Proposal")]
-        if untold := set(proposals[_PROPOSALS_SHOWN:]):
-            acts = [f"{len(untold)} more proposals" if act in untold else act for act in acts]
-        for each in sight.formed if self.network.chained else ():
+        if omitted := set(proposals[_PROPOSALS_SHOWN:]):
+            acts = [f"{len(omitted)} more proposals" if act in omitted else act for act in acts]
+        for each in history.formed if self.network.chained else ():
             # Attacks turn on certificates that some validators hold and others lack.
-            if me in each.holders and len(each.holders) < len(sight.nodes):
+            if me in each.holders and len(each.holders) < len(history.nodes):
                 slot, name = each.slot, self._name(each.block)
                 vote = f"{slot.phase} for {name} in view {slot.view}"
                 own = [at for at, act in enumerate(acts, 1) if act.startswith(vote)]
                 acts.insert(min(own, default=0), f"certificate of {vote}")
-        self._tell(number, node, list(dict.fromkeys(filter(None, acts))))
-        self._tell_commits(number, node)
+        self._describe(number, node, list(dict.fromkeys(filter(None, acts))))
+        self._describe_commits(number, node)
 
-    def _tell(self, number: int, node: WatchedNode, acts: list[str]) -> None:
+    def _describe(self, number: int, node: WatchedNode, acts: list[str]) -> None:
         """Add a validator's new acts to a round. It shares a line only if that keeps its order."""
         me, lines, at = node.core.me, self._acts.setdefault(number, []), 0
         for act in acts:
-            if (me, act) not in self._told or node.broke == CONTRADICTION:
-                self._told.add((me, act))
+            if (me, act) not in self._described or node.broke == CONTRADICTION:
+                self._described.add((me, act))
                 at = next((n for n in range(at, len(lines)) if lines[n][0] == act), len(lines))
                 if at == len(lines):
                     lines.append((act, []))
                 lines[at][1].append(me)
 
-    def _tell_commits(self, number: int, node: WatchedNode) -> None:
+    def _describe_commits(self, number: int, node: WatchedNode) -> None:
         me: int = node.core.me
         chain = [(self._name(each), h) for h, each in enumerate(node.chain, 1) if each != SKIPPED]
         labels = {f"{name} is final at height {h}": f"{name} final" for name, h in chain}
@@ -241,13 +256,13 @@ class Telling:
             first, rival = map(self._name, node.rivals)
             act = f"has committed {first}, and now has to commit the conflicting {rival}"
             labels[act] = f"{rival} conflicts"
-        for act in [each for each in labels if (me, each) not in self._told]:
-            self._told.add((me, act))
+        for act in [each for each in labels if (me, each) not in self._described]:
+            self._described.add((me, act))
             self._commits.setdefault((number, act), []).append(me)
             self._final.setdefault((number, me), []).append(labels[act])
 
     def _name(self, block: bytes) -> str:
-        if self._course.sight is not None and block in self._course.sight.blocks:
+        if self._execution.history is not None and block in self._execution.history.blocks:
             self._names.setdefault(block, f"B{len(self._names) + 1}")
         return self._names.get(block, "nil" if block == NIL else "a block that was never sent")
 
@@ -270,7 +285,7 @@ class Telling:
 
     def store(self, folder: Path, command: Sequence[str] = ()) -> Saved:
         """Save the scenario under a new name, run it, and draw that run."""
-        name = f"{self.network.protocol['kind'].rpartition(':')[2].lower()}_{self.broke}"
+        name = f"{short_name(self.network.protocol)}_{self.broke}"
         names = (name + (f"_{number}" if number > 1 else "") for number in count(1))
         name = next(each for each in names if not (folder / f"{each}.yaml").exists())
         self.save(file := folder / f"{name}.yaml")
@@ -279,22 +294,32 @@ class Telling:
         outcome = run(file, folder, command=command)
         verdict = str(outcome.verdict.outcome)
         try:
-            figure = self.figure(open_run(outcome.path))
+            figure = self._drawn = self.figure(open_run(outcome.path))
         except ModuleNotFoundError as error:
             return Saved((file,), verdict, str(error))
         return Saved((file, *save_figure(figure, folder, name, png=True)), verdict)
 
+    def plot(self) -> Figure:
+        """Return the space-time diagram, and run the counterexample first if it is not stored."""
+        if self._drawn is None:
+            with TemporaryDirectory(prefix="creto-sim-explore-") as folder:
+                self.store(Path(folder))
+        return self._drawn or note("There is no diagram, because the run ends with the error.")
+
     def _faults(self) -> list[tuple[int, str]]:
         return [(at, text) for at, is_fault, text in self.lines if is_fault]
 
-    def _plainest(self) -> Story:
+    def _plainest(self) -> Schedule:
         """Return the schedule without the rounds of its rules, if they make no difference."""
-        story = from_the_start(self.story)
-        if story == self.story:
-            return story
-        course = self.network.course(story)
-        is_same = (self.network.outcome(course), course.number) == (self.broke, self._course.number)
-        return story if is_same else self.story
+        schedule = from_the_start(self.schedule)
+        if schedule == self.schedule:
+            return schedule
+        execution = self.network.execution(schedule)
+        is_same = (self.network.outcome(execution), execution.number) == (
+            self.broke,
+            self._execution.number,
+        )
+        return schedule if is_same else self.schedule
 
     def save(self, path: Path) -> None:
         """Write a scenario that reproduces the counterexample and records all its messages."""
@@ -309,15 +334,22 @@ class Telling:
             plain["lockstep"]["leaders"] = self.network.rotation()
         if self.broke in (CONFLICT, CONTRADICTION, ERROR):
             # Stay in lockstep to the end, since other delays might not lead to the violation.
-            rounds = max(self.last, self.network.heal_of(self.story))
-            plain["lockstep"] |= {"rounds": rounds, "honest_from": self.network.heal_of(self.story)}
+            rounds = max(self.last, self.network.heal_of(self.schedule))
+            plain["lockstep"] |= {
+                "rounds": rounds,
+                "honest_from": self.network.heal_of(self.schedule),
+            }
             plain |= {"duration": time(rounds + 1), "expect": plain["expect"][:1]}
         path.parent.mkdir(parents=True, exist_ok=True)
         comments = [f"creto-sim explore: {HEADLINES[self.broke]}"]
         comments += [f"round {at}: {text}" for at, text in self._faults()]
-        comments += _ONE_RUN * (self._course.siege is not None)
+        comments += _ONE_RUN if self._execution.ongoing is not None else ()
         path.write_text(scenario_text(plain, comments), encoding="utf-8")
 
     def figure(self, run: Run) -> Figure:
         """Draw a run of the saved scenario as a space-time diagram, with its blocks and faults."""
         return diagram(run, self.network, self.last, self._proposed, self._final, self._faults())
+
+
+Telling = Counterexample
+"""The name of the class in earlier releases."""

@@ -13,6 +13,7 @@ from typing import Any, get_args, get_origin
 
 from sim.attacks.lies import AGAINST_ALL, AGAINST_ONE
 from sim.protocol.words import YES, Certificate, Word
+from sim.search.explore.history import PROPOSAL, VOTE, History, Said, Slot
 from sim.search.explore.schedule import Step
 from sim.search.explore.script_rules import (
     block_name,
@@ -23,7 +24,6 @@ from sim.search.explore.script_rules import (
     replace,
     send,
 )
-from sim.search.explore.sight import PROPOSAL, VOTE, Said, Sight, Slot
 from sim.search.explore.tactics import AdversaryPowers, Tactic
 
 _FAR = 1_000
@@ -53,8 +53,8 @@ def inflated(value: Any, view: int) -> Any:
 class Falsehoods(Tactic):
     """Falsifies the messages of the Byzantine validators, phase by phase."""
 
-    def __init__(self, die: Random, sight: Sight, powers: AdversaryPowers) -> None:
-        super().__init__(die, sight, powers)
+    def __init__(self, die: Random, history: History, powers: AdversaryPowers) -> None:
+        super().__init__(die, history, powers)
         self._conceals = die.choice((0, 0.6, 1, 1))
         self._invents = die.choice((0, 0, 0.3, 0.8))
         self._equivocates = die.choice((0, 0.5, 1))
@@ -63,7 +63,7 @@ class Falsehoods(Tactic):
         self._agreed: set[tuple[Slot, bytes, int | None]] = set()
 
     def steps(self) -> Iterator[Step]:
-        for said in self.sight.fresh:
+        for said in self.history.fresh:
             if not isinstance(said.message, Word):
                 continue
             if said.role == VOTE and self._agrees:
@@ -73,26 +73,26 @@ class Falsehoods(Tactic):
 
     def _agree(self, said: Said) -> Iterator[Step]:
         """Vote for whatever an honest validator votes for, towards whoever counts that vote."""
-        number, slot, liars = self.sight.round, said.slot, self.powers.liars
+        number, slot, liars = self.history.round, said.slot, self.powers.liars
         if said.by in liars or said.to in liars:
             return
-        votes = [each for each in self.sight.said[slot].values() if each.by not in liars]
+        votes = [each for each in self.history.said[slot].values() if each.by not in liars]
         is_split = len({each.value for each in votes if each.role == VOTE}) > 1
         for liar in liars:
-            own = self.sight.said[slot].get(liar)
+            own = self.history.said[slot].get(liar)
             if own is not None and own.value == said.value and not is_split:
                 continue
             to = said.to if said.to is not None else said.by if is_split else None
             if (slot, said.value, to) not in self._agreed:
-                targets, name = None if to is None else [to], block_name(self.sight, said.value)
-                if own in self.sight.fresh:
+                targets, name = None if to is None else [to], block_name(self.history, said.value)
+                if own in self.history.fresh:
                     yield drop(number, slot, [liar], targets)
-                yield send(self.sight.known_from(said.value), slot, liar, targets, name)
+                yield send(self.history.known_from(said.value), slot, liar, targets, name)
                 if liar == liars[-1]:
                     self._agreed.add((slot, said.value, to))
 
     def _lie(self, said: Said) -> Iterator[Step]:
-        number, slot, me, word = self.sight.round, said.slot, said.by, said.message
+        number, slot, me, word = self.history.round, said.slot, said.by, said.message
         to = self.some(self.but(me)) if said.to is None and self.chance(0.5) else None
         if self.chance(self._withholds):
             late = self.die.randint(1, 3 * self.powers.timer_rounds)
@@ -105,7 +105,7 @@ class Falsehoods(Tactic):
             yield from self._invent(said, to)
         elif said.role != VOTE and self.chance(self._conceals):
             value = blank(word.holds, word.value)
-            is_true = value in ("same", name_of(self.sight, word.value))
+            is_true = value in ("same", name_of(self.history, word.value))
             if word.proof or not is_true:
                 proof = () if word.proof else None
                 yield replace(number, slot, me, None, None if is_true else value, proof)
@@ -114,65 +114,67 @@ class Falsehoods(Tactic):
         """Propose another block: to some validators or to all, at once or after the true one."""
         if not self.chance(max(self._equivocates, self._invents)):
             return
-        sight, die, block = self.sight, self.die, said.value
+        history, die, block = self.history, self.die, said.value
         to, proof = self.side(self.but(said.by)), None
-        value = block_name(sight, block.id).replace("block of", "twin of")
+        value = block_name(history, block.id).replace("block of", "twin of")
         if block.view < said.slot.view or self.chance(0.5):
             # Where views restart at each height, only one parent can be valid.
             is_fixed = said.slot.height and self.chance(0.8)
-            parent = block.parent if is_fixed else self._recent([*sight.proposals][:-1], b"")
-            value = block_name(sight, parent, "new block on")
+            parent = block.parent if is_fixed else self._recent([*history.proposals][:-1], b"")
+            value = block_name(history, parent, "new block on")
             if said.slot.height and self.chance(0.3):
-                value = block_name(sight, self._recent([*sight.proposals], b""))
+                value = block_name(history, self._recent([*history.proposals], b""))
             elif not is_fixed:
-                proofs = [each.slot for each in sight.support.values() if each.block == parent]
+                proofs = [each.slot for each in history.support.values() if each.block == parent]
                 kept = [each for each in said.message.proof if isinstance(each, Word)]
-                proof = (*map(certificate_name, proofs), *name_of(sight, tuple(kept)))
+                proof = (*map(certificate_name, proofs), *name_of(history, tuple(kept)))
             to = self.but(said.by) if self.chance(0.6) else to
         if self.chance(0.15):
-            proof = name_of(sight, said.message.proof) if proof is None else proof
-            number = sight.round + die.randint(1, 2 * self.powers.timer_rounds)
+            proof = name_of(history, said.message.proof) if proof is None else proof
+            number = history.round + die.randint(1, 2 * self.powers.timer_rounds)
             yield send(number, said.slot, said.by, to, value, proof)
         else:
-            yield replace(sight.round, said.slot, said.by, to, value, proof)
+            yield replace(history.round, said.slot, said.by, to, value, proof)
             yield from self._keep_votes_back(said, to)
 
     def _keep_votes_back(self, proposal: Said, to: list[int] | None) -> Iterator[Step]:
         """Withhold votes for the true block from those who get a false one, or they would count."""
-        phases = dict.fromkeys(each.slot.phase for each in self.sight.support.values())
+        phases = dict.fromkeys(each.slot.phase for each in self.history.support.values())
         for phase in phases if self._agrees else ():
             yield drop(proposal.round, proposal.slot._replace(phase=phase), [proposal.by], to)
 
     def _invent(self, said: Said, to: list[int] | None) -> Iterator[Step]:
         """Falsify one field of a message: its view, height or proof, or a part of its value."""
-        sight, word, slot, draw = self.sight, said.message, said.slot, self.die.random()
+        history, word, slot, draw = self.history, said.message, said.slot, self.die.random()
         if draw < 0.15:
             views, heights = self.die.choice(((1, 0), (1, 0), (2, 0), (-1, 0), (50, 0), (0, 1)))
             moved = Slot(slot.phase, max(0, slot.view + views), slot.height + heights)
-            value = None if word.value == YES else name_of(sight, word.value)
-            yield send(sight.round, moved, said.by, to, value, name_of(sight, word.proof) or None)
+            value = None if word.value == YES else name_of(history, word.value)
+            yield send(
+                history.round, moved, said.by, to, value, name_of(history, word.proof) or None
+            )
         elif word.value == YES or (word.proof and draw < 0.4):
             proof = () if word.proof and self.chance(0.5) else (self._certificate(),)
-            yield replace(sight.round, slot, said.by, to, None, proof)
+            yield replace(history.round, slot, said.by, to, None, proof)
         else:
             earlier = [each.value for each in self._words(slot.phase) if each.value != word.value]
             if earlier and self.chance(0.3):
-                value = name_of(sight, self._recent(earlier, earlier[0]))
+                value = name_of(history, self._recent(earlier, earlier[0]))
             else:
                 value = self.false_value(word.holds, word.value, slot)
-            yield replace(sight.round, slot, said.by, to, value)
+            yield replace(history.round, slot, said.by, to, value)
 
     def false_value(self, holds: Any, true: Any, slot: Slot) -> Any:
         """Draw false contents of the type `holds`. `true` is None if there is no true value."""
-        die, sight, kinds = self.die, self.sight, get_args(holds)
+        die, history, kinds = self.die, self.history, get_args(holds)
         if get_origin(holds) is UnionType:
             return self.false_value(die.choice(kinds), None, slot)
         if holds is int:
             near = (true or 0) + die.choice((-1, 1))
             return max(0, die.choice((0, near, slot.view - 1, slot.view, slot.view + 1, _FAR)))
         if holds is bytes:
-            others = [each for each in sight.proposals if each != true]
-            return block_name(sight, self._recent(others, b"")) if self.chance(0.8) else "nil"
+            others = [each for each in history.proposals if each != true]
+            return block_name(history, self._recent(others, b"")) if self.chance(0.8) else "nil"
         if holds is Certificate:
             return self._certificate()
         if kinds[1:] == (Ellipsis,):
@@ -187,7 +189,7 @@ class Falsehoods(Tactic):
             )
         if isinstance(holds, type) and issubclass(holds, Word):
             word = self._recent(self._words(holds.__name__), None)
-            return f"{holds.__name__} of view 0" if word is None else name_of(sight, word)
+            return f"{holds.__name__} of view 0" if word is None else name_of(history, word)
         return "none" if holds in (None, type(None)) else "genesis"
 
     def _false_list(self, kind: Any, true: tuple[Any, ...], slot: Slot) -> Any:
@@ -206,17 +208,17 @@ class Falsehoods(Tactic):
         ]
         if self.chance(0.2):
             return (*["same"] * (len(true) - 1), self.false_value(kind, None, slot))
-        return name_of(self.sight, self.die.choice(options))
+        return name_of(self.history, self.die.choice(options))
 
     def _words(self, phase: str) -> list[Any]:
-        slots = self.sight.said.items()
+        slots = self.history.said.items()
         return [s.message for slot, said in slots if slot.phase == phase for s in said.values()]
 
     def _certificate(self) -> str:
         """Name any certificate, of whatever phase, that exists or that the liars may complete."""
-        slots = list(dict.fromkeys(each.slot for each in self.sight.support.values()))
-        slots += [slot for slot, said in self.sight.said.items() if self._is_plain(said)][-2:]
-        phase = next(iter(slots or self.sight.said)).phase
+        slots = list(dict.fromkeys(each.slot for each in self.history.support.values()))
+        slots += [slot for slot, said in self.history.said.items() if self._is_plain(said)][-2:]
+        phase = next(iter(slots or self.history.said)).phase
         return certificate_name(self._recent(slots, Slot(phase, 0, 0)))
 
     @staticmethod
@@ -236,10 +238,10 @@ class Habits(Tactic):
     """
 
     def steps(self) -> Iterator[Step]:
-        if self.sight.entered and self.chance(0.3):
+        if self.history.entered and self.chance(0.3):
             me, lie = self.die.choice(self.powers.liars), self.die.choice(_HABITS)
             victim = (self.die.choice(self.but(me)),) if lie in AGAINST_ONE else ()
-            yield Step(self.sight.round + 1, lie, (me, *victim))
+            yield Step(self.history.round + 1, lie, (me, *victim))
 
 
 _HABITS = ("two_faced", "two_faced", *AGAINST_ONE, *AGAINST_ALL)

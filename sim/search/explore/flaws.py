@@ -6,19 +6,30 @@ The search gets only a protocol's class. It never sees the scripted attack that 
 from __future__ import annotations
 
 import csv
+import os
 from collections.abc import Callable, Sequence
 from dataclasses import asdict, dataclass
+from itertools import product
 from pathlib import Path
 from statistics import median
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
-from sim.analysis.card import Card, Displayed, TextTable
+import polars as pl
+
+from sim.analysis.card import Card, TextTable
+from sim.plots.simple import bars
+from sim.record.folder.store import write_frame
 from sim.scenario.loading.library import shipped
+from sim.search.answer import FAILED, MET, Answer
+from sim.search.errors import Unworkable
 from sim.search.explore.portfolio import explore
+from sim.search.progress_file import ProgressFile, budget_of
+from sim.search.work import RESUMED, SearchProgress, Work, Workers, digest_of
+from sim.settings.own import OwnKind
 from sim.settings.spellings import hint
 
 if TYPE_CHECKING:
-    import polars as pl
+    from matplotlib.figure import Figure
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,7 +52,7 @@ class Flaw:
 
 
 def known_flaws(names: Sequence[str] = ()) -> list[Flaw]:
-    """Return the flaws with these names, or all. Raises ValueError for an unknown name."""
+    """Return the flaws with these names, or all. Raises Unworkable for an unknown name."""
     with (shipped() / "flaws" / "flaws.csv").open(encoding="utf-8", newline="") as file:
         rows = list(csv.DictReader(file))
     known = {
@@ -49,9 +60,7 @@ def known_flaws(names: Sequence[str] = ()) -> list[Flaw]:
     }
     listed = f"the flaws are {', '.join(known)}"
     if unknown := [name for name in names if name not in known]:
-        raise ValueError(
-            "\n".join(f"no flaw `{n}`; {hint(n, list(known), listed)}" for n in unknown)
-        )
+        raise Unworkable(*(f"no flaw `{n}`: {hint(n, list(known), listed)}" for n in unknown))
     return [known[name] for name in dict.fromkeys(names or known)]
 
 
@@ -69,15 +78,26 @@ class FlawSearch:
     """The CPU time of the search on all cores."""
     schedules: int
 
+    def __str__(self) -> str:
+        result = f"{self.finding or 'nothing'} after {self.wall_s:.1f} s"
+        return f"{self.flaw.name}, seed {self.seed}: {result}"
+
 
 @dataclass(frozen=True, slots=True, repr=False)
-class FlawScore(Displayed):
+class FlawScore(Answer):
     """The searches of the benchmark. It displays as a table, and `frame` has one row per search."""
 
     searches: tuple[FlawSearch, ...]
     minutes: float
     seeds: int
     mended: bool
+    path: Path | None = None
+    kind = "flaws"
+
+    @property
+    def exit_code(self) -> int:
+        """1 if a flaw was missed or a mended twin raised an alarm, and else 0."""
+        return MET if self.passed else FAILED
 
     @property
     def found(self) -> list[str]:
@@ -101,12 +121,20 @@ class FlawScore(Displayed):
         ignored = ("",) if self.mended else ("", "error")
         return [each for each in self.searches if each.flaw == flaw and each.finding not in ignored]
 
-    def frame(self) -> pl.DataFrame:
-        """Return one row per flaw and seed."""
-        import polars as pl
+    def values(self) -> dict[str, Any]:
+        """Return the flaws that were `found`, and whether the benchmark was `passed`."""
+        return {"found": self.found, "passed": self.passed}
 
+    def frames(self) -> dict[str, pl.DataFrame]:
+        """Return the frame `flawed` or `mended`, which has one row per flaw and seed."""
         rows = pl.DataFrame([asdict(each) for each in self.searches]).unnest("flaw")
-        return rows.with_columns(mended=self.mended, minutes=self.minutes)
+        name = "mended" if self.mended else "flawed"
+        return {name: rows.with_columns(mended=self.mended, minutes=self.minutes)}
+
+    def plot(self) -> Figure:
+        """Draw the number of searches with a finding for each flaw."""
+        counts = {flaw.name: len(self._hits(flaw)) for flaw in self._flaws()}
+        return bars(self.card().title, f"searches with a finding, of {self.seeds}", counts)
 
     def card(self) -> Card:
         """Return the score, with the held-out flaws counted apart, and a row for each flaw."""
@@ -149,39 +177,69 @@ class FlawScore(Displayed):
 def flaws(
     names: str | Sequence[str] = (),
     *,
+    budget: str | None = None,
     minutes: float = 2,
     seeds: int = 5,
+    seed: int = 1,
     mended: bool = False,
-    workers: int | None = None,
-    progress: Callable[[FlawSearch], None] | None = None,
+    workers: Workers = None,
+    out: str | os.PathLike[str] | None = None,
+    progress: SearchProgress | Callable[[Any], object] = None,
 ) -> FlawScore:
     """Run `explore` on known flaws of consensus protocols, and count those that it finds.
 
     Args:
         names: The flaws to search for. By default, all in `scenarios/flaws`.
-        minutes: The wall-clock limit of each search. A search ends at its first finding.
-        seeds: The number of searches of each flaw, with the seeds 1, 2 and so on.
+        budget: The wall-clock limit of each search, such as "30 s". It ends at its first finding.
+        minutes: That limit in minutes, if there is no `budget`.
+        seeds: The number of searches of each flaw, each with the next seed.
+        seed: The first of these seeds.
         mended: Whether to search the mended twins instead, in which any finding is an alarm.
-        workers: The number of processes of each search: None for one per core, 0 for this one.
-        progress: Called with each search when it has ended.
+        workers: The cores of each search, as for `sim.explore`.
+        out: A folder in whose subfolder `flaws` the result is stored. The same request then
+            repeats no search that has ended.
+        progress: False shows no progress. A function is called with each search when it has
+            ended, and `str` makes a line of that.
 
     Raises:
-        ValueError: If a name is unknown, or `minutes` or `seeds` is not positive.
+        ValueError: If a name is unknown, or a number is out of its range.
     """
-    if minutes <= 0 or seeds < 1:
-        raise ValueError(f"minutes is {minutes} and seeds is {seeds}; both must be positive")
-    searches = []
-    for flaw in known_flaws([names] if isinstance(names, str) else names):
-        for seed in range(1, seeds + 1):
-            searches.append(_search(flaw, seed, minutes, workers, mended=mended))
-            if progress is not None:
-                progress(searches[-1])
-    return FlawScore(tuple(searches), minutes, seeds, mended)
+    wrong = {("minutes", "must be above 0"): minutes <= 0, ("seeds", "must be above 0"): seeds < 1}
+    wrong["seed", "must not be negative"] = seed < 0
+    work = Work(workers, progress, budget_of(budget, minutes), [p for p in wrong if wrong[p]])
+    chosen, minutes = known_flaws([names] if isinstance(names, str) else names), work.budget_s / 60
+    asked = {"names": [each.name for each in chosen], "minutes": minutes, "mended": mended}
+    asked |= {"seeds": seeds, "seed": seed}
+    place, folder = RESUMED.get() or (out and Path(out, "flaws")), None
+    with work:
+        if place:
+            code = [OwnKind.read(each.kind(), Path()).sources for each in chosen]
+            name = f"{'mended' if mended else 'flawed'}-{digest_of(asked, code)[:8]}"
+            folder = work.begin("flaws", Path(place, name), **asked)
+        file = ProgressFile(folder)
+        done = file.read(lambda kept: _searches_of(kept, minutes)) or []
+        jobs = list(product(chosen, range(seed, seed + seeds)))
+        for flaw, number in jobs[len(done) :]:
+            work.status(f"{len(done)}/{len(jobs)} searches, now {flaw.name}")
+            done.append(_search(flaw, number, minutes, workers, mended=mended))
+            file.write({"minutes": minutes, "searches": [asdict(each) for each in done]})
+            work.callbacks.tried(done[-1] if callable(progress) else str(done[-1]))
+        score = FlawScore(tuple(done), minutes, seeds, mended, folder)
+        if not place:
+            return score
+        work.cpu_s = sum(each.cpu_s for each in done)
+        for name, frame in score.frames().items():
+            write_frame(Path(place, f"{name}.parquet"), frame)
+        return work.finish(score)
 
 
-def _search(
-    flaw: Flaw, seed: int, minutes: float, workers: int | None, *, mended: bool
-) -> FlawSearch:
+def _searches_of(progress: Any, minutes: float) -> list[FlawSearch]:
+    """Return the searches that have ended, unless they had another time limit."""
+    kept = progress["searches"] if progress["minutes"] == minutes else ()
+    return [FlawSearch(**each | {"flaw": Flaw(**each["flaw"])}) for each in kept]
+
+
+def _search(flaw: Flaw, seed: int, minutes: float, workers: Workers, *, mended: bool) -> FlawSearch:
     kind = flaw.kind(mended=mended)
     ran = explore(kind, minutes, seed=seed, workers=workers, progress=False, shorten=False)
     if ran.interrupted:

@@ -15,12 +15,12 @@ from random import Random
 from typing import NamedTuple
 
 from sim.search.explore.adversary import Adversary, opening
-from sim.search.explore.course import NO_GOAL, Course
 from sim.search.explore.coverage import RuleCoverage
+from sim.search.explore.execution import NO_GOAL, Execution
+from sim.search.explore.history import PROPOSAL, REPORT, VOTE, History, Support
 from sim.search.explore.network import SmallNetwork
-from sim.search.explore.schedule import STABLE, Step, Story
-from sim.search.explore.siege import Playbook
-from sim.search.explore.sight import PROPOSAL, REPORT, VOTE, Sight, Support
+from sim.search.explore.ongoing_attack import BehaviourPool
+from sim.search.explore.schedule import STABLE, Schedule, Step
 
 _VOTED, _CERTIFIED, _CONFIRMED, _FINAL = 1, 2, 3, 4
 """How far a branch has come. It is confirmed with certificates of two phases or views."""
@@ -34,7 +34,7 @@ class Start(NamedTuple):
     """A state to go on from: a round, and the steps before it."""
 
     round: int
-    story: Story
+    schedule: Schedule
     settled: int = NO_GOAL
     """The height of the chain above which branches compete in this state, if any do."""
     cost: int = 0
@@ -42,7 +42,7 @@ class Start(NamedTuple):
 
 
 @dataclass(slots=True)
-class _Shelf:
+class _Bucket:
     """The states of one kind of stage."""
 
     tension: float
@@ -56,8 +56,8 @@ class TimedSearch:
 
     def __init__(self, network: SmallNetwork, die: Random, coverage: RuleCoverage) -> None:
         self.network, self._die, self._coverage = network, die, coverage
-        self._playbook = Playbook(die, network.size, network.roles, has_rules=network.has_rules)
-        self._shelves: dict[Stage, _Shelf] = {}
+        self._pool = BehaviourPool(die, network.size, network.roles, has_rules=network.has_rules)
+        self._buckets: dict[Stage, _Bucket] = {}
         self._starts: dict[int, Start] = {}
         """The shortest known schedule to each state, by the state's hash."""
         self._tried = Counter[int]()
@@ -66,71 +66,71 @@ class TimedSearch:
     def states(self) -> int:
         return len(self._starts)
 
-    def afresh(self) -> tuple[Course, str]:
+    def afresh(self) -> tuple[Execution, str]:
         """Play a new schedule. Return it, and its violation or ""."""
         die = self._die
         start = 1 if die.random() < 0.5 else die.randint(1, self.network.last_fault)
         return self._play(Start(start, opening(die, self.network)), die.choice((1, 2, 2, 3, 4, 7)))
 
-    def guided(self) -> tuple[Course, str]:
+    def guided(self) -> tuple[Execution, str]:
         """Go on from a state that an earlier schedule has reached, preferring tense ones."""
-        if not self._shelves:
+        if not self._buckets:
             return self.afresh()
-        die, shelves = self._die, list(self._shelves.values())
-        shelf = die.choices(shelves, [each.tension / (1_000 + each.work) for each in shelves])[0]
+        die, buckets = self._die, list(self._buckets.values())
+        bucket = die.choices(buckets, [each.tension / (1_000 + each.work) for each in buckets])[0]
         state = min(
-            die.choices(shelf.states, k=4),
+            die.choices(bucket.states, k=4),
             key=lambda each: self._starts[each].cost * (2 + self._tried[each]),
         )
         self._tried[state] += 1
-        course, broke = self._play(self._starts[state], die.choice((-1, 0, 0, 1, 1, 2, 3)))
-        shelf.work += course.work
-        return course, broke
+        execution, broke = self._play(self._starts[state], die.choice((-1, 0, 0, 1, 1, 2, 3)))
+        bucket.work += execution.work
+        return execution, broke
 
-    def _play(self, start: Start, views: int) -> tuple[Course, str]:
-        course = self.network.course(start.story, is_open=True)
-        self._coverage.watch([node.core for node in course.nodes.values()])
-        adversary = Adversary(self._die, self.network, self._playbook, course, start.round, views)
+    def _play(self, start: Start, views: int) -> tuple[Execution, str]:
+        execution = self.network.execution(start.schedule, is_open=True)
+        self._coverage.watch([node.core for node in execution.nodes.values()])
+        adversary = Adversary(self._die, self.network, self._pool, execution, start.round, views)
 
         is_thorough = self._die.random() < 0.25
 
         def steps() -> Iterator[Step]:
-            sight = course.sight
-            assert sight is not None
-            if sight.round > start.round and sight.opened and not adversary.is_over:
-                self._note(course, sight)
+            history = execution.history
+            assert history is not None
+            if history.round > start.round and history.opened and not adversary.is_over:
+                self._note(execution, history)
             # Most attempts fail, and it is better to try again than to watch the network recover.
-            if not is_thorough and _settled(course, self.network) > start.settled:
-                course.abandon()
+            if not is_thorough and _settled(execution, self.network) > start.settled:
+                execution.abandon()
                 return iter(())
             return adversary.steps()
 
-        course.adversary = steps
-        broke = self.network.outcome(course)
-        if course.healed == NO_GOAL:
+        execution.adversary = steps
+        broke = self.network.outcome(execution)
+        if execution.healed == NO_GOAL:
             # The attack was still going on, and a replay must not heal the network earlier.
-            course.story.append(Step(course.number + 1, STABLE))
-        if course.siege is not None and not broke:
-            self._playbook.learn(course.siege)
-        return course, broke
+            execution.schedule.append(Step(execution.number + 1, STABLE))
+        if execution.ongoing is not None and not broke:
+            self._pool.learn(execution.ongoing)
+        return execution, broke
 
-    def _note(self, course: Course, sight: Sight) -> None:
+    def _note(self, execution: Execution, history: History) -> None:
         """Keep the state before the faults of this round, if it is new."""
-        stage, details = _summary(course, sight, self.network)
+        stage, details = _summary(execution, history, self.network)
         state = hash((stage, details))
         known = self._starts.get(state)
         if not stage or (known is None and len(self._starts) >= _MOST_STATES):
             return
         if known is None:
             kind = _kind_of(stage)
-            self._shelves.setdefault(kind, _Shelf(_tension(kind))).states.append(state)
+            self._buckets.setdefault(kind, _Bucket(_tension(kind))).states.append(state)
         # A certificate that many validators hold is of little use to the adversary.
-        recent = [each for each in sight.certified[-4:] if each.block not in course.chain[:-1]]
+        recent = [each for each in history.certified[-4:] if each.block not in execution.chain[:-1]]
         public = sum(len(each.holders) > self.network.tolerated + 1 for each in recent)
-        cost = (5 + sight.round + len(course.story)) * (1 + public)
-        settled = _settled(course, self.network) if len(stage) > 1 else NO_GOAL
+        cost = (5 + history.round + len(execution.schedule)) * (1 + public)
+        settled = _settled(execution, self.network) if len(stage) > 1 else NO_GOAL
         if known is None or cost <= known.cost:
-            self._starts[state] = Start(sight.round, tuple(course.story), settled, cost)
+            self._starts[state] = Start(history.round, tuple(execution.schedule), settled, cost)
 
 
 def _kind_of(stage: Stage) -> Stage:
@@ -150,31 +150,33 @@ def _tension(stage: Stage) -> float:
     return weight
 
 
-def _settled(course: Course, network: SmallNetwork) -> int:
+def _settled(execution: Execution, network: SmallNetwork) -> int:
     """Return the height that more than f honest validators have committed, which ends a rivalry."""
-    lengths = sorted(len(node.chain) for node in course.nodes.values() if not node.liar)
+    lengths = sorted(len(node.chain) for node in execution.nodes.values() if not node.liar)
     return lengths[-1 - min(network.tolerated, len(lengths) - 1)]
 
 
-def _summary(course: Course, sight: Sight, network: SmallNetwork) -> tuple[Stage, Hashable]:
+def _summary(
+    execution: Execution, history: History, network: SmallNetwork
+) -> tuple[Stage, Hashable]:
     """Return the stage of a schedule, and the details that tell its states apart."""
-    honest = {me: node for me, node in course.nodes.items() if not node.liar}
+    honest = {me: node for me, node in execution.nodes.items() if not node.liar}
     lengths = sorted(len(node.chain) for node in honest.values())
     lags = tuple(min(3, length - lengths[0]) for length in lengths)
-    liars = len(course.nodes) - len(honest)
+    liars = len(execution.nodes) - len(honest)
     if not network.chained:
-        recent = [*sight.blocks.values()][-2 * sight.size :]
+        recent = [*history.blocks.values()][-2 * history.size :]
         return (1 + bool(lags[-1]),), (lags, liars, *[len(block.others) for block in recent])
-    height = _settled(course, network)
-    settled, final = course.chain[:height], course.chain[height:]
+    height = _settled(execution, network)
+    settled, final = execution.chain[:height], execution.chain[height:]
     runs: list[list[Support]] = []
     details: list[Hashable] = []
     tip = b""
-    for each in sight.support.values():
+    for each in history.support.values():
         voters, block = sum(me in honest for me in each.voters), each.block
-        if voters and block not in settled and _is_open(sight, block, settled):
-            block = final[0] if final and sight.extends(block, final[0]) else block
-            if not (runs and (sight.extends(block, tip) or sight.extends(tip, block))):
+        if voters and block not in settled and _is_open(history, block, settled):
+            block = final[0] if final and history.extends(block, final[0]) else block
+            if not (runs and (history.extends(block, tip) or history.extends(tip, block))):
                 runs.append([])
             tip = block
             runs[-1].append(each)
@@ -185,12 +187,12 @@ def _summary(course: Course, sight: Sight, network: SmallNetwork) -> tuple[Stage
         levels[max(decisive, key=lambda at: (levels[at] > _VOTED, at))] = _FINAL
     # Any number of branches in a row that have only votes count as two.
     stage = [x for at, x in enumerate(levels) if levels[at : at + 3] != [_VOTED] * 3]
-    roles = tuple(_ROLES.index(said.role) for said in sight.opened)
+    roles = tuple(_ROLES.index(said.role) for said in history.opened)
     # A false report can quote a certificate of an earlier height only if there is one.
     has_past = network.has_claims and bool(liars and height)
     return tuple(stage[-4:]), (len(final), liars, roles, has_past, *details[-5:])
 
 
-def _is_open(sight: Sight, block: bytes, settled: tuple[bytes, ...]) -> bool:
+def _is_open(history: History, block: bytes, settled: tuple[bytes, ...]) -> bool:
     """Return whether a block extends the chain that all honest validators have committed."""
-    return not settled or sight.extends(block, settled[-1])
+    return not settled or history.extends(block, settled[-1])

@@ -8,12 +8,12 @@ from dataclasses import replace
 from typing import Any
 
 from sim.scenario.sections.script import FALSIFYING, ScriptRule
+from sim.search.explore.history import History
 from sim.search.explore.leaders import needs_rotation
 from sim.search.explore.network import BREACH, STILL_TIMERS, SmallNetwork
-from sim.search.explore.schedule import LIFT, RULE, SIEGE, STABLE, Step, Story, liars_of
-from sim.search.explore.sight import Sight
+from sim.search.explore.schedule import LIFT, ONGOING, RULE, STABLE, Schedule, Step, liars_of
 from sim.search.explore.watched import LIVELOCK, STANDSTILL
-from sim.search.fuzz.probe import probe
+from sim.search.probe import probe
 
 JITTERS = (0, 0.05, 0.15, 0.3)
 """A stall is reported only if the engine reproduces it under each of these delays, in rounds."""
@@ -21,22 +21,22 @@ _HASTY_TIMERS = {STANDSTILL: 30, LIVELOCK: 70}
 """How many first timers without a commit suffice while a schedule is being shortened."""
 
 
-def breach(network: SmallNetwork, story: Story) -> str:
+def breach(network: SmallNetwork, schedule: Schedule) -> str:
     """Rerun a fault schedule with monitors, if enabled; return BREACH if one fails, or ""."""
     if not network.monitors:
         return ""
-    run = probe(network.monitored(story))
+    run = probe(network.monitored(schedule))
     assert not run.refused, run.refused
     gc.collect(0)
     return BREACH if run.breaches else ""
 
 
-def is_real(network: SmallNetwork, story: Story, broke: str) -> bool:
+def is_real(network: SmallNetwork, schedule: Schedule, broke: str) -> bool:
     """Return False if a stall needs lockstep delivery, or a livelock needs round-robin leaders."""
     if broke == LIVELOCK:
-        return not needs_rotation(network, story)
+        return not needs_rotation(network, schedule)
     for jitter in JITTERS if broke == STANDSTILL else ():
-        run = probe(network.scenario(story, jitter))
+        run = probe(network.scenario(schedule, jitter))
         assert not run.refused, run.refused
         if not run.breaches:
             return False
@@ -44,30 +44,30 @@ def is_real(network: SmallNetwork, story: Story, broke: str) -> bool:
 
 
 def shortened(
-    network: SmallNetwork, story: Story, broke: str, stop: Callable[[], bool] = lambda: False
-) -> Story:
+    network: SmallNetwork, schedule: Schedule, broke: str, stop: Callable[[], bool] = lambda: False
+) -> Schedule:
     """Return a schedule with the same violation from which no single step can be left out.
 
     A livelock becomes a stall if the attacker may as well crash. If `stop` returns True, the
     shortest schedule so far is returned.
     """
-    story = tuple(sorted(story, key=lambda step: step.round))
-    crashed = tuple(Step(s.round, "down", s.nodes) if s.kind == SIEGE else s for s in story)
+    schedule = tuple(sorted(schedule, key=lambda step: step.round))
+    crashed = tuple(Step(s.round, "down", s.nodes) if s.kind == ONGOING else s for s in schedule)
     if broke == LIVELOCK and _shows(network, crashed, STANDSTILL):
-        story, broke = crashed, STANDSTILL
-    found = [story]
+        schedule, broke = crashed, STANDSTILL
+    found = [schedule]
 
-    def attempt(shorter: Story) -> bool:
+    def attempt(shorter: Schedule) -> bool:
         if shorter == found[-1] or not _is_allowed(network, shorter) or stop():
             return False
-        course = network.course(shorter)
-        course.patience = network.timer_rounds * _HASTY_TIMERS.get(broke, STILL_TIMERS)
-        shows = (network.outcome(course) or breach(network, shorter)) == broke
+        execution = network.execution(shorter)
+        execution.patience = network.timer_rounds * _HASTY_TIMERS.get(broke, STILL_TIMERS)
+        shows = (network.outcome(execution) or breach(network, shorter)) == broke
         found.extend([shorter] * shows)
         return shows
 
     # A rule that names its view need not name a round, which leaving out other steps would shift.
-    attempt(from_the_start(story))
+    attempt(from_the_start(schedule))
     known = 0
     while known < len(found):
         known = len(found)
@@ -83,41 +83,41 @@ def shortened(
             if _shows(network, each, broke):
                 return each
         del found[max(1, len(found) * 2 // 3) :]
-    return story
+    return schedule
 
 
-def _shows(network: SmallNetwork, story: Story, broke: str) -> bool:
-    shown = network.outcome(network.course(story)) or breach(network, story)
-    return shown == broke and is_real(network, story, broke)
+def _shows(network: SmallNetwork, schedule: Schedule, broke: str) -> bool:
+    shown = network.outcome(network.execution(schedule)) or breach(network, schedule)
+    return shown == broke and is_real(network, schedule, broke)
 
 
-def from_the_start(story: Story) -> Story:
+def from_the_start(schedule: Schedule) -> Schedule:
     """Return a schedule in which the rules about certain views apply from the first round on."""
-    return _moved(story, lambda rule: 1)
+    return _moved(schedule, lambda rule: 1)
 
 
-def _moved(story: Story, round_of: Callable[[ScriptRule], int]) -> Story:
+def _moved(schedule: Schedule, round_of: Callable[[ScriptRule], int]) -> Schedule:
     """Return a schedule in which the rules about certain views begin in other rounds."""
     steps = [
         step._replace(round=round_of(step.detail))
         if step.kind == RULE and step.detail.view and not step.detail.round
         else step
-        for step in story
+        for step in schedule
     ]
     return tuple(sorted(steps, key=lambda step: step.round))
 
 
-def _first_rounds(network: SmallNetwork, story: Story) -> Callable[[ScriptRule], int]:
+def _first_rounds(network: SmallNetwork, schedule: Schedule) -> Callable[[ScriptRule], int]:
     """Return a function that gives the round of the first message that a rule matches."""
-    course = network.course(story)
-    sight = course.sight = Sight(course.nodes)
-    network.outcome(course)
+    execution = network.execution(schedule)
+    history = execution.history = History(execution.nodes)
+    network.outcome(execution)
 
     def first(rule: ScriptRule) -> int:
         wanted: tuple[Any, ...] = (rule.phase, rule.view, rule.height, rule.source)
         rounds = [
             said.round
-            for slot, senders in sight.said.items()
+            for slot, senders in history.said.items()
             for said in senders.values()
             if all(w is None or x in w for w, x in zip(wanted, (*slot, said.by), strict=True))
         ]
@@ -126,26 +126,26 @@ def _first_rounds(network: SmallNetwork, story: Story) -> Callable[[ScriptRule],
     return first
 
 
-def _simpler(story: Story) -> Iterator[Story]:
-    """Yield versions of a schedule that heal earlier, lose late messages, or besiege less."""
-    healed = next((step.round for step in story if step.kind == STABLE), 0)
+def _simpler(schedule: Schedule) -> Iterator[Schedule]:
+    """Yield versions of a schedule that heal earlier, lose late messages, or attack less."""
+    healed = next((step.round for step in schedule if step.kind == STABLE), 0)
     for earlier in dict.fromkeys((2, healed // 2, healed - 8, healed - 3, healed - 1)):
         if 2 <= earlier < healed:
-            last = [step._replace(round=earlier) for step in story if step.round == healed]
-            yield (*(step for step in story if step.round < earlier), *last)
-    for at, step in enumerate(story):
+            last = [step._replace(round=earlier) for step in schedule if step.round == healed]
+            yield (*(step for step in schedule if step.round < earlier), *last)
+    for at, step in enumerate(schedule):
         if step.kind == RULE and step.detail.does == "delay":
             lost = step._replace(detail=replace(step.detail, does="drop", rounds=None))
-            yield (*story[:at], lost, *story[at + 1 :])
-        for manner in step.detail if step.kind == SIEGE else ():
-            fewer = step._replace(detail=tuple(each for each in step.detail if each != manner))
-            yield (*story[:at], fewer, *story[at + 1 :])
+            yield (*schedule[:at], lost, *schedule[at + 1 :])
+        for behaviour in step.detail if step.kind == ONGOING else ():
+            fewer = step._replace(detail=tuple(each for each in step.detail if each != behaviour))
+            yield (*schedule[:at], fewer, *schedule[at + 1 :])
 
 
-def _is_allowed(network: SmallNetwork, story: Story) -> bool:
+def _is_allowed(network: SmallNetwork, schedule: Schedule) -> bool:
     """Return whether each step that needs a Byzantine validator, or a rule to end, has one."""
-    liars = set(liars_of(story))
-    rules = [step.detail for step in story if step.kind == RULE]
+    liars = set(liars_of(schedule))
+    rules = [step.detail for step in schedule if step.kind == RULE]
 
     def allowed(step: Step) -> bool:
         if step.kind == RULE:
@@ -156,7 +156,7 @@ def _is_allowed(network: SmallNetwork, story: Story) -> bool:
         return (
             step.detail in rules
             if step.kind == LIFT
-            else step.kind != SIEGE or step.nodes[0] in liars
+            else step.kind != ONGOING or step.nodes[0] in liars
         )
 
-    return all(map(allowed, story))
+    return all(map(allowed, schedule))

@@ -12,10 +12,10 @@ from contextlib import suppress
 from itertools import cycle, groupby, islice
 
 from sim.protocol.rules import AuthorError
+from sim.search.explore.history import PROPOSAL, History, Slot
 from sim.search.explore.network import SmallNetwork
-from sim.search.explore.schedule import SIEGE, STABLE, Step, Story, liars_of
+from sim.search.explore.schedule import ONGOING, STABLE, Schedule, Step, liars_of
 from sim.search.explore.script_rules import drop
-from sim.search.explore.sight import PROPOSAL, Sight, Slot
 
 PIPELINED = 8
 """The default of `honest_leaders` for a protocol that needs later proposals to commit a block."""
@@ -34,38 +34,38 @@ def _is_pipelined(network: SmallNetwork) -> bool:
     end = first + _TIMERS_TO_COMMIT * network.timer_rounds
     phases = [phase for phase, role in network.roles.items() if role == PROPOSAL]
     lost = (drop(first + 1, Slot(phase, -1, 0), None, None) for phase in phases)
-    course = network.course((*lost, Step(end, STABLE)))
+    execution = network.execution((*lost, Step(end, STABLE)))
     with suppress(AuthorError):  # The search reports such errors, with a schedule.
-        while course.number < end and not course.chain and not course.play_round():
+        while execution.number < end and not execution.chain and not execution.play_round():
             pass
-    return not course.chain
+    return not execution.chain
 
 
-def needs_rotation(network: SmallNetwork, story: Story) -> bool:
+def needs_rotation(network: SmallNetwork, schedule: Schedule) -> bool:
     """Return whether a livelock ends if enough honest validators lead in a row after the heal."""
     needed = honest_leaders(network)
     if needed == 1:
         return False
-    faulty = [step.nodes[0] for step in story if step.kind in (SIEGE, "down")]
+    faulty = [step.nodes[0] for step in schedule if step.kind in (ONGOING, "down")]
     rotation = network.rotation()
     runs = groupby(2 * rotation, key=faulty.__contains__)
     if needed <= max(len(list(run)) for is_faulty, run in runs if not is_faulty):
         return False
     honest = cycle(me for me in rotation if me not in faulty)
-    order = rotation * (1 + _turns_until_healed(network, story) // network.size)
-    for _ in range(network.patience(besieged=True) // needed):
+    order = rotation * (1 + _turns_until_healed(network, schedule) // network.size)
+    for _ in range(network.patience(attacked=True) // needed):
         order += [*faulty, *islice(honest, needed)]
     other = network.led_by(order)
-    return not other.outcome(other.course(story))
+    return not other.outcome(other.execution(schedule))
 
 
-def _turns_until_healed(network: SmallNetwork, story: Story) -> int:
+def _turns_until_healed(network: SmallNetwork, schedule: Schedule) -> int:
     """Return an upper bound on the number of leader turns that pass before the network heals."""
-    course = network.course(story)
-    sight = course.sight = Sight(course.nodes)
-    while course.number <= course.healed:
-        course.play_round()
-    liars = liars_of(story)
-    said = [each for senders in sight.said.values() for each in senders.values()]
+    execution = network.execution(schedule)
+    history = execution.history = History(execution.nodes)
+    while execution.number <= execution.healed:
+        execution.play_round()
+    liars = liars_of(schedule)
+    said = [each for senders in history.said.values() for each in senders.values()]
     honest = [each.slot for each in said if each.by not in liars]
     return 2 + max((slot.height + slot.view for slot in honest), default=0)

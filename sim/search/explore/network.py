@@ -1,8 +1,8 @@
 """A small network that runs in rounds, and the scenarios that reproduce its fault schedules.
 
 A message sent in one round arrives in the next, unless a partition or a script rule drops or delays
-it. Faults are injected during the first views, and then everything is healed. In the code, a fault
-schedule is a `Story`, a partition is a cut, and a Byzantine action is a lie.
+it. Faults are injected during the first views, and then everything is healed. In the code, a
+partition is a cut, and a Byzantine action is a lie.
 """
 
 from __future__ import annotations
@@ -21,21 +21,21 @@ from sim.protocol.rules import AuthorError, FaultModel, Rules
 from sim.protocol.words import BlockWord, phases_of
 from sim.scenario.model import validate
 from sim.scenario.sections.script import Numbers, ScriptRule
-from sim.search.explore.course import NO_GOAL, Course, Witness
+from sim.search.explore.execution import NO_GOAL, Execution, Witness
+from sim.search.explore.history import PROPOSAL, REPORT, VOTE, History
 from sim.search.explore.schedule import (
     BYZANTINE,
     CUTS,
     LIFT,
+    ONGOING,
     RULE,
-    SIEGE,
     STABLE,
-    Story,
+    Schedule,
     cut_ends,
     liars_of,
 )
 from sim.search.explore.schedule import Step as Step
 from sim.search.explore.schedule import longer as longer
-from sim.search.explore.sight import PROPOSAL, REPORT, VOTE, Sight
 from sim.search.explore.watched import ERROR, LIVELOCK, STANDSTILL, Chain, WatchedNode
 from sim.settings.fields import to_plain
 from sim.settings.quantities import DURATION
@@ -46,7 +46,7 @@ HOLD_ROUNDS = 8
 """Partitions and Byzantine actions last this many more rounds: for a timeout and a commit."""
 STILL_TIMERS = 50
 """A healed network has stalled if it has not committed two blocks in this many first timers."""
-SIEGE_TIMERS = 300
+ONGOING_TIMERS = 300
 """Replaces `STILL_TIMERS` while a Byzantine validator attacks, since it may spoil many views."""
 BREACH = "breach"
 """The kind of a violation that only the engine's monitors detect."""
@@ -56,7 +56,7 @@ _BELOW_THE_TOP_LEVEL = {
     "missed": ["10 %", "100 %"],
 }
 """Thresholds that keep the quorum below 82 %, at which one crash among four halts the chain."""
-_NOT_DEEDS = (*CUTS, "restart", "down", RULE, LIFT, BYZANTINE, STABLE, SIEGE)
+_NOT_DEEDS = (*CUTS, "restart", "down", RULE, LIFT, BYZANTINE, STABLE, ONGOING)
 _TICK_NS = 100_000
 """Rounds last a multiple of this time."""
 
@@ -168,14 +168,14 @@ class SmallNetwork:
                 begun.setdefault(block.height, number)
 
         self.last_fault = 8 * views
-        course = self.course(())
-        course.witness, course.sight = see, Sight(course.nodes)
-        self.finish(course)
-        self.roles |= {each.slot.phase: VOTE for each in course.sight.support.values()}
-        self.roles |= {each.slot.phase: PROPOSAL for each in course.sight.proposals.values()}
-        self.first_leader = next((each.by for each in course.sight.proposals.values()), 0)
+        execution = self.execution(())
+        execution.witness, execution.history = see, History(execution.nodes)
+        self.finish(execution)
+        self.roles |= {each.slot.phase: VOTE for each in execution.history.support.values()}
+        self.roles |= {each.slot.phase: PROPOSAL for each in execution.history.proposals.values()}
+        self.first_leader = next((each.by for each in execution.history.proposals.values()), 0)
         self.first_proposal_round = min(
-            (p.round for p in course.sight.proposals.values()), default=0
+            (p.round for p in execution.history.proposals.values()), default=0
         )
         return max(1, begun.get(views + 1, TIMER_ROUNDS * views + 1) - 1)
 
@@ -187,28 +187,28 @@ class SmallNetwork:
         return [self.rules.leader(turn) for turn in range(self.size)]
 
     def led_by(self, order: Sequence[int]) -> SmallNetwork:
-        """Return a copy of such a network, whose courses have other leaders."""
+        """Return a copy of such a network, whose executions have other leaders."""
         other = copy(self)
         other._resolve()
         other.nodes()[0].core.electorate.order = tuple(order)
         return other
 
-    def course(self, story: Story, *, is_open: bool = False) -> Course:
+    def execution(self, schedule: Schedule, *, is_open: bool = False) -> Execution:
         """Return a schedule, ready to be played. If it `is_open`, an adversary will end it."""
-        healed = NO_GOAL if is_open else self.heal_of(story)
-        course = Course(self.size, dict(enumerate(self.nodes())), story, healed)
-        course.blocks_due = self.blocks_due
-        return course
+        healed = NO_GOAL if is_open else self.heal_of(schedule)
+        execution = Execution(self.size, dict(enumerate(self.nodes())), schedule, healed)
+        execution.blocks_due = self.blocks_due
+        return execution
 
-    def play(self, story: Story, witness: Witness | None = None) -> tuple[str, int]:
+    def play(self, schedule: Schedule, witness: Witness | None = None) -> tuple[str, int]:
         """Run a schedule from the start. Return the violation, or "", and the last round."""
-        course = self.course(story)
-        course.witness = witness
-        return self.finish(course), course.number
+        execution = self.execution(schedule)
+        execution.witness = witness
+        return self.finish(execution), execution.number
 
     def go_on(
         self,
-        story: Story,
+        schedule: Schedule,
         number: int,
         nodes: dict[int, WatchedNode],
         post: dict[int, list[Letter]],
@@ -216,74 +216,76 @@ class SmallNetwork:
         goal: int = NO_GOAL,
     ) -> tuple[str, int]:
         """Run a fault schedule from round `number` to a violation, or to commits after healing."""
-        course = Course(self.size, nodes, story, self.heal_of(story), number)
-        course.post, course.chain, course.goal = post, chain, goal
-        return self.finish(course), course.number
+        execution = Execution(self.size, nodes, schedule, self.heal_of(schedule), number)
+        execution.post, execution.chain, execution.goal = post, chain, goal
+        return self.finish(execution), execution.number
 
-    def finish(self, course: Course) -> str:
-        """Play a course until a violation, which is returned, or until commits after healing."""
-        while not (broke := course.play_round()) and len(course.chain) < course.goal:
-            waited = course.number - course.healed
-            if waited > HOLD_ROUNDS and self.is_excused(tuple(course.story)):
+    def finish(self, execution: Execution) -> str:
+        """Play on until a violation, which is returned, or until commits after healing."""
+        while not (broke := execution.play_round()) and len(execution.chain) < execution.goal:
+            waited = execution.number - execution.healed
+            if waited > HOLD_ROUNDS and self.is_excused(tuple(execution.schedule)):
                 break
-            if waited >= (course.patience or self.patience(besieged=course.siege is not None)):
-                return STANDSTILL if course.siege is None else LIVELOCK
+            if waited >= (
+                execution.patience or self.patience(attacked=execution.ongoing is not None)
+            ):
+                return STANDSTILL if execution.ongoing is None else LIVELOCK
         return broke
 
-    def outcome(self, course: Course) -> str:
-        """Finish a course, and count an error in the protocol's code as a violation."""
+    def outcome(self, execution: Execution) -> str:
+        """Finish an execution, and count an error in the protocol's code as a violation."""
         try:
-            return self.finish(course)
+            return self.finish(execution)
         except AuthorError as error:
-            course.error = str(error)
+            execution.error = str(error)
             return ERROR
 
-    def patience(self, *, besieged: bool = False) -> int:
+    def patience(self, *, attacked: bool = False) -> int:
         """Return the number of rounds within which the healed network must commit two blocks."""
-        return self.timer_rounds * (SIEGE_TIMERS if besieged else STILL_TIMERS)
+        return self.timer_rounds * (ONGOING_TIMERS if attacked else STILL_TIMERS)
 
-    def heal_of(self, story: Story) -> int:
+    def heal_of(self, schedule: Schedule) -> int:
         """Return the round from which a schedule has no partition and no Byzantine behaviour."""
-        if stable := [step.round for step in story if step.kind == STABLE]:
+        if stable := [step.round for step in schedule if step.kind == STABLE]:
             return stable[0]
-        last_cut = next((step.kind for step in reversed(story) if step.kind in CUTS), "heal")
-        lasting = any(step.kind not in (*CUTS, "restart", "early") for step in story)
+        last_cut = next((step.kind for step in reversed(schedule) if step.kind in CUTS), "heal")
+        lasting = any(step.kind not in (*CUTS, "restart", "early") for step in schedule)
         return self.healed if lasting or last_cut != "heal" else self.last_fault + 1
 
-    def is_excused(self, story: Story) -> bool:
+    def is_excused(self, schedule: Schedule) -> bool:
         """Return True if no commit is due: a timer fired early, and the protocol needs clocks."""
-        return self.needs_clocks and any(step.kind == "early" for step in story)
+        return self.needs_clocks and any(step.kind == "early" for step in schedule)
 
     # -- as a scenario --------------------------------------------------------------------------
 
     def time(self, rounds: float) -> str:
         return DURATION.format(round(rounds * 20) * self.round_ns // 20)
 
-    def scenario(self, story: Story, jitter: float = 0) -> dict[str, Any]:
+    def scenario(self, schedule: Schedule, jitter: float = 0) -> dict[str, Any]:
         """Return a schedule as a scenario in YAML values.
 
         After the network heals, half of the messages are delayed by `jitter` rounds.
         """
-        time, healed = self.time, self.heal_of(story)
-        rules = list(self._rules(story, healed))
+        time, healed = self.time, self.heal_of(schedule)
+        rules = list(self._rules(schedule, healed))
         if jitter:
             late = {"amount": time(jitter), "probability": "50 %", "start": time(healed)}
             rules.append({"kind": "delay", "from": {"ids": list(range(self.size))}, **late})
         crashes = [
             {"kind": "crash", "nodes": {"ids": list(nodes)}, "at": time(at - 0.1)}
             | ({"until": time(at - 0.05)} if kind == "restart" else {})
-            for at, kind, nodes, _ in dict.fromkeys(story)
+            for at, kind, nodes, _ in dict.fromkeys(schedule)
             if kind == "down" or (kind == "restart" and at < healed)
         ]
-        besieged = any(step.kind == SIEGE for step in story)
-        stays = besieged or any(step.kind == "oldest_first" for step in story)
-        patience = self.patience(besieged=besieged)
-        end = healed + (patience + 2 if besieged else 2 * patience)
+        attacked = any(step.kind == ONGOING for step in schedule)
+        stays = attacked or any(step.kind == "oldest_first" for step in schedule)
+        patience = self.patience(attacked=attacked)
+        end = healed + (patience + 2 if attacked else 2 * patience)
         lockstep = {"round": time(1), "rounds": end if stays else healed - 1}
-        lockstep |= {"deeds": list(self._deeds(story, healed)), **self._script(story, healed)}
+        lockstep |= {"deeds": list(self._deeds(schedule, healed)), **self._script(schedule, healed)}
         links = {"loss": "0 %", "delays": {"kind": "constant", "delay": time(0.8)}, "rules": rules}
         # A livelock may commit one block, which divides the wait into two gaps.
-        longest_gap = patience // self.blocks_due if besieged else patience
+        longest_gap = patience // self.blocks_due if attacked else patience
         live = {"commit_within": time(longest_gap), "after": time(healed)}
         return {
             "schema": "creto-sim/1",
@@ -303,16 +305,16 @@ class SmallNetwork:
             "expect": [{"safety": "held"}, {"liveness": live}],
         }
 
-    def monitored(self, story: Story) -> dict[str, Any]:
+    def monitored(self, schedule: Schedule) -> dict[str, Any]:
         """Return a fault schedule as a scenario for all monitors, in which stake is unbonded."""
-        plain = self.scenario(story)
+        plain = self.scenario(schedule)
         if self.protocol["kind"] == "creto":
             unbond = {"kind": "unbond", "amount": 1_000, "at": self.time(0.5)}
             plain["operations"] = [{**unbond, "validator": me} for me in range(self.size)]
         return plain | {"duration": self.time(5 * self.healed), "expect": plain["expect"][:1]}
 
-    def _rules(self, story: Story, healed: int) -> Iterator[dict[str, Any]]:
-        steps = [step for step in story if step.kind in CUTS and step.round < healed]
+    def _rules(self, schedule: Schedule, healed: int) -> Iterator[dict[str, Any]]:
+        steps = [step for step in schedule if step.kind in CUTS and step.round < healed]
         for step, end in zip(steps, [*(each.round for each in steps[1:]), healed], strict=False):
             # Of two partitions in one round, the second replaces the first at once.
             window = {"start": self.time(step.round), "end": self.time(end)}
@@ -322,8 +324,8 @@ class SmallNetwork:
                 ends = {"from": {"ids": list(senders)}, "to": {"ids": list(receivers)}}
                 yield {"kind": "drop", **ends, **window}
 
-    def _deeds(self, story: Story, healed: int) -> Iterator[dict[str, Any]]:
-        for at, kind, nodes, _ in story:
+    def _deeds(self, schedule: Schedule, healed: int) -> Iterator[dict[str, Any]]:
+        for at, kind, nodes, _ in schedule:
             deed = {"round": at, "does": kind}
             if kind == "oldest_first":
                 yield from (deed | {"node": me} for me in range(self.size))
@@ -332,21 +334,23 @@ class SmallNetwork:
             elif kind not in _NOT_DEEDS and at < healed:
                 yield deed | dict(zip(("node", "victim"), nodes, strict=False))
 
-    def _script(self, story: Story, healed: int) -> dict[str, Any]:
+    def _script(self, schedule: Schedule, healed: int) -> dict[str, Any]:
         """Return the keys of `lockstep` for the script rules of a schedule, if it has any."""
         spans = []
-        for at, step in enumerate(story):
+        for at, step in enumerate(schedule):
             if step.kind == RULE and step.round < healed:
-                lifts = (s.round for s in story[at:] if s.kind == LIFT and s.detail == step.detail)
+                lifts = (
+                    s.round for s in schedule[at:] if s.kind == LIFT and s.detail == step.detail
+                )
                 spans.append((step, min(healed, next(lifts, healed)) - 1))
-        if any(step.kind == SIEGE for step in story):
-            self.outcome(course := self.course(story))
-            spans += [(step, course.number + 2) for step in course.siege_steps]
+        if any(step.kind == ONGOING for step in schedule):
+            self.outcome(execution := self.execution(schedule))
+            spans += [(step, execution.number + 2) for step in execution.ongoing_steps]
         script = [
             to_plain(_spanning(step, last, healed)) for step, last in spans if step.round <= last
         ]
-        liars = list(liars_of(story))
-        stays = any(step.kind == "oldest_first" for step in story)
+        liars = list(liars_of(schedule))
+        stays = any(step.kind == "oldest_first" for step in schedule)
         keys = {"honest_from": healed, "byzantine": liars, "script": script}
         return {key: value for key, value in keys.items() if value and (stays or spans or liars)}
 
@@ -372,3 +376,7 @@ def _roles(protocol: type[Rules]) -> dict[str, str]:
     """Return a first guess of the phases' roles. Votes are recognised in a run without faults."""
     phases = phases_of(protocol)
     return {each.__name__: PROPOSAL if issubclass(each, BlockWord) else REPORT for each in phases}
+
+
+Story = Schedule
+"""The name of the type in earlier releases."""

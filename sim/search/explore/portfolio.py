@@ -1,220 +1,299 @@
-"""`sim.explore`: divide a time limit among all strategies and cores, and explain the result."""
+"""`sim.explore`: divide a time budget among strategies and cores, and explain the result."""
 
 from __future__ import annotations
 
 import os
-import sys
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import Future
-from contextlib import nullcontext
+from math import inf
 from pathlib import Path
 from typing import Any
 
-from rich.console import Console
-
 from sim.analysis.formatting import join, plural
-from sim.cgroups import cores
+from sim.compiled.cache import SWITCH
 from sim.engine.stopping import graceful
-from sim.scenario.loading import own
-from sim.scenario.loading.load import load_scenario
-from sim.scenario.model import Scenario
-from sim.search.explore.counterexample import Telling
+from sim.search.errors import Problem, Unworkable
+from sim.search.explore.counterexample import Counterexample
 from sim.search.explore.judging import shortened
-from sim.search.explore.lanes import EXHAUSTIVE, STRATEGIES, Covered, ExploreRequest, Lane, work
 from sim.search.explore.network import SmallNetwork
 from sim.search.explore.result import Explored
-from sim.settings.fields import to_plain
-from sim.settings.own import OwnKind
-from sim.settings.own_cells import kind_of
-from sim.study.progress import live_line, time_left
-from sim.study.slots import WorkerSlot, local_slots
+from sim.search.explore.script_rules import listed
+from sim.search.explore.search import can_copy
+from sim.search.explore.workers import (
+    EXHAUSTIVE,
+    EXHAUSTIVE_VIEWS,
+    RANDOM,
+    REPORT_EVERY_S,
+    STRATEGIES,
+    Covered,
+    ExploreRequest,
+    ExploreTask,
+    Worker,
+    go_on,
+)
+from sim.search.progress_file import ProgressFile, budget_of
+from sim.search.protocols import ProtocolLike, parts_of, scenario_of, short_name
+from sim.search.work import RESUMED, SearchProgress, Work, Workers, digest_of
+from sim.study.dask_cluster import DaskSlots
+from sim.study.progress import time_left
+from sim.study.runner import pool_of
+from sim.study.workers import HereSlot, WorkerSlot, cores
 
 __all__ = ["Explored", "explore"]
 
 SIZES = range(4, 8)
 """The numbers of validators that a search can be asked for."""
-_SLICE_S = 0.5
-"""The time between two reports of a worker."""
+_RANGES = {"nodes": SIZES, "faults": range(21), "views": range(1, 13), "epoch_blocks": range(3, 12)}
 _BEFORE_EXHAUSTING, _EXHAUSTING = 0.1, 0.2
 """The share of the time before the exhaustive search begins, and its share of all cores' time."""
 _SHORTENING_S = 30
 
 
 def explore(
-    protocol: str | os.PathLike[str] | type | Scenario | Mapping[str, Any] = "core",
-    minutes: float = 2,
+    protocol: ProtocolLike = "creto",
+    minutes: float | None = None,
     *,
+    budget: str | None = None,
     seed: int = 1,
     nodes: int | None = None,
     paced: bool = False,
-    strategies: Sequence[str] = STRATEGIES,
-    workers: int | None = None,
+    strategies: Sequence[str] | None = None,
+    faults: int | None = None,
+    views: int | None = None,
+    monitors: bool = False,
+    epoch_blocks: int | None = None,
+    workers: Workers = None,
     shorten: bool = True,
     out: str | os.PathLike[str] | None = None,
-    progress: bool | Console = True,
+    progress: SearchProgress = True,
 ) -> Explored:
     """Search a protocol for forks, stalls and livelocks within the fault model that it declares.
 
     The search stops at the first violation, shortens its schedule and explains it. Ctrl-C ends it
-    early, with the result so far.
+    early, with the result so far. With `faults`, `views`, `monitors` or `epoch_blocks`, it uses one
+    strategy on one network: the exhaustive one, or the random one if `strategies` says so.
 
     Args:
-        protocol: "core", a baseline such as "pbft", a class or "FILE.py:Class", a scenario or its
+        protocol: "creto", a baseline such as "pbft", a class or "FILE.py:Class", a scenario or its
             file, or the values of a scenario's section `protocol`.
-        minutes: The wall-clock time to search for.
+        minutes: The budget in minutes, if there is no `budget`.
+        budget: The wall-clock time to search for, such as "10 min". The default is two minutes,
+            except that trying all schedules of up to `faults` faults has no limit.
         seed: The seed of the search and of the order of leaders.
         nodes: The number of validators, from 4 to 7. By default the smallest network that tolerates
-            a fault is tried, and also the next few sizes.
+            a fault is tried, and also the next few sizes; one strategy alone tries four.
         paced: Whether leaders wait for a timer before they propose.
-        strategies: Some of "exhaustive", "random", "timed" and "guided".
-        workers: The number of cores to use. The default is all. 0 and 1 start no other process.
+        strategies: Some of "exhaustive", "random", "timed" and "guided". The default is all.
+        faults: The largest number of faults in a schedule; 2 by default.
+        views: Faults strike for the time that so many views take without any; 3 by default.
+        monitors: Whether to check each schedule with all monitors too, which is far slower.
+        epoch_blocks: The blocks per epoch of "creto", which must be fewer than `views`.
+        workers: The number of cores, or a `WorkerPool`. The default is all cores. This process is
+            one of the workers, so 0 and 1 start no other.
         shorten: Whether to leave the faults that a violation does not need out of its schedule.
-        out: A folder in which to save a counterexample, as a scenario and a picture.
-        progress: Whether to show progress on a terminal, or the console to show it on.
+        out: A folder for a counterexample and for the folder of the search. The same request then
+            continues where the last one ended.
+        progress: False shows no progress. A function is called with one line at each step.
 
     Raises:
         ValueError: An argument is wrong, or the protocol cannot be loaded.
     """
-    _check(minutes, seed, nodes, strategies, workers)
-    chosen = _protocol_of(protocol)
-    model = SmallNetwork(chosen, nodes or SIZES[0], 1, seed, paced=paced).model
-    least = max(SIZES[0], model.resilience + 1)
-    sizes = (nodes,) if nodes else tuple(range(least, least + (4 if model.resilience == 3 else 3)))
-    request = ExploreRequest(chosen, sizes, seed, paced, tuple(strategies))
-    count = max(1, cores() if workers is None else workers) if {*strategies} != {EXHAUSTIVE} else 1
-    with graceful() as stop:
-        search = _Search(request, 60 * minutes, lambda: stop.requested)
-        with _shown(progress, search.line):
-            with local_slots(count - 1) as slots:
-                search.run([slot for slot in slots if count > 1 and hasattr(slot, "pid")])
-            told = search.counterexample(_SHORTENING_S if shorten else 0)
-    lanes = tuple(search.covered.values())
-    result = Explored(
-        request, model, lanes, search.lane.coverage.total, search.took_s, told, stop.requested
-    )
-    if out is not None and told is not None:
-        result.save(out)
-    return result
+    asked: dict[str, Any] = {"seed": seed, "nodes": nodes, "paced": paced, "strategies": strategies}
+    asked |= {"faults": faults, "views": views, "monitors": monitors, "epoch_blocks": epoch_blocks}
+    asked = _with_defaults(asked)
+    if minutes is None and (asked["faults"] is None or asked["strategies"] != (EXHAUSTIVE,)):
+        minutes = 2
+    work = Work(workers, progress, budget_of(budget, minutes), _problems(minutes, **asked))
+    request = _request(parts_of(protocol)["protocol"], **asked)
+    out, folder = RESUMED.get() or out, None
+    with work:
+        if out is not None:
+            scenario, limit = scenario_of(protocol), work.budget_s / 60
+            name = f"{short_name(request.protocol)}-{digest_of(scenario, asked)[:8]}"
+            asked |= {"shorten": shorten, "minutes": None if request.is_finite else limit}
+            folder = work.begin("explore", Path(out, name), scenario, **asked)
+        with graceful() as stop:
+            search = _Search(request, work, ProgressFile(folder), lambda: stop.requested)
+            search.run(workers)
+            result = search.result(_SHORTENING_S if shorten else 0, folder)
+        if out is None:
+            return result
+        if result.counterexample is not None:
+            result.save(out)
+        return work.finish(result, figure="explore", is_complete=result.is_complete)
 
 
-def _check(
-    minutes: float, seed: int, nodes: int | None, strategies: Sequence[str], workers: int | None
-) -> None:
-    problems = {
-        "`minutes` must be above 0": not minutes > 0,
-        "`seed` must not be negative": seed < 0,
-        f"`nodes` must be from {SIZES[0]} to {SIZES[-1]}": nodes not in (None, *SIZES),
-        f"`strategies` must be a list of some of {', '.join(STRATEGIES)}": (
-            not strategies or not {*strategies} <= {*STRATEGIES}
-        ),
-        "`workers` must not be negative": (workers or 0) < 0,
-    }
-    if any(problems.values()):
-        raise ValueError("; ".join(text for text, applies in problems.items() if applies))
+def _with_defaults(asked: dict[str, Any]) -> dict[str, Any]:
+    """Return the arguments of a search with the defaults that follow from the others."""
+    defaults: dict[str, Any] = {"strategies": STRATEGIES}
+    if asked["monitors"] or {asked["faults"], asked["views"], asked["epoch_blocks"]} != {None}:
+        defaults = {"strategies": [EXHAUSTIVE], "nodes": 4, "faults": 2, "views": EXHAUSTIVE_VIEWS}
+    asked = asked | {name: value for name, value in defaults.items() if asked[name] is None}
+    return asked | {"strategies": tuple(asked["strategies"])}
 
 
-def _protocol_of(
-    protocol: str | os.PathLike[str] | type | Scenario | Mapping[str, Any],
-) -> Mapping[str, Any]:
-    """Return the YAML values of a protocol, with the content of its files."""
-    if isinstance(protocol, str | os.PathLike):
-        name = os.fspath(protocol)
-        protocol = load_scenario(name) if name.endswith((".yaml", ".yml")) else {"kind": name}
-    if isinstance(protocol, Scenario):
-        return dict(to_plain(protocol)["protocol"])
-    if not isinstance(protocol, Mapping):
-        protocol = {"kind": protocol}
-    kind = protocol.get("kind", "core")
-    kind = kind_of(kind) if isinstance(kind, type) else kind
-    if not isinstance(kind, str):
-        raise ValueError('give the protocol as a class, or as a text such as "FILE.py:Class"')
-    if ":" not in kind:
-        kind = "creto" if kind.lower() == "core" else kind.lower()
-    elif ".py:" in kind and not isinstance(kind, OwnKind):
-        kind = OwnKind.read(kind, Path())
-        if not kind.sources:
-            raise ValueError(f"`{kind.file}` is not a file that can be read")
-    chosen = {**protocol, "kind": kind}
-    findings, errors = own.checked({"protocol": chosen})
-    if errors or findings:
-        raise ValueError("\n".join([*map(str, errors), *(text for _, text in findings)]))
-    return chosen
+def _problems(minutes: float | None, strategies: Sequence[str], **asked: Any) -> Iterator[Problem]:
+    if minutes is not None and not minutes > 0:
+        yield "minutes", "must be above 0"
+    if asked["seed"] < 0:
+        yield "seed", "must not be negative"
+    for name, allowed in _RANGES.items():
+        if asked[name] not in (None, *allowed):
+            yield name, f"must be from {allowed[0]} to {allowed[-1]}"
+    if not strategies or not {*strategies} <= {*STRATEGIES}:
+        yield "strategies", f"must be a list of some of {', '.join(STRATEGIES)}"
+    elif asked["faults"] is not None and strategies not in ((EXHAUSTIVE,), (RANDOM,)):
+        yield "strategies", "must be exhaustive or random alone, given the other arguments"
+    if (blocks := asked["epoch_blocks"]) is not None and asked["views"] <= blocks:
+        yield "views", f"must be {blocks + 1} or more, so that an epoch ends while faults strike"
 
 
-def _shown(progress: bool | Console, line: Callable[[], str]) -> Any:
-    if progress is True and sys.stderr is not None and sys.stderr.isatty():
-        progress = Console(stderr=True, highlight=False, markup=False, emoji=False)
-    return live_line(progress, line) if isinstance(progress, Console) else nullcontext()
+def _request(protocol: dict[str, Any], nodes: int | None, **asked: Any) -> ExploreRequest:
+    """Return the request of a search. Raises Unworkable if it cannot be carried out."""
+    if asked["epoch_blocks"] is not None and protocol["kind"] != "creto":
+        raise Unworkable(f"{protocol['kind']} has no epochs: their length is for creto only")
+    try:
+        network = SmallNetwork(protocol, nodes or SIZES[0], 1, asked["seed"], paced=asked["paced"])
+    except ValueError as error:
+        raise Unworkable(("paced", f"fails: {error}") if asked["paced"] else str(error)) from None
+    resilience = network.model.resilience
+    least = max(SIZES[0], resilience + 1)
+    sizes = (nodes,) if nodes else tuple(range(least, least + (4 if resilience == 3 else 3)))
+    request = ExploreRequest(protocol, sizes, **asked)
+    if request.is_finite and not can_copy(network):
+        raise Unworkable(f"the exhaustive search cannot copy compiled validators: set {SWITCH}=0")
+    return request
 
 
 class _Search:
-    """Runs one lane in this process, and keeps the workers busy with one lane each."""
+    """Runs one worker in this process, and keeps one busy in each slot.
+
+    Each worker that starts gets the next number, also after a kill. It therefore plays other
+    schedules than those before it, whose counts are kept.
+    """
 
     def __init__(
-        self, request: ExploreRequest, seconds: float, is_stopped: Callable[[], bool]
+        self,
+        request: ExploreRequest,
+        work: Work,
+        file: ProgressFile,
+        is_stopped: Callable[[], bool],
     ) -> None:
-        self._request, self._seconds, self._is_stopped = request, seconds, is_stopped
-        self._begun_s, self._cpu_s = time.monotonic(), time.process_time()
-        self.lane = Lane(request, 0)
-        self.covered = {0: self.lane.covered}
-        self.took_s = 0.0
+        self._request, self._work, self._file, self._is_stopped = request, work, file, is_stopped
+        kept: tuple[float, int, list[Covered]] | None = file.read(
+            lambda p: (p["seconds"], p["cores"], [*map(Covered.of, p["workers"])])
+        )
+        self._took_s, self._cores, self._covered = kept or (0.0, 1, [])
+        self._earlier_s, self._begun_s = self._took_s, time.monotonic()
+        self._cpu_s, self._report_s = time.process_time(), 0.0
+        self._worker = Worker(request, len(self._covered))
+        self._all_rules = self._worker.covered.unfired
         self._slots: Sequence[WorkerSlot] = ()
-        self._running: dict[int, Future[Covered]] = {}
+        self._running: dict[WorkerSlot, tuple[ExploreTask, Future[Covered]]] = {}
 
-    def run(self, slots: Sequence[WorkerSlot]) -> None:
-        self._slots, lane = slots, self.lane
-        if EXHAUSTIVE in self._request.strategies:
-            lane.sample(lambda: self._is_over(_BEFORE_EXHAUSTING))
-            share = _EXHAUSTING * (1 + len(slots)) if self._request.strategies[1:] else 1
+    def run(self, workers: Workers) -> None:
+        request, worker, earlier = self._request, self._worker, self._covered
+        deepest = max(earlier, key=lambda each: each.complete, default=worker.covered)
+        if self._finder() is not None or deepest.complete == request.faults:
+            return
+        worker.covered.complete, worker.covered.last_level_s = (
+            deepest.complete,
+            deepest.last_level_s,
+        )
+        again = f", after {self._earlier_s:,.1f} s of earlier searches" if earlier else ""
+        self._work.say(f"searching networks of {listed(request.sizes)} validators{again}")
+        self._covered.append(worker.covered)
+        is_shared = request.strategies != (EXHAUSTIVE,)
+        count = pool_of(workers).count if is_shared else 0
+        others = (cores() if count is None else count) - 1
+        if is_shared and (others > 0 or self._work.is_on_cluster):
+            self._slots = self._work.slots(others)
+        if EXHAUSTIVE in request.strategies:
+            worker.sample(lambda: self._is_over(_BEFORE_EXHAUSTING))
+            share = _EXHAUSTING * (1 + len(self._slots)) if is_shared else 1
             if not self._is_over():
-                lane.exhaust(share * self._seconds, self._is_over)
-        lane.sample(self._is_over)
-        self.took_s = time.monotonic() - self._begun_s
-        lane.covered.cpu_s = time.process_time() - self._cpu_s
+                worker.exhaust(share * self._work.budget_s, self._is_over)
+        worker.sample(self._is_over)
+        self._report()
+
+    def _finder(self) -> Covered | None:
+        return next((each for each in self._covered if each.finding), None)
 
     def _is_over(self, share: float = 1) -> bool:
         """Collect the workers' reports. Return whether to stop, given a share of the time."""
-        for number, slot in enumerate(self._slots, 1):
-            running = self._running.get(number)
-            if running is None or running.done():
-                try:
-                    if running is not None:
-                        self.covered[number] = running.result()
-                    self._running[number] = slot.submit(work, (self._request, number, _SLICE_S))
-                except Exception as error:
-                    if not slot.broken_by(error):
-                        raise
-                    self._running.pop(number, None)
-                    slot.rebuild()
-        is_found = any(each.finding for each in self.covered.values())
-        is_late = time.monotonic() - self._begun_s > share * self._seconds
-        return is_found or is_late or self._is_stopped()
+        if isinstance(self._slots, DaskSlots):
+            self._slots.refresh()
+        for slot in self._slots:
+            if slot.accepts_tasks and not isinstance(slot, HereSlot):
+                self._keep_busy(slot)
+        if time.monotonic() > self._report_s:
+            self._report()
+        is_late = time.monotonic() - self._begun_s > share * self._work.budget_s
+        return self._finder() is not None or is_late or self._is_stopped()
 
-    def counterexample(self, seconds: float) -> Telling | None:
-        """Shorten the violation that was found, if any, for at most `seconds`, and replay it."""
-        finding = next((each.finding for each in self.covered.values() if each.finding), None)
-        if finding is None:
+    def _keep_busy(self, slot: WorkerSlot) -> None:
+        task, report = self._running.get(slot, (None, None))
+        try:
+            if task is None or report is None:
+                task = ExploreTask(self._request, len(self._covered))
+                self._covered.append(Covered(unfired=self._all_rules))
+            elif report.done():
+                self._covered[task.number] = report.result()
+                self._cores = max(self._cores, 1 + len(self._slots))
+            else:
+                return
+            self._running[slot] = task, slot.submit(go_on, task)
+        except Exception as error:
+            if not slot.broken_by(error):
+                raise
+            self._running.pop(slot, None)
+            slot.rebuild()
+
+    def _report(self) -> None:
+        """Store how far the search has got, and show it."""
+        spent_s, own = time.monotonic() - self._begun_s, self._worker.covered
+        self._took_s, self._report_s = self._earlier_s + spent_s, time.monotonic() + REPORT_EVERY_S
+        own.cpu_s, own.unfired = time.process_time() - self._cpu_s, self._worker.coverage.unfired
+        self._store()
+        exhaustive, budget_s = self._worker.exploration, self._work.budget_s
+        line = join(
+            plural(sum(each.schedules.total() for each in self._covered), "schedule"),
+            f"{exhaustive.states:,} states, round {exhaustive.round}" if exhaustive else "",
+            f"nothing up to {plural(own.complete, 'fault')}" if own.complete > 0 else "",
+            plural(self._cores, "core"),
+            time_left(max(0.0, budget_s - spent_s) if budget_s < inf else None),
+        )
+        self._work.status(line)
+
+    def _store(self) -> None:
+        workers = [each.plain() for each in self._covered]
+        self._file.write({"seconds": self._took_s, "cores": self._cores, "workers": workers})
+
+    def result(self, shortening_s: float, folder: Path | None) -> Explored:
+        """Return the result, after shortening any violation for at most so many CPU-seconds."""
+        request, found = self._request, self._counterexample(shortening_s)
+        facts = tuple(self._covered), self._worker.coverage.total, self._took_s, found
+        model = request.network(request.sizes[0], 1).model
+        result = Explored(request, model, *facts, self._is_stopped(), self._cores, folder)
+        self._work.cpu_s = result.cpu_s
+        if folder is not None and not result.is_complete and self._work.is_late:
+            result.shortfall = self._work.shortfall()
+        return result
+
+    def _counterexample(self, seconds: float) -> Counterexample | None:
+        finder, end_s = self._finder(), time.process_time() + seconds
+        if finder is None or (finding := finder.finding) is None:
             return None
-        network = self._request.network(finding.size, finding.views)
-        story, end_s = finding.story, time.process_time() + seconds
+        network, schedule = self._request.network(finding.size, finding.views), finding.schedule
 
         def stop() -> bool:
             return self._is_stopped() or time.process_time() > end_s
 
-        if seconds:
-            story = shortened(network, story, finding.broke, stop)
-        return Telling(network, story)
-
-    def line(self) -> str:
-        """Return the progress as one line."""
-        lanes = list(self.covered.values())
-        if any(each.finding for each in lanes):
-            return "found a violation; shortening its schedule"
-        complete = self.lane.covered.complete
-        return join(
-            f"{plural(sum(sum(list(each.schedules.values())) for each in lanes), 'schedule')}",
-            f"nothing up to {plural(complete, 'fault')}" if complete > 0 else "",
-            plural(len(lanes), "core"),
-            time_left(max(0.0, self._begun_s + self._seconds - time.monotonic())),
-        )
+        if seconds and not finding.is_shortened:
+            self._work.status("found a violation; shortening its schedule")
+            schedule = shortened(network, schedule, finding.broke, stop)
+            if not self._is_stopped():
+                finder.finding = finding._replace(schedule=schedule, is_shortened=True)
+                self._store()
+        return Counterexample(network, schedule)

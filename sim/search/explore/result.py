@@ -3,17 +3,27 @@
 from __future__ import annotations
 
 import os
+import shlex
 from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass, field
-from html import escape
 from pathlib import Path
+from typing import TYPE_CHECKING, Any
 
-from sim.analysis.formatting import plural
+import polars as pl
+
+from sim.analysis.card import Card
+from sim.analysis.formatting import join, plural
 from sim.compiled.cache import SWITCH
+from sim.plots.simple import bars
 from sim.protocol.rules import FaultModel
-from sim.search.explore.counterexample import Saved, Telling
-from sim.search.explore.lanes import (
+from sim.search.answer import FAILED, INCONCLUSIVE, MET, Answer
+from sim.search.explore.counterexample import Counterexample, Saved
+from sim.search.explore.leaders import honest_leaders
+from sim.search.explore.schedule import fault_count
+from sim.search.explore.script_rules import listed
+from sim.search.explore.search import can_copy
+from sim.search.explore.workers import (
     EXHAUSTIVE,
     EXHAUSTIVE_VIEWS,
     GUIDED,
@@ -22,13 +32,16 @@ from sim.search.explore.lanes import (
     Covered,
     ExploreRequest,
 )
-from sim.search.explore.leaders import honest_leaders
-from sim.search.explore.schedule import fault_count
-from sim.search.explore.script_rules import listed
-from sim.search.explore.search import can_copy
+from sim.search.progress_file import INTERRUPTED
 from sim.settings.quantities import DURATION
 
+if TYPE_CHECKING:
+    from matplotlib.figure import Figure
+
 NO_PROOF = "This is no proof: known forks of real protocols take 3 to 8 faults"
+_LEFT_OUT = "All validators had equal weights, whatever a scenario says, and no transactions."
+_SCHEDULES = {"strategy": pl.String, "validators": pl.Int64, "schedules": pl.Int64}
+_EVENTS = {"round": pl.Int64, "is_fault": pl.Boolean, "event": pl.String}
 _NAMES = {
     EXHAUSTIVE: "exhaustive",
     RANDOM: "random",
@@ -47,21 +60,27 @@ def model_text(model: FaultModel) -> str:
 
 
 @dataclass(repr=False)
-class Explored:
+class Explored(Answer):
     """The result of a search. Printing it gives the counterexample, or what was covered."""
 
     request: ExploreRequest
     model: FaultModel
     """The fault model that the protocol declares."""
     lanes: tuple[Covered, ...]
-    """What each core has covered."""
+    """What each worker has covered, including those of earlier calls that this one continued."""
     rules: int
     """The number of places in the protocol's source that send, commit or enter a view."""
     seconds: float
     """The wall-clock time of the search, without the shortening of a counterexample."""
-    counterexample: Telling | None
+    counterexample: Counterexample | None
     interrupted: bool
     """Whether Ctrl-C has ended the search early."""
+    cores: int = 1
+    """The largest number of cores that the search has used at one time."""
+    path: Path | None = None
+    shortfall: str = ""
+    """What to say if the time ran out before all the schedules that were asked for were tried."""
+    kind = "explore"
     saved: Saved | None = field(default=None, init=False)
     """The files of the counterexample, once it is saved."""
 
@@ -83,7 +102,7 @@ class Explored:
     @property
     def faults(self) -> int:
         """The number of faults in the shortened counterexample."""
-        return fault_count(self.counterexample.story) if self.counterexample else 0
+        return fault_count(self.counterexample.schedule) if self.counterexample else 0
 
     @property
     def nodes(self) -> int | None:
@@ -106,6 +125,25 @@ class Explored:
         first, *others = (each.unfired for each in self.lanes)
         return [str(site) for site in first if all(site in each for each in others)]
 
+    @property
+    def complete(self) -> int:
+        """The number of faults up to which all schedules were tried, or -1."""
+        return max(each.complete for each in self.lanes)
+
+    @property
+    def is_complete(self) -> bool:
+        """Whether the search has found a counterexample, or has tried what it was asked to."""
+        if self.request.is_finite:
+            return self.counterexample is not None or self.complete == self.request.faults
+        return self.counterexample is not None or (self.schedules > 0 and not self.interrupted)
+
+    @property
+    def exit_code(self) -> int:
+        """1 with a counterexample, 130 after Ctrl-C, 3 if the search is incomplete, or else 0."""
+        if self.counterexample is not None:
+            return FAILED
+        return MET if self.is_complete else INTERRUPTED if self.interrupted else INCONCLUSIVE
+
     def save(self, folder: str | os.PathLike[str]) -> Saved:
         """Save the counterexample as a scenario, run that scenario, and draw the run."""
         if self.counterexample is None:
@@ -117,13 +155,21 @@ class Explored:
         """Return the verdict in one line."""
         if self.counterexample is not None:
             return self.counterexample.headline()
-        if not self.schedules:
+        if not (self.schedules or self.request.is_finite):
             return "nothing was tested: the search ended before its first schedule did"
-        return f"no counterexample in {plural(self.schedules, 'schedule')}"
+        if not self.request.is_finite:
+            return f"no counterexample in {plural(self.schedules, 'schedule')}"
+        tried = f"nothing up to {plural(self.complete, 'fault')}" if self.complete >= 0 else ""
+        if self.is_complete:
+            return tried
+        why = ": memory ran short" if self.lanes[-1].lacked_memory else ""
+        unfinished = f"the search with {plural(self.complete + 1, 'fault')} did not finish{why}"
+        return join(tried, unfinished, by="; ")
 
     def effort(self) -> str:
         """Return a sentence on how long the search took."""
-        took = f"{self.seconds:,.1f} s on {plural(len(self.lanes), 'core')}"
+        cores = f"{plural(self.cores, 'core')} ({self.cpu_s:,.1f} s of CPU time)"
+        took = f"{self.seconds:,.1f} s on {cores}"
         if self.counterexample is None:
             return f"Searched for {took}{', until interrupted' if self.interrupted else ''}."
         played = plural(self.schedules, "schedule")
@@ -133,20 +179,25 @@ class Explored:
     def coverage(self) -> list[str]:
         """Return lines that say what the search has covered, and what it has not."""
         lines = [f"  {_NAMES[each]:<21} {self._covered(each)}" for each in self.request.strategies]
-        if sieges := sum(each.sieges for each in self.lanes):
+        if attacked := sum(each.ongoing_attacks for each in self.lanes):
             lines.append(
-                f"In {plural(sieges, 'schedule')}, a Byzantine validator went on attacking after "
+                f"In {plural(attacked, 'schedule')}, a Byzantine validator went on attacking after "
                 "the network had healed."
             )
         if alarms := sum(each.false_alarms for each in self.lanes):
             lines.append(f"{plural(alarms, 'stall')} ended once messages left the lockstep.")
         no_proof = f"{NO_PROOF}, and only drawn schedules had that many."
-        return [*lines, *self._leaders(), *self._rules(), no_proof]
+        if self.request.faults is not None:
+            no_proof = (
+                f"{NO_PROOF}, timed by the protocol's events, and often false view changes. "
+                "A search with a budget and no other option looks for those."
+            )
+        return [*lines, *self._leaders(), *self._rules(), _LEFT_OUT, no_proof]
 
     def _leaders(self) -> Iterator[str]:
         """Yield the assumed number of consecutive honest leaders, and any round-robin livelocks."""
         needed = honest_leaders(self.request.network(self.request.sizes[0]))
-        if needed > 1 and self.model.byzantine:
+        if needed > 1 and self.model.byzantine and self.request.faults is None:
             yield (
                 f"A livelock counted only if it outlasted {needed} honest leaders in a row, which "
                 "leaders drawn at random give now and then."
@@ -165,7 +216,7 @@ class Explored:
             for size in self.request.sizes
             if (count := sum(each.schedules[strategy, size] for each in self.lanes))
         }
-        total, complete = sum(counts.values()), self.lanes[0].complete
+        total, complete = sum(counts.values()), self.complete
         if not total or (strategy == EXHAUSTIVE and complete < 0):
             network = self.request.network(self.request.sizes[0], EXHAUSTIVE_VIEWS)
             if strategy == EXHAUSTIVE and not can_copy(network):
@@ -174,8 +225,10 @@ class Explored:
         if strategy == EXHAUSTIVE and not complete:
             return f"{listed(counts)} validators: only the schedule without faults"
         if strategy == EXHAUSTIVE:
-            faults = f"up to {plural(complete, 'fault')} in {EXHAUSTIVE_VIEWS} views"
-            return f"{listed(counts)} validators: all schedules of {faults}"
+            views = plural(self.request.views or EXHAUSTIVE_VIEWS, "view")
+            faults = f"up to {plural(complete, 'fault')} in {views}"
+            work = f"{plural(self.values()['states'], 'state')}, {total:,} schedules completed"
+            return f"{listed(counts)} validators: all schedules of {faults} ({work})"
         mean = sum(each.faults[strategy] for each in self.lanes) / total
         text = f"{listed(counts)} validators: {plural(total, 'schedule')} of {mean:.0f} faults"
         states = plural(sum(each.states for each in self.lanes), "state")
@@ -190,15 +243,40 @@ class Explored:
         yield f"{len(self.unfired)} of {self.rules} rules never fired. Not tested:"
         yield from (f"  {site}" for site in self.unfired)
 
-    def __str__(self) -> str:
-        lines = [self.headline(), self.effort(), model_text(self.model)]
-        if self.counterexample is None:
-            return "\n".join([*lines, *self.coverage()])
-        files = [f"wrote {path}" for path in self.saved.files] if self.saved else []
-        return "\n".join([*lines, str(self.counterexample), *files])
+    def card(self) -> Card:
+        """Return the counterexample and its files, or else what the search has covered."""
+        found, files = self.counterexample, []
+        if self.saved is not None:
+            (file, *pictures), outcome, no_picture = self.saved
+            files = [f"creto-sim run {shlex.quote(str(file))} repeats it: {outcome}"]
+            files += [f"wrote {each}" for each in pictures] or [f"no picture: {no_picture}"]
+        lines = [self.effort(), model_text(self.model), *(() if found else self.coverage())]
+        return Card(
+            title=self.headline(),
+            lines=[("", line) for line in (*filter(None, [self.shortfall]), *lines)],
+            table=found.table() if found else None,
+            footer="\n".join(files),
+        )
 
-    __repr__ = __str__
+    def values(self) -> dict[str, Any]:
+        """Return the finding, the effort, and how many `states` the exhaustive search visited."""
+        names = ("finding", "strategy", "faults", "nodes", "schedules", "complete", "unfired")
+        values = {name: getattr(self, name) for name in (*names, "seconds", "cpu_s")}
+        return values | {"states": sum(each.enumerated for each in self.lanes)}
 
-    def _repr_html_(self) -> str:
-        headline, _, rest = str(self).partition("\n")
-        return f'<b>{escape(headline)}</b><pre style="white-space:pre-wrap">{escape(rest)}</pre>'
+    def frames(self) -> dict[str, pl.DataFrame]:
+        """Return the `schedules` by strategy and size, and the events of any `counterexample`."""
+        counts = sum((each.schedules for each in self.lanes), Counter[tuple[str, int]]())
+        played = [(*key, count) for key, count in sorted(counts.items())]
+        events = self.counterexample.lines if self.counterexample else []
+        return {
+            "schedules": pl.DataFrame(played, _SCHEDULES, orient="row"),
+            "counterexample": pl.DataFrame(events, _EVENTS, orient="row"),
+        }
+
+    def plot(self) -> Figure:
+        """Draw the counterexample as a space-time diagram, or else the numbers of schedules."""
+        if self.counterexample is not None:
+            return self.counterexample.plot()
+        counts = {f"{_NAMES[s]}, {n} validators": c for s, n, c in self.frame().iter_rows()}
+        return bars(self.headline(), "schedules", counts)

@@ -1,6 +1,6 @@
 """Fault schedules: their steps, the partitions among them, and the chains that they lead to.
 
-In the code, a fault schedule is a `Story`, a partition is a cut, and a Byzantine action is a lie.
+In the code, a partition is a cut, and a Byzantine action is a lie.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ BYZANTINE = "byzantine"
 """The kind of a step that lets script rules falsify the messages of a validator."""
 STABLE = "stable"
 """The kind of the step that heals everything: the global stabilisation time."""
-SIEGE = "siege"
+ONGOING = "ongoing"
 """The kind of a step with which a Byzantine validator goes on attacking the healed network."""
 
 
@@ -33,20 +33,20 @@ class Step(NamedTuple):
     kind: str
     nodes: tuple[int, ...] = ()
     detail: Any = None
-    """The script rule that begins or ends, or the tactics of a siege."""
+    """The script rule that begins or ends, or the tactics of an ongoing attack."""
 
 
-Story: TypeAlias = tuple[Step, ...]
+Schedule: TypeAlias = tuple[Step, ...]
 
 
-def fault_count(story: Story) -> int:
+def fault_count(schedule: Schedule) -> int:
     """Return the number of steps that are faults, and not only the start or the end of others."""
-    return sum(step.kind not in (LIFT, BYZANTINE, STABLE) for step in story)
+    return sum(step.kind not in (LIFT, BYZANTINE, STABLE) for step in schedule)
 
 
-def liars_of(story: Iterable[Step]) -> tuple[int, ...]:
+def liars_of(schedule: Iterable[Step]) -> tuple[int, ...]:
     """Return the validators that a schedule declares Byzantine."""
-    return tuple(step.nodes[0] for step in story if step.kind == BYZANTINE)
+    return tuple(step.nodes[0] for step in schedule if step.kind == BYZANTINE)
 
 
 def cuts(size: int) -> list[tuple[str, tuple[int, ...]]]:

@@ -14,8 +14,8 @@ from sim.attacks.any_word import twin_of
 from sim.protocol.types import Block
 from sim.protocol.words import NIL, Certificate, Word
 from sim.scenario.sections.script import Numbers, ScriptRule
+from sim.search.explore.history import History, Slot
 from sim.search.explore.schedule import RULE, Step
-from sim.search.explore.sight import Sight, Slot
 
 
 def _step(
@@ -73,21 +73,21 @@ def certificate_name(slot: Slot) -> str:
     return f"{slot.phase} certificate of {place_name(slot)}"
 
 
-def block_name(sight: Sight, block_id: bytes, form: str = "block of") -> str:
+def block_name(history: History, block_id: bytes, form: str = "block of") -> str:
     """Return the name of a block, or with the form "new block on" that of a new child of it."""
-    said, block = sight.proposals.get(block_id), sight.blocks.get(block_id)
+    said, block = history.proposals.get(block_id), history.blocks.get(block_id)
     if said is not None:
         return f"{form} {place_name(said.slot, said.by)}"
     if block is None or form != "block of":
         return "genesis" if form == "block of" else "new block on genesis"
     # The block is one that a script rule has made.
-    for said in sight.proposals.values():
+    for said in history.proposals.values():
         if said.slot.view == block.view and twin_of(said.value).id == block_id:
             return f"twin of {place_name(said.slot, said.by)}"
-    return block_name(sight, block.parent, "new block on")
+    return block_name(history, block.parent, "new block on")
 
 
-def name_of(sight: Sight, value: Any) -> Any:
+def name_of(history: History, value: Any) -> Any:
     """Return the contents of a script rule that stand for a value in a signed message."""
     if isinstance(value, Word):
         slot = Slot(type(value).__name__, value.view, value.height)
@@ -95,10 +95,10 @@ def name_of(sight: Sight, value: Any) -> Any:
     if isinstance(value, Certificate):
         return certificate_name(Slot(value.phase.__name__, value.view, value.height))
     if isinstance(value, tuple):
-        return tuple(name_of(sight, each) for each in value)
+        return tuple(name_of(history, each) for each in value)
     if isinstance(value, Block | bytes):
         block_id = value.id if isinstance(value, Block) else value
-        return "nil" if block_id == NIL else block_name(sight, block_id)
+        return "nil" if block_id == NIL else block_name(history, block_id)
     return max(0, value) if type(value) is int else "none" if value is None else "same"
 
 

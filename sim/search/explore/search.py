@@ -1,12 +1,11 @@
-"""Search all fault schedules of up to k faults, shortest first, or search random ones.
+"""Search all fault schedules of up to k faults, shortest first, and draw random ones.
 
 The search advances round by round, and keeps each state of the network once, with the shortest
 schedule that leads to it. A validator's round depends only on its own state and its incoming
 messages, so it is computed once for all states that share them. A fault that has no effect yet is
 postponed to the round in which it would have one.
 
-In the code, a story is a fault schedule, letters are messages in flight, and a lie is a Byzantine
-action.
+In the code, letters are messages in flight, and a lie is a Byzantine action.
 """
 
 from __future__ import annotations
@@ -22,18 +21,16 @@ from typing import Any, TypeAlias
 from sim.attacks.lies import AGAINST_ALL, AGAINST_ONE, AT_RANDOM
 from sim.compiled.cache import SWITCH
 from sim.compiled.finder import core
-from sim.engine.run import rare_collections
 from sim.engine.validators.lockstep import Letter
 from sim.protocol.rules import AuthorError
-from sim.search.explore.course import NO_GOAL
-from sim.search.explore.judging import breach, is_real, shortened
+from sim.search.die import Die
+from sim.search.explore.execution import NO_GOAL
+from sim.search.explore.judging import breach, is_real
 from sim.search.explore.network import BREACH, SmallNetwork
-from sim.search.explore.schedule import CUTS, Step, Story, cuts, longer, lost_links
+from sim.search.explore.schedule import CUTS, Schedule, Step, cuts, longer, lost_links
 from sim.search.explore.snapshots import Snapshots
 from sim.search.explore.symmetry import SymmetricSnapshots
 from sim.search.explore.watched import CONFLICT, Chain
-from sim.search.fuzz.generate import Die
-from sim.world.chance import Chance
 
 Post: TypeAlias = tuple[int, ...]
 """For each peer, the number of the bundle of messages to or from it, or 0 if there are none."""
@@ -55,7 +52,7 @@ class Exploration:
     to_heal: int = 0
     false_alarms: int = 0
     broke: str = ""
-    story: Story = ()
+    schedule: Schedule = ()
 
 
 @dataclass(slots=True, eq=False)
@@ -75,7 +72,7 @@ Links: TypeAlias = tuple[Post, ...]
 """For each sender and receiver, 1 if messages arrive and 0 if they are dropped."""
 _State: TypeAlias = tuple[tuple[_Local, ...], tuple[Post, ...], Links, Chain, int]
 """The validators, their inboxes, the links, the final chain, and the length that it must reach."""
-_Layer: TypeAlias = dict[_State, Story]
+_Layer: TypeAlias = dict[_State, Schedule]
 
 
 class _Over(Exception):
@@ -156,7 +153,7 @@ class Explorer:
         layer: _Layer = {(start, (self._silence,) * network.size, self._whole, (), NO_GOAL): ()}
         for found.round in range(1, network.last_fault + 1):
             layer = self._next(layer, partial(self._struck, faults))
-        layer = {state: story for state, story in layer.items() if len(story) == faults}
+        layer = {state: schedule for state, schedule in layer.items() if len(schedule) == faults}
         found.to_heal += len(layer)
         while self._symmetry and not network.monitors and found.round + 1 < network.healed:
             found.round += 1
@@ -168,10 +165,12 @@ class Explorer:
         self._played.clear()
         self._locals.clear()
         self._snapshots.forget()
-        for state, story in layer.items():
-            self._judge(story, self._end(state, story))
+        for state, schedule in layer.items():
+            self._judge(schedule, self._end(state, schedule))
 
-    def _next(self, layer: _Layer, step: Callable[..., Iterable[tuple[_State, Story]]]) -> _Layer:
+    def _next(
+        self, layer: _Layer, step: Callable[..., Iterable[tuple[_State, Schedule]]]
+    ) -> _Layer:
         """Return the network's states after one more round, each with its shortest schedule."""
         self._played.clear()
         self._masked.cache_clear()
@@ -180,9 +179,9 @@ class Explorer:
         after: _Layer = {}
         states = self.found.states
         for count, old in enumerate(layer.items()):
-            for state, story in step(*old):
-                if len(after.setdefault(state, story)) > len(story):
-                    after[state] = story
+            for state, schedule in step(*old):
+                if len(after.setdefault(state, schedule)) > len(schedule):
+                    after[state] = schedule
             self.found.states = states + len(after)
             if not (self._symmetry or count % 1024):
                 gc.collect(0)
@@ -190,13 +189,13 @@ class Explorer:
                 raise _Over
         return after
 
-    def _end(self, state: _State, story: Story) -> str:
+    def _end(self, state: _State, schedule: Schedule) -> str:
         """Run the network from a state to the end of its fault schedule; return any violation."""
         locals_, letters, _, chain, goal = state
         copy = self._snapshots.copy
         nodes = {me: copy(each.snapshot) for me, each in enumerate(locals_) if each is not _DOWN}
         post = {me: self._opened(letters[me]) for me in nodes}
-        broke, _ = self.network.go_on(story, self.found.round, nodes, post, chain, goal=goal)
+        broke, _ = self.network.go_on(schedule, self.found.round, nodes, post, chain, goal=goal)
         if isinstance(self._snapshots, SymmetricSnapshots):
             for node in nodes.values():
                 self._snapshots.discard(node)
@@ -204,32 +203,34 @@ class Explorer:
             gc.collect(0)
         return broke
 
-    def _breaks(self, story: Story, broke: str) -> bool:
+    def _breaks(self, schedule: Schedule, broke: str) -> bool:
         """Count a completed fault schedule, and return True if the search should stop."""
         self.found.healed += 1
-        broke = broke or breach(self.network, story)
-        if broke and self._is_real(story, broke):
-            self.found.broke, self.found.story = broke, story
+        broke = broke or breach(self.network, schedule)
+        if broke and self._is_real(schedule, broke):
+            self.found.broke, self.found.schedule = broke, schedule
             return True
         self.found.false_alarms += bool(broke)
         return self._look(self.found)
 
-    def _is_real(self, story: Story, broke: str) -> bool:
-        if self._symmetry and broke != BREACH and not self.network.play(story)[0]:
+    def _is_real(self, schedule: Schedule, broke: str) -> bool:
+        if self._symmetry and broke != BREACH and not self.network.play(schedule)[0]:
             raise AuthorError(
                 "these rules depend on who signed a quorum: remove `symmetric = True`"
             )
-        return is_real(self.network, story, broke)
+        return is_real(self.network, schedule, broke)
 
     # -- one round ------------------------------------------------------------------------------
 
-    def _struck(self, faults: int, state: _State, story: Story) -> Iterator[tuple[_State, Story]]:
+    def _struck(
+        self, faults: int, state: _State, schedule: Schedule
+    ) -> Iterator[tuple[_State, Schedule]]:
         """Yield the network's possible next states, with at most `faults` faults in all."""
-        (nodes, post, links, chain, goal), left = state, faults - len(story)
+        (nodes, post, links, chain, goal), left = state, faults - len(schedule)
         if not left:
-            yield self._joined(map(self._play, nodes, post), links, chain, goal, story), story
+            yield self._joined(map(self._play, nodes, post), links, chain, goal, schedule), schedule
             return
-        ways: list[tuple[tuple[Any, ...], Story]] = [((), ())]
+        ways: list[tuple[tuple[Any, ...], Schedule]] = [((), ())]
         for me in range(len(nodes)):
             options = list(self._options(nodes, me, post[me]))
             ways = [
@@ -241,42 +242,44 @@ class Explorer:
         for results, steps in ways:
             if sum(bool(local.lies) for local, _ in results) > self.network.tolerated:
                 continue
-            uncut = self._joined(results, links, chain, goal, told := story + steps)
-            yield uncut, told
+            uncut = self._joined(results, links, chain, goal, so_far := schedule + steps)
+            yield uncut, so_far
             for cut, others in self._cuts if len(steps) < left else ():
-                after = self._joined(results, others, chain, goal, told)
+                after = self._joined(results, others, chain, goal, so_far)
                 if after[1] != uncut[1] or not self._postpone:
-                    yield after, (*told, Step(self.found.round, *cut))
+                    yield after, (*so_far, Step(self.found.round, *cut))
 
-    def _held(self, state: _State, story: Story) -> list[tuple[_State, Story]]:
+    def _held(self, state: _State, schedule: Schedule) -> list[tuple[_State, Schedule]]:
         """Return the network's next state without new faults, unless it has committed enough."""
         (nodes, post, links, chain, goal), number = state, self.found.round
-        if number == self.network.last_fault + 1 == self.network.heal_of(story):
+        if number == self.network.last_fault + 1 == self.network.heal_of(schedule):
             goal = len(chain) + 2
-        after = self._joined(map(self._play, nodes, post), links, chain, goal, story)
-        return [(after, story)] if len(after[3]) < goal else []
+        after = self._joined(map(self._play, nodes, post), links, chain, goal, schedule)
+        return [(after, schedule)] if len(after[3]) < goal else []
 
-    def _joined(self, results: Any, links: Links, chain: Chain, goal: int, story: Story) -> _State:
+    def _joined(
+        self, results: Any, links: Links, chain: Chain, goal: int, schedule: Schedule
+    ) -> _State:
         """Combine the validators' results of one round into a state, and check that state."""
         nodes, sent = zip(*results, strict=True)
         for local in nodes:
             if local.broke or local.chain != chain[: len(local.chain)]:
                 both = longer(chain, local.chain)
                 if local.broke or both is None:
-                    self._judge(story, local.broke or CONFLICT)
+                    self._judge(schedule, local.broke or CONFLICT)
                 chain = both or chain
         post = tuple(zip(*map(self._masked, sent, links), strict=True))
         if _DOWN in nodes:
             post = tuple([self._silence if nodes[i] is _DOWN else p for i, p in enumerate(post)])
         return nodes, post, links, chain, goal
 
-    def _judge(self, story: Story, broke: str) -> None:
-        if self._breaks(story, broke):
+    def _judge(self, schedule: Schedule, broke: str) -> None:
+        if self._breaks(schedule, broke):
             raise _Over
 
     def _options(
         self, nodes: tuple[_Local, ...], me: int, letters: Post
-    ) -> Iterator[tuple[Any, Story]]:
+    ) -> Iterator[tuple[Any, Schedule]]:
         """Yield each possible result of one validator's round, with the fault that causes it."""
         local, number = nodes[me], self.found.round
         plain = self._play(local, letters)
@@ -325,23 +328,6 @@ class Explorer:
         new = _Local(key, snapshot, node.next_round(), node.chain, node.broke, node.lies)
         return self._locals.setdefault(key, new)
 
-    # -- at random ------------------------------------------------------------------------------
-
-    def wander(self, faults: int) -> Exploration:
-        """Try random schedules of up to `faults` faults, and shorten the first counterexample."""
-        network, found = self.network, self.found
-        die = Die(Chance(network.seed, 0).stream("explore"))
-        with rare_collections():
-            while True:
-                story = random_story(die, network, faults)
-                broke, rounds = network.play(story)
-                found.states += rounds
-                if self._breaks(story, broke):
-                    break
-        if found.broke:
-            found.story = shortened(network, found.story, found.broke)
-        return found
-
 
 def _links(lost: frozenset[tuple[int, int]], size: int) -> Links:
     return tuple(tuple(int((by, to) not in lost) for to in range(size)) for by in range(size))
@@ -357,7 +343,7 @@ def _no_collections() -> Iterator[None]:
         gc.enable()
 
 
-def random_story(die: Die, network: SmallNetwork, faults: int) -> Story:
+def random_schedule(die: Die, network: SmallNetwork, faults: int) -> Schedule:
     """Draw a schedule. A round has at most one partition, and one fault per running validator."""
     size, steps = network.size, dict[tuple[int, int], Step]()
     bad = die.some(range(size), network.tolerated, network.tolerated)
@@ -374,10 +360,14 @@ def random_story(die: Die, network: SmallNetwork, faults: int) -> Story:
             break
         kind, nodes = die.pick(die.pick([group for group in groups if group]))
         steps[number, size if kind in CUTS else nodes[0]] = Step(number, kind, nodes)
-    story, gone = [], set[int]()
+    schedule, gone = [], set[int]()
     for (_, who), step in sorted(steps.items()):
         if who not in gone:
-            story.append(step)
+            schedule.append(step)
         if step.kind == "down":
             gone.add(who)
-    return tuple(story)
+    return tuple(schedule)
+
+
+random_story = random_schedule
+"""The name of the function in earlier releases."""

@@ -10,9 +10,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from random import Random
 
+from sim.search.explore.history import PROPOSAL, VOTE, History, Said, Slot
 from sim.search.explore.schedule import Step
 from sim.search.explore.script_rules import block_name, delay, drop, replace, send
-from sim.search.explore.sight import PROPOSAL, VOTE, Said, Sight, Slot
 from sim.search.explore.tactics import AdversaryPowers, Tactic
 
 
@@ -22,8 +22,8 @@ class Staggering(Tactic):
     The Byzantine validators send nothing else, so they do not give their own equivocation away.
     """
 
-    def __init__(self, die: Random, sight: Sight, powers: AdversaryPowers) -> None:
-        super().__init__(die, sight, powers)
+    def __init__(self, die: Random, history: History, powers: AdversaryPowers) -> None:
+        super().__init__(die, history, powers)
         self._bound = 1 + (powers.most_delay or 0)
         """The bound on delays, in rounds."""
         self._slows = self._bound > 1 and self.chance(0.8)
@@ -32,11 +32,11 @@ class Staggering(Tactic):
         self._muted: list[str] = []
 
     def steps(self) -> Iterator[Step]:
-        number, liars = self.sight.round, self.powers.liars
+        number, liars = self.history.round, self.powers.liars
         if self._slows:
             self._slows = False
             yield delay(number, Slot("", -1, 0), self.honest, self.honest, self._bound - 1)
-        for said in self.sight.fresh:
+        for said in self.history.fresh:
             if said.by not in liars:
                 yield from self._complete(said) if said.role == VOTE else ()
             elif said.role == PROPOSAL:
@@ -47,7 +47,7 @@ class Staggering(Tactic):
 
     def _equivocate(self, said: Said) -> Iterator[Step]:
         """Send one block to some, its twin to others within two bounds, and the rest nothing."""
-        die, number, slot = self.die, self.sight.round, said.slot
+        die, number, slot = self.die, self.history.round, said.slot
         order = die.sample(self.honest, len(self.honest))
         cut = die.randint(1, len(order) - 1)
         end = die.randint(cut, len(order)) if self.chance(0.2) else die.randint(cut + 1, len(order))
@@ -62,13 +62,13 @@ class Staggering(Tactic):
 
     def _complete(self, vote: Said) -> Iterator[Step]:
         """Add the Byzantine votes to the first honest one for a block."""
-        sight = self.sight
-        voters = sight.support[vote.slot, vote.value].voters
+        history = self.history
+        voters = history.support[vote.slot, vote.value].voters
         if next(me for me in voters if me in self.honest) == vote.by:
-            number, to = sight.known_from(vote.value), vote.by if vote.to is None else vote.to
+            number, to = history.known_from(vote.value), vote.by if vote.to is None else vote.to
             if not self._tells_voters:
                 number, to = number + self._late(), self.die.choice(self.honest)
-            name = block_name(sight, vote.value)
+            name = block_name(history, vote.value)
             yield from (send(number, vote.slot, me, [to], name) for me in self.powers.liars)
 
     def _late(self) -> int:

@@ -14,9 +14,9 @@ from random import Random
 from typing import Any
 
 from sim.protocol.words import Word
+from sim.search.explore.history import PROPOSAL, REPORT, VOTE, History, Said, Slot
 from sim.search.explore.schedule import Step
 from sim.search.explore.script_rules import delay, drop, replace
-from sim.search.explore.sight import PROPOSAL, REPORT, VOTE, Said, Sight, Slot
 
 RETRANSMISSION = Slot("Missing", -1, 0)
 """Matches all requests for retransmission."""
@@ -37,9 +37,9 @@ class AdversaryPowers:
 class Tactic:
     """A source of faults. `steps` is called after the validators have acted in a round."""
 
-    def __init__(self, die: Random, sight: Sight, powers: AdversaryPowers) -> None:
-        self.die, self.sight, self.powers = die, sight, powers
-        self.everyone = list(range(sight.size))
+    def __init__(self, die: Random, history: History, powers: AdversaryPowers) -> None:
+        self.die, self.history, self.powers = die, history, powers
+        self.everyone = list(range(history.size))
         self.honest = [me for me in self.everyone if me not in powers.liars]
 
     def steps(self) -> Iterator[Step]:
@@ -64,42 +64,42 @@ class Tactic:
 class Partitions(Tactic):
     """Shows a quorum of votes to one validator, and cuts off whoever alone has a certificate."""
 
-    def __init__(self, die: Random, sight: Sight, powers: AdversaryPowers) -> None:
-        super().__init__(die, sight, powers)
+    def __init__(self, die: Random, history: History, powers: AdversaryPowers) -> None:
+        super().__init__(die, history, powers)
         self._eager, self._noise = die.choice((0.4, 0.7, 1.0)), die.choice((0, 0, 0.15, 0.3))
         self._kinds = die.choice((("unheard",), ("apart",), ("unheard", "apart")))
         self._hides_blocks = self.chance(0.3)
         self._cut: tuple[str, tuple[int, ...]] = ("", ())
-        self._since = sight.round
+        self._since = history.round
         self._halves = self.chance(0.25)
         """Whether to begin by splitting the network in two."""
 
     def steps(self) -> Iterator[Step]:
         cut = self._next()
         if cut is not None and cut != self._cut:
-            self._cut, self._since = cut, self.sight.round
-            yield Step(self.sight.round, *cut)
+            self._cut, self._since = cut, self.history.round
+            yield Step(self.history.round, *cut)
 
     def _next(self) -> tuple[str, tuple[int, ...]] | None:
-        sight, die, (kind, nodes) = self.sight, self.die, self._cut
+        history, die, (kind, nodes) = self.history, self.die, self._cut
         if self._halves and not kind:
             return "apart", tuple(self.side(self.everyone))
-        if self._halves and len(nodes) > 1 and sight.fresh:
-            self._since = sight.round  # Let it last for as long as something happens.
+        if self._halves and len(nodes) > 1 and history.fresh:
+            self._since = history.round  # Let it last for as long as something happens.
             return None
         if kind == "alone_hears":
             return die.choice(self._kinds), nodes
-        first = {me for each in sight.formed for me in each.holders}
+        first = {me for each in history.formed for me in each.holders}
         if self._hides_blocks:
-            first |= {said.by for said in sight.fresh if said.role == PROPOSAL}
+            first |= {said.by for said in history.fresh if said.role == PROPOSAL}
         if len(first) == 1 and nodes != tuple(first) and self.chance(self._eager):
             return die.choice(self._kinds), tuple(first)
-        votes = [said for said in sight.fresh if said.role == VOTE and said.to is None]
+        votes = [said for said in history.fresh if said.role == VOTE and said.to is None]
         if len(votes) > 1 and self.chance(self._eager / 2):
             return "alone_hears", (die.choice(self.everyone),)
-        if sight.fresh and self.chance(self._noise):
+        if history.fresh and self.chance(self._noise):
             return die.choice(("unheard", "deaf", "apart")), (die.choice(self.everyone),)
-        if nodes and sight.round > self._since + 5 * self.powers.timer_rounds:
+        if nodes and history.round > self._since + 5 * self.powers.timer_rounds:
             return "heal", ()
         return None
 
@@ -107,8 +107,8 @@ class Partitions(Tactic):
 class Deliveries(Tactic):
     """Decides for each phase of each view who receives its messages, and how late."""
 
-    def __init__(self, die: Random, sight: Sight, powers: AdversaryPowers) -> None:
-        super().__init__(die, sight, powers)
+    def __init__(self, die: Random, history: History, powers: AdversaryPowers) -> None:
+        super().__init__(die, history, powers)
         self._rates = {
             PROPOSAL: die.choice((0, 0.3, 0.6)),
             VOTE: die.choice((0.25, 0.5, 0.8)),
@@ -117,31 +117,31 @@ class Deliveries(Tactic):
         self._hides: float = die.choice((0, 0.7, 1, 1))
         self._late = die.choice((0, 0, 0, 0.3, 1))
         self._by_sender = die.choice((0, 0.3, 1))
-        self._with_liars = die.choice((0, 0, 0.3, 1)) if powers.liars and sight.has_rules else 0
+        self._with_liars = die.choice((0, 0, 0.3, 1)) if powers.liars and history.has_rules else 0
         self._hides_views = self.chance(0.25)
         self._bare = 0.6
         """How often a proposal reaches just a quorum, and a quorum of votes just one validator."""
         if self.chance(0.4):
             self._rates = {PROPOSAL: die.choice((0.3, 0.7)), VOTE: 0.85, REPORT: 0}
             self._hides, self._late, self._bare = 1, 0, 0.9
-        self._mutes = sight.has_rules and powers.most_delay is None and self.chance(0.7)
+        self._mutes = history.has_rules and powers.most_delay is None and self.chance(0.7)
         """Whether requests for retransmission are lost. They undo faults, and take time to play."""
         self._hidden: set[tuple[Slot, bytes]] = set()
         self._missed: dict[tuple[Any, ...], list[int]] = {}
 
     def steps(self) -> Iterator[Step]:
-        sight = self.sight
+        history = self.history
         if self._mutes:
             self._mutes = False
-            yield drop(sight.round, RETRANSMISSION, None, None)
+            yield drop(history.round, RETRANSMISSION, None, None)
         yield from self._hide_holders()
-        for said in sight.opened:
+        for said in history.opened:
             yield from self._of(said)
 
     def _hide_holders(self) -> Iterator[Step]:
         """Keep a certificate that few hold from the rest, and let new views begin without them."""
-        sight = self.sight
-        secret = sight.secret(max(1, self.powers.tolerated))
+        history = self.history
+        secret = history.secret(max(1, self.powers.tolerated))
         if secret is None or not self._hides:
             return
         holders, rest = sorted(secret.holders), self.but(*secret.holders)
@@ -149,10 +149,10 @@ class Deliveries(Tactic):
             self._hidden.add((secret.slot, secret.block))
             yield from self._withhold(secret.slot, holders, rest, late=False)
         if self._hides_views:
-            slots = [Slot("", view, height) for height, view in sight.entered]
+            slots = [Slot("", view, height) for height, view in history.entered]
         else:
             # A plain vote does not give the certificate away, and a quorum may need it.
-            told = [said for said in sight.fresh if said.by in holders]
+            told = [said for said in history.fresh if said.by in holders]
             slots = [said.slot for said in told if said.role != VOTE or _has_proof(said)]
         for slot in slots:
             if self.chance(self._hides):
@@ -168,7 +168,7 @@ class Deliveries(Tactic):
             return
         if not self.chance(self._rates[said.role]):
             return
-        senders = list(self.sight.said[slot])
+        senders = list(self.history.said[slot])
         if len(senders) > 1 and said.role != VOTE and draw < 0.4:
             # Each receiver gets another quorum first.
             for to in self.everyone if said.to is None else [said.to]:
@@ -186,7 +186,7 @@ class Deliveries(Tactic):
             by = die.choice(senders)
             yield from self._withhold(slot, [by], self.but(by) if draw < 0.8 else self._few(by))
         else:
-            proposal = self.sight.proposals.get(said.value)
+            proposal = self.history.proposals.get(said.value)
             likely = senders + ([proposal.by] if proposal else [])
             one = [die.choice(likely if len(senders) > 1 and draw < 0.5 else self.everyone)]
             reached = one if draw < self._bare else die.choice(([], self.some(self.everyone)))
@@ -201,17 +201,17 @@ class Deliveries(Tactic):
         one = self.die.choice(voters if len(voters) > 1 else self.honest)
         yield from self._withhold(slot, [one], self.but(one))
         for liar in self.powers.liars:
-            yield replace(self.sight.round, slot, liar, self.but(one), "nil")
+            yield replace(self.history.round, slot, liar, self.but(one), "nil")
         if self.chance(0.6):
             # A liar runs the protocol's code, which would commit and leave the height behind.
             yield from self._withhold(slot, None, list(self.powers.liars), late=False)
 
     def _supporters_of_a_rival(self, block: bytes, among: list[int]) -> list[int]:
         """Return the few who hold a certificate for a conflicting block, or have voted for one."""
-        sight = self.sight
-        for each in [*sight.support.values()][:-9:-1]:
+        history = self.history
+        for each in [*history.support.values()][:-9:-1]:
             few = sorted(me for me in each.holders or each.voters if me in among)
-            if 0 < len(few) <= self.powers.tolerated and not sight.extends(block, each.block):
+            if 0 < len(few) <= self.powers.tolerated and not history.extends(block, each.block):
                 return few
         return []
 
@@ -222,7 +222,7 @@ class Deliveries(Tactic):
         self, slot: Slot, by: list[int] | None, to: list[int], *, late: bool | None = None
     ) -> Iterator[Step]:
         """Drop or delay messages, as far as the protocol's fault model allows."""
-        number, most = self.sight.round, self.powers.most_delay
+        number, most = self.history.round, self.powers.most_delay
         if most is not None and any(me in self.honest for me in by or self.everyone):
             if most:
                 yield delay(number, slot, by, to, self.die.choice((most, most, 1)))
@@ -233,21 +233,21 @@ class Deliveries(Tactic):
             yield drop(number, slot, by, to)
 
 
-class Whispers(Tactic):
+class SlowBlocks(Tactic):
     """Shapes a DAG: one validator's block reaches few in time, and so do the blocks of those few.
 
     A commit rule errs when validators see different support for a leader, which this brings about.
     """
 
-    def __init__(self, die: Random, sight: Sight, powers: AdversaryPowers) -> None:
-        super().__init__(die, sight, powers)
+    def __init__(self, die: Random, history: History, powers: AdversaryPowers) -> None:
+        super().__init__(die, history, powers)
         self._rate, self._follows = die.choice((0.4, 0.7, 1)), die.choice((0.3, 0.7))
         self._reached: list[int] = []
         self._phases: list[str] = []
 
     def steps(self) -> Iterator[Step]:
         die, timer = self.die, self.powers.timer_rounds
-        for said in self.sight.opened:
+        for said in self.history.opened:
             if said.role != VOTE and said.slot.phase not in self._phases:
                 self._phases += [said.slot.phase] * (1 if said.role == PROPOSAL else 4)
             if said.role != PROPOSAL or not self.chance(self._rate):
@@ -274,22 +274,22 @@ def _has_proof(said: Said) -> bool:
 class Restarts(Tactic):
     """Restarts validators just after they have signed a message or obtained a certificate."""
 
-    def __init__(self, die: Random, sight: Sight, powers: AdversaryPowers) -> None:
-        super().__init__(die, sight, powers)
+    def __init__(self, die: Random, history: History, powers: AdversaryPowers) -> None:
+        super().__init__(die, history, powers)
         self._rates = {role: die.choice((0, 0.1, 0.4)) for role in (PROPOSAL, VOTE, REPORT)}
         self._when_certified = die.choice((0, 0.3, 0.7))
         self._early = die.choice((0, 0, 0.15))
         self._taken: set[tuple[int, int]] = set()
 
     def steps(self) -> Iterator[Step]:
-        sight = self.sight
-        chosen = [("restart", s.by) for s in sight.fresh if self.chance(self._rates[s.role])]
-        if sight.formed and self.chance(self._when_certified):
+        history = self.history
+        chosen = [("restart", s.by) for s in history.fresh if self.chance(self._rates[s.role])]
+        if history.formed and self.chance(self._when_certified):
             chosen += [("restart", me) for me in self.everyone if self.chance(0.7)]
-        if sight.fresh and self.chance(self._early):
+        if history.fresh and self.chance(self._early):
             chosen.append(("early", self.die.choice(self.everyone)))
         for kind, me in chosen:
-            number = sight.round + self.die.choice((1, 1, 1, 2, 3))
+            number = history.round + self.die.choice((1, 1, 1, 2, 3))
             if (number, me) not in self._taken and me in self.honest:
                 self._taken.add((number, me))
                 yield Step(number, kind, (me,))
@@ -301,17 +301,17 @@ class TwinsTactic(Tactic):
     Source: Bano et al., "Twins: BFT systems made robust", arXiv:2004.10617.
     """
 
-    def __init__(self, die: Random, sight: Sight, powers: AdversaryPowers) -> None:
-        super().__init__(die, sight, powers)
+    def __init__(self, die: Random, history: History, powers: AdversaryPowers) -> None:
+        super().__init__(die, history, powers)
         rates = ((0.0, 0.0), (0.5, 0.0), (1.0, 0.0), (0.0, 0.3), (0.0, 1.0))
         self._per_view, self._per_round = die.choice(rates)
         self._cuts = powers.most_delay is None and self.chance(0.7)
 
     def steps(self) -> Iterator[Step]:
-        sight = self.sight
-        rate = max(self._per_view * bool(sight.entered), self._per_round * bool(sight.fresh))
+        history = self.history
+        rate = max(self._per_view * bool(history.entered), self._per_round * bool(history.fresh))
         if self.chance(rate):
-            yield from self.divided(sight.round + 1)
+            yield from self.divided(history.round + 1)
 
     def divided(self, number: int) -> Iterator[Step]:
         """Give the second copy new peers from a round on, and perhaps cut them off the rest."""

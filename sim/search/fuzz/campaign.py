@@ -11,45 +11,48 @@ fails.
 
 from __future__ import annotations
 
+import os
+import sys
 import time
 from collections.abc import Callable, Mapping
-from contextlib import ExitStack
-from dataclasses import dataclass, field, replace
+from dataclasses import asdict, astuple, dataclass, field, replace
 from itertools import count, repeat
+from math import ceil, inf
 from pathlib import Path
-from typing import Any, TypeAlias
+from shlex import quote
+from typing import TYPE_CHECKING, Any, TypeAlias
 
+import polars as pl
+
+from sim.analysis.card import Card
+from sim.analysis.formatting import join, plural
 from sim.engine.run import graceful, rare_collections
 from sim.monitor.binomial import interval_ppm, upper_bound_ppm
+from sim.plots.simple import bars
 from sim.record.machine import cpu_time_ns
-from sim.scenario.loading.load import load_scenario
-from sim.scenario.loading.own import seen_from
-from sim.scenario.model import Scenario
+from sim.search.answer import FAILED, INCONCLUSIVE, MET, Answer
+from sim.search.errors import Problem
 from sim.search.fuzz.around import draw_around
 from sim.search.fuzz.generate import draw
-from sim.search.fuzz.probe import REJOIN, BrokenInvariant, probe
-from sim.search.fuzz.shrink import shrink, without_defaults
-from sim.search.text import scenario_text
-from sim.settings.fields import to_plain
+from sim.search.fuzz.shrink import Failure, reduced, save
+from sim.search.probe import BrokenInvariant, probe
+from sim.search.progress_file import INTERRUPTED, ProgressFile, budget_of
+from sim.search.protocols import ProtocolLike, parts_of, scenario_of, short_name
+from sim.search.work import RESUMED, SearchProgress, Work, Workers, digest_of
+from sim.study.progress import Pace, time_left
 from sim.study.runner import warm_up
-from sim.study.workers import (
-    HereSlot,
-    Limits,
-    ProcessSlot,
-    Supervisor,
-    WorkerSlot,
-    cores,
-    supervise,
-)
+from sim.study.workers import Supervisor
+
+if TYPE_CHECKING:
+    from matplotlib.figure import Figure
 
 BATCH = 10
 """The number of scenarios in a worker's task, which is about a second of work."""
-COME_ABOUT = ("accountability", "liveness", REJOIN)
-"""The monitors that require something to happen eventually, which needs a healed network."""
 BATCH_TIME_S = 600.0
 """The wall-clock time after which a worker counts as hung. It is far longer than a batch takes."""
 MOST_FAILURES = 5
 """A campaign stops once this many different monitors have failed, since shrinking is costly."""
+_FAILURES = {"scenario": int, "monitor": str, "text": str, "lines": int, "runs": int, "file": str}
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -60,22 +63,6 @@ class FuzzTask:
     first: int
     count: int
     parts: Mapping[str, Any] | None = None
-
-
-@dataclass(frozen=True, slots=True)
-class Failure:
-    """A scenario that broke an invariant; `monitor` is the first monitor that failed.
-
-    A failure is also a worker's task, namely to shrink `plain`. After that, `probes` is not 0.
-    """
-
-    number: int
-    monitor: str
-    breaches: tuple[BrokenInvariant, ...]
-    plain: Mapping[str, Any]
-    lines: int = 0
-    probes: int = 0
-    path: Path | None = None
 
 
 @dataclass(slots=True)
@@ -109,19 +96,8 @@ class FuzzCounts:
         return self.runs * 60e9 / self.cpu_ns if self.cpu_ns else 0.0
 
 
-@dataclass(frozen=True, slots=True)
-class FuzzProgress:
-    """The progress of a campaign. `runs` is its budget, or None if only time limits it."""
-
-    tally: FuzzCounts
-    runs: int | None
-    shrinking: bool
-    elapsed_s: float
-    workers: int
-
-
-@dataclass(frozen=True, slots=True)
-class Search:
+@dataclass(frozen=True, slots=True, repr=False)
+class Fuzzed(Answer):
     """The result of a campaign. `errors` says which tasks gave no result, and why."""
 
     seed: int
@@ -130,6 +106,17 @@ class Search:
     errors: tuple[str, ...]
     interrupted: bool
     wall_s: float
+    path: Path
+    shortfall: str = ""
+    """What to say if the time ran out before all the scenarios that were asked for had run."""
+    kind = "fuzz"
+
+    @property
+    def exit_code(self) -> int:
+        """1 if an invariant broke, 130 after Ctrl-C, 3 if a worker failed or nothing ran."""
+        if self.tally.failed or self.interrupted:
+            return FAILED if self.tally.failed else INTERRUPTED
+        return INCONCLUSIVE if self.errors or not self.tally.runs else MET
 
     @property
     def bound_ppm(self) -> int:
@@ -143,6 +130,51 @@ class Search:
         tally = self.tally
         return interval_ppm(tally.failed_below, tally.below) if tally.below else (0, 1_000_000)
 
+    def values(self) -> dict[str, Any]:
+        """Return the counts of scenarios, and the bound on the share that fails."""
+        return asdict(self.tally) | {"seed": self.seed, "bound_ppm": self.bound_ppm}
+
+    def frames(self) -> dict[str, pl.DataFrame]:
+        """Return the `counts` in one row, and one row for each of the `failures`."""
+        rows = [
+            (f.number, f.monitor, f.text, f.lines, f.probes, str(f.path)) for f in self.failures
+        ]
+        failures = pl.DataFrame(rows, _FAILURES, orient="row")
+        return {"counts": pl.DataFrame([self.values()]), "failures": failures}
+
+    def plot(self) -> Figure:
+        """Draw the numbers of scenarios below and above the limits, and of those that failed."""
+        tally = self.tally
+        counts = {"below the limits": tally.below, "above the limits": tally.over}
+        return bars(self.card().title, "scenarios", counts | {"failed": tally.failed})
+
+    def card(self) -> Card:
+        """Return the failures, the errors, and the confidence bound on the share of failures."""
+        tally = self.tally
+        lines = [(f"scenario {each.number}", each.summary()) for each in self.failures]
+        if tally.below:
+            bounds = self.interval_ppm if tally.failed_below else (self.bound_ppm,)
+            shares = " to ".join(f"{ppm / 10_000:.3g} %" for ppm in bounds)
+            share = f"{'' if tally.failed_below else 'below '}{shares} at 95 % confidence"
+            counts = f"{tally.failed_below:,} of {tally.below:,} violated an invariant"
+            lines.append(("below the limits", f"{counts}: {share} (exact binomial)"))
+        if tally.over:
+            others = f"{tally.failed - tally.failed_below:,} with another violation"
+            text = f"{tally.conflicts:,} of {tally.over:,} with conflicting commits, {others}"
+            lines.append(("above the limits", text))
+        times = f"{self.wall_s:,.1f} s wall clock, {tally.cpu_ns / 1e9:,.1f} s of CPU time"
+        lines.append(("effort", f"{times}, {tally.runs_per_cpu_minute:,.0f} per CPU-minute"))
+        warnings = [("no result", error) for error in self.errors]
+        if self.shortfall or self.interrupted:
+            warnings.append(("unfinished", self.shortfall or "The campaign was interrupted."))
+        return Card(
+            title=f"fuzz, {plural(tally.runs, 'scenario')} of seed {self.seed}",
+            verdict={MET: "met", FAILED: "violated"}.get(self.exit_code, "inconclusive"),
+            warnings=warnings,
+            lines=lines,
+            footer="\n".join(f"creto-sim run {quote(str(each.path))}" for each in self.failures),
+        )
+
 
 Task: TypeAlias = FuzzTask | Failure
 Result: TypeAlias = tuple[FuzzCounts, list[Failure]] | Failure
@@ -150,46 +182,66 @@ Result: TypeAlias = tuple[FuzzCounts, list[Failure]] | Failure
 
 
 @dataclass(slots=True)
-class _Source:
-    """Hands the fuzzer's tasks to worker processes; see `sim.study.workers.Source`."""
+class _Campaign:
+    """Hands out the tasks of a campaign, and stores its progress; see `TaskSource`."""
 
     seed: int
     first: int
     runs: int | None
-    until_s: float | None
     most: int
     parts: Mapping[str, Any] | None
+    file: ProgressFile
+    say: Callable[[str], None]
+    until_s: float = inf
     tally: FuzzCounts = field(default_factory=FuzzCounts)
+    ended: set[int] = field(default_factory=set)
+    """The first scenario of each batch that has ended."""
     found: dict[str, Failure] = field(default_factory=dict)
-    small: dict[str, Failure] = field(default_factory=dict)
+    shrinking: set[str] = field(default_factory=set)
     errors: list[str] = field(default_factory=list)
     given: int = 0
 
+    def restore(self, kept: Any) -> None:
+        """Take over stored progress. Shrinking a failure again then repeats none of its runs."""
+        found = {}
+        for number, monitor, breaches, outcomes in kept["failures"]:
+            broken = tuple(BrokenInvariant(*each) for each in breaches)
+            plain = draw_around(self.parts, self.seed, number)
+            found[monitor] = Failure(number, monitor, broken, plain, tuple(outcomes))
+        self.tally, self.ended, self.found = FuzzCounts(*kept["counts"]), {*kept["ended"]}, found
+
+    @property
+    def has_enough(self) -> bool:
+        """Whether the failures so far end the campaign."""
+        return len(self.found) >= self.most or "error" in self.found
+
     def next(self) -> Task | None:
-        for monitor, failure in self.found.items():
-            if monitor not in self.small:
-                self.small[monitor] = failure
-                return failure
-        late = self.until_s is not None and time.monotonic() >= self.until_s
-        enough = self.runs is not None and self.given >= self.runs
-        if late or enough or len(self.found) >= self.most or "error" in self.found:
-            return None
+        for monitor in self.found.keys() - self.shrinking:
+            self.shrinking.add(monitor)
+            return self.found[monitor]
+        while self.first + self.given in self.ended:
+            self.given += BATCH
         size = BATCH if self.runs is None else min(BATCH, self.runs - self.given)
-        batch = FuzzTask(self.seed, self.first + self.given, size, self.parts)
-        self.given += size
-        return batch
+        if size <= 0 or self.has_enough or time.monotonic() >= self.until_s:
+            return None
+        self.given += BATCH
+        return FuzzTask(self.seed, self.first + self.given - BATCH, size, self.parts)
 
     def done(self, task: Task, result: Result) -> None:
         if isinstance(result, Failure):
-            self.small[result.monitor] = result
-            return
-        tally, failures = result
-        self.tally.add(tally)
-        for failure in failures:
-            monitor = failure.monitor
-            first = self.found.setdefault(monitor, failure)
-            if failure.number < first.number and monitor not in self.small:
-                self.found[monitor] = failure
+            self.found[result.monitor] = result
+        elif isinstance(task, FuzzTask):
+            self.tally.add(result[0])
+            self.ended.add(task.first)
+            for failure in result[1]:
+                if self.found.setdefault(failure.monitor, failure) is failure:
+                    self.say(f"scenario {failure.number} fails: {failure.monitor}")
+        failures = [
+            (each.number, each.monitor, [*map(astuple, each.breaches)], each.outcomes)
+            for each in self.found.values()
+        ]
+        counts = astuple(self.tally)
+        self.file.write({"counts": counts, "ended": sorted(self.ended), "failures": failures})
 
     def failed(self, task: Task, reason: str) -> None:
         what = (
@@ -198,6 +250,36 @@ class _Source:
             else f"batch from scenario {task.first}"
         )
         self.errors.append(f"{what}: {reason}")
+
+    def line(self, supervisor: Supervisor[Task, Result], pace: Pace) -> str:
+        """Return the status line: scenarios, rate, time left and failures."""
+        tally, now_s = self.tally, time.monotonic()
+        pace.see(now_s, tally.runs)
+        rate, workers = pace.rate(), len(supervisor.slots)
+        left_s = min((self.runs and pace.left_s(self.runs)) or inf, max(0, self.until_s - now_s))
+        return join(
+            f"{tally.runs:,}{f'/{self.runs:,}' if self.runs else ''} scenarios",
+            "" if rate is None else f"{rate:.1f}/s",
+            time_left(left_s if left_s < inf else None),
+            plural(workers, "worker") if workers != 1 else "",
+            f"{tally.failed or 'none'} failed",
+            "shrinking" if any(isinstance(t, Failure) for t, _ in supervisor.in_hand) else "",
+        )
+
+    def run(self, means: Work) -> bool:
+        """Run the campaign until it has ended or its budget is spent; return True after Ctrl-C."""
+        self.file.read(self.restore)
+        earlier = f", after {self.tally.runs:,} that have run before" if self.tally.runs else ""
+        self.say(f"running scenarios of seed {self.seed}{earlier}")
+        batches = sys.maxsize if self.runs is None else ceil(self.runs / BATCH)
+        slots = means.slots(batches, warm=get_ready if self.parts is None else warm_up)
+        self.until_s, pace = time.monotonic() + means.budget_s, Pace()
+        with graceful() as stop:
+            supervisor = Supervisor(source=self, slots=slots, work=work, time_limit_s=BATCH_TIME_S)
+            supervisor.stop = lambda: stop.requested
+            supervisor.look = lambda _: means.status(self.line(supervisor, pace))
+            supervisor.run()
+        return stop.requested
 
 
 def get_ready() -> None:
@@ -232,115 +314,70 @@ def work(task: Task) -> Result:
     return tally, failures
 
 
-def failure_of(scenario: Scenario, monitor: str | None = None) -> Failure:
-    """Run a scenario and return the failure of `monitor`, or of the first monitor that fails.
-
-    Raises ValueError if there is no such failure.
-    """
-    plain: dict[str, Any] = to_plain(scenario)
-    found = probe(plain)
-    if not found.breaches:
-        raise ValueError("no invariant breaks, so there is nothing to shrink")
-    if monitor is not None and monitor not in found.monitors:
-        raise ValueError(f"{monitor} holds; the monitors that fail are {', '.join(found.monitors)}")
-    return Failure(0, monitor or found.monitors[0], found.breaches, without_defaults(plain))
-
-
-def reduced(failure: Failure, tried: Callable[[], object] = int) -> Failure:
-    """Shrink a scenario while its monitor still fails. `tried` is called before each run."""
-    start, monitor = dict(failure.plain), failure.monitor
-    if monitor != "liveness" and len(start["expect"]) > 1:
-        start["expect"] = [c for c in start["expect"] if "liveness" not in c] or start["expect"]
-    healed = monitor in COME_ABOUT
-    broke_ns = next((each.time_ns for each in failure.breaches if each.monitor == monitor), 0)
-
-    def fails(plain: dict[str, Any]) -> bool:
-        tried()
-        return monitor in probe(plain).monitors
-
-    with rare_collections():
-        # First end the scenario just after the violation, which shortens all further runs.
-        short = start | {"duration": f"{broke_ns // 10**9 + 1} s"}
-        start = short if not healed and fails(short) else start
-        shrunk = shrink(start, fails, healed=healed)
-    return replace(failure, plain=shrunk.plain, lines=shrunk.lines, probes=shrunk.probes)
-
-
-def search(
-    seed: int,
+def fuzz(
+    protocol: ProtocolLike | None = None,
     *,
     runs: int | None = None,
+    budget: str | None = None,
     minutes: float | None = None,
+    seed: int = 1,
     first: int = 0,
-    workers: int | None = None,
     most_failures: int = MOST_FAILURES,
-    out: Path | None = None,
-    parts: Mapping[str, Any] | None = None,
-    warm: Callable[[], None] = get_ready,
-    progress: Callable[[FuzzProgress], None] | None = None,
-) -> Search:
-    """Run scenarios `first`, `first` + 1, ... of `seed` until a budget is spent.
+    workers: Workers = None,
+    out: str | os.PathLike[str] = "results/fuzz",
+    progress: SearchProgress = True,
+) -> Fuzzed:
+    """Run random scenarios until an invariant breaks, and shrink each failure to a few lines.
 
-    The budget is `runs` scenarios, `minutes` of wall-clock time, or both. For each monitor, the
-    first failure that is seen is shrunk, and saved in `out` as a file that `creto-sim run`
-    reproduces. No new scenario starts once `most_failures` monitors have failed. Ctrl-C ends the
-    campaign and returns the results so far.
+    The first failure of each monitor is shrunk and saved as a scenario that `sim.run` reproduces.
+    Ctrl-C ends the campaign with the result so far. The same request continues it.
 
-    `workers` is the number of processes: None for one per core, or 0 to run in this process. Each
-    worker calls `warm` before its first task. `parts` gives the protocol and the user-defined
-    classes of all scenarios; see `draw_around`.
+    Args:
+        protocol: A protocol as for `sim.explore`; by default the main one. A scenario also gives
+            its user-defined attacks, faults and monitors.
+        runs: The number of scenarios. Give this, a `budget`, or both.
+        budget: The wall-clock time after which no further scenario starts, such as "10 min".
+        minutes: That time in minutes, if there is no `budget`.
+        seed: The seed of the random scenarios.
+        first: The number of the first scenario.
+        most_failures: No further scenario starts once so many different monitors have failed.
+        workers: The number of processes, 0 for this one, or a `WorkerPool`. The default is one
+            process per core.
+        out: The folder for the failing scenarios, and for the folder of the campaign.
+        progress: False shows no progress. A function is called with one line for each finding.
 
-    Raises ValueError without a budget, ExecutorLost if no worker is left, and OSError if `out`
-    cannot be written.
+    Raises:
+        ValueError: An argument is wrong, or the protocol cannot be loaded.
     """
-    if runs is None and minutes is None:
-        raise ValueError("a search needs a budget: runs or minutes")
-    with ExitStack() as stack:
-        slots: list[WorkerSlot] = []
-        if workers == 0:
-            warm()
-            slots.append(HereSlot())
-        else:
-            slots += [ProcessSlot(warm) for _ in range(workers or cores())]
-        for slot in slots:
-            stack.callback(slot.close)
-        began = time.monotonic()
-        until_s = None if minutes is None else began + 60 * minutes
-        source = _Source(seed, first, runs, until_s, most_failures, parts)
-
-        def look(supervisor: Supervisor[Task, Result]) -> None:
-            if progress is not None:
-                shrinking = any(isinstance(task, Failure) for task, _ in supervisor.in_hand)
-                elapsed_s = time.monotonic() - began
-                progress(FuzzProgress(source.tally, runs, shrinking, elapsed_s, len(slots)))
-
-        limits = Limits(BATCH_TIME_S)
-        with graceful() as stop:
-            supervise(source, slots, work, limits=limits, stop=lambda: stop.requested, look=look)
-    shrunk = [source.small.get(monitor, found) for monitor, found in source.found.items()]
-    failures = sorted(shrunk, key=lambda failure: (failure.number, failure.monitor))
-    if out is not None:
-        files = [out / f"{each.monitor}_{seed}_{each.number}.yaml" for each in failures]
-        pairs = zip(failures, files, strict=True)
-        failures = [replace(each, path=save(each, file, seed)) for each, file in pairs]
-    return Search(
-        seed,
-        source.tally,
-        tuple(failures),
-        tuple(source.errors),
-        stop.requested,
-        time.monotonic() - began,
+    asked: dict[str, Any] = {"runs": runs, "seed": seed, "first": first}
+    asked["most_failures"] = most_failures
+    wrong: list[Problem] = [
+        (name, f"must be {least} or more")
+        for name, least in (("runs", 1), ("seed", 0), ("first", 0), ("most_failures", 1))
+        if asked[name] is not None and asked[name] < least
+    ]
+    if (budget := budget_of(budget, minutes)) is None and runs is None:
+        wrong.append(("runs", "or a budget is needed, such as 1000 runs or '5 min'"))
+    means, began_s = Work(workers, progress, budget, wrong), time.monotonic()
+    parts = None if protocol is None else parts_of(protocol)
+    scenarios = [] if protocol is None else [scenario_of(protocol)]
+    name = (
+        f"{short_name(parts['protocol']) if parts else 'creto'}-{digest_of(*scenarios, asked)[:8]}"
     )
-
-
-def save(failure: Failure, path: Path, seed: int | None = None) -> Path:
-    """Write a failure as a scenario file, and check that the file loads."""
-    plain = seen_from(path.parent, failure.plain)
-    plain.pop("name", None)
-    origin = "" if seed is None else f", scenario {failure.number} of seed {seed}"
-    plain["title"] = f"Found by fuzz: {failure.monitor}"
-    plain["question"] = f"Does {failure.monitor} hold?"
-    path.parent.mkdir(parents=True, exist_ok=True)
-    path.write_text(scenario_text(plain, [f"creto-sim fuzz{origin}"]), encoding="utf-8")
-    load_scenario(path)
-    return path
+    asked["minutes"], place = None if runs else means.budget_s / 60, Path(RESUMED.get() or out)
+    with means:
+        folder = means.begin("fuzz", place / name, *scenarios, **asked)
+        campaign = _Campaign(
+            seed, first, runs, most_failures, parts, ProgressFile(folder), means.say
+        )
+        is_interrupted, tally = campaign.run(means), campaign.tally
+        failures = []
+        for each in sorted(campaign.found.values(), key=lambda each: (each.number, each.monitor)):
+            file = place / Path(f"{each.monitor}_{seed}_{each.number}.yaml").name
+            failures.append(replace(each, path=save(each, file, seed)))
+        is_short = tally.runs < (runs or 1) and not campaign.has_enough
+        means.cpu_s, errors = tally.cpu_ns / 1e9, tuple(campaign.errors)
+        shortfall = means.shortfall() if is_short and means.is_late else ""
+        ending = is_interrupted, time.monotonic() - began_s, folder, shortfall
+        found = Fuzzed(seed, tally, tuple(failures), errors, *ending)
+        return means.finish(found, is_complete=not (is_short or is_interrupted or errors))

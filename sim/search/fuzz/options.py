@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from sim.search.die import Die, Settings, milliseconds, time_text
+from sim.search.probe import ALL_REJOIN
 from sim.world.chance import Chance
 
 OPTIONS = {
@@ -24,8 +25,6 @@ OUTAGE_MS = 6_000
 """The time by which the first phase is longer if it has a long outage."""
 _RETURN_MS = 3_000
 """The last part of the first phase, in which the validator returns."""
-ALL_REJOIN = {"metric": "validators_not_rejoined", "at_most": 0}
-"""The expectation that every validator which needed a snapshot votes again by the end."""
 _LIARS: list[Settings] = [
     {"kind": "false_snapshot", "lie": ["chunks", "offers", "silence"]},
     {"kind": "any_message", "every": ["20 ms", "100 ms"]},

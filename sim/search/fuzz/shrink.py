@@ -1,26 +1,44 @@
 """Shrink a failing scenario by delta debugging, while the same monitor still fails.
 
 The reduction works on plain YAML values, so it can remove anything that a scenario can state:
-sections, list items, keys and validators. It then rounds times and counts. The caller supplies the
-test that runs a scenario. Source: Zeller, Hildebrandt, "Simplifying and isolating failure-inducing
-input", IEEE TSE 28 (2002).
+sections, list items, keys and validators. It then rounds times and counts. Source: Zeller,
+Hildebrandt, "Simplifying and isolating failure-inducing input", IEEE TSE 28 (2002).
 """
 
 from __future__ import annotations
 
 import copy
+import os
+import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 from functools import reduce
 from operator import getitem
-from typing import Any, TypeAlias, cast
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, TypeAlias, cast
 
-from sim.scenario.model import validate
+import polars as pl
+
+from sim.analysis.card import Card
+from sim.analysis.formatting import join, plural
+from sim.engine.run import rare_collections
+from sim.plots.simple import bars
+from sim.scenario.loading.load import load_scenario
+from sim.scenario.loading.own import seen_from
+from sim.scenario.model import Scenario, validate
+from sim.search.answer import INCONCLUSIVE, MET, Answer
 from sim.search.die import time_text
+from sim.search.errors import Unworkable
 from sim.search.fuzz.generate import heals_in_time
+from sim.search.probe import REJOIN, BrokenInvariant, probe
 from sim.search.text import scenario_text
+from sim.search.work import SearchProgress, Work
+from sim.settings.fields import to_plain
 from sim.settings.quantities import DURATION, QuantityError
+
+if TYPE_CHECKING:
+    from matplotlib.figure import Figure
 
 Plain: TypeAlias = dict[str, Any]
 Place: TypeAlias = tuple[str | int, ...]
@@ -45,54 +63,203 @@ TIMES = ("at", "until", "start", "end", "duration", "turn", "flap", "after")
 COUNTS = ("seed", "epoch_blocks", "late_vote_leaders", "until_height")
 MOST_PROBES = 600
 """The largest number of runs for shrinking one scenario."""
+COME_ABOUT = ("accountability", "liveness", REJOIN)
+"""The monitors that require something to happen eventually, which needs a healed network."""
 
 
 @dataclass(frozen=True, slots=True)
-class Shrunk:
-    """The smallest scenario that was found, and the number of runs that this took."""
+class Failure:
+    """A scenario that broke an invariant; `monitor` is the first monitor that failed.
 
-    plain: Plain
-    probes: int
+    A failure is also a worker's task, namely to shrink `plain`. After that, `outcomes` says for
+    each run that this took whether it failed.
+    """
+
+    number: int
+    monitor: str
+    breaches: tuple[BrokenInvariant, ...]
+    plain: Mapping[str, Any] = field(compare=False)
+    outcomes: tuple[bool, ...] = ()
+    path: Path | None = None
 
     @property
     def lines(self) -> int:
         """The number of lines of YAML, without comments."""
         return len(scenario_text(self.plain).splitlines())
 
+    @property
+    def probes(self) -> int:
+        """The number of runs that shrinking has taken."""
+        return len(self.outcomes)
+
+    @property
+    def text(self) -> str:
+        """The proof of the monitor's violation in the original scenario."""
+        return next(each.text for each in self.breaches if each.monitor == self.monitor)
+
+    def summary(self) -> str:
+        """Return lines with the monitors that failed, the proof, and the size after shrinking."""
+        others = ", ".join(each.monitor for each in self.breaches if each.monitor != self.monitor)
+        size = f"shrunk to {plural(self.lines, 'line')} in {plural(self.probes, 'run')}"
+        monitors = f"{self.monitor} (also {others})" if others else self.monitor
+        return join(monitors, self.text, size if self.probes else "", by="\n")
+
+
+@dataclass(frozen=True, slots=True, repr=False)
+class Shrunk(Answer):
+    """A failing scenario before and after shrinking. `smallest.path` is its file, if it has one."""
+
+    original: Failure
+    smallest: Failure
+    cpu_s: float
+    is_complete: bool
+    """False if the budget ended first, so that the scenario may shrink further."""
+    kind, path = "shrink", None
+
+    @property
+    def exit_code(self) -> int:
+        """0, or 3 if the budget ended first."""
+        return MET if self.is_complete else INCONCLUSIVE
+
+    def values(self) -> dict[str, Any]:
+        """Return the monitor, the numbers of lines and runs, and the smallest scenario as YAML."""
+        small = self.smallest
+        sizes = {"lines_before": self.original.lines, "lines": small.lines, "runs": small.probes}
+        return {"monitor": small.monitor, **sizes, "scenario": scenario_text(small.plain)}
+
+    def frames(self) -> dict[str, pl.DataFrame]:
+        """Return the `values` in one row."""
+        return {"shrunk": pl.DataFrame([self.values()])}
+
+    def plot(self) -> Figure:
+        """Draw the number of lines before and after."""
+        sizes = {"original": self.original.lines, "smallest": self.smallest.lines}
+        return bars(self.card().title, "lines of YAML", sizes)
+
+    def card(self) -> Card:
+        """Return the size of the smallest scenario, and its file or else its text."""
+        small = self.smallest
+        late = f"The time ran out after {self.cpu_s:,.1f} s of CPU time. Shrink the result again."
+        return Card(
+            title=f"{small.monitor}: {plural(small.lines, 'line')}, found in {small.probes} runs",
+            warnings=[] if self.is_complete else [("unfinished", late)],
+            footer=str(small.path or scenario_text(small.plain)),
+        )
+
 
 def shrink(
+    scenario: Scenario | str | os.PathLike[str],
+    out: str | os.PathLike[str] | None = None,
+    *,
+    monitor: str | None = None,
+    budget: str | None = None,
+    progress: SearchProgress = True,
+) -> Shrunk:
+    """Minimise a scenario that breaks an invariant, by delta debugging, in this process.
+
+    Args:
+        scenario: A scenario, the path of a file, or a shipped name.
+        out: The file to which the smallest scenario is written.
+        monitor: The monitor that must keep failing. The default is the first that fails.
+        budget: The wall-clock time after which the smallest scenario so far is the result.
+        progress: False shows no progress. A function is called with one line when shrinking begins.
+
+    Raises:
+        ValueError: No invariant breaks, or `monitor` holds.
+    """
+    loaded = scenario if isinstance(scenario, Scenario) else load_scenario(scenario)
+    with Work(0, progress, budget) as work:
+        began_s, failure = time.process_time(), failure_of(loaded, monitor)
+        work.say(f"{failure.monitor} fails in a scenario of {plural(failure.lines, 'line')}")
+
+        def is_late(runs: int) -> bool:
+            work.status(f"shrinking: {runs} of at most {MOST_PROBES} runs")
+            return work.is_late
+
+        small = reduced(failure, is_late)
+        is_complete, cpu_s = not work.is_late, time.process_time() - began_s
+    return Shrunk(
+        failure, replace(small, path=save(small, Path(out)) if out else None), cpu_s, is_complete
+    )
+
+
+def failure_of(scenario: Scenario, monitor: str | None = None) -> Failure:
+    """Run a scenario and return the failure of `monitor`, or of the first monitor that fails.
+
+    Raises Unworkable if there is no such failure.
+    """
+    plain: dict[str, Any] = to_plain(scenario)
+    found = probe(plain)
+    if not found.breaches:
+        raise Unworkable(f"{scenario.name}: no invariant breaks, so there is nothing to shrink")
+    if monitor is not None and monitor not in found.monitors:
+        raise Unworkable(f"{monitor} holds; the monitors that fail are {', '.join(found.monitors)}")
+    return Failure(0, monitor or found.monitors[0], found.breaches, without_defaults(plain))
+
+
+def reduced(failure: Failure, stop: Callable[[int], bool] = lambda runs: False) -> Failure:
+    """Shrink a scenario while its monitor still fails, or until `stop` returns True.
+
+    The order of the runs is fixed, so those whose `outcomes` the failure has are not repeated.
+    """
+    start, monitor = dict(failure.plain), failure.monitor
+    if monitor != "liveness" and len(start["expect"]) > 1:
+        start["expect"] = [c for c in start["expect"] if "liveness" not in c] or start["expect"]
+    healed, known, outcomes = monitor in COME_ABOUT, list(failure.outcomes), list[bool]()
+    broke_ns = next((each.time_ns for each in failure.breaches if each.monitor == monitor), 0)
+
+    def fails(plain: dict[str, Any]) -> bool:
+        outcomes.append(known.pop(0) if known else monitor in probe(plain).monitors)
+        return outcomes[-1]
+
+    with rare_collections():
+        # First end the scenario just after the violation, which shortens all further runs.
+        short = start | {"duration": f"{broke_ns // 10**9 + 1} s"}
+        start = short if not healed and fails(short) else start
+        plain = minimise(start, fails, healed=healed, stop=lambda: stop(len(outcomes)))
+    return replace(failure, plain=plain, outcomes=tuple(outcomes))
+
+
+def save(failure: Failure, path: Path, seed: int | None = None) -> Path:
+    """Write a failure as a scenario file, and check that the file loads."""
+    plain = seen_from(path.parent, failure.plain)
+    plain.pop("name", None)
+    origin = "" if seed is None else f", scenario {failure.number} of seed {seed}"
+    plain["title"] = f"Found by fuzz: {failure.monitor}"
+    plain["question"] = f"Does {failure.monitor} hold?"
+    path.parent.mkdir(parents=True, exist_ok=True)
+    path.write_text(scenario_text(plain, [f"creto-sim fuzz{origin}"]), encoding="utf-8")
+    load_scenario(path)
+    return path
+
+
+def minimise(
     plain: Mapping[str, Any],
     fails: Callable[[Plain], bool],
     *,
     healed: bool = False,
-    most: int = MOST_PROBES,
-) -> Shrunk:
+    stop: Callable[[], bool] = lambda: False,
+) -> Plain:
     """Return a scenario that still `fails`, and that no single reduction leaves failing.
 
     Set `healed` if the failure is a missing commit or conviction: only scenarios that heal in time
-    for it are then tried. `plain` itself is assumed to fail. The search is deterministic, and stops
-    after `most` runs.
+    for it are then tried. `plain` itself is assumed to fail. The search is deterministic, and ends
+    early after `MOST_PROBES` runs, or when `stop` returns True.
     """
     best = copy.deepcopy(dict(plain))
-    probes, tried = 0, {scenario_text(best)}
-    improved = True
-    while improved and probes < most:
-        improved = False
-        for candidate in candidates(best):
-            text = scenario_text(candidate)
-            if text in tried or _size(candidate) >= _size(best):
-                continue
-            tried.add(text)
-            # A reduction may have removed a required key, which `heals_in_time` would read.
-            if healed and not (validate(candidate)[0] and heals_in_time(candidate)):
-                continue
-            probes += 1
-            if fails(candidate):
-                best, improved = candidate, True
-                break
-            if probes >= most:
-                break
-    return Shrunk(best, probes)
+    probes, tried, waiting = 0, {scenario_text(best)}, candidates(best)
+    while probes < MOST_PROBES and not stop() and (candidate := next(waiting, None)):
+        text = scenario_text(candidate)
+        if text in tried or _size(candidate) >= _size(best):
+            continue
+        tried.add(text)
+        # A reduction may have removed a required key, which `heals_in_time` would read.
+        if healed and not (validate(candidate)[0] and heals_in_time(candidate)):
+            continue
+        probes += 1
+        if fails(candidate):
+            best, waiting = candidate, candidates(candidate)
+    return best
 
 
 def without_defaults(plain: Plain) -> Plain:

@@ -53,7 +53,7 @@ class Support:
     holders: list[int] = field(default_factory=list)
 
 
-class Sight:
+class History:
     """The signed messages, blocks and certificates of a schedule so far."""
 
     def __init__(self, nodes: Mapping[int, WatchedNode]) -> None:

@@ -12,20 +12,20 @@ from typing import Any, TypeAlias
 from sim.engine.validators.lockstep import Deed, Letter
 from sim.engine.validators.script import Director
 from sim.protocol.rules import AuthorError
+from sim.search.explore.history import History
+from sim.search.explore.ongoing_attack import OngoingAttack
 from sim.search.explore.schedule import (
     BYZANTINE,
     CUTS,
     LIFT,
+    ONGOING,
     RULE,
-    SIEGE,
     STABLE,
+    Schedule,
     Step,
-    Story,
     longer,
     lost_links,
 )
-from sim.search.explore.siege import Siege
-from sim.search.explore.sight import Sight
 from sim.search.explore.watched import CONFLICT, Chain, WatchedNode
 
 NO_GOAL = 1 << 30
@@ -34,7 +34,7 @@ Witness: TypeAlias = Callable[[int, WatchedNode, list[Letter]], None]
 """An observer. It gets a round, a validator after that round, and the messages that it sent."""
 
 
-class Course:
+class Execution:
     """A network of `size` validators under a schedule, before round `number`.
 
     `healed` is the first round without faults, unless a step of the kind `STABLE` comes earlier.
@@ -42,10 +42,15 @@ class Course:
     """
 
     def __init__(
-        self, size: int, nodes: dict[int, WatchedNode], story: Story, healed: int, number: int = 1
+        self,
+        size: int,
+        nodes: dict[int, WatchedNode],
+        schedule: Schedule,
+        healed: int,
+        number: int = 1,
     ) -> None:
         self.size, self.nodes, self.healed, self.number = size, nodes, healed, number
-        self.story = list(story)
+        self.schedule = list(schedule)
         self.post: dict[int, list[Letter]] = {}
         self.chain: Chain = ()
         self.blocks_due = 2
@@ -57,12 +62,12 @@ class Course:
         self.witness: Witness | None = None
         self.adversary: Callable[[], Iterable[Step]] | None = None
         """Returns further steps, once the validators have acted, before their messages leave."""
-        self.sight = Sight(nodes) if any(step.kind == SIEGE for step in story) else None
-        self.siege: Siege | None = None
-        self.siege_steps: list[Step] = []
-        """The script rules that the siege has used."""
+        self.history = History(nodes) if any(step.kind == ONGOING for step in schedule) else None
+        self.ongoing: OngoingAttack | None = None
+        self.ongoing_steps: list[Step] = []
+        """The script rules that the ongoing attack has used."""
         self.error = ""
-        """The error in the protocol's own code that has ended the course, if any."""
+        """The error in the protocol's own code that has ended the execution, if any."""
         self.work = 0
         """The number of rounds that single validators have played."""
         self._lost = frozenset[tuple[int, int]]()
@@ -73,7 +78,7 @@ class Course:
         self._directors: list[Director] = []
         self._wake = [NO_GOAL] * size
         """For each validator, the next round in which the script sends something for it."""
-        for step in story:
+        for step in schedule:
             if step.round >= number or step.kind in CUTS:
                 self._due.setdefault(max(number, step.round), []).append(step)
 
@@ -97,8 +102,8 @@ class Course:
                     return ""
         self.work += len(effects)
         broke = self._check(effects)
-        if self.sight is not None:
-            self.sight.see(number, effects)
+        if self.history is not None:
+            self.history.see(number, effects)
             if not broke:
                 self._let_attack()
         self._send(effects)
@@ -106,18 +111,18 @@ class Course:
         return broke
 
     def abandon(self) -> None:
-        """End the course after this round, without a verdict on its liveness."""
+        """End the execution after this round, without a verdict on its liveness."""
         self.goal = 0
 
     def _let_attack(self) -> None:
         for step in self.adversary() if self.adversary is not None else ():
-            self.story.append(step)
+            self.schedule.append(step)
             if step.round > self.number:
                 self._due.setdefault(step.round, []).append(step)
             else:
                 self._inject(step)
-        for step in self.siege.steps() if self.siege is not None else ():
-            self.siege_steps.append(step)
+        for step in self.ongoing.steps() if self.ongoing is not None else ():
+            self.ongoing_steps.append(step)
             self._begin_rule(step.detail)
 
     def _heal(self) -> None:
@@ -130,7 +135,7 @@ class Course:
 
     def _inject(self, step: Step) -> None:
         _, kind, struck, detail = step
-        if kind in ("down", "oldest_first", SIEGE):
+        if kind in ("down", "oldest_first", ONGOING):
             self._inject_lasting(step)
         elif self.number >= self.healed:
             return
@@ -155,8 +160,8 @@ class Course:
         """Inject a fault that the healing of the network does not end."""
         if step.kind == "down":
             self.nodes.pop(step.nodes[0], None)
-        elif step.kind == SIEGE and self.sight is not None:
-            self.siege = Siege(self.sight, step.nodes[0], step.detail)
+        elif step.kind == ONGOING and self.history is not None:
+            self.ongoing = OngoingAttack(self.history, step.nodes[0], step.detail)
         else:
             self._deeds |= {me: [*self._deeds.get(me, ()), (step.kind, None)] for me in self.nodes}
 

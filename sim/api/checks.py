@@ -1,0 +1,380 @@
+"""Examine stored runs: verify their digests, replay a time window, or list their timeline."""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import polars as pl
+
+from sim.analysis.card import Card, TextTable
+from sim.analysis.formatting import amount, join, plural
+from sim.analysis.message_trace import GLYPHS, Scene, Stretch, cluster_lines, scene
+from sim.api.results import ResultLike, open_run
+from sim.engine.run import Progress
+from sim.plots.simple import bars, note
+from sim.plots.style import save_figure
+from sim.record.folder.runs import Run
+from sim.record.folder.store import write_frame
+from sim.record.folder.stored_scenario import check_simulated
+from sim.record.machine import changed_versions
+from sim.search.answer import FAILED, INCONCLUSIVE, MET, Answer
+from sim.search.errors import Problem, Unworkable
+from sim.search.work import SearchProgress, Work
+from sim.settings.quantities import DURATION, QuantityError
+from sim.study import replay as replaying
+from sim.study import verify as verifying
+
+if TYPE_CHECKING:
+    from matplotlib.figure import Figure
+
+EVENTS = 60
+"""The number of events that the card of a replay shows. The rest are only counted."""
+_GLYPHS_BESIDE = 40
+"""With more validators than this, their state symbols get lines of their own."""
+_TIMES = {"attack": "attack_s", "alert": "alerted_s", "proof": "detected_s", "level": "level_s"}
+_TIMES |= {"punished": "punished_s", "out": "excluded_s"}
+_TIMES |= {"worst gap": "longest_gap_s", "recovered": "recovered_s"}
+_LEGEND = (
+    "seconds after the attack began (attack: after the start of the run); -: it never happened",
+    "alert: first rule that fired; proof: first accusation; out: offenders lost their votes",
+    "recovered: end of the last stall, 0 without one",
+)
+_RANGE = r"\s*(\d+)(?:\s*-\s*(\d+))?\s*"
+
+
+@dataclass(frozen=True, repr=False)
+class Verified(Answer):
+    """Whether a run's files match its manifest, and a second run gave the same tables."""
+
+    run: Run
+    found: verifying.Verification
+    kind, path = "verify", None
+
+    @property
+    def exit_code(self) -> int:
+        """0 if all tables are equal, 1 if not, and 3 if other versions may explain that."""
+        if self.found.different and self.found.other_versions:
+            return INCONCLUSIVE
+        return FAILED if self.found.damaged or self.found.different else MET
+
+    def values(self) -> dict[str, Any]:
+        """Return the run's digest, the differences, and the versions that have changed."""
+        lists = {name: [*map(str, getattr(self.found, name))] for name in ("damaged", "different")}
+        return {"digest": self.run.digest, **lists, "other_versions": self.found.other_versions}
+
+    def frames(self) -> dict[str, pl.DataFrame]:
+        """Return the `tables`. `equal` is null if the files are damaged, and nothing was run."""
+        other = {(each.point, each.replicate, each.table) for each in self.found.different}
+        rows = [
+            (*key, digest.rows, None if self.found.damaged else key not in other)
+            for key, digest in self.run.digests().items()
+        ]
+        columns = {"point": int, "replicate": int, "table": str, "rows": int, "equal": bool}
+        return {"tables": pl.DataFrame(rows, columns, orient="row")}
+
+    def plot(self) -> Figure:
+        """Draw the number of rows in each table."""
+        rows = self.frame().group_by("table", maintain_order=True).agg(pl.sum("rows")).rows()
+        return bars(self.card().title, "rows", dict(rows))
+
+    def card(self) -> Card:
+        """Return the verdict, and a line for each difference."""
+        found, rows = self.found, self.frame()["rows"]
+        files = f"{len(rows)} tables, {rows.sum():,} rows: the files match the manifest"
+        lines = [
+            f"made with other versions: {name} {then[:16]}, here {now[:16]}"
+            for name, (then, now) in found.other_versions.items()
+        ]
+        lines += [f"file and manifest differ: {each}" for each in found.damaged] or [files]
+        lines += [f"runs differ: {each}" for each in found.different]
+        if self.exit_code == INCONCLUSIVE:
+            lines += [
+                "only equal versions are sure to give equal digests: see sim/docs/upgrading.md"
+            ]
+        elif self.exit_code == MET:
+            lines += [f"repeated in a fresh process: every digest equal, {self.run.digest}"]
+        verdict = {MET: "met", FAILED: "violated"}.get(self.exit_code, "inconclusive")
+        return Card(title=f"verify {self.run.path}", verdict=verdict, footer="\n".join(lines))
+
+
+def verify(result: ResultLike, *, confirm: Callable[[], None] = lambda: None) -> Verified:
+    """Check a complete run's files, repeat it in a fresh process, and compare every digest.
+
+    This executes the user-defined classes that the run has stored.
+
+    Args:
+        result: The result of a run or a study, or its folder.
+        confirm: Called after the files are checked and before any code is executed, which it can
+            prevent with an exception.
+
+    Raises:
+        RunError: If the run is incomplete or a replay, or a file that it used has changed.
+    """
+    run = open_run(result)
+    return Verified(run, verifying.verify(run, lambda _: confirm()))
+
+
+@dataclass(frozen=True, repr=False)
+class Replayed(Answer):
+    """A time window of a run, repeated in more detail. `path` is the folder of the new run."""
+
+    run: Run
+    path: Path
+    stretch: Stretch
+    comparison: replaying.ReplayComparison
+    scene: Scene | None
+    """The events and messages of the window, or None if only blocks were recorded."""
+    validators: tuple[int, ...]
+    """The validators that are shown, or none for all."""
+    rows: int
+    """The number of messages that the card shows."""
+    pictures: list[str] = field(default_factory=list)
+    """A line for each file of the diagram, or one that says why there is none."""
+    kind = "replay"
+
+    @property
+    def exit_code(self) -> int:
+        """1 if the tables that both runs have differ in the window, and else 0."""
+        return FAILED if self.comparison.different else MET
+
+    def values(self) -> dict[str, Any]:
+        """Return the window, and the number of rows compared and the tables that differ."""
+        same = self.comparison
+        return self.stretch._asdict() | {"rows": same.rows, "different": same.different}
+
+    def frames(self) -> dict[str, pl.DataFrame]:
+        """Return the `messages` of the chosen validators, or else the recorded `blocks`."""
+        if self.scene is None:
+            return {"blocks": open_run(self.path).frame("blocks")}
+        nodes = list(self.validators or range(self.scene.validators))
+        ends = pl.col("source").is_in(nodes) | pl.col("destination").is_in(nodes)
+        return {"messages": self.scene.messages.filter(ends)}
+
+    def plot(self) -> Figure:
+        """Draw the window as a space-time diagram."""
+        from sim.plots.spacetime import draw
+
+        if self.scene is None:
+            return note("A space-time diagram needs the detail `messages`.")
+        return draw(self.scene, int(self.run.manifest["seed"]), self.validators or None)
+
+    def card(self) -> Card:
+        """Return the events, the first messages, and whether the replay matches the run."""
+        stretch, same = self.stretch, self.comparison
+        start, end = (amount(time_ns, "ns", 7) for time_ns in (stretch.from_ns, stretch.to_ns))
+        place = f", point {stretch.point}, replicate {stretch.replicate}"
+        place = place if len(self.run.settings) > 1 else ""
+        ending = [f"exact: {same.rows:,} rows of {same.tables} tables in the window match the run"]
+        if same.different:
+            ending = [f"runs differ: {line}" for line in same.different]
+            changed = changed_versions(self.run.manifest["versions"])
+            ending += [f"made with another version of {name}" for name in changed]
+        elif same.left_out:
+            ending.insert(
+                0, f"not compared, because their rows have no time: {', '.join(same.left_out)}"
+            )
+        return Card(
+            title=f"replay of {start} to {end} of {self.run.path}{place}",
+            lines=[("", line) for line in self._events(self.scene)] if self.scene else (),
+            table=self._messages() if self.scene else None,
+            footer="\n".join([*self.pictures, *ending]),
+        )
+
+    def _events(self, shown: Scene) -> Iterator[str]:
+        """Yield one line per event, with a state symbol for each validator."""
+        nodes = self.validators or tuple(range(shown.validators))
+        lines = cluster_lines(shown, nodes)
+        legend = "  ".join(f"{glyph} {state.replace('_', ' ')}" for state, glyph in GLYPHS.items())
+        is_range = len(nodes) > 1 and nodes == tuple(range(nodes[0], nodes[-1] + 1))
+        names = f"{nodes[0]} to {nodes[-1]}" if is_range else ", ".join(map(str, nodes))
+        yield f"validators {names}: {legend}"
+        for line in lines[:EVENTS]:
+            head = f"{line.time_ns / 1e9:11.6f} e{line.place[0]:<2} v{line.place[1]:<4}"
+            is_beside = len(nodes) <= _GLYPHS_BESIDE
+            yield (
+                f"{head} {line.glyphs}  {line.text}"
+                if is_beside
+                else f"{head} {line.text}\n{line.glyphs}"
+            )
+        if len(lines) > EVENTS:
+            yield f"{plural(len(lines) - EVENTS, 'more event')}: shorten the window to see all"
+
+    def _messages(self) -> TextTable:
+        messages = self.frame()
+        rows = [
+            [
+                row["kind"].replace("_", " "),
+                f"{row['outcome']} {row['reason']}".strip().replace("_", " "),
+                f"{row['sent_ns'] / 1e9:.6f}",
+                *(
+                    str(row[name]) if row[name] >= 0 else ""
+                    for name in ("source", "destination", "view")
+                ),
+                f"{row['size_bytes']:,}",
+                f"{(row['ended_ns'] - row['sent_ns']) / 1e6:.3f}",
+            ]
+            for row in messages.head(self.rows).iter_rows(named=True)
+        ]
+        counts = messages.group_by("outcome").len().sort("outcome").rows()
+        words = ", ".join(f"{count:,} {outcome.replace('_', ' ')}" for outcome, count in counts)
+        more = f", {len(rows):,} shown" if len(rows) < messages.height else ""
+        total = f"{plural(messages.height, 'message')} in the window: {words or 'none'}{more}"
+        heads = ("kind", "outcome", "sent (s)", "from", "to", "view", "bytes", "delay (ms)")
+        return TextTable(heads, rows, 2, [total])
+
+
+def replay(
+    result: ResultLike,
+    start: str | None = None,
+    end: str | None = None,
+    *,
+    detail: str = "messages",
+    point: int | None = None,
+    replicate: int | None = None,
+    validators: str | Sequence[int] | None = None,
+    rows: int = 30,
+    png: bool = False,
+    out: str | os.PathLike[str] | None = None,
+    progress: SearchProgress = True,
+    confirm: Callable[[], None] = lambda: None,
+    command: Sequence[str] = (),
+) -> Replayed:
+    """Repeat a time window of a run exactly, record its messages, and compare it with the run.
+
+    This simulates from the start, and executes the user-defined classes that the run has stored.
+
+    Args:
+        result: The result of a run or a study, or its folder.
+        start: The start of the window, such as "12.5 s". By default, the window is that of the
+            first violation.
+        end: The end of the window, inclusive.
+        detail: What to record: "blocks" or "messages".
+        point: The point of a sweep.
+        replicate: The replicate of that point.
+        validators: The validators to show, as numbers or as a text such as "0,3,10-14".
+        rows: The number of messages that the card shows.
+        png: Whether to save the space-time diagram as PNG too, besides SVG.
+        out: The folder for the new run. The default is beside the original.
+        progress: False shows no progress.
+        confirm: Called before any code is executed, which it can prevent with an exception.
+        command: The command line to note in the new run's manifest.
+
+    Raises:
+        ValueError: If an argument is wrong, or no window is given and no violation recorded.
+        RunError: If the run has no such window.
+    """
+    named = validators if isinstance(validators, str | None) else ",".join(map(str, validators))
+    work, run = Work(0, progress, problems=_problems(start, end, detail, named)), open_run(result)
+    check_simulated(run)
+    if start is not None and end is not None:
+        stretch = Stretch(point or 0, replicate or 0, DURATION.parse(start), DURATION.parse(end))
+    elif (first := replaying.first_violation(run, point=point, replicate=replicate)) is None:
+        raise Unworkable("no violation is recorded, so give the start and the end of a window")
+    else:
+        stretch = first
+    confirm()
+
+    def show(now: Progress) -> None:
+        work.status(f"simulating {now.simulated_ns / 1e9:.1f} of {now.duration_ns / 1e9:g} s")
+
+    with work:
+        options: dict[str, Any] = {"detail": detail, "out": out, "command": command}
+        outcome = replaying.replay(run, stretch, progress=show, **options)
+    if outcome.state != "complete":
+        raise KeyboardInterrupt
+    second = open_run(outcome.path)
+    shown = scene(second, stretch) if detail == "messages" else None
+    nodes = _chosen(named, shown.validators) if shown and named else ()
+    same = replaying.compare_replay(run, second)
+    found = Replayed(run, outcome.path, stretch, same, shown, nodes, rows)
+    try:
+        files = save_figure(found.plot(), found.path, "spacetime", png=png) if shown else []
+        found.pictures.extend(f"wrote {file}" for file in files)
+    except (ModuleNotFoundError, ValueError) as error:
+        found.pictures.append(f"no picture: {error}")
+    return found
+
+
+def _problems(
+    start: str | None, end: str | None, detail: str, named: str | None
+) -> Iterator[Problem]:
+    if detail not in ("blocks", "messages"):
+        yield "detail", f"{detail}: expected blocks or messages"
+    if (start is None) != (end is None):
+        yield "give both the start and the end of the window, or neither"
+    for name, text in (("start", start), ("end", end)):
+        try:
+            DURATION.parse("0 s" if text is None else text)
+        except QuantityError as error:
+            yield f"the {name} of the window, {text}: {error}"
+    if named is not None and not re.fullmatch(f"{_RANGE}(,{_RANGE})*", named):
+        yield "validators", f"{named}: expected numbers and ranges, such as 0,3,10-14"
+
+
+def _chosen(named: str, count: int) -> tuple[int, ...]:
+    """Return the validators that a text such as `0,3,10-14` names, in that order."""
+    ranges = [range(int(low), int(high or low) + 1) for low, high in re.findall(_RANGE, named)]
+    if not all(each and each[-1] < count for each in ranges):
+        raise Unworkable(("validators", f"{named}: the validators are 0 to {count - 1}"))
+    return tuple(dict.fromkeys(number for each in ranges for number in each))
+
+
+@dataclass(frozen=True, repr=False)
+class Timeline(Answer):
+    """The frame of `sim.timeline`, as the command shows it.
+
+    `missed` are the scenarios that did not meet their expectations. With `has_alerts`, the card
+    names the first alerts.
+    """
+
+    data: pl.DataFrame
+    missed: Sequence[str]
+    has_alerts: bool
+    kind, path = "timeline", None
+
+    @property
+    def exit_code(self) -> int:
+        """1 if a scenario did not meet its expectations, and else 0."""
+        return FAILED if self.missed else MET
+
+    def frames(self) -> dict[str, pl.DataFrame]:
+        """Return the `timeline`, with times in seconds."""
+        return {"timeline": self.data}
+
+    def plot(self) -> Figure:
+        """Draw the longest time without a commit in each run."""
+        gaps = {self._name(row): row["longest_gap_s"] for row in self.data.iter_rows(named=True)}
+        return bars("Longest time without a commit", "seconds", gaps, "{:.2f}")
+
+    def save(self, file: Path) -> Path:
+        """Write the frame as Parquet, with times in nanoseconds as in all stored tables."""
+        names = {name: f"{name[:-2]}_ns" for name in self.data.columns if name.endswith("_s")}
+        file.parent.mkdir(parents=True, exist_ok=True)
+        times = (pl.col(*names) * 1e9).round().cast(pl.Int64)
+        write_frame(file, self.data.with_columns(times).rename(names))
+        return file
+
+    def card(self) -> Card:
+        """Return one row for each attacked run."""
+        labels, rows = ["scenario", "first alerts"][: 2 if self.has_alerts else 1], []
+        for row in self.data.iter_rows(named=True):
+            times = ("-" if row[each] is None else f"{row[each]:.2f}" for each in _TIMES.values())
+            rows.append([*[self._name(row), row["alert"].replace("_", " ")][: len(labels)], *times])
+        table = TextTable([*labels, *_TIMES], rows, len(labels), _LEGEND)
+        footer = "\n".join(f"expectations not met: {name}" for name in self.missed)
+        return Card(
+            title=f"timeline of {plural(len(rows), 'attacked run')}", table=table, footer=footer
+        )
+
+    def _name(self, row: dict[str, Any]) -> str:
+        is_swept = self.data.filter(scenario=row["scenario"])["point"].n_unique() > 1
+        place = (
+            str(row["point"]) if is_swept else "",
+            f"r{row['replicate']}" if row["replicate"] else "",
+        )
+        return join(row["scenario"].replace("_", " "), *place, by=" ")

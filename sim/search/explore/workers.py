@@ -1,0 +1,270 @@
+"""The work of one processor core in a search: a worker, which takes turns among the strategies.
+
+Turns are counted in simulated work and not in time, so a worker plays the same schedules in the
+same order whenever it has the same seed and number.
+"""
+
+from __future__ import annotations
+
+import json
+import time
+from collections import Counter
+from collections.abc import Callable, Mapping
+from dataclasses import asdict, dataclass, field
+from functools import lru_cache
+from random import Random
+from secrets import token_hex
+from typing import Any, NamedTuple
+
+from sim.engine.run import rare_collections
+from sim.protocol.rules import AuthorError
+from sim.scenario.sections.script import Numbers, ScriptRule
+from sim.search.die import Die
+from sim.search.explore.coverage import RuleCoverage, RuleSite
+from sim.search.explore.execution import Execution
+from sim.search.explore.guided import TimedSearch
+from sim.search.explore.judging import breach, is_real
+from sim.search.explore.network import SmallNetwork
+from sim.search.explore.ongoing_attack import Behaviour
+from sim.search.explore.schedule import ONGOING, Schedule, Step, fault_count
+from sim.search.explore.search import Exploration, Explorer, can_copy, random_schedule
+from sim.search.explore.watched import LIVELOCK
+from sim.world.chance import Chance
+
+EXHAUSTIVE, RANDOM, TIMED, GUIDED = STRATEGIES = ("exhaustive", "random", "timed", "guided")
+EXHAUSTIVE_VIEWS = 3
+RANDOM_VIEWS, RANDOM_FAULTS = 6, 10
+_SHARES = {RANDOM: 0.1, TIMED: 0.35, GUIDED: 0.55}
+"""How the work that the exhaustive search leaves is divided."""
+_MAIN_SIZE_SHARE = 7
+"""The smallest network, and the smallest without a spare validator, get this many times the work
+of each other one."""
+REPORT_EVERY_S = 0.5
+"""The time between two reports of a worker."""
+_COUNTERS = ("schedules", "faults", "rotation_livelocks")
+_GROWTH = 25
+"""About how much longer the exhaustive search takes with one more fault."""
+
+
+@dataclass(frozen=True)
+class ExploreRequest:
+    """What to search. `protocol` has the YAML values of a scenario's section of that name.
+
+    `faults` and `views` replace the limits of the exhaustive and of the random strategy.
+    """
+
+    protocol: Mapping[str, Any]
+    sizes: tuple[int, ...]
+    seed: int
+    paced: bool
+    strategies: tuple[str, ...]
+    faults: int | None = None
+    views: int | None = None
+    monitors: bool = False
+    epoch_blocks: int | None = None
+
+    @property
+    def is_finite(self) -> bool:
+        """Whether the search is to try all schedules of up to `faults` faults, and no others."""
+        return self.faults is not None and self.strategies == (EXHAUSTIVE,)
+
+    def network(self, size: int, views: int = RANDOM_VIEWS) -> SmallNetwork:
+        options: dict[str, Any] = {"monitors": self.monitors, "epoch_blocks": self.epoch_blocks}
+        views = self.views or views
+        return SmallNetwork(self.protocol, size, views, self.seed, paced=self.paced, **options)
+
+
+class FoundViolation(NamedTuple):
+    """A violation, with the strategy that found it, and its network's size and views."""
+
+    broke: str
+    schedule: Schedule
+    strategy: str
+    size: int
+    views: int = RANDOM_VIEWS
+    is_shortened: bool = False
+
+
+@dataclass
+class Covered:
+    """What one worker has covered so far."""
+
+    schedules: Counter[tuple[str, int]] = field(default_factory=Counter)
+    """The number of schedules that were completed, by strategy and size of the network."""
+    faults: Counter[str] = field(default_factory=Counter)
+    """The number of faults in those schedules, by strategy."""
+    ongoing_attacks: int = 0
+    states: int = 0
+    false_alarms: int = 0
+    rotation_livelocks: Counter[int] = field(default_factory=Counter)
+    """The livelocks that end with more honest leaders in a row, by size of the network."""
+    complete: int = -1
+    """The number of faults up to which the exhaustive search has tried all schedules."""
+    last_level_s: float = 0.0
+    """The time that the exhaustive search took for that number of faults."""
+    enumerated: int = 0
+    """The number of states that the exhaustive search has visited."""
+    lacked_memory: bool = False
+    unfired: tuple[RuleSite, ...] = ()
+    cpu_s: float = 0.0
+    finding: FoundViolation | None = None
+
+    def plain(self) -> dict[str, Any]:
+        """Return the fields as JSON values, from which `of` makes them again."""
+        counters = {name: list(getattr(self, name).items()) for name in _COUNTERS}
+        finding = json.loads(json.dumps(self.finding, default=asdict))
+        return vars(self) | counters | {"finding": finding}
+
+    @classmethod
+    def of(cls, plain: Mapping[str, Any]) -> Covered:
+        """Return what a worker had covered, given the result of `plain`."""
+        values = {name: _frozen(value) for name, value in plain.items()}
+        values.update({name: Counter(dict(values[name])) for name in _COUNTERS})
+        covered = cls(**values)
+        covered.unfired = tuple(RuleSite(*site) for site in covered.unfired)
+        if covered.finding is not None:
+            broke, steps, *rest = values["finding"]
+            covered.finding = FoundViolation(broke, tuple(_step(*each) for each in steps), *rest)
+        return covered
+
+
+def _frozen(value: Any) -> Any:
+    """Return a JSON value with tuples for its lists, and with the parts of script rules."""
+    if isinstance(value, dict):
+        kind = ScriptRule if "does" in value else Numbers
+        return kind(**{name: _frozen(each) for name, each in value.items()})
+    return tuple(map(_frozen, value)) if isinstance(value, list | tuple) else value
+
+
+def _step(number: int, kind: str, nodes: tuple[int, ...], detail: Any) -> Step:
+    detail = tuple(Behaviour(*each) for each in detail) if kind == ONGOING else detail
+    return Step(number, kind, nodes, detail)
+
+
+class Worker:
+    """Plays schedules for a request. Workers with different numbers play different ones."""
+
+    def __init__(self, request: ExploreRequest, number: int) -> None:
+        self._request, self._number = request, number
+        self._searches: dict[int, TimedSearch] = {}
+        self._die = Die(Chance(request.seed, number).stream("explore"))
+        smallest = request.network(request.sizes[0], 1)
+        self.coverage = RuleCoverage(smallest.rules)
+        self.covered = Covered(unfired=self.coverage.unfired)
+        self.exploration: Exploration | None = None
+        """The progress of the exhaustive search, while it runs."""
+        tight = [size for size in request.sizes if size % smallest.model.resilience == 1]
+        main = (request.sizes[0], *tight[:1])
+        self._shares = {
+            (strategy, size): share * (_MAIN_SIZE_SHARE if size in main else 1)
+            for strategy, share in _SHARES.items()
+            for size in request.sizes
+            if strategy in request.strategies
+        }
+        self._work = dict.fromkeys(self._shares, 0.0)
+
+    def sample(self, stop: Callable[[], bool]) -> None:
+        """Play drawn schedules until one shows a violation, or `stop` returns True."""
+        with rare_collections():
+            while self._work and self.covered.finding is None and not stop():
+                turn = min(self._work, key=self._work.__getitem__)
+                execution = self._play(*turn)
+                self._work[turn] += (1 + execution.work) * execution.size / self._shares[turn]
+        self.covered.unfired = self.coverage.unfired
+        self.covered.states = sum(search.states for search in self._searches.values())
+
+    def _play(self, strategy: str, size: int) -> Execution:
+        if size not in self._searches:
+            die = Random(f"{self._request.seed} {self._number} {size}")
+            self._searches[size] = TimedSearch(self._request.network(size), die, self.coverage)
+        search, covered = self._searches[size], self.covered
+        network = search.network
+        if strategy == RANDOM:
+            most = RANDOM_FAULTS if self._request.faults is None else self._request.faults
+            execution = network.execution(drawn := random_schedule(self._die, network, most))
+            self.coverage.watch([node.core for node in execution.nodes.values()])
+            broke = network.outcome(execution) or breach(network, drawn)
+        else:
+            execution, broke = search.guided() if strategy == GUIDED else search.afresh()
+        schedule = tuple(sorted(execution.schedule, key=lambda step: step.round))
+        covered.schedules[strategy, size] += 1
+        covered.faults[strategy] += fault_count(schedule)
+        covered.ongoing_attacks += execution.ongoing is not None
+        if broke and is_real(network, schedule, broke):
+            covered.finding = FoundViolation(broke, schedule, strategy, size)
+        elif broke == LIVELOCK:
+            covered.rotation_livelocks[size] += 1
+        elif broke:
+            covered.false_alarms += 1
+        return execution
+
+    def exhaust(self, seconds: float, stop: Callable[[], bool]) -> None:
+        """Try all schedules of ever more faults than `covered.complete`.
+
+        Unless the request sets their number, go on as long as the next one may fit the time.
+        """
+        size, end_s, most = self._request.sizes[0], time.monotonic() + seconds, self._request.faults
+        network, covered = self._request.network(size, EXHAUSTIVE_VIEWS), self.covered
+        if not can_copy(network):
+            return
+
+        def is_over(found: Exploration) -> bool:
+            covered.enumerated, covered.schedules[EXHAUSTIVE, size] = found.states, found.healed
+            covered.lacked_memory |= _memory_is_short(int(time.monotonic()))
+            return bool(found.broke) or covered.lacked_memory or stop() or time.monotonic() > end_s
+
+        explorer = Explorer(network, is_over)
+        found = self.exploration = explorer.found
+        found.complete = covered.complete
+        while not is_over(found) and found.complete != most:
+            begun_s = time.monotonic()
+            if most is None and begun_s + _GROWTH * covered.last_level_s > end_s:
+                break
+            try:
+                explorer.exhaust(found.complete + 1)
+            except AuthorError:
+                if self._work:
+                    break  # The other strategies report such an error with its schedule.
+                raise
+            if found.complete > covered.complete:
+                covered.complete = found.complete
+                covered.last_level_s = time.monotonic() - begun_s if found.complete else 0.0
+        self.exploration = None
+        covered.false_alarms += found.false_alarms
+        if found.broke:
+            covered.finding = FoundViolation(
+                found.broke, found.schedule, EXHAUSTIVE, size, EXHAUSTIVE_VIEWS, most is not None
+            )
+
+
+@lru_cache(maxsize=1)
+def _memory_is_short(second: int) -> bool:
+    """Return True if less than 5 % of the memory is available; checked once per `second`."""
+    import psutil  # type: ignore[import-untyped]
+
+    memory = psutil.virtual_memory()
+    return bool(memory.available < memory.total // 20)
+
+
+@dataclass(frozen=True)
+class ExploreTask:
+    """One worker of one search. A process that gets the task again goes on with that worker."""
+
+    request: ExploreRequest = field(compare=False)
+    number: int
+    token: str = field(default_factory=token_hex)
+
+
+@lru_cache(maxsize=4)
+def _worker_of(task: ExploreTask) -> Worker:
+    """Return the worker of a task. Few are kept, because a cluster's process outlives a search."""
+    return Worker(task.request, task.number)
+
+
+def go_on(task: ExploreTask) -> Covered:
+    """Go on with a worker in another process for a moment, and return what it has covered."""
+    began_s, end_s = time.process_time(), time.monotonic() + REPORT_EVERY_S
+    worker = _worker_of(task)
+    worker.sample(lambda: time.monotonic() > end_s)
+    worker.covered.cpu_s += time.process_time() - began_s
+    return worker.covered

@@ -1,0 +1,131 @@
+"""Run one scenario without tables or files, and decide whether it failed.
+
+Within the protocol's fault tolerance, any broken invariant is a failure. If more weight may
+equivocate than two quorums have in common, conflicting commits and their consequences are excused.
+All other invariants must still hold: enough offenders are convicted, and no honest validator is.
+Faults outside the protocol's declared fault model excuse a loss of safety or liveness too.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from sim.engine.build import Replicate
+from sim.engine.explanation import explanation_of
+from sim.engine.probe import Probe
+from sim.monitor.base import Violation
+from sim.monitor.progress import Liveness as LivenessMonitor
+from sim.monitor.verdict import CONFLICT, SAFETY
+from sim.protocol.adaptive_quorum import LEVELS
+from sim.protocol.rules import AuthorError
+from sim.record.tables.recorder import NullRecorder
+from sim.scenario.model import Scenario, validate
+from sim.scenario.sections.checks import Safety
+
+ALL_REJOIN = {"metric": "validators_not_rejoined", "at_most": 0}
+"""The expectation that every validator which needed a snapshot votes again by the end."""
+INTERNAL_ERROR = "internal_error"
+"""Takes the place of a monitor's name if the run raised an exception.
+
+The protocol must handle any behaviour of its peers, so an exception is always a bug.
+"""
+REJOIN = "rejoin"
+"""Takes the place of a monitor's name if a validator that needed a snapshot is behind at the end.
+
+This counts only in scenarios that expect the metric `validators_not_rejoined` to be 0.
+"""
+
+
+@dataclass(frozen=True, slots=True)
+class BrokenInvariant:
+    """A broken invariant: its monitor, the simulated time, and the proof as text."""
+
+    monitor: str
+    time_ns: int
+    text: str
+
+
+@dataclass(frozen=True, slots=True)
+class Found:
+    """The result of one scenario.
+
+    `breaches` are the violations that are not excused, earliest first. `over` says that so much
+    weight may have equivocated that safety was not expected. `conflicts` says that honest
+    validators disagreed.
+    """
+
+    breaches: tuple[BrokenInvariant, ...]
+    over: bool
+    conflicts: bool
+    refused: str = ""
+    """Why the scenario is invalid, in which case nothing ran."""
+
+    @property
+    def monitors(self) -> tuple[str, ...]:
+        return tuple(breach.monitor for breach in self.breaches)
+
+
+def probe(plain: Mapping[str, Any]) -> Found:
+    """Run a scenario given as plain YAML values, replicate 0, and return what broke."""
+    scenario, findings = validate(plain)
+    if scenario is None:
+        path, message = findings[0]
+        where = ".".join(str(step) for step in path)
+        return Found((), over=False, conflicts=False, refused=f"{where}: {message}")
+    rejoins: list[Mapping[str, Any]] = []
+    try:
+        ran = Probe(scenario, rows=NullRecorder())
+        ran.world.rows.on_row["rejoins"].append(rejoins.append)
+        world, violations = ran.run().world, ran.violations
+    except Exception as error:
+        breach = BrokenInvariant(INTERNAL_ERROR, 0, f"{type(error).__name__}: {error}")
+        if isinstance(error, AuthorError):
+            breach = BrokenInvariant("error", 0, str(error))
+        return Found((breach,), over=False, conflicts=False)
+    over = _asks_for_conflict(scenario) or may_disagree(world)
+    conflicts = any(violation.monitor == "agreement" for violation in violations)
+    excused = CONFLICT if over else frozenset[str]()
+    if over and conflicts:
+        # A validator that has seen conflicting commits halts, or is busy reconciling them.
+        excused |= {LivenessMonitor.name}
+    explanation = explanation_of(world, violations)
+    if explanation.excuse:
+        excused |= SAFETY | {LivenessMonitor.name}
+    breaches = [_breach(v, explanation.stall) for v in violations if v.monitor not in excused]
+    behind = [row["node"] for row in rejoins if row["outcome"] == "behind"]
+    if behind and not conflicts and ALL_REJOIN in plain["expect"]:
+        text = f"validator {behind[0]} needed a snapshot and has not rejoined"
+        breaches.append(BrokenInvariant(REJOIN, scenario.duration_ns, text))
+    return Found(tuple(breaches), over=over, conflicts=conflicts)
+
+
+def _breach(violation: Violation, stall: str) -> BrokenInvariant:
+    text = str(violation)
+    if stall and violation.monitor == LivenessMonitor.name:
+        text += f". At the end, {stall}"
+    return BrokenInvariant(violation.monitor, violation.time_ns, text)
+
+
+def _asks_for_conflict(scenario: Scenario) -> bool:
+    return any(isinstance(c, Safety) and c.safety == "violated" for c in scenario.expect)
+
+
+def may_disagree(world: Replicate) -> bool:
+    """Return True if the validators that may equivocate weighed 2q - 1 or more in some epoch.
+
+    These are the Byzantine validators and those that lost their persisted state. A scenario's
+    expectations follow from the genesis weights, but reputation, uptime and slashing change the
+    weights later.
+    """
+    accountable = world.monitors.accountable
+    for parameters in world.chain_rows.epochs():
+        weights, level = parameters.weights, parameters.level
+        numerator, denominator = LEVELS[level]
+        held = sum(w for i, w in enumerate(weights.weights) if not accountable >> i & 1)
+        if world.ledger is None:
+            return held > weights.total - parameters.quorum
+        if held * denominator >= (2 * numerator - denominator) * weights.total:
+            return True
+    return False

@@ -1,0 +1,84 @@
+"""Read the protocol that a search for bugs is to test, in any of the forms in which it is given."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any, TypeAlias
+
+from sim.scenario.loading import own
+from sim.scenario.loading.load import load_scenario
+from sim.scenario.model import Scenario, validate
+from sim.scenario.sections.protocols import Protocol
+from sim.search.errors import Unworkable
+from sim.settings.errors import ScenarioErrors
+from sim.settings.fields import kinds_of, to_plain
+from sim.settings.own import OwnKind, is_own
+from sim.settings.own_cells import kind_of
+
+ProtocolLike: TypeAlias = str | os.PathLike[str] | type | Scenario | Mapping[str, Any]
+"""A kind, a class, "FILE.py:Class", a scenario or its file, or a scenario's section `protocol`."""
+
+
+def parts_of(protocol: ProtocolLike) -> dict[str, Any]:
+    """Return the YAML values that select a protocol. Raises Unworkable and ScenarioErrors.
+
+    Of a scenario, the user-defined attacks, faults and monitors that it names are included.
+    """
+    parts: dict[str, Any] = {}
+    if isinstance(protocol := _loaded(protocol), Scenario):
+        plain = to_plain(protocol)
+        protocol = plain.pop("protocol")
+        for (section, _), part in own.own_parts(plain):
+            kept = {key: part[key] for key in ("kind", "settings") if key in part}
+            parts.setdefault(str(section), []).append(kept)
+    given = protocol if isinstance(protocol, Mapping) else {"kind": protocol}
+    parts = {"protocol": {**given, "kind": _kind(given.get("kind", "creto"))}, **parts}
+    findings, errors = own.checked(parts)
+    if errors:
+        raise ScenarioErrors(errors)
+    if findings:
+        raise Unworkable(*(text for _, text in findings))
+    return parts
+
+
+def scenario_of(protocol: ProtocolLike) -> Scenario:
+    """Return a scenario that has the protocol, as which a search's folder keeps it and its code."""
+    if isinstance(protocol := _loaded(protocol), Scenario):
+        return protocol
+    heading = {"schema": "creto-sim/1", "name": "protocol", "title": "The protocol under test"}
+    network = {"duration": "1 s", "validators": {"count": 7}}
+    scenario, findings = validate(heading | network | parts_of(protocol))
+    if scenario is None:
+        raise Unworkable(*(text for _, text in findings))
+    return scenario
+
+
+def short_name(protocol: Mapping[str, Any]) -> str:
+    """Return the kind or the class of a protocol in lower case, for the names of files."""
+    return str(protocol["kind"]).rpartition(":")[2].lower()
+
+
+def _loaded(protocol: ProtocolLike) -> ProtocolLike:
+    if not isinstance(protocol, str | os.PathLike):
+        return protocol
+    name = os.fspath(protocol)
+    return load_scenario(name) if name.endswith((".yaml", ".yml")) else name
+
+
+def _kind(given: object) -> str:
+    """Return the `kind` of a protocol, with the content of its files."""
+    kind = kind_of(given) if isinstance(given, type) else given
+    if not isinstance(kind, str):
+        raise Unworkable('give the protocol as a class, or as a text such as "FILE.py:Class"')
+    if is_own(kind):
+        is_unread = ".py:" in kind and not isinstance(kind, OwnKind)
+        return OwnKind.read(kind, Path()) if is_unread else kind
+    if kind.endswith(".py"):
+        raise Unworkable(f"{kind}: name the protocol's class too, as in {kind}:Class")
+    known = [each for each in kinds_of(Protocol) if not is_own(each)]
+    if kind.lower() not in (*known, "core"):
+        listed = ", ".join(known)
+        raise Unworkable(f"{kind}: no such protocol; use FILE.py:Class or one of {listed}")
+    return "creto" if kind.lower() == "core" else kind.lower()

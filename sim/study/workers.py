@@ -242,25 +242,3 @@ class Supervisor(Generic[T, R]):
                 each.slot.rebuild()
                 reason = f"longer than its time limit, {self.time_limit_s:g} s"
                 self.source.failed(each.task, reason)
-
-
-@dataclass(frozen=True)
-class Limits:
-    """The limits of a task: `time_s` is its wall-clock time."""
-
-    time_s: float
-
-
-def supervise(
-    source: TaskSource[T, R],
-    slots: Sequence[WorkerSlot],
-    work: Callable[[T], R],
-    *,
-    limits: Limits,
-    stop: Callable[[], bool],
-    look: Callable[[Supervisor[T, R]], None],
-) -> None:
-    """Run a supervisor with a time limit."""
-    Supervisor(
-        source=source, slots=slots, work=work, time_limit_s=limits.time_s, stop=stop, look=look
-    ).run()

@@ -11,6 +11,7 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
+import networkx
 import pytest
 
 ROOT = Path(__file__).resolve().parent.parent
@@ -140,3 +141,12 @@ def test_no_path_of_a_machine_in_what_is_shipped() -> None:
     for path in [*SOURCES, *(ROOT / "scenarios").rglob("*.yaml"), ROOT / "README.md"]:
         text = path.read_text(encoding="utf-8")
         assert not pattern.search(text), f"{_name(path)}: {pattern.search(text)}"
+
+
+def test_no_modules_import_each_other_in_a_cycle() -> None:
+    grimp = pytest.importorskip("grimp", reason="needs import-linter")
+    found = grimp.build_graph("sim", exclude_type_checking_imports=True, cache_dir=None)
+    # The package itself imports its names only when they are used.
+    modules = found.modules - {"sim"}
+    graph = networkx.DiGraph({m: found.find_modules_directly_imported_by(m) for m in modules})
+    assert [part for part in networkx.strongly_connected_components(graph) if len(part) > 1] == []

@@ -17,12 +17,12 @@ import polars as pl
 from sim.analysis import compare as comparisons
 from sim.analysis import frames
 from sim.analysis.card import Card
-from sim.analysis.compare import Comparison
 from sim.analysis.diagnosis import Diagnosis, diagnose
 from sim.analysis.result_frame import ResultFrame
 from sim.analysis.results import stored_results, stored_scenario
 from sim.analysis.story.overview import default_metrics, result_card
 from sim.analysis.timeline import timeline_frame
+from sim.api.comparison import ComparisonAnswer
 from sim.api.scenarios import Scenario, load_scenario
 from sim.engine.run import RunOutcome, verdict_of
 from sim.monitor.verdict import Verdict, VerdictLine, by_point
@@ -301,7 +301,7 @@ class Result(Answer, Run):
 
     def compare(
         self, *others: ResultLike, metrics: Sequence[str] = (), confidence: float = 0.95
-    ) -> Comparison:
+    ) -> ComparisonAnswer:
         """Return the paired differences of other results from this one, as `sim.compare` does."""
         return compare(self, *others, metrics=metrics, confidence=confidence)
 
@@ -373,7 +373,9 @@ save_plots = _function(Result.save_plots)
 view = _function(Result.view)
 
 
-def _with_further_results(function: Callable[..., Comparison]) -> Callable[..., Comparison]:
+def _with_further_results(
+    function: Callable[..., ComparisonAnswer],
+) -> Callable[..., ComparisonAnswer]:
     """Read `compare(a, b, c)` as `compare(a, [b, c])`, although metrics may stand third."""
 
     def is_result(value: object) -> bool:
@@ -382,7 +384,7 @@ def _with_further_results(function: Callable[..., Comparison]) -> Callable[..., 
         return isinstance(value, Run | Scenario | os.PathLike)
 
     @wraps(function)
-    def call(*given: Any, **named: Any) -> Comparison:
+    def call(*given: Any, **named: Any) -> ComparisonAnswer:
         if further := list(takewhile(is_result, given[2:])):
             given = (given[0], [given[1], *further], *given[2 + len(further) :])
         return function(*given, **named)
@@ -396,7 +398,7 @@ def compare(
     b: ResultLike | Sequence[ResultLike],
     metrics: Sequence[str] = (),
     confidence: float = 0.95,
-) -> Comparison:
+) -> ComparisonAnswer:
     """Compare runs or studies that have the same seed, by the paired differences B - A.
 
     Points are paired by their settings, and replicates by their number. The comparison displays as
@@ -417,7 +419,8 @@ def compare(
     if not others:
         raise RunError("there is no result to compare with the first one")
     first, second, *more = map(open_run, (a, *others))
-    return comparisons.compare(first, second, _names(metrics), confidence, more)
+    found = comparisons.compare(first, second, _names(metrics), confidence, more)
+    return ComparisonAnswer.of(found)
 
 
 def timeline(*results: ResultLike) -> pl.DataFrame:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from pathlib import Path
 from string import ascii_uppercase
 from typing import TYPE_CHECKING, Annotated
@@ -12,10 +13,11 @@ import typer
 from rich.console import Console
 
 import sim
+from sim.analysis.card import Card, TextTable
 from sim.analysis.formatting import join, plural
 from sim.cli import options
 from sim.cli.answers import print_answer, print_card, print_table, screen_for
-from sim.cli.exit_codes import INCONCLUSIVE, MET, UsageError, command_line, with_exit_code
+from sim.cli.exit_codes import UsageError, command_line, with_exit_code
 from sim.cli.scenarios import find
 from sim.cli.terminal import COLOURS, console, print_data, print_hanging
 
@@ -196,11 +198,6 @@ def show(
         print_data(text)
 
 
-def _check_format(csv: bool, json: bool) -> None:
-    if csv and json:
-        raise UsageError("give either --csv or --json, not both")
-
-
 def _print_frame(frame: pl.DataFrame, csv: bool) -> None:
     from sim.analysis.frames import csv_text
 
@@ -270,33 +267,27 @@ def compare(
     confidence: options.Confidence = 0.95,
     csv: options.Csv = False,
     json: options.RowsJson = False,
+    whole: options.Whole = False,
 ) -> int:
     """Compare runs or studies with the same seed by their paired differences, point by point.
 
     The command warns if different versions of creto-sim made them. The exit code is 3 if they
     have no measured metric in common.
     """
-    from sim.analysis.compare import compare as compare_runs
-    from sim.record.folder.runs import open_run
-
-    _check_format(csv, json)
-    first, second, *further = map(open_run, (a, b, *(more or ())))
-    found = compare_runs(first, second, metric or (), confidence, further)
-    screen, card = console(), found.card()
-    if csv or json:
-        for caveat in found.caveats:
-            print(f"warning: {caveat}", file=sys.stderr)
+    screen = screen_for(csv, json)
+    found = sim.compare(a, [b, *(more or ())], metric or (), confidence)
+    card = found.card()
+    if csv or whole:
+        print_answer(found, csv, whole)
+    elif json:
+        print_card(screen, Card(title="", warnings=card.warnings))
         _print_frame(found.frame(), csv)
     else:
-        for side, run in zip(ascii_uppercase, found.runs, strict=False):
-            screen.out(f"{side}: {run.path} ({run.state})")
-        for lines, style in ((card.lines, None), (card.warnings, "yellow")):
-            for label, text in lines:
-                print_hanging(screen, f"{label}: ", text, style)
-        for settings, differences in found.point_tables().items():
-            if len(found.runs[1].settings) > 1:
-                screen.out(settings)
-            print_table(screen, differences, len(differences.heads))
-        for note in found.notes():
-            print_hanging(screen, "", note, "dim")
-    return MET if found.differences or found.equal else INCONCLUSIVE
+        # The card of a notebook has only the first differences.
+        is_sweep, points = len(found.runs[1].settings) > 1, found.point_tables().items()
+        tables = [replace(each, title=name if is_sweep else "") for name, each in points]
+        tables.append(TextTable((), (), notes=list(found.notes())))
+        runs = zip(ascii_uppercase, found.runs, strict=False)
+        lines = [*((side, f"{run.path} ({run.state})") for side, run in runs), *card.lines]
+        print_card(screen, replace(card, lines=lines, table=None, more_tables=tables))
+    return found.exit_code

@@ -15,7 +15,7 @@ from sim import open_run
 from sim.analysis.diagnosis.limits import RunLimits
 from sim.analysis.replicate import RunData
 from sim.analysis.utilisation import class_loads
-from sim.cli.capacity import show
+from sim.cli.answers import print_card
 from sim.engine.validators.servers import Servers
 from sim.plots import run as figures
 from sim.scenario.model import Scenario
@@ -60,7 +60,7 @@ def searched(folder: Path, sections: dict[str, Any]) -> Capacity:
 
 def page(found: Capacity) -> str:
     screen = Console(width=400, record=True)
-    show(screen, found)
+    print_card(screen, found.card())
     return " ".join(screen.export_text().split())
 
 
@@ -167,7 +167,7 @@ def test_the_search_confirms_the_uplink_of_the_hot_gateway(tmp_path: Path) -> No
     assert "bottleneck uplink for transaction batches of validator 0 (aws:us-gov-west-1)" in page(
         found
     )
-    assert "transaction batches from 20 Mbit/s to 40 Mbit/s moves the knee to" in page(found)
+    assert "transaction batches from 20 Mbit/s to 40 Mbit/s moves the capacity to" in page(found)
 
 
 def test_one_growing_queue_fails_a_trial_although_little_traffic_stays_behind(
@@ -226,4 +226,4 @@ def test_no_bottleneck_is_claimed_if_no_relief_moves_the_knee(tmp_path: Path) ->
     assert open_capacity(found.path).reliefs == found.reliefs
     said = page(found)
     assert "bottleneck none confirmed" in said
-    assert said.count("does not move the knee") == said.count("ruled out") == 3
+    assert said.count("does not move the capacity") == said.count("ruled out") == 3

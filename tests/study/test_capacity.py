@@ -262,7 +262,7 @@ def test_a_predicted_overload_is_shown_by_a_short_run(slow: Scenario, tmp_path: 
     assert not found.trial(1_000).is_short(plan.duration_ns)
     facts = dict(open_capacity(found.path).facts())
     said, _, predicted = facts["confirmed"].partition("; its utilisations predict ")
-    assert said.endswith("from 1 to 2 moves the knee beyond 2x")
+    assert said.endswith("from 1 to 2 moves the capacity beyond 2x")
     assert float(predicted.removesuffix("x")) == pytest.approx(2.5, rel=0.15)
 
 
@@ -488,16 +488,16 @@ def test_the_page_fits_the_terminal(
 ) -> None:
     from rich.console import Console
 
-    from sim.cli.capacity import show
+    from sim.cli.answers import print_card
 
     monkeypatch.setenv("COLUMNS", str(columns))
-    show(Console(width=columns, highlight=False), found)
+    print_card(Console(width=columns, highlight=False), found.card())
     page = capsys.readouterr().out
     assert all(len(line.rstrip()) <= columns for line in page.splitlines())
     assert len(page.splitlines()) <= 50
     assert "…" not in page
     assert found.bracket.held is not None
-    for said in ("knee", "headroom", "bottleneck", "confirmed"):
+    for said in ("capacity", "headroom", "bottleneck", "confirmed"):
         assert said in page
     assert "extrapolated" not in page  # Ten million agents are too far from a few hundred.
     assert amount_text("load", found.bracket.held) in page

@@ -271,7 +271,7 @@ def test_a_plan_that_the_adaptive_quorum_rules_out_says_so_without_a_run(
     assert "No deployment was found that carries 150 agents through the loss of a region." in said
     assert "holds up to 25 % of the voting weight; its loss raises the adaptive quorum" in said
     (folder,) = tmp_path.glob("small/plan-*")
-    assert not list((folder / "runs").iterdir())
+    assert not (folder / "runs").exists()
     assert "<code>quorum.adaptive: false</code>" in (folder / "report.html").read_text(
         encoding="utf-8"
     )

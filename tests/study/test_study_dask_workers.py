@@ -5,6 +5,7 @@ import shutil
 import signal
 import subprocess
 import sys
+import threading
 from contextlib import ExitStack
 from pathlib import Path
 
@@ -154,3 +155,26 @@ def test_workers_are_added_killed_and_replaced(cluster, spawn, tmp_path):
     assert (outcome.state, steps) == ("complete", ["replaced"])
     assert open_run(outcome.path).summary["supervision"]["workers"] == 2
     assert open_run(outcome.path).digests() == open_run(run(scenario, tmp_path).path).digests()
+
+
+@pytest.mark.slow
+def test_worst_gives_the_same_answer_if_a_worker_is_killed(cluster, spawn, tmp_path):
+    pytest.importorskip("optuna", reason="needs the extra `search`")
+    net = {"validators": {"count": 4}, "consensus": {"min_block_interval": "100 ms"}}
+    asked = {"stake": "60 %", "trials": 1, "seeds": 1, "small": 4, "progress": False}
+    doomed, _ = spawn("doomed"), spawn("survivor")
+    wait_until(lambda: len(cluster.scheduler.workers) == 2)
+
+    def kill_during_a_run():
+        workers = cluster.scheduler.workers
+        wait_until(lambda: any(w.name == "doomed" and w.processing for w in [*workers.values()]))
+        doomed.kill()
+
+    killer = threading.Thread(target=kill_during_a_run)
+    killer.start()
+    found = sim.worst(net, out=tmp_path / "cluster", workers=pool_of(cluster), **asked)
+    killer.join()
+    assert doomed.poll() == -signal.SIGKILL
+    assert (found.errors, found.is_complete) == ((), True)
+    here = sim.worst(net, out=tmp_path / "here", workers=0, **asked)
+    assert found.frame("tried").equals(here.frame("tried"))

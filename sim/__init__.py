@@ -14,7 +14,10 @@ Each name is imported when it is first used, so `import sim` is quick.
 
 from __future__ import annotations
 
+import ast
+from functools import cache
 from importlib import import_module
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from sim.compiled.finder import install as _install_compiled
@@ -24,8 +27,10 @@ if TYPE_CHECKING:
     from sim import experiments, plots
     from sim.analysis.compare import Comparison
     from sim.api import stats
+    from sim.api.checks import replay, verify
     from sim.api.cost import Bill, cost
     from sim.api.curves import Curves, Fit, curve, fit
+    from sim.api.experiments import baselines, dht, phase, published, recovery, targets
     from sim.api.folders import open as open
     from sim.api.folders import report, resume
     from sim.api.places import regions
@@ -53,6 +58,8 @@ if TYPE_CHECKING:
     from sim.search.capacity.search import Capacity, capacity, open_capacity
     from sim.search.explore.flaws import flaws
     from sim.search.explore.portfolio import Explored, explore
+    from sim.search.fuzz.campaign import fuzz
+    from sim.search.fuzz.shrink import shrink
     from sim.search.stored import StoredAnswer
     from sim.search.worst.prices.table import price_attacks
     from sim.search.worst.search import Worst, worst
@@ -82,10 +89,12 @@ __all__ = [
     "WorkerPool",
     "Worst",
     "__version__",
+    "baselines",
     "capacity",
     "compare",
     "cost",
     "curve",
+    "dht",
     "diagnosis",
     "experiments",
     "explain",
@@ -93,17 +102,22 @@ __all__ = [
     "fit",
     "flaws",
     "frame",
+    "fuzz",
     "load_scenario",
     "means",
     "open_capacity",
     "open_plan",
     "open_run",
+    "phase",
     "plan",
     "plot",
     "plot_data",
     "plots",
     "price_attacks",
+    "published",
+    "recovery",
     "regions",
+    "replay",
     "report",
     "resilience",
     "resume",
@@ -111,9 +125,12 @@ __all__ = [
     "run",
     "run_study",
     "save_plots",
+    "shrink",
     "stats",
     "sweep",
+    "targets",
     "timeline",
+    "verify",
     "view",
     "worst",
 ]
@@ -122,50 +139,22 @@ __version__ = "0.1.0"
 _install_compiled()
 _install_moved()
 
-_MODULES = {"experiments": "sim.experiments", "plots": "sim.plots", "stats": "sim.api.stats"}
-_HOMES = {
-    "sim.analysis.compare": ("Comparison",),
-    "sim.api.checks": ("replay", "verify"),
-    "sim.api.cost": ("Bill", "cost"),
-    "sim.api.experiments": (
-        *("baselines", "dht", "phase", "published", "recovery", "run_live", "targets"),
-    ),
-    "sim.api.folders": ("open", "report", "resume"),
-    "sim.search.stored": ("StoredAnswer",),
-    "sim.search.answer": ("Answer",),
-    "sim.search.fuzz.campaign": ("fuzz",),
-    "sim.search.fuzz.shrink": ("shrink",),
-    "sim.api.curves": ("Curves", "Fit", "curve", "fit"),
-    "sim.api.places": ("regions",),
-    "sim.api.planning": ("Plan", "open_plan", "plan"),
-    "sim.api.processes": ("Network",),
-    "sim.api.resilience": ("Resilience", "resilience"),
-    "sim.api.results": (
-        *("Result", "compare", "diagnosis", "frame", "means", "open_run"),
-        *("plot", "plot_data", "save_plots", "timeline", "view"),
-    ),
-    "sim.api.running": ("Interrupted", "resume_study", "run", "run_study", "sweep"),
-    "sim.api.scenarios": ("Scenario", "load_scenario"),
-    "sim.docs.lookup": ("explain",),
-    "sim.record.folder.runs": ("RunError",),
-    "sim.search.capacity.search": ("Capacity", "capacity", "open_capacity"),
-    "sim.search.explore.portfolio": ("Explored", "explore"),
-    "sim.search.explore.flaws": ("flaws",),
-    "sim.search.worst.prices.table": ("price_attacks",),
-    "sim.search.worst.search": ("Worst", "worst"),
-    "sim.settings.errors": ("ScenarioErrors",),
-    "sim.settings.quantities": ("Share",),
-    "sim.study.runner": ("WorkerPool",),
-}
+
+@cache
+def _homes() -> dict[str, str]:
+    """Return the module of each public name, as the imports above state it."""
+    tree = ast.parse(Path(__file__).read_text(encoding="utf-8"))
+    block = next(node for node in tree.body if isinstance(node, ast.If))
+    imports = (node for node in block.body if isinstance(node, ast.ImportFrom))
+    return {alias.name: str(node.module) for node in imports for alias in node.names}
 
 
 def __getattr__(name: str) -> Any:
-    if name in _MODULES:
-        return import_module(_MODULES[name])
-    for home, names in _HOMES.items():
-        if name in names:
-            return getattr(import_module(home), name)
-    raise AttributeError(f"module 'sim' has no attribute {name!r}")
+    if name not in __dir__():
+        raise AttributeError(f"module 'sim' has no attribute {name!r}")
+    if name in ("experiments", "plots", "stats"):
+        return import_module(f"{_homes()[name]}.{name}")
+    return getattr(import_module(_homes()[name]), name)
 
 
 def __dir__() -> list[str]:

@@ -10,6 +10,7 @@ from types import ModuleType
 MOVED = {
     "sim.api.reports": "sim.api.folders",
     "sim.record.outcomes": "sim.record.metrics.outcomes",
+    "sim.search.fuzz.probe": "sim.search.probe",
     "sim.study.agent_plane": "sim.engine.agents.parameters",
     "sim.study.baselines": "sim.experiments.protocols",
     "sim.study.bench": "sim.experiments.bench",
@@ -36,7 +37,7 @@ MOVED = {
     "sim.study.fuzz.around": "sim.search.fuzz.around",
     "sim.study.fuzz.campaign": "sim.search.fuzz.campaign",
     "sim.study.fuzz.draw": "sim.search.fuzz.generate",
-    "sim.study.fuzz.probe": "sim.search.fuzz.probe",
+    "sim.study.fuzz.probe": "sim.search.probe",
     "sim.study.fuzz.shrink": "sim.search.fuzz.shrink",
     "sim.study.fuzz.text": "sim.search.text",
     "sim.study.gallery": "sim.plots.attacks",

@@ -315,6 +315,16 @@ class Result(Answer, Run):
         """Return when each attack or fault was noticed and punished, as `sim.timeline` does."""
         return timeline(self, *others)
 
+    def verify(self, **options: Any) -> Answer:
+        """Repeat the run and compare every digest, as `sim.verify` does."""
+        found: Answer = sys.modules["sim"].verify(self, **options)
+        return found
+
+    def replay(self, *window: str | None, **options: Any) -> Answer:
+        """Repeat a time window in more detail, as `sim.replay` does."""
+        found: Answer = sys.modules["sim"].replay(self, *window, **options)
+        return found
+
     def __reduce__(self) -> tuple[type[Result], tuple[object, ...]]:
         return Result, (self.path, self.manifest, self._fresh)
 

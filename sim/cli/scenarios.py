@@ -90,40 +90,6 @@ def load(
     return loaded
 
 
-def parts_of(protocol: str) -> dict[str, Any]:
-    """Return the YAML values that select a protocol, given its kind or a scenario file.
-
-    For a scenario file, the user-defined attacks, faults and monitors that it names are included.
-    """
-    from sim.scenario.loading import own
-    from sim.scenario.sections.protocols import Protocol
-    from sim.settings.errors import ScenarioErrors
-    from sim.settings.fields import kinds_of, to_plain
-    from sim.settings.own import OwnKind, is_own
-
-    if protocol.endswith((".yaml", ".yml")):
-        plain = to_plain(load(protocol))
-        parts = {"protocol": plain.pop("protocol")}
-        for (section, _), part in own.own_parts(plain):
-            kept = {key: part[key] for key in ("kind", "settings") if key in part}
-            parts.setdefault(str(section), []).append(kept)
-        return parts
-    kind = protocol if is_own(protocol) else protocol.lower().replace("core", "creto")
-    if not is_own(kind) and kind not in kinds_of(Protocol):
-        if protocol.endswith(".py"):
-            raise UsageError(f"{protocol}: name the protocol's class too, as in {protocol}:Class")
-        known = ", ".join(each for each in kinds_of(Protocol) if not is_own(each))
-        known = known.replace("creto", "core")
-        raise UsageError(f"{protocol}: no such protocol; use FILE.py:Class or one of {known}")
-    parts = {"protocol": {"kind": OwnKind.read(kind, Path()) if ".py:" in kind else kind}}
-    findings, errors = own.checked(parts)
-    if errors:
-        raise ScenarioErrors(errors)
-    if findings:
-        raise UsageError(f"{protocol}: {'; '.join(text for _, text in findings)}")
-    return parts
-
-
 def print_found(screen: Console, scenario: str) -> None:
     """Print which file a scenario name refers to. Print nothing if a path was given."""
     path = find(scenario)

@@ -12,7 +12,7 @@ from sim import load_scenario, open_run
 from sim.analysis.message_trace import Stretch
 from sim.export.report.page import render
 from sim.faults.rollout import MONITORS
-from sim.search.fuzz.probe import probe
+from sim.search.probe import probe
 from sim.settings.errors import ScenarioErrors
 from sim.study.replay import compare_replay, replay
 from tests.engine.worlds import MS, SECOND, Ran, ran, scenario_text, world

@@ -7,7 +7,6 @@ import shutil
 from pathlib import Path
 
 import pytest
-from sim.search.fuzz.probe import probe
 from typer.testing import CliRunner
 
 import sim
@@ -15,6 +14,7 @@ from sim.cli.main import app
 from sim.record.folder.runs import RunError
 from sim.search.fuzz.around import draw_around
 from sim.search.fuzz.campaign import fuzz
+from sim.search.probe import probe
 from sim.search.protocols import parts_of
 from sim.settings.errors import ScenarioErrors
 from sim.settings.fields import to_plain

@@ -14,13 +14,10 @@ Each name is imported when it is first used, so `import sim` is quick.
 
 from __future__ import annotations
 
-import ast
-from functools import cache
-from importlib import import_module
-from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from sim.compiled.finder import install as _install_compiled
+from sim.lazy import attribute as _attribute
 from sim.moved import install as _install_moved
 
 if TYPE_CHECKING:
@@ -31,6 +28,7 @@ if TYPE_CHECKING:
     from sim.api.cost import Bill, cost
     from sim.api.curves import Curves, Fit, curve, fit
     from sim.api.experiments import baselines, dht, phase, published, recovery, targets
+    from sim.api.exports import evidence, export_metrics, export_plans
     from sim.api.folders import open as open
     from sim.api.folders import report, resume
     from sim.api.places import regions
@@ -52,6 +50,7 @@ if TYPE_CHECKING:
     )
     from sim.api.running import Interrupted, resume_study, run, run_study, sweep
     from sim.api.scenarios import Scenario, load_scenario
+    from sim.api.this_machine import bench, calibrate
     from sim.docs.lookup import explain
     from sim.record.folder.runs import RunError
     from sim.search.answer import Answer
@@ -90,15 +89,20 @@ __all__ = [
     "Worst",
     "__version__",
     "baselines",
+    "bench",
+    "calibrate",
     "capacity",
     "compare",
     "cost",
     "curve",
     "dht",
     "diagnosis",
+    "evidence",
     "experiments",
     "explain",
     "explore",
+    "export_metrics",
+    "export_plans",
     "fit",
     "flaws",
     "frame",
@@ -140,21 +144,8 @@ _install_compiled()
 _install_moved()
 
 
-@cache
-def _homes() -> dict[str, str]:
-    """Return the module of each public name, as the imports above state it."""
-    tree = ast.parse(Path(__file__).read_text(encoding="utf-8"))
-    block = next(node for node in tree.body if isinstance(node, ast.If))
-    imports = (node for node in block.body if isinstance(node, ast.ImportFrom))
-    return {alias.name: str(node.module) for node in imports for alias in node.names}
-
-
 def __getattr__(name: str) -> Any:
-    if name not in __dir__():
-        raise AttributeError(f"module 'sim' has no attribute {name!r}")
-    if name in ("experiments", "plots", "stats"):
-        return import_module(f"{_homes()[name]}.{name}")
-    return getattr(import_module(_homes()[name]), name)
+    return _attribute(__name__, __file__, name)
 
 
 def __dir__() -> list[str]:

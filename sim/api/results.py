@@ -97,6 +97,17 @@ class VerdictWord(str):
     __hash__ = str.__hash__
 
 
+def _method(name: str) -> Callable[..., Answer]:
+    """Return the method that calls a function of `sim`, whose module imports this one."""
+
+    def call(self: Result, *given: Any, **named: Any) -> Answer:
+        found: Answer = getattr(sys.modules["sim"], name)(self, *given, **named)
+        return found
+
+    call.__name__, call.__doc__ = name, f"Do what `sim.{name}` does, for this result."
+    return call
+
+
 @dataclass(frozen=True, repr=False)
 class Result(Answer, Run):
     """A stored run or study. It displays as a card, and gives frames and plots.
@@ -315,15 +326,8 @@ class Result(Answer, Run):
         """Return when each attack or fault was noticed and punished, as `sim.timeline` does."""
         return timeline(self, *others)
 
-    def verify(self, **options: Any) -> Answer:
-        """Repeat the run and compare every digest, as `sim.verify` does."""
-        found: Answer = sys.modules["sim"].verify(self, **options)
-        return found
-
-    def replay(self, *window: str | None, **options: Any) -> Answer:
-        """Repeat a time window in more detail, as `sim.replay` does."""
-        found: Answer = sys.modules["sim"].replay(self, *window, **options)
-        return found
+    verify, replay = _method("verify"), _method("replay")
+    evidence, export_metrics = _method("evidence"), _method("export_metrics")
 
     def __reduce__(self) -> tuple[type[Result], tuple[object, ...]]:
         return Result, (self.path, self.manifest, self._fresh)

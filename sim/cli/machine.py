@@ -7,8 +7,11 @@ from typing import Annotated
 
 import typer
 
+import sim
+from sim.cli.answers import answer
 from sim.cli.exit_codes import FAILED, MET, UsageError, print_error, with_exit_code
-from sim.cli.terminal import console, figures, table
+from sim.cli.options import Csv, Json
+from sim.cli.terminal import console
 
 app = typer.Typer()
 
@@ -23,15 +26,13 @@ def bench(
         ),
     ] = None,
     seconds: Annotated[int, typer.Option(min=1, help="Simulated seconds per measurement.")] = 10,
-) -> None:
+    csv: Csv = False,
+    json: Json = False,
+) -> int:
     """Measure how many messages this machine simulates per CPU-second, and the memory needed."""
-    from sim.compiled.finder import core
-    from sim.experiments.bench import bench as measure
+    from sim.experiments.bench import SIZES
 
-    screen = console()
-    screen.out(f"validators: {core()}")
-    for figure in measure(agents or [10_000, 100_000, 1_000_000, 10_000_000], seconds):
-        screen.out(f"{figure.what}{figure.value:>{65 - len(figure.what)},} {figure.unit}")
+    return answer(sim.bench, agents or SIZES, seconds, csv=csv, json=json)
 
 
 @app.command("compile", epilog="Example: creto-sim compile")
@@ -80,21 +81,8 @@ def calibrate(
         typer.Argument(metavar="FILE", help="File to write the cost table to.", dir_okay=False),
     ] = Path("costs.json"),
     samples: Annotated[int, typer.Option(min=20, help="Signatures to time for each suite.")] = 200,
-) -> None:
+    csv: Csv = False,
+    json: Json = False,
+) -> int:
     """Time this machine's signatures and write a cost table for scenarios."""
-    from sim.record.folder.store import write_text
-    from sim.world.crypto.costs import calibrate as measure
-    from sim.world.crypto.costs import costs_text
-
-    if not file.parent.is_dir():
-        raise UsageError(f"{file.parent}: no such folder")
-    models = measure(samples=samples)
-    write_text(file, costs_text(models))
-    heads = ("verify", "sign, fixed", "sign, per attempt", "generate keys")
-    costs = table("suite", *figures(*(f"{head} (us)" for head in heads)))
-    for model in models.values():
-        times = (model.verify_ns, model.sign_fixed_ns, model.sign_attempt_ns, model.keygen_ns)
-        costs.add_row(model.suite, *(f"{time / 1000:,.1f}" for time in times))
-    screen = console()
-    screen.print(costs)
-    screen.out(f"wrote {file}; use it with --set crypto.costs={file}")
+    return answer(sim.calibrate, file, samples, csv=csv, json=json)

@@ -5,8 +5,9 @@ The names are imported on first use, so importing this package costs nothing.
 
 from __future__ import annotations
 
-from importlib import import_module
 from typing import TYPE_CHECKING, Any
+
+from sim.lazy import attribute
 
 if TYPE_CHECKING:
     from sim.experiments.attack_costs import measure_attacks
@@ -46,32 +47,9 @@ __all__ = [
     "validation_table",
 ]
 
-_MODULES = {
-    "compare_with_reference": ".validation.systems",
-    "example": ".examples",
-    "measure_attacks": ".attack_costs",
-    "measure_dht": ".dht",
-    "measure_healing": ".partition_recovery",
-    "measure_phase": ".phase_diagram",
-    "measure_protocols": ".protocols",
-    "measure_published": ".published",
-    "measure_recovery": ".recovery",
-    "measure_targets": ".targets",
-    "measure_validation": ".validation.suite",
-    "plot_attacks": "sim.plots.attacks",
-    "plot_dht": ".dht_plots",
-    "plot_healing": ".partition_recovery",
-    "plot_phase": ".phase_plot",
-    "plot_protocols": ".protocols",
-    "plot_validation": ".validation.suite",
-    "validation_table": ".validation.rows",
-}
-
 
 def __getattr__(name: str) -> Any:
-    if name not in _MODULES:
-        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    return getattr(import_module(_MODULES[name], __name__), name)
+    return attribute(__name__, __file__, name)
 
 
 def __dir__() -> list[str]:

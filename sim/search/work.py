@@ -21,6 +21,7 @@ from sim.analysis.card import Card, TextTable
 from sim.analysis.formatting import rounded
 from sim.analysis.results import stored_results
 from sim.cgroups import cores
+from sim.engine.run import Progress
 from sim.record.folder.naming import folder_name, point_latest
 from sim.record.folder.runs import Run, RunError, open_run
 from sim.record.folder.store import write_frame, write_json
@@ -33,7 +34,7 @@ from sim.search.errors import OutOfTime, Problem, SearchInterrupted, Unworkable
 from sim.search.request import write_request
 from sim.settings.quantities import DURATION, QuantityError
 from sim.study.display import displayed
-from sim.study.progress import SearchStatus
+from sim.study.progress import RunStatus, SearchStatus
 from sim.study.runner import StudyProgress, WorkerPool, pool_of, resume_study, run_study
 from sim.study.workers import (
     MemoryBudget,
@@ -146,6 +147,15 @@ class Work(ExitStack):
     def status(self, text: str) -> None:
         """Replace the live line, which says what the search is doing."""
         self.callbacks.trying(text)
+
+    def following(self, status: RunStatus) -> Callable[[Progress], None]:
+        """Return the callback with which a single run shows its progress in the live line."""
+
+        def report(now: Progress) -> None:
+            status(now)
+            self.status(status.line())
+
+        return report
 
     def slots(
         self,

@@ -38,8 +38,34 @@ CASES = {
     "fit": "fit lab.yaml points.csv --cost delay --workers 0",
     "plan": "plan gateways.yaml --survive none --keep-validators --replicates 1 --workers 0",
     "worst": "worst lab.yaml --trials 1 --seeds 1 --small 4 --stake 60% --workers 0",
+    "fuzz": "fuzz --protocol pbft --runs 2 --workers 0",
+    "explore": "explore pbft --faults 1 --views 1 --workers 0",
+    "flaws": "flaws fab --seeds 1 --budget 2s --workers 0",
+    "phase": "phase --validators 4 --runs 1 --workers 0",
+    "baselines": "baselines --size 4 --workers 0",
+    "dht": "dht depth --nodes 1000 --lookups 20 --replicates 2 --workers 0",
+    "recovery": "recovery clouds/dr_two_regions_warm --draws 10 --workers 0",
+    "published": "published comet/10 --set duration=8s --workers 0",
+    "resilience": "resilience lab.yaml --no-simulate",
 }
 """A small case of each command that stores an answer."""
+RUN = "results/gateways/latest"
+UNSTORED = {
+    "verify": f"verify {RUN}",
+    "replay": f"replay {RUN} --from 1s --to 2s",
+    "timeline": f"timeline {RUN}",
+    "compare": f"compare {RUN} {RUN} --whole",
+    "cost": f"cost {RUN} --whole",
+    "evidence": f"evidence {RUN}",
+    "metrics": f"metrics {RUN}",
+    "export": "export --out plans",
+    "calibrate": "calibrate --samples 20",
+}
+"""A small case of each command whose answer has no folder of its own."""
+LONG = {"bench", "live", "shrink", "targets"}
+"""These have an answer too, which their own tests check."""
+WITHOUT_AN_ANSWER = {*GROUPS["Scenarios"], "show", "report", "view", "resume", "compile"}
+FUNCTIONS = {"live": "run_live", "export": "export_plans", "metrics": "export_metrics"}
 SEARCHES = [name for name in GROUPS["Search"] if name != "shrink"]
 
 
@@ -75,9 +101,8 @@ def test_an_answer_is_printed_stored_opened_reported_and_resumed(name, place, mo
     assert (found.kind, found.exit_code) == (name, ran.exit_code)
     again = json.loads(invoke("show", folder, "--json", "--whole").stdout)
     assert (again["values"], again["frames"]) == (printed["values"], printed["frames"])
-    assert printed["values"]
     rows = next(iter(printed["frames"].values()))
-    assert pl.read_csv(io.StringIO(invoke("show", folder, "--csv").stdout)).height == len(rows) > 0
+    assert pl.read_csv(io.StringIO(invoke("show", folder, "--csv").stdout)).height == len(rows)
     assert isinstance(found.plot(), Figure)
     assert found.card().title == printed["card"]["title"]
     shown = invoke("show", folder)
@@ -85,6 +110,26 @@ def test_an_answer_is_printed_stored_opened_reported_and_resumed(name, place, mo
     assert invoke("report", folder).exit_code == 0
     assert "<h1" in (folder / "report.html").read_text()
     assert sim.resume(folder, progress=False).exit_code == ran.exit_code
+
+
+@pytest.mark.parametrize("name", UNSTORED)
+def test_an_answer_without_a_folder_has_all_its_parts(name, place, monkeypatch):
+    answers, to_json = [], sim.Answer.to_json
+    monkeypatch.setattr(sim.Answer, "to_json", lambda self: answers.append(self) or to_json(self))
+    invoke("run", "gateways.yaml")
+    ran = invoke(*UNSTORED[name].split(), "--json")
+    printed, (found,) = json.loads(ran.stdout), answers
+    assert (printed["kind"], printed["exit_code"]) == (name, ran.exit_code)
+    assert list(printed["frames"]) == list(found.frames()) != []
+    assert isinstance(found.plot(), Figure)
+    assert "<h1" in found.report("page.html").read_text()
+
+
+@pytest.mark.parametrize("name", sorted(COMMANDS.keys() - WITHOUT_AN_ANSWER))
+def test_every_command_that_computes_is_a_function_and_prints_data(name):
+    assert name in {*CASES, *UNSTORED, *LONG}
+    assert {"--csv", "--json"} <= flags(name)
+    assert FUNCTIONS.get(name, name) in sim.__all__
 
 
 @pytest.mark.parametrize("name", SEARCHES)

@@ -1,0 +1,163 @@
+"""Write files for other programs: compliance evidence, OpenMetrics and deployment plans."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Sequence
+from functools import partial
+from pathlib import Path
+
+import polars as pl
+
+from sim.analysis.card import Card, TextTable, title_of
+from sim.analysis.formatting import plural
+from sim.api.results import ResultLike, open_run
+from sim.api.running import ScenarioLike
+from sim.api.scenarios import load_scenario
+from sim.experiments.base import PlainAnswer
+from sim.export import openmetrics
+from sim.export.deploy import plans
+from sim.export.deploy.checks import CHECKS
+from sim.export.deploy.measured import measured_use, pilot_limits, stored_limits
+from sim.export.report import controls
+from sim.live.deployed import only_simulated
+from sim.plots.simple import bars
+from sim.record.folder.stored_scenario import check_simulated
+from sim.search.answer import Answer
+from sim.search.errors import Unworkable
+from sim.search.work import SearchProgress, Work
+from sim.study.progress import RunStatus
+from sim.world.cloud.deployment import CloudDeployment
+
+_QUOTA = "Each region needs a quota for its vCPUs. The plans' README.md says how to ask for it."
+
+
+def evidence(
+    result: ResultLike, framework: str | None = None, out: str | os.PathLike[str] | None = None
+) -> Answer:
+    """List a run's evidence for each compliance control, and write it as Parquet.
+
+    Args:
+        result: A run, or its folder.
+        framework: The framework whose controls the card lists, such as "gdpr". By default it counts
+            those of each framework. The frame always has all controls.
+        out: The file to write. By default it is in the run's folder.
+    """
+    if framework is not None and framework not in controls.FRAMEWORKS:
+        known = ", ".join(controls.FRAMEWORKS)
+        raise Unworkable(("framework", f"{framework}: expected one of {known}"))
+    file, lines = controls.write_evidence(open_run(result), None if out is None else Path(out))
+    counts, texts = controls.summary(lines), list[tuple[str, str]]()
+    for line in (each for each in lines if each.framework == framework):
+        head = f"{line.shown} (level {line.level}, {plural(line.rows, 'row')}). {line.mechanism}"
+        proof, limit = line.proof and f"Proof: {line.proof}.", line.limit and f"Limit: {line.limit}"
+        texts.append((line.control, "\n".join(filter(None, (head, proof, limit)))))
+    names = ("framework", "controls", *controls.LEVELS, "shown", "contradicted", "not_in_this_run")
+    rows = [] if framework else [[str(row[name]) for name in names] for row in counts]
+    table = TextTable((*names[:-2], "against", "absent"), rows, 1, [controls.DISCLAIMER])
+    card = Card(title="Compliance evidence", lines=texts, table=table, footer=f"wrote {file}")
+    shown = {row["framework"]: row["shown"] for row in counts}
+    draw = partial(bars, card.title, "controls that this run shows", shown)
+    return PlainAnswer("evidence", card, {"controls": controls.frame(lines)}, draw, {"file": file})
+
+
+def export_metrics(
+    result: ResultLike,
+    out: str | os.PathLike[str] | None = None,
+    *,
+    point: int = 0,
+    replicate: int = 0,
+    progress: SearchProgress = None,
+) -> Answer:
+    """Write the values that a run's alert rules saw in each second, as OpenMetrics.
+
+    The replicate is simulated again, which executes the user-defined classes that it has stored.
+
+    Args:
+        result: A run or a study, or its folder.
+        out: The file to write. The default is `metrics.txt` in the run's folder.
+        point: The point of a sweep.
+        replicate: The replicate of that point.
+        progress: False shows no progress.
+    """
+    run, status = open_run(result), RunStatus()
+    check_simulated(run)
+    with Work(0, progress) as work:
+        found = openmetrics.figures(
+            run, point=point, number=replicate, phase=status.phase, progress=work.following(status)
+        )
+    file = openmetrics.write_exposition(run, found, None if out is None else Path(out))
+    series = pl.DataFrame({"metric": [each.metric.name for each in found.series]})
+    counts = series.group_by("metric", maintain_order=True).len("series")
+    silent = ", ".join(metric.name for metric in found.silent)
+    card = Card(
+        title=f"{plural(counts.height, 'metric')}, {len(found.series)} series, "
+        f"{plural(len(found.ends_ns), 'second')} from {run.manifest['started_utc']}",
+        answer=silent and f"metrics without samples in this run: {silent}",
+        footer=f"wrote {file}\nto import it into Prometheus: "
+        f"promtool tsdb create-blocks-from openmetrics {file} DATA",
+    )
+    return PlainAnswer("metrics", card, {"metrics": counts}, findings={"file": file})
+
+
+def export_plans(
+    scenario: ScenarioLike, out: str | os.PathLike[str], *, run: ResultLike | None = None
+) -> Answer:
+    """Write plans that deploy a scenario's validators, with its alert rules and dashboards.
+
+    Args:
+        scenario: A scenario, the path of a file, a shipped name or a dict.
+        out: The folder for the plans.
+        run: A run of the scenario, whose load the machines are checked against. The default is a
+            run of three simulated seconds, if that is quick.
+
+    Raises:
+        ValueError: The scenario cannot be deployed, or `out` holds other files.
+        sim.export.deploy.plans.PlanRefused: The plans failed their checks, and were not written.
+    """
+    loaded, folder = load_scenario(scenario), Path(out)
+    limits = None if run is None else stored_limits(loaded, open_run(run))
+    try:
+        regions, written = _regions(plans.deployment(loaded)), plans.write(loaded, folder)
+    except (FileExistsError, ValueError) as error:
+        raise Unworkable(str(error)) from None
+    found = {"quota": [_QUOTA], **plans.sizes(loaded)}
+    used = measured_use(loaded, limits or pilot_limits(loaded))
+    texts = [(label, "\n".join(each)) for label, each in (*found.items(), *used.items()) if each]
+    if keys := only_simulated(loaded):
+        texts.append(("left out", f"{', '.join(keys)}: can only be simulated"))
+    note = (
+        f"The cloud templates passed {plural(len(CHECKS), 'check')}, but have never been deployed."
+    )
+    rows = [[e if isinstance(e, str) else f"{e:,}" for e in row] for row in regions.rows()]
+    card = Card(
+        title=f"Deployment plans: {title_of(loaded)}",
+        warnings=[each for each in texts if each[0] == "warning"],
+        lines=[each for each in texts if each[0] != "warning"],
+        table=TextTable(regions.columns, rows, 3, [note]),
+        footer="\n".join(_files_written(folder, written)),
+    )
+    draw = partial(bars, card.title, "vCPUs", dict(regions.select("region", "vCPUs").rows()))
+    return PlainAnswer("export", card, {"regions": regions}, draw, {"folder": folder})
+
+
+def _regions(whole: CloudDeployment) -> pl.DataFrame:
+    """Return one row for each region of a deployment."""
+    rows = []
+    for site in whole.sites:
+        reached = [other.region for other in whole.reached(site)]
+        everywhere = len(reached) == len(whole.sites)
+        shown = "all regions" if everywhere else ", ".join(reached) or "no region"
+        counts = (site.zones, site.validators, site.validators * site.vcpus)
+        rows.append((site.region, site.block, shown, *counts))
+    columns = ["region", "network", "sends to", "zones", "validators", "vCPUs"]
+    return pl.DataFrame(rows, columns, orient="row")
+
+
+def _files_written(folder: Path, written: Sequence[plans.PlanFile]) -> list[str]:
+    lines = []
+    for what in dict.fromkeys(plan.what for plan in written):
+        first, *others = (plan.path for plan in written if plan.what == what)
+        more = f" and {len(others)} more" if others else ""
+        lines.append(f"wrote {folder / first}{more} ({what})")
+    return lines

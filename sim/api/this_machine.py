@@ -1,0 +1,71 @@
+"""Measure the machine that runs the simulator: its speed, and the cost of its signatures."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Sequence
+from dataclasses import asdict
+from functools import partial
+from pathlib import Path
+
+import polars as pl
+
+from sim.analysis.card import Card, TextTable
+from sim.compiled.finder import core
+from sim.experiments import bench as speeds
+from sim.experiments.base import PlainAnswer
+from sim.plots.simple import bars
+from sim.record.folder.store import write_text
+from sim.search.answer import Answer
+from sim.search.errors import Unworkable
+from sim.search.work import SearchProgress, Work
+from sim.world.crypto import costs
+
+
+def bench(
+    agents: Sequence[int] = speeds.SIZES, seconds: int = 10, *, progress: SearchProgress = None
+) -> Answer:
+    """Measure how many messages this machine simulates per CPU-second, and the memory needed.
+
+    Args:
+        agents: The numbers of agents to measure.
+        seconds: The simulated seconds of each measurement.
+        progress: False shows no progress. A function is called with a line for each figure.
+    """
+    figures = []
+    with Work(0, progress) as work:
+        work.status("measuring")
+        for figure in speeds.bench(agents, seconds):
+            work.say(f"{figure.what}: {figure.value:,} {figure.unit}")
+            figures.append(figure)
+    table = TextTable(
+        ("figure", "unit", "value"), [(f.what, f.unit, f"{f.value:,}") for f in figures], 2
+    )
+    card = Card(title=f"validators: {core()}", table=table)
+    return PlainAnswer("bench", card, {"figures": pl.DataFrame(map(asdict, figures))})
+
+
+def calibrate(file: str | os.PathLike[str] = "costs.json", samples: int = 200) -> Answer:
+    """Time this machine's signatures, and write a cost table for the key `crypto.costs`.
+
+    Args:
+        file: The file to write.
+        samples: The number of signatures to time for each suite.
+    """
+    if not (path := Path(file)).parent.is_dir():
+        raise Unworkable(f"{path.parent}: no such folder")
+    models = costs.calibrate(samples=samples)
+    write_text(path, costs.costs_text(models))
+    data = pl.DataFrame(map(asdict, models.values()))
+    times = data.select(
+        "suite", "verify_ns", "sign_fixed_ns", "sign_attempt_ns", "keygen_ns"
+    ).rows()
+    heads = ("verify", "sign, fixed", "sign, per attempt", "generate keys")
+    rows = [(suite, *(f"{ns / 1000:,.1f}" for ns in each)) for suite, *each in times]
+    card = Card(
+        title="Signatures on this machine",
+        table=TextTable(("suite", *(f"{head} (us)" for head in heads)), rows),
+        footer=f"wrote {path}; use it with --set crypto.costs={path}",
+    )
+    draw = partial(bars, card.title, "time to verify (us)", {e[0]: e[1] / 1000 for e in times})
+    return PlainAnswer("calibrate", card, {"costs": data}, draw, {"file": path})

@@ -102,7 +102,7 @@ class Verified(Answer):
         return Card(title=f"verify {self.run.path}", verdict=verdict, footer="\n".join(lines))
 
 
-def verify(result: ResultLike, *, confirm: Callable[[], None] = lambda: None) -> Verified:
+def verify(result: ResultLike, *, confirm: Callable[[], None] | None = None) -> Verified:
     """Check a complete run's files, repeat it in a fresh process, and compare every digest.
 
     This executes the user-defined classes that the run has stored.
@@ -116,7 +116,7 @@ def verify(result: ResultLike, *, confirm: Callable[[], None] = lambda: None) ->
         RunError: If the run is incomplete or a replay, or a file that it used has changed.
     """
     run = open_run(result)
-    return Verified(run, verifying.verify(run, lambda _: confirm()))
+    return Verified(run, verifying.verify(run, lambda _: confirm() if confirm else None))
 
 
 @dataclass(frozen=True, repr=False)
@@ -241,7 +241,7 @@ def replay(
     png: bool = False,
     out: str | os.PathLike[str] | None = None,
     progress: SearchProgress = True,
-    confirm: Callable[[], None] = lambda: None,
+    confirm: Callable[[], None] | None = None,
     command: Sequence[str] = (),
 ) -> Replayed:
     """Repeat a time window of a run exactly, record its messages, and compare it with the run.
@@ -277,7 +277,8 @@ def replay(
         raise Unworkable("no violation is recorded, so give the start and the end of a window")
     else:
         stretch = first
-    confirm()
+    if confirm is not None:
+        confirm()
 
     def show(now: Progress) -> None:
         work.status(f"simulating {now.simulated_ns / 1e9:.1f} of {now.duration_ns / 1e9:g} s")

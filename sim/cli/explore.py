@@ -44,8 +44,11 @@ Cores = Annotated[
 def explore(
     context: typer.Context,
     protocol: Annotated[
-        str, typer.Argument(help="Protocol: creto, pbft, ..., FILE.py:Class, or a scenario file.")
-    ] = "creto",
+        str,
+        typer.Argument(
+            help="Protocol: creto (also called core), pbft, ..., FILE.py:Class, or a scenario file."
+        ),
+    ] = "core",
     budget: Budget = None,
     nodes: Nodes = 4,
     faults: Annotated[int, typer.Option(min=0, max=20, help="Most faults per schedule.")] = 2,

@@ -42,8 +42,8 @@ CASES = {
     "explore": "explore pbft --faults 1 --views 1 --workers 0",
     "flaws": "flaws fab --seeds 1 --budget 2s --workers 0",
     "phase": "phase --validators 4 --runs 1 --workers 0",
-    "baselines": "baselines --size 4 --workers 0",
-    "dht": "dht depth --nodes 1000 --lookups 20 --replicates 2 --workers 0",
+    "baselines": "baselines --sizes 4 --workers 0",
+    "dht": "dht depth --nodes 1000 --lookups 100 --replicates 2 --workers 0",
     "recovery": "recovery clouds/dr_two_regions_warm --draws 10 --workers 0",
     "published": "published comet/10 --set duration=8s --workers 0",
     "resilience": "resilience lab.yaml --no-simulate",
@@ -116,7 +116,7 @@ def test_an_answer_is_printed_stored_opened_reported_and_resumed(name, place, mo
 def test_an_answer_without_a_folder_has_all_its_parts(name, place, monkeypatch):
     answers, to_json = [], sim.Answer.to_json
     monkeypatch.setattr(sim.Answer, "to_json", lambda self: answers.append(self) or to_json(self))
-    invoke("run", "gateways.yaml")
+    invoke("run", "gateways.yaml", "--set", "compliance={}" if name == "evidence" else "seed=1")
     ran = invoke(*UNSTORED[name].split(), "--json")
     printed, (found,) = json.loads(ran.stdout), answers
     assert (printed["kind"], printed["exit_code"]) == (name, ran.exit_code)

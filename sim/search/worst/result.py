@@ -150,8 +150,10 @@ class Worst(Answer):
     scope: tuple[tuple[str, str], ...]
     """What the search covered and what it did not, as labelled sentences."""
     errors: tuple[str, ...]
-    shortfall: str
-    """If the time ran out, the sentences that say so."""
+    is_complete: bool
+    """False if the time ran out. The same call, or `sim.resume`, then continues the search."""
+    shortfall: str = "The time ran out."
+    """The sentences that open the card if the time ran out."""
     path: Path
     scenario_file: Path | None
     """A scenario that repeats the best attack, if that reached the goal."""
@@ -162,17 +164,12 @@ class Worst(Answer):
         return Share(self.best.stake) if self.best is not None and self.best.reached else None
 
     @property
-    def is_complete(self) -> bool:
-        """False if the time ran out. The same call, or `sim.resume`, then continues the search."""
-        return not self.shortfall
-
-    @property
     def exit_code(self) -> int:
         """1 if an attack reached the goal, 0 if none was found, and 3 if that is undecided."""
         if self.stake is not None:
             return FAILED
         is_unconfirmed = self.best is None and self.candidate is not None
-        return INCONCLUSIVE if is_unconfirmed or self.errors or self.shortfall else MET
+        return INCONCLUSIVE if is_unconfirmed or self.errors or not self.is_complete else MET
 
     def values(self) -> dict[str, Any]:
         """Return the goal, the stake that reached it, and the attack as a scenario states it."""

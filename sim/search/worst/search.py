@@ -212,7 +212,8 @@ def _stored(
         tried=(*unstaked, *attempts(strategy.tried)),
         scope=scope_of(strategy, unstaked, left_out(scenario)),
         errors=tuple(f"some runs failed: {text}" for text in errors)[:_MOST_ERRORS],
-        shortfall="" if is_complete else work.shortfall(),
+        is_complete=is_complete,
+        shortfall=work.shortfall(),
         path=folder,
         scenario_file=file if file.exists() else None,
     )

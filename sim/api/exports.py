@@ -18,6 +18,7 @@ from sim.experiments.base import PlainAnswer
 from sim.export import openmetrics
 from sim.export.deploy import plans
 from sim.export.deploy.checks import CHECKS
+from sim.export.deploy.files import PlanFile
 from sim.export.deploy.measured import measured_use, pilot_limits, stored_limits
 from sim.export.report import controls
 from sim.live.deployed import only_simulated
@@ -154,7 +155,7 @@ def _regions(whole: CloudDeployment) -> pl.DataFrame:
     return pl.DataFrame(rows, columns, orient="row")
 
 
-def _files_written(folder: Path, written: Sequence[plans.PlanFile]) -> list[str]:
+def _files_written(folder: Path, written: Sequence[PlanFile]) -> list[str]:
     lines = []
     for what in dict.fromkeys(plan.what for plan in written):
         first, *others = (plan.path for plan in written if plan.what == what)

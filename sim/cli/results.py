@@ -287,7 +287,10 @@ def compare(
         is_sweep, points = len(found.runs[1].settings) > 1, found.point_tables().items()
         tables = [replace(each, title=name if is_sweep else "") for name, each in points]
         tables.append(TextTable((), (), notes=list(found.notes())))
-        runs = zip(ascii_uppercase, found.runs, strict=False)
-        lines = [*((side, f"{run.path} ({run.state})") for side, run in runs), *card.lines]
-        print_card(screen, replace(card, lines=lines, table=None, more_tables=tables))
+        for side, run in zip(ascii_uppercase, found.runs, strict=False):
+            screen.out(f"{side}: {run.path} ({run.state})")
+        for lines, style in ((card.lines, None), (card.warnings, "yellow")):
+            for label, text in lines:
+                print_hanging(screen, f"{label}: ", text, style)
+        print_card(screen, Card(title="", more_tables=tables))
     return found.exit_code

@@ -13,7 +13,7 @@ from contextvars import ContextVar
 from dataclasses import dataclass, field, replace
 from math import inf
 from pathlib import Path
-from typing import Any, TypeAlias, TypeVar
+from typing import Any, Self, TypeAlias, TypeVar
 
 import polars as pl
 
@@ -117,7 +117,7 @@ class Work(ExitStack):
         self._slots: Sequence[WorkerSlot] | None = None
         self._findings: list[str] = []
 
-    def __enter__(self) -> Work:
+    def __enter__(self) -> Self:
         progress = self._progress
         if isinstance(progress, Callbacks):
             self.callbacks = progress

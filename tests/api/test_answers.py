@@ -43,7 +43,7 @@ CASES = {
     "flaws": "flaws fab --seeds 1 --budget 2s --workers 0",
     "phase": "phase --validators 4 --runs 1 --workers 0",
     "baselines": "baselines --sizes 4 --workers 0",
-    "dht": "dht depth --nodes 1000 --lookups 100 --replicates 2 --workers 0",
+    "dht": "dht depth --nodes 1024 --lookups 100 --replicates 2 --workers 0",
     "recovery": "recovery clouds/dr_two_regions_warm --draws 10 --workers 0",
     "published": "published comet/10 --set duration=8s --workers 0",
     "resilience": "resilience lab.yaml --no-simulate",

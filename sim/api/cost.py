@@ -49,7 +49,7 @@ class Bill(Answer, bills.Bill):
         return plots.bill(self)
 
 
-class BillDifference(difference.BillDifference, Answer):
+class BillDifference(difference.BillDifference, Answer):  # type: ignore[misc]
     """The bills `a` and `b` of two runs. `usd` is B - A, and `frame()` has it for each item."""
 
     kind, path = "cost", None

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -19,6 +20,7 @@ from sim.engine.run import Progress
 from sim.experiments import protocols
 from sim.experiments.dht import dht_frame, plan_of
 from sim.experiments.dht_plots import dht_answer
+from sim.experiments.live_card import live_answer
 from sim.experiments.phase_diagram import phase_frame, phase_problems
 from sim.experiments.phase_plot import phase_answer
 from sim.experiments.published import compare, published_answer, select
@@ -26,15 +28,20 @@ from sim.experiments.recovery import by_name, lose_region, measure_recovery
 from sim.experiments.recovery_card import recovery_answer
 from sim.experiments.targets import target_rows, targets_answer, write_machine
 from sim.experiments.work import ExperimentWork
+from sim.live import comparison
+from sim.live.plan import LiveHost, LivePlan, read_machines
 from sim.record.folder.runs import Run, open_run
+from sim.scenario.loading.own import seen_from
 from sim.scenario.model import Scenario
 from sim.search.answer import Answer
 from sim.search.errors import Problem, Unworkable
-from sim.search.work import RESUMED, SearchProgress, Workers
+from sim.search.work import RESUMED, SearchProgress, Workers, folder_for
+from sim.settings.document import written
+from sim.settings.fields import to_plain
 from sim.study.progress import RunStatus
 from sim.study.runner import WorkerPool
 
-__all__ = ["baselines", "dht", "phase", "published", "recovery", "targets"]
+__all__ = ["baselines", "dht", "phase", "published", "recovery", "run_live", "targets"]
 
 
 def _below(**pairs: tuple[float, int]) -> list[Problem]:
@@ -108,7 +115,7 @@ def dht(
     """
     plan = plan_of(study, nodes, lookups, replicates, seed, settings)
     problems = _below(seed=(seed, 0))
-    if study == "cost" and (budget or workers not in (None, 0, WorkerPool(), WorkerPool(0))):
+    if study == "cost" and (budget or workers not in (None, 0, WorkerPool(), WorkerPool(count=0))):
         problems.append("the study 'cost' times this machine, so it takes no workers or budget")
     with ExperimentWork(workers, progress, budget, problems) as work:
         size = {"nodes": nodes, "lookups": lookups, "replicates": replicates, "seed": seed}
@@ -142,7 +149,9 @@ def recovery(
         work.say(f"{len(data):,} losses drawn")
         asked = [(name, number) for name in named for number in range(runs)]
         found = work.starmap(lose_region, [(named[name], number) for name, number in asked])
-        done = [(name, *each) for (name, _), each in zip(asked, found, strict=True) if each]
+        done: list[Any] = [
+            (name, *each) for (name, _), each in zip(asked, found, strict=True) if each
+        ]
         return work.conclude(data, partial(recovery_answer, named, done))
 
 
@@ -207,8 +216,9 @@ def targets(
 
         def simulated() -> Iterator[Run | None]:
             for each in sources:
-                is_new = isinstance(each, Scenario)
-                runs.append(run(each, work.path.parent, progress=report) if is_new else each)
+                if isinstance(each, Scenario):
+                    each = run(each, work.path.parent, progress=report)
+                runs.append(each)
             yield from runs
 
         work.status("timing")
@@ -216,6 +226,46 @@ def targets(
             rows.append(row)
             work.say(f"{row.target}, {row.part}: {row.text(row.value)} {row.verdict}")
         return work.conclude(rows, targets_answer, write_machine(work.path, *runs))
+
+
+def run_live(
+    scenario: ScenarioLike,
+    *,
+    links: str = "emulated",
+    hosts: str | os.PathLike[str] | None = None,
+    save: str | os.PathLike[str] | None = None,
+    out: str | os.PathLike[str] = "results",
+    progress: SearchProgress = None,
+) -> Answer:
+    """Run a scenario as real processes on Linux or macOS, and compare them with its simulation.
+
+    `links` says where the scenario's delays apply: "emulated" in both, "none" in neither, and
+    "real" only in the simulation. `hosts` is a file with one machine per line. `save` names a new
+    file for the scenario with the measured process costs. The exit code is 1 for conflicting
+    commits, and 3 if nothing was committed or messages were lost. Nothing is stored before the end.
+    """
+    problems: list[Problem] = []
+    if links not in ("emulated", "none", "real"):
+        problems.append(("links", f"{links}: choose emulated, none or real"))
+    if links == "real" and not hosts:
+        problems.append(("links", "real: name the machines with --hosts"))
+    if save and (Path(save).exists() or not Path(save).parent.is_dir()):
+        problems.append(("save", f"{save}: name a new file in a folder that exists"))
+    if RESUMED.get() and (hosts or save):
+        problems.append("a stored request may not name hosts or a file to save; repeat its command")
+    with ExperimentWork(0, progress, None, problems) as work:
+        loaded, footer = _scenario(scenario), ""
+        machines = read_machines(Path(hosts)) if hosts else (LiveHost(),)
+        tried = comparison.without_links(loaded) if links == "none" else loaded
+        plan = LivePlan(tried, machines[: loaded.validators.count], links == "emulated")
+        both = comparison.compare(plan, work.status)
+        if save and both.conflict is None:
+            text = written(seen_from(Path(save).parent, to_plain(both.twin)))
+            Path(save).write_text(text, encoding="utf-8")
+            footer = f"`creto-sim run` repeats the column `simulated` with the scenario {save}"
+        folder = folder_for(out, loaded, "live", links, machines)
+        work.begin("live", folder, loaded, links=links, hosts=hosts and str(hosts))
+        return work.finish(replace(live_answer(links, footer, both), path=work.path))
 
 
 def _scenario(source: ScenarioLike) -> Scenario:

@@ -4,12 +4,21 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable, Sequence
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
 
-from sim.api.running import ScenarioLike, sweep
+from sim.api.results import open_run
+from sim.api.running import Interrupted, ScenarioLike
 from sim.api.scenarios import load_scenario
 from sim.experiments.resilience import Resilience
+from sim.experiments.work import ExperimentWork
+from sim.record.folder.naming import folder_name
 from sim.record.folder.runs import RunError
-from sim.study.runner import StudyProgress, WorkerPool
+from sim.search.errors import OutOfTime, SearchInterrupted
+from sim.search.stored import StoredAnswer
+from sim.search.work import RESUMED, Callbacks, Workers
+from sim.study.runner import StudyProgress
 
 __all__ = ["Resilience", "resilience"]
 
@@ -20,10 +29,11 @@ def resilience(
     by: str | Sequence[str] = (),
     largest: int = 3,
     simulate: bool = True,
-    out: str | os.PathLike[str] = "results",
-    workers: WorkerPool | int | None = None,
-    progress: Callable[[StudyProgress], None] | bool | None = None,
-) -> Resilience:
+    out: str | os.PathLike[str] | None = None,
+    workers: Workers = None,
+    progress: Callbacks | Callable[[StudyProgress], None] | bool | None = None,
+    budget: str | None = None,
+) -> Resilience | StoredAnswer:
     """Find the fewest groups of validators whose loss halts the chain, and simulate their losses.
 
     Each loss lasts for a whole run of the scenario, which keeps its duration, load and replicates.
@@ -36,28 +46,41 @@ def resilience(
             the validators into groups.
         largest: The number of groups of each kind that are shown and lost in a simulation.
         simulate: With False, only the shares of weight are computed.
-        out: The folder below which the study of the losses is stored.
+        out: The folder below which the study of the losses is stored, by default "results".
+            Without a simulation, the answer is stored only if `out` is given.
         workers: As for `sweep`.
         progress: As for `sweep`.
+        budget: The wall-clock time after which the simulations stop, such as "10 min". The result
+            is then a `StoredAnswer`, which `sim.resume` continues.
 
     Raises:
         ValueError: If `by` names no label, or `largest` is below 1.
         Interrupted: After Ctrl-C or Stop.
         RunError: If a simulation fails.
     """
-    if largest < 1:
-        raise ValueError(f"largest is {largest}; it must be at least 1")
+    problems = [("largest", f"is {largest}; it must be at least 1")] if largest < 1 else []
+    if callable(progress) and not RESUMED.get():
+        progress = Callbacks(progress=progress)
     left_out = ("faults", "adversaries", "sweep", "until", "shortened_from")
     calm = load_scenario(scenario).set(dict.fromkeys(left_out), expect=[{"safety": "held"}])
-    found = Resilience.of(calm, [by] if isinstance(by, str) else by, largest)
-    if not simulate:
-        return found
-    axes = {"faults": list(found.losses().values())}
-    study = sweep(calm, axes, out=out, workers=workers, progress=progress)
-    if study.state != "complete":
-        causes = [
-            text for each in study.results if each.state == "failed" for text in each.evidence
-        ]
-        cause = f": {causes[0]}" if causes else ""
-        raise RunError(f"the study of the losses in {study.path} did not finish{cause}")
-    return found.with_results(study.results, study.path)
+    by, folder = [by] if isinstance(by, str) else list(by), folder_name(calm.name)
+    with ExperimentWork(workers, progress, budget, problems) as work:  # type: ignore[arg-type]
+        found = Resilience.of(calm, by, largest)
+        begin = partial(work.begin, "resilience", by=by, largest=largest, simulate=simulate)
+        if not simulate and out is None:
+            return found
+        if not simulate:
+            return work.finish(replace(found, path=begin(Path(out or "", folder), calm)))
+        swept = calm.with_sweep({"faults": list(found.losses().values())})
+        try:
+            below = Path("results" if out is None else out)
+            study = open_run(work.own_study(swept, below, lambda path: begin(path, calm)))
+        except OutOfTime:
+            return work.unanswered(f"{calm.name}: not all losses have been simulated")
+        except SearchInterrupted:
+            raise Interrupted(open_run(work.path)) from None
+        if study.state != "complete":
+            causes = (t for each in study.results if each.state == "failed" for t in each.evidence)
+            cause = next((f": {text}" for text in causes), "")
+            raise RunError(f"the study of the losses in {study.path} did not finish{cause}")
+        return work.finish(found.with_results(study.results, work.path))

@@ -6,19 +6,16 @@ import logging
 import os
 import signal
 import sys
-import time
-from collections.abc import Iterator
 from enum import StrEnum
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
-from rich.console import Console
 
+from sim.analysis.formatting import amount, plural
 from sim.cli import options
+from sim.cli.answers import answer
 from sim.cli.exit_codes import (
-    FAILED,
-    INCONCLUSIVE,
     MET,
     USAGE,
     UsageError,
@@ -28,15 +25,12 @@ from sim.cli.exit_codes import (
     with_exit_code,
 )
 from sim.cli.scenarios import find, load
-from sim.cli.terminal import amount, console, figures, plural, table
-from sim.study.progress import live_line
+from sim.cli.terminal import console
 
 if TYPE_CHECKING:
-    from sim.live.comparison import SideBySide
     from sim.scenario.model import Scenario
 
 app = typer.Typer()
-_BUSY = 0.15
 
 
 class LinkMode(StrEnum):
@@ -100,7 +94,9 @@ Collect = Annotated[
     Path | None,
     _deployed("DIR", "Turn the validators' records below this folder into a run, for `compare`."),
 ]
-Out = Annotated[Path | None, _deployed("DIR", "Folder for the collected run. Default: results.")]
+Out = Annotated[
+    Path | None, typer.Option(metavar="DIR", help="Folder for the results. Default: results.")
+]
 
 
 @app.command(epilog="Example: creto-sim live live --set protocol.kind=pbft")
@@ -118,6 +114,8 @@ def live(
     data: Data = None,
     collect: Collect = None,
     out: Out = None,
+    csv: options.Csv = False,
+    json: options.Json = False,
 ) -> int:
     """Run a scenario as real processes, and compare the results with its simulation.
 
@@ -138,8 +136,10 @@ def live(
     by_mode: dict[str | None, dict[str, object]] = {
         None: {"--links": links is not LinkMode.EMULATED or None, "--hosts": hosts, "--save": save},
         "--validator": {"--peers": peers, "--listen": listen, "--data": data},
-        "--collect": {"--collect": collect, "--out": out},
+        "--collect": {"--collect": collect},
     }
+    by_mode[None] |= {"--csv": csv, "--json": json}
+    by_mode[None if mode is None else "--collect"]["--out"] = out
     for needed, given in by_mode.items():
         if needed != mode and (names := ", ".join(name for name in given if given[name])):
             raise UsageError(f"{names}: " + (f"not with {mode}" if mode else f"only with {needed}"))
@@ -150,7 +150,10 @@ def live(
             return _serve(loaded, validator, peers, listen, data)
         if collect is not None:
             return _collect(loaded, collect, out or Path("results"))
-        return _compare(loaded, links, hosts, save)
+        from sim.api.experiments import run_live
+
+        asked: dict[str, Any] = {"links": links.value, "hosts": hosts, "save": save}
+        return answer(run_live, loaded, out=out or "results", csv=csv, json=json, **asked)
     except LiveError as error:
         for reason in str(error).splitlines():
             print_error(f"creto-sim: {reason}")
@@ -192,93 +195,3 @@ def _collect(scenario: Scenario, folder: Path, out: Path) -> int:
     simulated = out / f"{scenario.name[:50]}-simulated" / "latest"
     screen.out(f"  {command_line('compare', simulated, outcome.path)}")
     return outcome.exit_code
-
-
-def _compare(loaded: Scenario, links: LinkMode, hosts: Path | None, save: Path | None) -> int:
-    from sim.live.comparison import compare, without_links
-    from sim.live.plan import LiveHost, LivePlan, read_machines
-    from sim.scenario.loading.own import seen_from
-    from sim.settings.document import written
-    from sim.settings.fields import to_plain
-
-    screen = console()
-    if save and (save.exists() or not save.parent.is_dir()):
-        raise UsageError(f"--save {save}: name a new file in a folder that exists")
-    if links is LinkMode.REAL and not hosts:
-        raise UsageError("--links real: name the machines with --hosts")
-    loaded = without_links(loaded) if links is LinkMode.NONE else loaded
-    phases = [("starting processes", 0, 0)]
-
-    def line() -> str:
-        name, length_ns, began_ns = phases[-1]
-        done_s = min(length_ns, time.monotonic_ns() - began_ns) / 1e9
-        return f"{name}: {done_s:.0f} of {length_ns / 1e9:g} s" if length_ns else name
-
-    machines = read_machines(hosts) if hosts else (LiveHost(),)
-    plan = LivePlan(loaded, machines[: loaded.validators.count], links is LinkMode.EMULATED)
-    with live_line(screen, line):
-        both = compare(plan, lambda name, ns: phases.append((name, ns, time.monotonic_ns())))
-    if both.conflict is not None:
-        screen.print(
-            f"real validators committed conflicting blocks at height {both.conflict}",
-            style="bold red",
-        )
-        screen.print("Use creto-sim run or explore to look for this conflict in a simulation.")
-        return FAILED
-    _print(screen, both, links)
-    for warning in _warnings(both):
-        screen.print(f"warning: {warning}", style="yellow")
-    if save:
-        save.write_text(written(seen_from(save.parent, to_plain(both.twin))), encoding="utf-8")
-        screen.out(f"{command_line('run', save)} repeats the column `simulated`")
-    return MET if both.blocks and not both.refused else INCONCLUSIVE
-
-
-def _warnings(both: SideBySide) -> Iterator[str]:
-    if not both.blocks:
-        yield "the real validators committed nothing"
-    if lost := [each for each in both.twin.fallen_away() if not each.startswith("expect")]:
-        yield f"the run ended too early for {', '.join(lost)}"
-    if both.others > _BUSY:
-        yield f"other programs took {both.others:.0%} of the CPU, which may distort the real run"
-    for reason, count in both.refused.items():
-        remedy = "; a frame holds at most 32 MiB, so lower consensus.max_block_transactions"
-        lost_frames = f"{plural(count, 'real message')} lost ({reason}), unlike in the simulation"
-        yield lost_frames + remedy * (reason == "too_large")
-
-
-def _cell(value: float | None, unit: str) -> str:
-    from sim.settings.quantities import AtLeast
-
-    return (
-        "none"
-        if value is None
-        else ("> " if isinstance(value, AtLeast) else "") + amount(value, unit, 3)
-    )
-
-
-def _print(screen: Console, both: SideBySide, links: LinkMode) -> None:
-    from sim.settings.fields import to_plain
-
-    validators = both.twin.validators
-    costs = to_plain(validators.process)
-    cores = plural(min(costs.pop("cores"), validators.count), "core")
-    screen.print(both.twin.title, style="bold")
-    size = f"{validators.count} processes on {cores}, {amount(both.twin.duration_ns, 'ns')}"
-    screen.print(f"{both.twin.protocol.kind}, {size}, links: {links}")
-    steps = table("pilot run", *figures(*costs))
-    steps.add_row("time per step", *("none" if each[0] == "0" else each for each in costs.values()))
-    screen.print(steps)
-    shown = table("", *figures("real", "simulated", "ratio", "paced", "ratio"))
-    for (name, unit), real in both.real.items():
-        cells = [_cell(real, unit)]
-        for model in (both.simulated, both.paced):
-            ratio = both.ratio((name, unit), paced=model is both.paced)
-            cells += [_cell(model[name, unit], unit), "" if ratio is None else f"{ratio:.2f}"]
-        shown.add_row(name, *cells)
-    screen.print(shown)
-    screen.print(
-        "ratio: real / simulated. paced: simulated at the real cores' varying speed.", style="dim"
-    )
-    if both.blocks:
-        screen.print(f"real validators committed {plural(both.blocks, 'block')}, without conflict")

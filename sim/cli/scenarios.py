@@ -17,6 +17,7 @@ from rich.padding import Padding
 from rich.table import Table
 from rich.text import Text
 
+from sim.analysis.formatting import plural
 from sim.cli.exit_codes import (
     INCONCLUSIVE,
     MET,
@@ -27,7 +28,7 @@ from sim.cli.exit_codes import (
     with_exit_code,
 )
 from sim.cli.options import Overrides
-from sim.cli.terminal import console, plural, print_data
+from sim.cli.terminal import console, print_data
 from sim.escapes import printable
 from sim.extras import install_command
 from sim.scenario.loading import library

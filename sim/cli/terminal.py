@@ -18,12 +18,6 @@ from rich.console import Console, ConsoleOptions, RenderableType
 from rich.segment import Segment
 from rich.table import Column, Table
 
-from sim.analysis.formatting import amount as amount
-from sim.analysis.formatting import interval as interval
-from sim.analysis.formatting import join as join
-from sim.analysis.formatting import percent as percent
-from sim.analysis.formatting import plural as plural
-from sim.analysis.formatting import rounded as rounded
 from sim.escapes import printable
 
 WIDEST = 110

@@ -29,6 +29,7 @@ from sim.scenario.notes.stake_notes import stake_warnings
 from sim.scenario.sections.protocols import Creto
 from sim.scenario.sections.validators import DEALT_STAKES
 from sim.search.answer import Answer
+from sim.search.errors import Unworkable
 from sim.settings.quantities import DURATION, AtLeast, plural
 from sim.world.chance import Chance
 from sim.world.network.paths import NEARBY_KM
@@ -69,7 +70,7 @@ class Resilience(Answer):
     measured: Mapping[tuple[int, ...], Measured]
     """The results of each simulated loss, by the validators that were lost."""
     path: Path | None = None
-    """The folder of the study that simulated the losses, if any were simulated."""
+    """The folder of the answer, which is also that of the study if losses were simulated."""
 
     kind = "resilience"
 
@@ -80,12 +81,13 @@ class Resilience(Answer):
         census, quorum = resolved.census, resolved.first.quorum
         placement = scenario.validators.placement
         unplaced = placement.unplaced if isinstance(placement, RosterPlacement) else ()
-        found = tuple(
-            groupings(census, quorum, by, () if scenario.validators.unplaced else unplaced)
-        )
+        try:
+            found = groupings(census, quorum, by, () if scenario.validators.unplaced else unplaced)
+        except ValueError as error:
+            raise Unworkable(str(error)) from None
         if empty := [each.by for each in found if not each.groups]:
-            raise ValueError(f"the file of validators gives no {empty[0]} by which to group them")
-        return cls(scenario, found, sum(census.weights), quorum, largest, {})
+            raise Unworkable(f"the file of validators gives no {empty[0]} by which to group them")
+        return cls(scenario, tuple(found), sum(census.weights), quorum, largest, {})
 
     def losses(self) -> dict[tuple[int, ...], list[dict[str, Any]]]:
         """Return the `faults` of each loss to simulate, by its validators. The first has none."""

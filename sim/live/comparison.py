@@ -220,11 +220,10 @@ def _busy_s() -> float:
     return float(times.user + times.nice + times.system)
 
 
-def compare(plan: LivePlan, phase: Callable[[str, int], None] = lambda *_: None) -> SideBySide:
+def compare(plan: LivePlan, phase: Callable[[str], None] = lambda _: None) -> SideBySide:
     """Run the pilot, the real run and the simulations. Raises LiveError.
 
-    `phase` is called with the name of each phase that begins, and its duration in ns (0 if
-    unknown).
+    `phase` is called with the name of each phase that begins.
     """
     scenario = plan.scenario
     if reasons := list(obstacles(scenario)):
@@ -233,11 +232,11 @@ def compare(plan: LivePlan, phase: Callable[[str, int], None] = lambda *_: None)
     busy_s: list[float] = []
 
     def run(name: str, what: Scenario) -> tuple[list[ProcessReport], int]:
-        phase("starting processes", 0)
+        phase("starting processes")
 
         def started() -> None:
             busy_s.append(_busy_s())
-            phase(name, what.duration_ns)
+            phase(f"{name} of {what.duration_ns / SECOND_NS:g} s")
 
         return run_live(replace(plan, scenario=what), started)
 
@@ -246,7 +245,7 @@ def compare(plan: LivePlan, phase: Callable[[str, int], None] = lambda *_: None)
     reports, _ = run("real run", scenario)
     others_ns = (_busy_s() - busy_s[-1]) * SECOND_NS - sum(each.cpu_ns for each in reports)
     others = others_ns / (scenario.duration_ns + SECOND_NS) / (os.cpu_count() or 1)
-    phase("simulating", 0)
+    phase("simulating")
     workers = replace(scenario.validators.workers, consensus=1)
     validators = replace(scenario.validators, process=measured_costs(*pilot), workers=workers)
     twin = replace(scenario, validators=validators, replicates=1, until=None)

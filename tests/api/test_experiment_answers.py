@@ -30,3 +30,8 @@ def test_topologies_with_one_name_are_ranked_apart_and_own_files_are_kept(tmp_pa
 def test_all_wrong_arguments_are_named() -> None:
     with pytest.raises(ValueError, match=r"validators 3.*runs 0.*budget"):
         sim.phase(3, runs=0, budget="soon")
+
+
+def test_the_study_of_cost_refuses_workers() -> None:
+    with pytest.raises(ValueError, match="takes no workers"):
+        sim.dht("cost", workers=2)

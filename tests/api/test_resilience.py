@@ -168,6 +168,18 @@ def test_each_loss_is_the_run_of_that_fault(network):
     assert names == ["no loss", "hoster: B", r"hoster: \$A\$", "hoster: C"]
 
 
+def test_a_spent_budget_claims_nothing_and_the_study_is_resumed(network):
+    short = network.set({"duration": "5 s"})
+    asked = {"by": "hoster", "largest": 1, "workers": 0}
+    cut = sim.resilience(short, budget="1 us", **asked)
+    assert (cut.exit_code, cut.is_complete, cut.values()) == (3, False, {})
+    resumed = sim.resume(cut.path, budget="1 h", workers=0, progress=False)
+    assert resumed.frame().equals(sim.resilience(short, out="other", **asked).frame())
+    assert sim.open(cut.path).frame().equals(resumed.frame())
+    assert sim.open_run(cut.path).state == "complete"
+    assert sim.resilience(short, **asked).path.samefile(cut.path)
+
+
 def test_the_command_prints_the_answer_and_writes_the_data(call):
     result = call("resilience networks/hosted --no-simulate")
     assert result.exit_code == 0, result.output

@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 from rich.console import Console
 
+from sim.analysis.formatting import amount, interval
 from sim.analysis.stats.intervals import Interval
 from sim.cli import runs
-from sim.cli.terminal import amount, interval
 from sim.engine.run import RunOutcome
 from sim.monitor.verdict import Verdict, VerdictLine
 from sim.scenario.loading.load import load_scenario

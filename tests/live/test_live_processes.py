@@ -12,6 +12,7 @@ import psutil
 import pytest
 from typer.testing import CliRunner
 
+import sim
 from sim import load_scenario
 from sim.cli.main import app
 from sim.live.comparison import measured_costs, real
@@ -24,6 +25,11 @@ from tests.live.agreement import FILE, plan
 
 SECOND = 10**9
 NEAR = "network.delays={kind: constant, delay: 20 ms}"
+
+
+@pytest.fixture(autouse=True)
+def _in_a_folder_of_its_own(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
 
 
 def live(*arguments):
@@ -44,6 +50,18 @@ def test_a_small_case_is_near_its_simulation_which_can_be_saved(tmp_path):
         assert 0.3 < float(line.split()[-1]) < 3, told.output
     assert "commit latency, p50" in told.output
     assert load_scenario(tmp_path / "twin.yaml").validators.process.sign_ns > 10_000
+    stored = sim.open(told.output.splitlines()[-1])
+    assert (stored.kind, stored.exit_code, stored.conflict) == ("live", 0, None)
+    assert stored.frame().filter(metric="blocks per second")["real"].item() > 0
+
+
+def test_wrong_arguments_are_refused_together(tmp_path):
+    told = live(FILE, "--links", "real", "--save", tmp_path)
+    assert (told.exit_code, "--links real" in told.output, "--save" in told.output) == (
+        2,
+        True,
+        True,
+    )
 
 
 def test_the_start_of_an_own_protocol_runs_as_it_is_and_is_saved_anywhere(tmp_path, monkeypatch):

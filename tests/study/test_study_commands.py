@@ -14,9 +14,9 @@ from typer.testing import CliRunner, Result
 
 import sim
 from sim.analysis.compare import compare
+from sim.analysis.formatting import amount
 from sim.cli.main import app
 from sim.cli.results import supervision_line
-from sim.cli.terminal import amount
 from sim.engine.run import Progress, ReplicateIndex
 from sim.record.folder.runs import RunError, open_run
 from sim.study import units

@@ -6,7 +6,6 @@ import os
 import subprocess
 import sys
 from pathlib import Path
-from typing import Any
 
 import pytest
 
@@ -116,5 +115,4 @@ def test_the_written_scenario_runs_to_the_same_digest(busy: Ran, tmp_path: Path)
 
 def _differing(one: Ran, other: Ran) -> set[str]:
     of_one, of_other = one.digests(), other.digests()
-    names: set[Any] = {key[2] for key in of_one if of_one[key] != of_other.get(key)}
-    return names
+    return {key[2] for key in of_one | of_other if of_one.get(key) != of_other.get(key)}

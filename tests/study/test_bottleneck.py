@@ -11,6 +11,7 @@ import polars as pl
 import pytest
 from rich.console import Console
 
+import sim
 from sim import open_run
 from sim.analysis.diagnosis.limits import RunLimits
 from sim.analysis.replicate import RunData
@@ -227,3 +228,21 @@ def test_no_bottleneck_is_claimed_if_no_relief_moves_the_knee(tmp_path: Path) ->
     said = page(found)
     assert "bottleneck none confirmed" in said
     assert said.count("does not move the knee") == said.count("ruled out") == 3
+
+
+def test_a_full_mempool_is_named_and_its_refusals_are_no_backlog(tmp_path: Path) -> None:
+    """Four mempools of 50 are emptied within about 1.5 s, so they carry about 130 per second."""
+    net = {
+        "duration": "6 s",
+        "validators": {"count": 4, "placement": ["aws:us-gov-west-1"]},
+        "consensus": {"min_block_interval": "500 ms"},
+        "clients": {"rate": "50 /s", "mempool": 50},
+    }
+    options = {"out": tmp_path, "workers": 0, "progress": False}
+    found = open_capacity(sim.capacity(sim.load_scenario(net), precision=50, **options).path)
+    assert dict(found.facts())["fails by"].startswith("refusals at a limit")
+    assert (found.bottleneck.resource, found.confirmed) == ("space in the mempool", True)
+    assert 1.5 < found.relieved.bracket.held / found.bracket.held < 2.7
+    table = sim.curve(net, replicates=1, **options).table()
+    overloaded = [row for row in table.rows if float(row[2].replace(",", "")) > 200]
+    assert {row[1] for row in overloaded} == {"knee, saturated", "saturated"}

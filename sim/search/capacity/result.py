@@ -12,15 +12,18 @@ from typing import NamedTuple
 
 from sim.analysis.stats.intervals import Interval
 from sim.analysis.utilisation import (
+    MEMPOOL,
     ClassLoad,
     bottleneck,
 )
 from sim.engine.validators.servers import LEADER
+from sim.protocol.units import PPM
 from sim.scenario.model import Scenario
 from sim.search.capacity import resources
 from sim.search.capacity.edge import Bracket
 from sim.search.capacity.resources import Resource, grows
 from sim.search.capacity.trend import (
+    CALM,
     FULL_PPM,
     FittedLine,
     line_through,
@@ -104,6 +107,20 @@ class SearchResult:
     def at_limit(self) -> Trial | None:
         """The most demanding trial that passed, or the least demanding one if none passed."""
         return self.trial(self.bracket.held) or self.trial(self.bracket.failed)
+
+    @property
+    def suspects(self) -> list[ClassLoad]:
+        """The resources that may set the limit, the most likely first.
+
+        A mempool shows only in a trial in which it was full. It comes after the busy resources,
+        because any of them fills it too.
+        """
+        loads = list(self.at_limit.loads if self.at_limit else ())
+        failed = self.trial(self.bracket.failed)
+        if failed is not None and all(load.lane != MEMPOOL for load in loads):
+            busy = sum(load.sustained_ppm >= CALM * PPM for load in loads)
+            loads[busy:busy] = [load for load in failed.loads if load.lane == MEMPOOL]
+        return loads
 
     @property
     def relieved(self) -> Relieved | None:

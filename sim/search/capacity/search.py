@@ -38,6 +38,7 @@ from sim.search.capacity.trend import (
     QUEUE_GROWTH,
 )
 from sim.search.capacity.trials import (
+    GROWING,
     SearchInterrupted,
     Trial,
     growing_backlog,
@@ -277,7 +278,8 @@ class _Search:
         words = growing_backlog(run, short, calm=False)
         full = [e for e in trial.loads if e.sustained_ppm >= FULL_PPM and e.follows_load]
         if not words and full and demand > 1 + QUEUE_GROWTH:
-            words = f"the {full[0].resource} of {full[0].where} is never idle, as predicted"
+            busiest = f"{full[0].resource} of {full[0].where}"
+            words = f"{GROWING}: the {busiest} is never idle, as predicted"
         if words:
             return overruled(replace(trial, missed=()), "missed", words)
         return trial if is_aside and trial.held and not full else None
@@ -301,19 +303,19 @@ class _Search:
                 or validate(to_plain(asked))[1]
                 or (run := self._run(asked)).state != "complete"
             ):
-                return overruled(trial, NOT_TESTED, f"a trial of {length} is too short to tell")
+                reason = f"{GROWING}: a trial of {length} is too short to tell"
+                return overruled(trial, NOT_TESTED, reason)
 
     def _run(self, asked: Scenario) -> Run:
         return stored_or_run(asked, self.path / "trials", self.workers, self.callbacks.progress)
 
     def reliefs(self, bracket: Bracket) -> Iterator[Relieved]:
         """Double one resource after another, the busiest first, until the capacity limit moves."""
-        at_limit = self.found(bracket).at_limit
-        if at_limit is None or bracket.failed is None:
+        if bracket.failed is None:
             return
         failing = resources.turned(self.scenario, self.plan.of, bracket.failed)
         settings: set[str] = set()
-        for load in at_limit.loads:
+        for load in self.found(bracket).suspects:
             relief = resources.relief(failing, load.station, load.lane, load.node)
             if relief is None or relief.setting in settings:
                 continue

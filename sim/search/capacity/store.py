@@ -104,10 +104,9 @@ def _read(where: Path) -> Capacity:
 
 
 def _relieved_of(row: dict[str, Any], found: Capacity) -> Relieved:
-    assert found.at_limit is not None
     assert found.bracket.failed is not None
     place = row["station"], row["lane"]
-    load = next(load for load in found.at_limit.loads if (load.station, load.lane) == place)
+    load = next(load for load in found.suspects if (load.station, load.lane) == place)
     failing = resources.turned(found.scenario, found.plan.of, found.bracket.failed)
     doubled = resources.relief(failing, *place)
     assert doubled is not None

@@ -36,6 +36,7 @@ from sim.study.runner import StudyProgress, WorkerPool, resume_study, run_study
 
 MOST_MISSED = 2
 """A sentence names at most this many missed expectations of a trial. The tables have them all."""
+GROWING = "a growing backlog"
 _OVERLOADED = "an overloaded machine"
 
 
@@ -213,7 +214,7 @@ def trial_of(run: Run, asked: Scenario, amount: int, setting: str, root: Path) -
     )
     overload = next((own.overload for own in limits if own.overload), "")
     if overload and whole and run.verdict != "violated":
-        return overruled(trial, "missed", overload.partition(";")[0], _OVERLOADED)
+        return overruled(trial, "missed", f"{_OVERLOADED}: {overload.partition(';')[0]}")
     return trial
 
 
@@ -254,8 +255,11 @@ def _loads(limits: list[RunLimits]) -> tuple[ClassLoad, ...]:
     return tuple(sorted(found, key=lambda load: -load.sustained_ppm))
 
 
-def backlog_growths(run: Run, *, calm: bool) -> Iterator[tuple[str, float | None]]:
-    """Yield each kind of agent request with the `growth` of its backlog, for every replicate."""
+def backlog_growths(run: Run, *, calm: bool) -> Iterator[tuple[str, float | None, bool]]:
+    """Yield each kind of agent request with the `growth` of its backlog, for every replicate.
+
+    The third value says whether refusals at a limit, and not waits, make up most of that growth.
+    """
     for point, number in run.replicates():
         tables = partial(run.table, point=point, replicate=number)
         outcomes = Outcomes(tables, honest=True)
@@ -271,7 +275,11 @@ def backlog_growths(run: Run, *, calm: bool) -> Iterator[tuple[str, float | None
                 # A backlog also grows with a rising load that is served, but its age does not.
                 aged = [round(age_s * offered / len(behind)) for age_s in requests.backlog_ages_s]
                 share = share if growth(offered, aged, calm=calm) != 0 else 0
-            yield kind, share
+            half, last = len(behind) // 2, len(behind) - 1
+            is_refused = bool(share) and (
+                2 * (refused[last] - refused[half]) > behind[last] - behind[half]
+            )
+            yield kind, share, is_refused
 
 
 def growing_queue(run: Run, scenario: Scenario) -> str:
@@ -289,18 +297,22 @@ def growing_queue(run: Run, scenario: Scenario) -> str:
 
 
 def growing_backlog(run: Run, scenario: Scenario, *, calm: bool) -> str | None:
-    """Describe a backlog or a queue that grows. Return "" if none does, and None if unclear."""
+    """Describe lasting refusals, or a growing backlog or queue: "" if none, None if unclear."""
     found = list(backlog_growths(run, calm=calm))
-    for kind, share in found:
+    for kind, share, is_refused in found:
         if share:
+            part = f"{share * 100:.1f} % of {kind} traffic"
             length = DURATION.format(scenario.duration_ns)
-            return f"{share * 100:.1f} % of {kind} traffic stays behind over {length}"
-    is_clear = all(share is not None for _, share in found)
-    return growing_queue(run, scenario) or ("" if is_clear else None)
+            if is_refused:
+                return f"refusals at a limit: {part} is not served over {length}"
+            return f"{GROWING}: {part} stays behind over {length}"
+    if queue := growing_queue(run, scenario):
+        return f"{GROWING}: {queue}"
+    return "" if all(share is not None for _, share, _ in found) else None
 
 
-def overruled(trial: Trial, verdict: str, found: str, what: str = "a growing backlog") -> Trial:
-    """Return the trial with another verdict, because of something that was `found` in it."""
+def overruled(trial: Trial, verdict: str, reason: str) -> Trial:
+    """Return the trial with another verdict, and the reason for it."""
     runs = tuple(replace(each, verdict=verdict) for each in trial.runs)
-    missed = (f"{what}: {found}", *trial.missed)
+    missed = (reason, *trial.missed)
     return replace(trial, verdict=verdict, missed=missed, runs=runs)

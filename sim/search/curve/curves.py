@@ -189,7 +189,8 @@ class Curves(Displayed):
         rows = []
         for label, points in self.points.items():
             for point, behind in zip(points, saturated(points), strict=True):
-                state = "knee" if point is knee_of(points) else "saturated" * behind
+                knee = "knee" if point is knee_of(points) else ""
+                state = join(knee, "saturated" if behind else "", by=", ")
                 latency, rate = point.latency_ms(), point.throughput
                 spread = "" if isnan(rate.half_width) else f" ± {significant(rate.half_width, 1)}"
                 took = "-" if latency is None else significant(latency.estimate)

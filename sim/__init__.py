@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from sim.api.checks import replay, verify
     from sim.api.cost import Bill, cost
     from sim.api.curves import Curves, Fit, curve, fit
-    from sim.api.experiments import baselines, dht, phase, published, recovery, targets
+    from sim.api.experiments import baselines, dht, phase, published, recovery, run_live, targets
     from sim.api.exports import evidence, export_metrics, export_plans
     from sim.api.folders import open as open
     from sim.api.folders import report, resume
@@ -127,6 +127,7 @@ __all__ = [
     "resume",
     "resume_study",
     "run",
+    "run_live",
     "run_study",
     "save_plots",
     "shrink",

@@ -271,12 +271,7 @@ def replay(
     named = validators if isinstance(validators, str | None) else ",".join(map(str, validators))
     work, run = Work(0, progress, problems=_problems(start, end, detail, named)), open_run(result)
     check_simulated(run)
-    if start is not None and end is not None:
-        stretch = Stretch(point or 0, replicate or 0, DURATION.parse(start), DURATION.parse(end))
-    elif (first := replaying.first_violation(run, point=point, replicate=replicate)) is None:
-        raise Unworkable("no violation is recorded, so give the start and the end of a window")
-    else:
-        stretch = first
+    stretch = _window(run, start, end, point, replicate)
     if confirm is not None:
         confirm()
 
@@ -299,6 +294,17 @@ def replay(
     except (ModuleNotFoundError, ValueError) as error:
         found.pictures.append(f"no picture: {error}")
     return found
+
+
+def _window(
+    run: Run, start: str | None, end: str | None, point: int | None, replicate: int | None
+) -> Stretch:
+    """Return the window that was asked for, or else that of the first violation."""
+    if start is not None and end is not None:
+        return Stretch(point or 0, replicate or 0, DURATION.parse(start), DURATION.parse(end))
+    if (first := replaying.first_violation(run, point=point, replicate=replicate)) is None:
+        raise Unworkable("no violation is recorded, so give the start and the end of a window")
+    return first
 
 
 def _problems(

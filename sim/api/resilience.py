@@ -12,12 +12,11 @@ from sim.api.results import open_run
 from sim.api.running import Interrupted, ScenarioLike
 from sim.api.scenarios import load_scenario
 from sim.experiments.resilience import Resilience
-from sim.experiments.work import ExperimentWork
 from sim.record.folder.naming import folder_name
 from sim.record.folder.runs import RunError
 from sim.search.errors import OutOfTime, SearchInterrupted
 from sim.search.stored import StoredAnswer
-from sim.search.work import RESUMED, Callbacks, Workers
+from sim.search.work import RESUMED, Callbacks, Work, Workers
 from sim.study.runner import StudyProgress
 
 __all__ = ["Resilience", "resilience"]
@@ -64,7 +63,7 @@ def resilience(
     left_out = ("faults", "adversaries", "sweep", "until", "shortened_from")
     calm = load_scenario(scenario).set(dict.fromkeys(left_out), expect=[{"safety": "held"}])
     by, folder = [by] if isinstance(by, str) else list(by), folder_name(calm.name)
-    with ExperimentWork(workers, progress, budget, problems) as work:  # type: ignore[arg-type]
+    with Work(workers, progress, budget, problems) as work:  # type: ignore[arg-type]
         found = Resilience.of(calm, by, largest)
         begin = partial(work.begin, "resilience", by=by, largest=largest, simulate=simulate)
         if not simulate and out is None:
@@ -74,7 +73,7 @@ def resilience(
         swept = calm.with_sweep({"faults": list(found.losses().values())})
         try:
             below = Path("results" if out is None else out)
-            study = open_run(work.own_study(swept, below, lambda path: begin(path, calm)))
+            study = work.own_study(swept, below, lambda path: begin(path, calm))
         except OutOfTime:
             return work.unanswered(f"{calm.name}: not all losses have been simulated")
         except SearchInterrupted:

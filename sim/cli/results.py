@@ -176,16 +176,20 @@ def show(
         raise UsageError("--table needs --csv or --json, without --whole")
     if csv or json or whole or Path(scenario).is_dir() or Path(scenario).name == "latest":
         found = sim.open(scenario)
+        # The folder of `resilience` holds an answer, and is also a study.
+        is_run = isinstance(found, sim.Result) or Path(scenario, "manifest.json").is_file()
+        run = sim.open_run(found.path or scenario) if is_run else None
         if whole:
             print_answer(found, csv, True)
-        elif isinstance(found, sim.Result) and (csv or json):
-            _print_frame(found.frame(table_, metrics=metric or (), empty=True), csv)
-        elif isinstance(found, sim.Result):
-            _show_run(found, metric or (), confidence)
+        elif run is not None and (csv or json):
+            _print_frame(run.frame(table_, metrics=metric or (), empty=True), csv)
         elif csv or json:
             _print_frame(found.frame(table_), csv)
         else:
-            print_card(screen, found.card())
+            if not isinstance(found, sim.Result):
+                print_card(screen, found.card())
+            if run is not None:
+                _show_run(run, metric or (), confidence)
         return
     from sim.scenario.loading.load import load_scenario
 

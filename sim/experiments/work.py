@@ -2,26 +2,21 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable, Sequence, Sized
 from dataclasses import dataclass, replace
 from functools import partial
-from math import inf
 from pathlib import Path
 from typing import Any, NoReturn, TypeVar
 
 from sim.analysis.formatting import plural
-from sim.analysis.results import stored_results
 from sim.experiments.base import PlainAnswer
-from sim.record.folder.naming import folder_name, point_latest
-from sim.record.folder.runs import RunError, open_run
+from sim.record.folder.runs import RunError
 from sim.record.machine import versions
 from sim.scenario.model import Scenario
 from sim.search.answer import INCONCLUSIVE, Answer
-from sim.search.errors import OutOfTime, SearchInterrupted
+from sim.search.errors import OutOfTime
 from sim.search.journal import Journal
-from sim.search.work import _SAVING_S, RESUMED, Work, _stored_study, digest_of
-from sim.study.runner import StudyProgress, pool_of, resume_study, run_study
+from sim.search.work import Work, digest_of
 
 _Data = TypeVar("_Data", bound=Sized)
 
@@ -43,39 +38,6 @@ class ExperimentWork(Work):
     """The means of one experiment, whose jobs are all known before the first has run."""
 
     is_complete = True
-
-    def own_study(self, scenario: Scenario, out: Path, begin: Callable[[Path], Any]) -> Path:
-        """Finish a study whose folder is also the experiment's, and return that folder.
-
-        `begin` gets the folder before the first run. Raises OutOfTime and SearchInterrupted.
-        """
-
-        def progress(now: StudyProgress) -> None:
-            if time.time() > self.deadline_s + _SAVING_S:
-                raise OutOfTime
-            if self.callbacks.progress is not None:
-                self.callbacks.progress(now)
-
-        resumed, pool = RESUMED.get(), pool_of(self._workers)
-        if self.budget_s < inf:
-            pool = replace(pool, time_limit_s=min(self.budget_s, pool.time_limit_s or inf))
-        own = out / folder_name(scenario.name)
-        begun = open_run(resumed) if resumed else _stored_study(own, scenario)
-        if begun is None:
-            run_study(scenario, out, workers=pool, progress=progress, started=begin)
-        else:
-            begin(begun.path)
-            if not resumed:
-                point_latest(begun.path)
-            if begun.state != "complete":
-                resume_study(begun.path, workers=pool, progress=progress)
-        study = open_run(self.path)
-        self.cpu_s += sum(each.result.cpu_ns for each in stored_results(study)) / 1e9
-        if study.state == "interrupted":
-            raise SearchInterrupted(str(self.path))
-        if study.state == "paused":
-            raise OutOfTime
-        return self.path
 
     def starmap(self, run: Callable[..., Any], jobs: Sequence[tuple[Any, ...]]) -> list[Any]:
         """Return `run(*job)` for each job, or None if the budget ended first.

@@ -203,18 +203,28 @@ class Work(ExitStack):
         It is copied if another search of this kind has it. Raises OutOfTime and SearchInterrupted.
         """
         own = self.path / place / folder_name(scenario.name)
-        found = _stored_study(own, scenario) or self._borrowed(own, scenario)
-        if found is None or found.state != "complete":
-            found = self._simulated(scenario, found, own.parent)
-        self.cpu_s += sum(each.result.cpu_ns for each in stored_results(found)) / 1e9
-        if found.state != "complete" and self.is_late:
+        found = stored_study(own, scenario) or self._borrowed(own, scenario)
+        if (found is None or found.state != "complete") and self.is_late:
             raise OutOfTime
-        return found
+        return self._finished(scenario, found, own.parent)
+
+    def own_study(self, scenario: Scenario, out: Path, begin: Callable[[Path], Any]) -> Run:
+        """Return a study like `study`, but one whose folder below `out` is also the search's.
+
+        `begin` gets that folder before the first run.
+        """
+        if resumed := RESUMED.get():
+            begun: Run | None = open_run(resumed)
+        elif begun := stored_study(out / folder_name(scenario.name), scenario):
+            point_latest(begun.path)
+        if begun is not None:
+            begin(begun.path)
+        return self._finished(scenario, begun, out, begin)
 
     def _borrowed(self, own: Path, scenario: Scenario) -> Run | None:
         others = self.path.parent.glob(f"{self._stored['kind']}-*/{own.parent.name}/{own.name}")
         for folder in sorted(others):
-            found = _stored_study(folder, scenario)
+            found = stored_study(folder, scenario)
             if found and found.state == "complete" and not (own / found.path.name).exists():
                 # A copy that is interrupted must not look like a complete study.
                 shutil.rmtree(partial := self.path / "copying", ignore_errors=True)
@@ -224,28 +234,36 @@ class Work(ExitStack):
                 return open_run(copy)
         return None
 
-    def _simulated(self, scenario: Scenario, begun: Run | None, out: Path) -> Run:
+    def _finished(
+        self,
+        scenario: Scenario,
+        found: Run | None,
+        out: Path,
+        started: Callable[[Path], Any] | None = None,
+    ) -> Run:
         def progress(now: StudyProgress) -> None:
             if time.time() > self.deadline_s + _SAVING_S:
                 raise OutOfTime
             if self.callbacks.progress is not None:
                 self.callbacks.progress(now)
 
-        if self.is_late:
-            raise OutOfTime
         # By default a single replicate runs in this process, which saves starting another.
         is_single = scenario.replicates == 1 and len(scenario.points()) == 1
         pool = pool_of(0 if is_single and self._workers in (None, WorkerPool()) else self._workers)
         if self.budget_s < inf:
             left_s = max(0.01, self.deadline_s - time.time())
             pool = replace(pool, time_limit_s=min(left_s, pool.time_limit_s or inf))
-        if begun is None:
-            outcome = run_study(scenario, out, workers=pool, progress=progress)
-        else:
-            outcome = resume_study(begun.path, workers=pool, progress=progress)
-        if outcome.state == "interrupted":
+        if found is None:
+            outcome = run_study(scenario, out, workers=pool, progress=progress, started=started)
+            found = open_run(outcome.path)
+        elif found.state != "complete":
+            found = open_run(resume_study(found.path, workers=pool, progress=progress).path)
+        if found.state == "interrupted":
             raise SearchInterrupted(str(self.path))
-        return open_run(outcome.path)
+        self.cpu_s += sum(each.result.cpu_ns for each in stored_results(found)) / 1e9
+        if found.state != "complete" and self.is_late:
+            raise OutOfTime
+        return found
 
     def shortfall(self) -> str:
         """Return the sentences that open the answer of a search that ran out of time."""
@@ -298,7 +316,7 @@ class Work(ExitStack):
         return self.finish(found, figure="", is_complete=False)
 
 
-def _stored_study(folder: Path, scenario: Scenario) -> Run | None:
+def stored_study(folder: Path, scenario: Scenario) -> Run | None:
     """Return the study of a scenario that this version of the code has stored there, or None."""
     for path in sorted(folder.glob("*/manifest.json")):
         with suppress(RunError):

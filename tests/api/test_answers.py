@@ -3,6 +3,7 @@
 import inspect
 import io
 import json
+import re
 import shutil
 import signal
 import subprocess
@@ -145,6 +146,7 @@ def test_a_spent_budget_claims_nothing_and_resuming_gives_the_whole_answer(name,
     assert cut.exit_code == 3
     assert not any(value for key, value in printed["values"].items() if key != "goal")
     assert "0 s of CPU time" in dict(printed["card"]["warnings"])["unfinished"]
+    assert "No attack was found" not in json.dumps(printed["card"])
     assert "unfinished" in invoke("show", printed["path"]).stdout
     whole = json.loads(invoke(*CASES[name].split(), "--out", "other", "--json").stdout)
     for file in FILES:
@@ -157,6 +159,19 @@ def test_a_spent_budget_claims_nothing_and_resuming_gives_the_whole_answer(name,
     assert str(resumed.path) == printed["path"]
     assert json.loads(resumed.to_json())["frames"] == whole["frames"]
     assert read_search(resumed.path)["state"] == "complete"
+
+
+def test_a_campaign_that_is_cut_short_says_how_many_scenarios_were_asked_for(place):
+    card = sim.fuzz(runs=100_000, budget="1 ms", workers=0, progress=False).card()
+    assert re.fullmatch(r"fuzz, only 1?0 of 100,000 scenarios of seed 1", card.title)
+
+
+def test_the_folder_of_resilience_is_still_shown_as_a_study(place):
+    words = "resilience lab.yaml --by validator --largest 1 --workers 0 --json"
+    folder = json.loads(invoke(*words.split()).stdout)["path"]
+    rows = json.loads(invoke("show", folder, "--json").stdout)
+    assert [row["verdict"] for row in rows] == ["met"] * len(sim.open_run(folder).settings)
+    assert sim.open(folder).card().title in invoke("show", folder).stdout
 
 
 def test_a_killed_search_resumes_without_repeating_its_runs(place):

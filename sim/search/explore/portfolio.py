@@ -113,15 +113,21 @@ def explore(
             name = f"{short_name(request.protocol)}-{digest_of(scenario, asked)[:8]}"
             asked |= {"shorten": shorten, "minutes": None if request.is_finite else limit}
             folder = work.begin("explore", Path(out, name), scenario, **asked)
-        with graceful() as stop:
-            search = _Search(request, work, ProgressFile(folder), lambda: stop.requested)
-            search.run(workers)
-            result = search.result(_SHORTENING_S if shorten else 0, folder)
+        result = _searched(request, work, workers, folder, shorten)
         if out is None:
             return result
         if result.counterexample is not None:
             result.save(out)
         return work.finish(result, figure="explore", is_complete=result.is_complete)
+
+
+def _searched(
+    request: ExploreRequest, work: Work, workers: Workers, folder: Path | None, shorten: bool
+) -> Explored:
+    with graceful() as stop:
+        search = _Search(request, work, ProgressFile(folder), lambda: stop.requested)
+        search.run(workers)
+        return search.result(_SHORTENING_S if shorten else 0, folder)
 
 
 def _with_defaults(asked: dict[str, Any]) -> dict[str, Any]:

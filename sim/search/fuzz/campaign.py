@@ -109,6 +109,8 @@ class Fuzzed(Answer):
     path: Path
     shortfall: str = ""
     """What to say if the time ran out before all the scenarios that were asked for had run."""
+    asked: int | None = None
+    """The number of scenarios that was asked for."""
     kind = "fuzz"
 
     @property
@@ -160,15 +162,21 @@ class Fuzzed(Answer):
             lines.append(("below the limits", f"{counts}: {share} (exact binomial)"))
         if tally.over:
             others = f"{tally.failed - tally.failed_below:,} with another violation"
-            text = f"{tally.conflicts:,} of {tally.over:,} with conflicting commits, {others}"
+            text = (
+                f"{tally.conflicts:,} of {tally.over:,} with conflicting commits, {others}. These "
+                "have more Byzantine weight than the protocol tolerates, so conflicts are expected."
+            )
             lines.append(("above the limits", text))
         times = f"{self.wall_s:,.1f} s wall clock, {tally.cpu_ns / 1e9:,.1f} s of CPU time"
         lines.append(("effort", f"{times}, {tally.runs_per_cpu_minute:,.0f} per CPU-minute"))
         warnings = [("no result", error) for error in self.errors]
         if self.shortfall or self.interrupted:
             warnings.append(("unfinished", self.shortfall or "The campaign was interrupted."))
+        scenarios = plural(tally.runs, "scenario")
+        if self.shortfall and self.asked:
+            scenarios = f"only {tally.runs:,} of {plural(self.asked, 'scenario')}"
         return Card(
-            title=f"fuzz, {plural(tally.runs, 'scenario')} of seed {self.seed}",
+            title=f"fuzz, {scenarios} of seed {self.seed}",
             verdict={MET: "met", FAILED: "violated"}.get(self.exit_code, "inconclusive"),
             warnings=warnings,
             lines=lines,
@@ -336,7 +344,8 @@ def fuzz(
         protocol: A protocol as for `sim.explore`; by default the main one. A scenario also gives
             its user-defined attacks, faults and monitors.
         runs: The number of scenarios. Give this, a `budget`, or both.
-        budget: The wall-clock time after which no further scenario starts, such as "10 min".
+        budget: The wall-clock time after which no further batch of ten scenarios starts, such as
+            "10 min".
         minutes: That time in minutes, if there is no `budget`.
         seed: The seed of the random scenarios.
         first: The number of the first scenario.
@@ -378,6 +387,6 @@ def fuzz(
         is_short = tally.runs < (runs or 1) and not campaign.has_enough
         means.cpu_s, errors = tally.cpu_ns / 1e9, tuple(campaign.errors)
         shortfall = means.shortfall() if is_short and means.is_late else ""
-        ending = is_interrupted, time.monotonic() - began_s, folder, shortfall
+        ending = is_interrupted, time.monotonic() - began_s, folder, shortfall, runs
         found = Fuzzed(seed, tally, tuple(failures), errors, *ending)
         return means.finish(found, is_complete=not (is_short or is_interrupted or errors))

@@ -18,7 +18,7 @@ from sim.search.answer import FAILED, INCONCLUSIVE, MET, Answer
 from sim.search.text import flow
 from sim.search.worst.networks import IDENTITIES_PER_VALIDATOR
 from sim.search.worst.request import GOALS, POWERS, WorstRequest
-from sim.search.worst.strategy import STAKES_PPM, Strategy, TestedAttack, epochs_followed
+from sim.search.worst.strategy import Strategy, TestedAttack, epochs_followed
 from sim.search.worst.trial import FOUND_PPM, AttackOutcome
 from sim.search.worst.unstaked import DHT_MOVES, Unstaked
 from sim.search.worst.words import how_it_works, identities_text
@@ -181,11 +181,13 @@ class Worst(Answer):
         goal, best = GOALS[self.request.goal], self.best
         if best is None and self.candidate is not None:
             return f"Nothing was confirmed at full size. The best on {self.candidate.describe()}."
+        if best is None and not self.tried:
+            return "There is no answer, because no attack has been tried to its end."
         if best is None:
-            most = share_text((self.request.stake_ppm or STAKES_PPM[-1]) / PPM)
+            most = share_text(max(each.stake for each in self.tried))
             return (
-                f"No attack was found to {goal} with up to {most} of the stake. This does not show "
-                "that there is none."
+                f"No attack was found to {goal} with up to {most} of the stake, among "
+                f"{len(self.tried):,} that were tried. This does not show that there is none."
             )
         stake, runs = f"{share_text(best.stake)} of the stake", len(best.outcomes)
         if not best.stake:

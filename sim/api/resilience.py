@@ -73,7 +73,7 @@ def resilience(
         swept = calm.with_sweep({"faults": list(found.losses().values())})
         try:
             below = Path("results" if out is None else out)
-            study = work.own_study(swept, below, lambda path: begin(path, calm))
+            study = open_run(work.own_study(swept, below, lambda path: begin(path, calm)))
         except OutOfTime:
             return work.unanswered(f"{calm.name}: not all losses have been simulated")
         except SearchInterrupted:

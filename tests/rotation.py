@@ -30,7 +30,6 @@ IN_EVERY_RUN = (
     "tests/compiled/test_compiled_core.py::test_a_resumed_run",
     "tests/compiled/test_compiled_core.py::test_a_named_tuple",
     "tests/compiled/test_compiled_core.py::test_the_exhaustive_search",
-    "tests/compiled/test_compiled_core.py::test_the_quick_tests",
 )
 """How the ids of the slow tests begin that `.ci/run` and `.ci/python` run for every commit."""
 

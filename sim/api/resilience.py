@@ -75,6 +75,8 @@ def resilience(
             below = Path("results" if out is None else out)
             study = open_run(work.own_study(swept, below, lambda path: begin(path, calm)))
         except OutOfTime:
+            runs = [each.state == "complete" for each in open_run(work.path).results]
+            work.say(f"{sum(runs)} of {len(swept.points()) * swept.replicates} runs have ended")
             return work.unanswered(f"{calm.name}: not all losses have been simulated")
         except SearchInterrupted:
             raise Interrupted(open_run(work.path)) from None

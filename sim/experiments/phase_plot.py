@@ -37,7 +37,8 @@ def phase_answer(data: pl.DataFrame) -> PlainAnswer:
     agrees = pl.col("hits") == pl.col("runs") * pl.col("expected")
     for cells in data.partition_by("outcome"):
         meaning, count = OUTCOMES[cells["outcome"][0]], len(cells.filter(agrees))
-        lines.append((meaning, f"{count} of {len(cells)} cells agree with the count of votes"))
+        text = f"{count} of {len(cells)} cells agree with the count of votes"
+        lines.append((f"whether {meaning}", text))
         levels = (part for part in cells.partition_by("level") if len(part) == validators - 1)
         rows += [[meaning, *_level_cells(part.to_dict(as_series=False))] for part in levels]
     heads = ("outcome", "level", "limit (%)", "predicted from", "observed from", "interval (%)")

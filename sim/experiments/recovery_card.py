@@ -21,7 +21,9 @@ _MEANING = (
     '"in 30 min" and "in 15 min" give the exact 95 % interval of the share of losses that meet '
     "the target. Incidents last as long as those of 2024 at AWS and Azure, and the stages of "
     "recovery are the scenario's. A copy with the lost provider is not promoted. Without "
-    "`sites`, copies are assumed to be with another provider if the network has one."
+    "`sites`, copies are assumed to be with another provider if the network has one. "
+    '"no copy" means that the off-chain records of the lost place have no replica. If the chain '
+    "waits for an outage to end, the RPO of 0 s assumes that the disks survive that outage."
 )
 
 

@@ -63,7 +63,7 @@ class ExperimentWork(Work):
             journal.finish(lambda: self.status(done()))
         except OutOfTime:
             self.is_complete = False
-        if jobs:
+        if journal.asked.keys() & journal.results.keys():
             self.say(f"{done()} done")
         return [journal.results[key].value if key in journal.results else None for key in keys]
 

@@ -118,6 +118,8 @@ class _Host:
         self._answers.send(self._gather())
 
     def _fork(self, process: ValidatorProcess, signer: RealSigner, core: int) -> None:
+        # The first call writes a test file, which a validator that is killed would leave behind.
+        tempfile.gettempdir()
         here, there = Pipe()
         if pid := os.fork():
             self._children[here] = (process.report.me, pid)

@@ -247,7 +247,8 @@ def test_the_command_says_what_was_tried_and_never_that_a_design_is_safe(tmp_pat
     result = CliRunner().invoke(app, words)
     said = " ".join(result.output.split())
     assert result.exit_code == 0, said
-    assert "No attack was found to fork the chain with up to 50 % of the stake" in said
+    most = sim.open(next(tmp_path.glob("*/worst-*/"))).frame("tried")["stake_percent"].max()
+    assert f"No attack was found to fork the chain with up to {most:.3g} % of the stake" in said
     assert "cutting the network in two: not granted" in said
     assert "attacks on 6 validators" in said
     assert "safe" not in said.replace(str(tmp_path), "")

@@ -166,6 +166,11 @@ def test_a_campaign_that_is_cut_short_says_how_many_scenarios_were_asked_for(pla
     assert re.fullmatch(r"fuzz, only 1?0 of 100,000 scenarios of seed 1", card.title)
 
 
+def test_a_flaw_that_is_missed_says_how_much_cpu_time_its_search_got(place):
+    score = sim.flaws("fab", seeds=1, budget="1 ms", mended=True, workers=0, progress=False)
+    assert f"got at least {score.searches[0].cpu_s:.1f} s of CPU time" in repr(score)
+
+
 def test_the_folder_of_resilience_is_still_shown_as_a_study(place):
     words = "resilience lab.yaml --by validator --largest 1 --workers 0 --json"
     folder = json.loads(invoke(*words.split()).stdout)["path"]

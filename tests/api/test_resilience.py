@@ -173,6 +173,7 @@ def test_a_spent_budget_claims_nothing_and_the_study_is_resumed(network):
     asked = {"by": "hoster", "largest": 1, "workers": 0}
     cut = sim.resilience(short, budget="1 us", **asked)
     assert (cut.exit_code, cut.is_complete, cut.values()) == (3, False, {})
+    assert "0 of 2 runs have ended" in repr(cut)
     resumed = sim.resume(cut.path, budget="1 h", workers=0, progress=False)
     assert resumed.frame().equals(sim.resilience(short, out="other", **asked).frame())
     assert sim.open(cut.path).frame().equals(resumed.frame())

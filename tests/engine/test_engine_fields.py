@@ -39,7 +39,7 @@ HOSTED = Path(__file__).parents[2] / "scenarios/networks/hosted_validators.csv"
 
 NOT_THE_ENGINE_S: dict[str, tuple[str, ...]] = {
     "Scenario": ("schema_version", "question", "sweep", "until", "request_deadline_ns"),
-    "Grid": ("grid",),
+    "GridDesign": ("grid",),
     "Sobol": ("sobol", "base", "draw"),
     "Zip": ("zip",),
     **dict.fromkeys(("CountRule", "DurationRule", "ShareRule", "Rule"), ("reason", "runbook")),
@@ -424,6 +424,11 @@ STAKES = ("EqualStake", "ListedStake", "LognormalStake", "ZipfStake")
 PLACES = ("InRegion", "InZone", "OfProvider")
 
 
+PROTOCOLS_WITH_SETTINGS = (
+    "Pbft", "HotStuff", "Tendermint", "Mysticeti", "Bullshark", "Tusk", "OwnProtocol",
+)  # fmt: skip
+
+
 def scenario_field_counts(kind: type[Any], module: str) -> bool:
     """Count reads by who carries a scenario out, not by who loads or prints it.
 
@@ -436,20 +441,12 @@ def scenario_field_counts(kind: type[Any], module: str) -> bool:
     if kind.__module__ == "sim.scenario.sections.checks":
         beside = "sim.scenario.sections.checks"
     elif kind.__module__ == "sim.scenario.sections.alerts":
-        beside = "sim.scenario.alert"
-    elif kind.__name__ in (
-        "Pbft",
-        "HotStuff",
-        "Tendermint",
-        "Mysticeti",
-        "Bullshark",
-        "Tusk",
-        "OwnProtocol",
-    ):
+        beside = "sim.scenario.sections.alerts"
+    elif kind.__name__.removesuffix("Settings") in PROTOCOLS_WITH_SETTINGS:
         beside = "sim.scenario.sections.protocols"
     elif kind.__name__.startswith("Own"):
         beside = "sim.settings.own"
-    elif kind.__name__ in ("Network", "Coordinates", "Regional", "Constant", "Normal"):
+    elif kind.__name__ in ("NetworkSettings", "Coordinates", "Regional", "Constant", "Normal"):
         beside = "sim.scenario.geography"
     elif kind.__name__ == "Numbers":
         beside = "sim.scenario.sections.script"
@@ -461,11 +458,15 @@ def scenario_field_counts(kind: type[Any], module: str) -> bool:
         "HardwareFactors",
         "Candidates",
         "Sybils",
-        "StateSync",
+        "StateSyncSettings",
         "WithLabel",
     ):
         named = ("hardware", "sybils", "validators", "state_sync", "roster", "exposure")
-        if module.removeprefix("sim.scenario.") in named:
+        if (
+            module.startswith("sim.scenario.")
+            and module.rpartition(".")[2] in named
+            and ".rules." not in module
+        ):
             return True
     elif kind.__name__ in STAKES + PLACES:
         beside = "sim.scenario.notes.exposure"

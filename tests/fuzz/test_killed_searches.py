@@ -26,7 +26,7 @@ def progress_in(folder):
 def cluster():
     """A scheduler on loopback with one worker process, which is replaced if it dies."""
     distributed = pytest.importorskip("distributed", reason="extra: cluster")
-    options = {"host": "127.0.0.1", "dashboard_address": None, "silence_logs": 50}
+    options = {"host": "127.0.0.1", "dashboard_address": "127.0.0.1:0", "silence_logs": 50}
     with distributed.LocalCluster(n_workers=1, threads_per_worker=1, **options) as running:
         yield running
 

@@ -30,7 +30,13 @@ def words(texts: Any) -> list[str]:
 
 def test_every_exported_name_resolves_and_completes() -> None:
     assert all(callable(getattr(experiments, name)) for name in experiments.__all__)
-    assert dir(experiments) == sorted(experiments._MODULES)
+    assert dir(experiments) == sorted(experiments.__all__)
+
+
+def test_the_first_lengths_of_the_healing_experiment_give_the_stored_rows() -> None:
+    found = experiments.measure_healing(1, [10**9])
+    assert found.equals(stored("healing").filter(cut_ns=10**9))
+    assert min(experiments.measure_healing(1, [5 * 10**9])["waited_ns"]) > 0
 
 
 def test_a_cell_on_the_wrong_side_of_its_limit_is_explained() -> None:

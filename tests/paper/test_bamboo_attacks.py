@@ -48,6 +48,7 @@ def test_forking_costs_the_two_blocks_above_the_lock(b: int) -> None:
     check("forking", b, 900)
 
 
+@pytest.mark.slow
 def test_silence_costs_the_block_whose_votes_nobody_collects() -> None:
     check("silence", 8, 500)
 

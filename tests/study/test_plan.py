@@ -399,7 +399,7 @@ def test_a_plan_on_a_cluster_has_the_answer_of_one_process(tmp_path):
     )
     options = {"survive": "none", "keep_validators": True, "replicates": 2, "progress": False}
     here = sim.plan(tiny, out=tmp_path / "here", workers=0, **options)
-    local = {"host": "127.0.0.1", "dashboard_address": None, "silence_logs": 50}
+    local = {"host": "127.0.0.1", "dashboard_address": "127.0.0.1:0", "silence_logs": 50}
     with distributed.LocalCluster(n_workers=1, threads_per_worker=1, **local) as cluster:
         pool = sim.WorkerPool(scheduler=cluster.scheduler_address)
         there = sim.plan(tiny, out=tmp_path / "there", workers=pool, **options)

@@ -26,7 +26,7 @@ pytestmark = pytest.mark.filterwarnings("default::ResourceWarning", "default::De
 @pytest.fixture
 def cluster():
     """A scheduler without workers. `scale` adds workers that are threads of this process."""
-    options = {"host": "127.0.0.1", "protocol": "tcp://", "dashboard_address": None}
+    options = {"host": "127.0.0.1", "protocol": "tcp://", "dashboard_address": "127.0.0.1:0"}
     with distributed.LocalCluster(
         n_workers=0, threads_per_worker=1, processes=False, silence_logs=50, **options
     ) as running:

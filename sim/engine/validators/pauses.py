@@ -180,7 +180,8 @@ def _leaders(core: Validator | Replica) -> list[int]:
 
     The list is empty for a DAG, and for a user's protocol, which may choose its leaders in any way.
     """
-    if isinstance(core, Validator):
+    # An experiment may wrap a validator of the main protocol.
+    if not isinstance(core, Replica):
         return [core.leader(core.view), core.leader(core.view + 1)]
     rules, leader = core.rules, core.electorate.leader
     if not rules.chained or not type(rules).__module__.startswith("sim.protocol."):

@@ -152,6 +152,8 @@ class FlawScore(Answer):
                 )
         heads = ("flaw", "origin", "finding", "seeds", "median s", "longest s", "median CPU s")
         notes = ["Times are those of the searches with a finding."]
+        if spent := [e.cpu_s for e in self.searches if e not in self._hits(e.flaw)]:
+            notes.append(f"Each search without one got at least {min(spent):.1f} s of CPU time.")
         if not self.mended:
             notes.append(
                 f"A flaw counts as found under {self._needed} of {self.seeds} seeds or more."

@@ -268,11 +268,11 @@ class Explored(Answer):
         """Return the `schedules` by strategy and size, and the events of any `counterexample`."""
         counts = sum((each.schedules for each in self.lanes), Counter[tuple[str, int]]())
         played = [(*key, count) for key, count in sorted(counts.items())]
-        events = self.counterexample.lines if self.counterexample else []
-        return {
-            "schedules": pl.DataFrame(played, _SCHEDULES, orient="row"),
-            "counterexample": pl.DataFrame(events, _EVENTS, orient="row"),
-        }
+        frames = {"schedules": pl.DataFrame(played, _SCHEDULES, orient="row")}
+        if self.counterexample is not None:
+            events = self.counterexample.lines
+            frames["counterexample"] = pl.DataFrame(events, _EVENTS, orient="row")
+        return frames
 
     def plot(self) -> Figure:
         """Draw the counterexample as a space-time diagram, or else the numbers of schedules."""

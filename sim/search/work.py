@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+import json
 import os
 import shutil
 import sys
@@ -191,6 +192,7 @@ class Work(ExitStack):
         self.path.mkdir(parents=True, exist_ok=True)
         (self.path / _SO_FAR).unlink(missing_ok=True)
         request = write_request(self.path, scenarios, arguments)
+        _remove_other_answer(self.path, request)
         self._stored: dict[str, Any] = {"format": stored.FORMAT, "kind": kind, "request": request}
         self._stored |= {"budget": self._budget, "versions": versions()}
         write_json(self.path / stored.NAME, self._stored | {"state": "running"})
@@ -260,7 +262,10 @@ class Work(ExitStack):
             found = open_run(resume_study(found.path, workers=pool, progress=progress).path)
         if found.state == "interrupted":
             raise SearchInterrupted(str(self.path))
-        self.cpu_s += sum(each.result.cpu_ns for each in stored_results(found)) / 1e9
+        ended_ns = sum(each.result.cpu_ns for each in stored_results(found))
+        # A paused run has no result yet, so only the manifest has its time.
+        paused_ns = found.manifest.get("cpu_ns", 0) if found.state == "paused" else 0
+        self.cpu_s += max(ended_ns, paused_ns) / 1e9
         if found.state != "complete" and self.is_late:
             raise OutOfTime
         return found
@@ -314,6 +319,16 @@ class Work(ExitStack):
         kind = str(self._stored["kind"])
         found = stored.StoredAnswer(self.path, kind, False, card, INCONCLUSIVE, {}, (file,))
         return self.finish(found, figure="", is_complete=False)
+
+
+def _remove_other_answer(folder: Path, request: dict[str, Any]) -> None:
+    """Remove the frames and figures of another request, which an experiment's folder may hold."""
+    with suppress(RunError, OSError, KeyError, TypeError):
+        earlier = stored.read_search(folder)
+        if earlier is not None and earlier["request"] != json.loads(json.dumps(request)):
+            for name in earlier["files"]:
+                if Path(name).suffix in (".parquet", ".png", ".svg", ".pdf"):
+                    (folder / Path(name).name).unlink(missing_ok=True)
 
 
 def stored_study(folder: Path, scenario: Scenario) -> Run | None:

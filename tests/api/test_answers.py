@@ -171,6 +171,19 @@ def test_a_flaw_that_is_missed_says_how_much_cpu_time_its_search_got(place):
     assert f"got at least {score.searches[0].cpu_s:.1f} s of CPU time" in repr(score)
 
 
+def test_an_experiment_that_is_cut_short_leaves_no_frame_of_an_earlier_request(place):
+    options = {"out": "shared", "workers": 0, "progress": False}
+    assert (sim.baselines([4], **options).path / "baselines.parquet").exists()
+    cut = sim.baselines([5], budget="1 us", **options)
+    assert [file.name for file in cut.path.glob("*.p*")] == ["so_far.parquet"]
+
+
+def test_paused_runs_count_in_the_cpu_time_of_a_search(place):
+    long = sim.load_scenario("lab.yaml").set({"duration": "1 h"})
+    cut = sim.resilience(long, largest=1, budget="1 s", workers=0, progress=False)
+    assert read_search(cut.path)["cpu_s"] > 0
+
+
 def test_the_folder_of_resilience_is_still_shown_as_a_study(place):
     words = "resilience lab.yaml --by validator --largest 1 --workers 0 --json"
     folder = json.loads(invoke(*words.split()).stdout)["path"]

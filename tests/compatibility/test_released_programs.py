@@ -26,12 +26,12 @@ NOTEBOOKS = [
             *("06_capacity", "07_routing", "08_sensitivity", "09_protocols"),
         )
     ),
-    ("38c7d23", "10_validation"),
     ("38c7d23", "11_healing"),
     ("4149a9c1", "11_healing"),
     ("4149a9c1", "12_findings"),
     # These simulate for half a minute each.
     pytest.param("2e66ae2", "10_validation", marks=pytest.mark.slow),
+    pytest.param("38c7d23", "10_validation", marks=pytest.mark.slow),
     pytest.param("4149a9c1", "10_validation", marks=pytest.mark.slow),
 ]
 PAGES = [

@@ -1,9 +1,10 @@
 schema: creto-sim/1
 name: split_above_each_limit
-title: Two copies of four, six, eight of ten, just above 2q - 1
-question: 'And above it? Expected: both sides decide, at every level (40, 60, 80 % against 34, 50, 64
-  %), and when the network is whole again the two histories convict every one of the members: at least
-  2q - 1 of the weight.'
+title: A twins attack just above each safety limit
+question: 'Byzantine validators each run two copies, one on each side of a partition. Does safety break
+  if they hold more than 2q - 1 of the weight, where q is the quorum? They hold 40, 60 and 80 %, against
+  limits of 34, 50 and 64 % at the three quorum levels. Expected: yes. Both sides commit conflicting blocks,
+  and after the partition heals, the two chains are evidence against the attackers.'
 seed: 1
 replicates: 1
 duration: 13 s

@@ -17,7 +17,7 @@ from sim.analysis.card import Card, TextTable
 from sim.analysis.formatting import join, plural
 from sim.cli import options
 from sim.cli.answers import print_answer, print_card, print_table, screen_for
-from sim.cli.exit_codes import UsageError, command_line, with_exit_code
+from sim.cli.exit_codes import UsageError, command_line, print_error, with_exit_code
 from sim.cli.scenarios import find
 from sim.cli.terminal import COLOURS, console, print_data, print_hanging
 
@@ -179,6 +179,10 @@ def show(
         # The folder of `resilience` holds an answer, and is also a study.
         is_run = isinstance(found, sim.Result) or Path(scenario, "manifest.json").is_file()
         run = sim.open_run(found.path or scenario) if is_run else None
+        if set_ or seed is not None or replicates is not None:
+            print_error("creto-sim: --set, --seed and --replicates are ignored for a result")
+        if metric and run is None:
+            raise UsageError(f"--metric is for runs and studies; this folder is of `{found.kind}`")
         if whole:
             print_answer(found, csv, True)
         elif run is not None and (csv or json):

@@ -13,6 +13,7 @@ import polars as pl
 
 from sim.analysis.card import Displayed, TextTable
 from sim.record.folder.store import write_text
+from sim.search.errors import Unworkable
 from sim.settings.spellings import hint
 
 if TYPE_CHECKING:
@@ -61,7 +62,7 @@ class Answer(Displayed):
             return next(iter(frames.values()), pl.DataFrame())
         if name not in frames:
             advice = hint(name, list(frames), f"choose {' or '.join(frames)}")
-            raise ValueError(f"there is no frame {name!r}: {advice}")
+            raise Unworkable(f"there is no frame {name!r}: {advice}")
         return frames[name]
 
     def plot(self) -> Figure:

@@ -37,8 +37,13 @@ def kind_of(given: type) -> str:
     file = f"cell_{hashlib.sha256(source.encode()).hexdigest()[:8]}.py"
     kind = OwnKind(f"{file}:{name}")
     kind.file, kind.sources, kind.is_from_cell = Path.cwd() / file, ((file, source.encode()),), True
-    if _constants(load(kind)) != _constants(given):
-        raise ValueError(f"a value in `{name}` has changed since its cell ran: run that cell again")
+    rebuilt = vars(sys.modules[load(kind).__module__])
+    for each in statements:
+        if inspect.isclass(session[each]) and _members(rebuilt[each]) != _members(session[each]):
+            raise ValueError(
+                f"a value or a method of `{each}` has changed since its cell ran: put the change "
+                "into the class, and run that cell again"
+            )
     return kind
 
 
@@ -118,6 +123,13 @@ def _is_literal(value: object) -> bool:
         return False
 
 
-def _constants(kind: type) -> dict[str, object]:
-    found = inspect.getmembers(kind, _is_literal)
-    return {name: value for name, value in found if not name.startswith("__")}
+def _members(kind: type) -> dict[str, object]:
+    """Return the constants of a class, and for each method the name that it was defined under."""
+    found = dict[str, object]()
+    for name, member in inspect.getmembers(kind):
+        function = member.fget if isinstance(member, property) else member
+        if inspect.isfunction(function) or inspect.ismethod(function):
+            found[name] = function.__qualname__
+        elif _is_literal(member) and not name.startswith("__"):
+            found[name] = member
+    return found

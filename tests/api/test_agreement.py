@@ -170,6 +170,10 @@ def refusal(kind):
 
 FACTOR = 3
 assert net.with_attack(LateVotes, nodes={"ids": [0, 1]}).digest != late.digest
+change, LateVotes.change = LateVotes.change, lambda self, me, effect, now_ns: [effect]
+assert "a method of `LateVotes` has changed" in refusal(LateVotes)
+LateVotes.change = change
+assert refusal(LateVotes) is None
 LateVotes.amount_ns = 5
 assert "run that cell again" in refusal(LateVotes)
 FACTOR = object()

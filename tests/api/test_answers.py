@@ -106,6 +106,7 @@ def test_an_answer_is_printed_stored_opened_reported_and_resumed(name, place, mo
     assert pl.read_csv(io.StringIO(invoke("show", folder, "--csv").stdout)).height == len(rows)
     assert isinstance(found.plot(), Figure)
     assert found.card().title == printed["card"]["title"]
+    assert invoke("show", folder, "--csv", "--table", "none_such").exit_code == 2
     shown = invoke("show", folder)
     assert (shown.exit_code, bool(shown.stdout)) == (0, True)
     assert invoke("report", folder).exit_code == 0

@@ -678,6 +678,8 @@ def open_run(path: str | Path) -> Run:
     if not file.exists():
         inside = sorted(child.name for child in folder.iterdir() if (child / file.name).exists())
         hint = f"; it holds the runs {inside[-5:]}" if inside else ""
+        if (folder / "search.json").exists():
+            hint = "; it is the folder of a search or an experiment, which `creto-sim show` prints"
         raise RunError(f"{folder}: not a run directory, it has no manifest.json{hint}")
     try:
         manifest = json.loads(file.read_text(encoding="utf-8"))

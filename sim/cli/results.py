@@ -185,7 +185,7 @@ def show(
             raise UsageError(f"--metric is for runs and studies; this folder is of `{found.kind}`")
         if whole:
             print_answer(found, csv, True)
-        elif run is not None and (csv or json):
+        elif run is not None and (csv or json) and table_ != "resilience":
             _print_frame(run.frame(table_, metrics=metric or (), empty=True), csv)
         elif csv or json:
             _print_frame(found.frame(table_), csv)

@@ -18,6 +18,7 @@ import polars as pl
 from sim.analysis.card import Card, TextTable
 from sim.record.folder.runs import RunError
 from sim.search.answer import FAILED, INCONCLUSIVE, MET, Answer
+from sim.settings.quantities import Share
 
 if TYPE_CHECKING:
     from matplotlib.figure import Figure
@@ -117,9 +118,9 @@ def open_stored(folder: Path) -> StoredAnswer | None:
         fields["footer"] = fields["footer"].replace(stored["path"], str(folder))
         card = Card(**fields, more_tables=tables)
         files = tuple(folder / Path(name).name for name in stored["files"])
-        return StoredAnswer(
-            folder, kind, is_complete, card, stored["exit_code"], stored["values"], files
-        )
+        values = stored["values"]
+        values |= {key: Share(values[key]) for key in stored.get("shares", ())}
+        return StoredAnswer(folder, kind, is_complete, card, stored["exit_code"], values, files)
     except (AttributeError, KeyError, TypeError, ValueError) as error:
         raise RunError(f"{folder / NAME}: this file is damaged: {error}") from None
 

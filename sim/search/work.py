@@ -33,7 +33,7 @@ from sim.search import stored
 from sim.search.answer import INCONCLUSIVE, Answer, summary_of
 from sim.search.errors import OutOfTime, Problem, SearchInterrupted, Unworkable
 from sim.search.request import write_request
-from sim.settings.quantities import DURATION, QuantityError
+from sim.settings.quantities import DURATION, QuantityError, Share
 from sim.study.display import displayed
 from sim.study.progress import RunStatus, SearchStatus
 from sim.study.runner import StudyProgress, WorkerPool, pool_of, resume_study, run_study
@@ -303,6 +303,7 @@ class Work(ExitStack):
             "state": "complete" if is_complete else "unfinished",
             "path": str(self.path),
             "cpu_s": round(self.cpu_s, 3),
+            "shares": [key for key, value in answer.values().items() if isinstance(value, Share)],
             "files": [file.name for file in (*written, *files)],
         }
         write_json(self.path / stored.NAME, self._stored | ending | summary_of(answer))

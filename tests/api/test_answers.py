@@ -100,6 +100,8 @@ def test_an_answer_is_printed_stored_opened_reported_and_resumed(name, place, mo
     found = sim.open(folder)
     assert isinstance(found, sim.Answer)
     assert (found.kind, found.exit_code) == (name, ran.exit_code)
+    if name == "worst":
+        assert isinstance(found.stake, sim.Share)
     again = json.loads(invoke("show", folder, "--json", "--whole").stdout)
     assert (again["values"], again["frames"]) == (printed["values"], printed["frames"])
     rows = next(iter(printed["frames"].values()))
@@ -191,6 +193,8 @@ def test_the_folder_of_resilience_is_still_shown_as_a_study(place):
     rows = json.loads(invoke("show", folder, "--json").stdout)
     assert [row["verdict"] for row in rows] == ["met"] * len(sim.open_run(folder).settings)
     assert sim.open(folder).card().title in invoke("show", folder).stdout
+    shares = json.loads(invoke("show", folder, "--json", "--table", "resilience").stdout)
+    assert len(shares) == sim.open(folder).frame().height
 
 
 def test_a_killed_search_resumes_without_repeating_its_runs(place):

@@ -205,7 +205,8 @@ def test_a_search_is_confirmed_at_full_size_and_resumes_from_its_runs(
     assert (found.best.validators, found.candidate.validators) == (8, 4)
     assert found.is_complete
     assert shows("halt", found.scenario_file)
-    again = search(scenario, tmp_path / "again", budget="0 s", stake=found.stake, **options)
+    stake = sim.open(found.path).values()["stake"]
+    again = search(scenario, tmp_path / "again", budget="0 s", stake=stake, **options)
     assert again.request.stake_ppm == round(found.stake * 10**6)
     assert found.frame()["validators"].unique().sort().to_list() == [4, 8]
     assert found.plot().axes[0].get_xlabel() == "attacker's share of all stake (%)"

@@ -100,8 +100,6 @@ def test_an_answer_is_printed_stored_opened_reported_and_resumed(name, place, mo
     found = sim.open(folder)
     assert isinstance(found, sim.Answer)
     assert (found.kind, found.exit_code) == (name, ran.exit_code)
-    if name == "worst":
-        assert isinstance(found.stake, sim.Share)
     again = json.loads(invoke("show", folder, "--json", "--whole").stdout)
     assert (again["values"], again["frames"]) == (printed["values"], printed["frames"])
     rows = next(iter(printed["frames"].values()))

@@ -15,7 +15,7 @@ from sim.record.machine import versions
 from sim.scenario.model import Scenario
 from sim.search.answer import INCONCLUSIVE, Answer
 from sim.search.errors import OutOfTime
-from sim.search.journal import Journal
+from sim.search.journal import JobJournal
 from sim.search.work import Work, digest_of
 
 _Data = TypeVar("_Data", bound=Sized)
@@ -45,25 +45,28 @@ class ExperimentWork(Work):
         The results must be JSON values. They are kept in the folder, and are used again while the
         versions of the program and of its libraries stay the same.
         """
-        keys = [digest_of(versions(), run.__name__, *job) for job in jobs]
+        installed = versions()
+        keys = [digest_of(installed, run.__name__, *job) for job in jobs]
         scenarios = [each for job in jobs for each in job if isinstance(each, Scenario)]
         slots, file = partial(self.slots, len(jobs), scenarios), self.path / "jobs.jsonl"
-        journal = Journal(
+        journal = JobJournal(
             self, file, partial(_result_of, run), _JobResult, on_error=_fail, slots=slots
         )
         journal.ask(dict(zip(keys, jobs, strict=True)))
 
-        def done() -> str:
-            count = len(journal.asked.keys() & journal.results.keys())
-            return f"{count:,} of {plural(len(journal.asked), 'run')}"
+        def count() -> int:
+            return len(journal.asked.keys() & journal.results.keys())
 
-        if journal.asked.keys() & journal.results.keys():
+        def done() -> str:
+            return f"{count():,} of {plural(len(journal.asked), 'run')}"
+
+        if count():
             self.say(f"{done()} were stored earlier")
         try:
             journal.finish(lambda: self.status(done()))
         except OutOfTime:
             self.is_complete = False
-        if journal.asked.keys() & journal.results.keys():
+        if count():
             self.say(f"{done()} done")
         return [journal.results[key].value if key in journal.results else None for key in keys]
 

@@ -39,7 +39,7 @@ def _refuse(job: object, reason: str) -> Any:
     raise RunError(f"the run of {job} failed: {reason}")
 
 
-class Journal(Generic[J, R]):
+class JobJournal(Generic[J, R]):
     """The results of jobs by key: read from a JSON Lines file, or else computed and appended.
 
     `run` computes the result of a job, a dataclass, on a worker. It may return None if the time has

@@ -313,7 +313,7 @@ class SearchStatus(StudyStatus):
         self._purpose, self._began_s = "starting: ", time.monotonic()
 
     def trying(self, purpose: str) -> None:
-        """Say what the search does next."""
+        """Label the status line with the search's next step, and restart its estimate of time."""
         self._purpose, self._progress, self._reached = f"{purpose}: ", None, 0.0
         self._pace.restart()
 

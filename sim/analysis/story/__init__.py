@@ -1,1 +1,1 @@
-"""Tell in words what happened in a run: its answer, its troubles and its main figures."""
+"""Summarise a run as text: its outcome, its stalls and faults, and its main metrics."""

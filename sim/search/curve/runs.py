@@ -14,7 +14,7 @@ from sim.record.machine import versions
 from sim.scenario.model import Scenario
 from sim.search.curve.knee import CurvePoint, next_loads
 from sim.search.curve.samples import Sample, Statistic, at_load, significant, simulate
-from sim.search.journal import Journal
+from sim.search.journal import JobJournal
 from sim.search.work import Work, digest_of
 
 MOST_POINTS = 40
@@ -58,7 +58,7 @@ class _Job:
         return simulate(self.scenario, self.replicate)
 
 
-class CurveRuns(Journal[_Job, Sample]):
+class CurveRuns(JobJournal[_Job, Sample]):
     """The samples of curves, in a file that all curves and fits of a scenario share."""
 
     def __init__(self, work: Work, scenarios: Sequence[Scenario]) -> None:

@@ -117,7 +117,7 @@ class Covered:
 
     @classmethod
     def of(cls, plain: Mapping[str, Any]) -> Covered:
-        """Return what a worker had covered, given the result of `plain`."""
+        """Rebuild a worker's progress from the JSON values that `plain` returned."""
         values = {name: _frozen(value) for name, value in plain.items()}
         values.update({name: Counter(dict(values[name])) for name in _COUNTERS})
         covered = cls(**values)

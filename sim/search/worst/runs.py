@@ -10,7 +10,7 @@ from pathlib import Path
 from sim.record.machine import versions
 from sim.scenario.loading.inputs import input_files
 from sim.scenario.model import Scenario
-from sim.search.journal import Journal
+from sim.search.journal import JobJournal
 from sim.search.work import Work, digest_of
 from sim.search.worst.trial import AttackOutcome, Job, run_job
 
@@ -18,7 +18,7 @@ _MOST_WORKERS = 8
 """The search never has more runs to give out at once."""
 
 
-class AttackRuns(Journal[Job, AttackOutcome]):
+class AttackRuns(JobJournal[Job, AttackOutcome]):
     """The outcomes of attacks on a scenario, in a file that all its searches share."""
 
     def __init__(self, work: Work, folder: Path, stem: str, scenario: Scenario) -> None:

@@ -72,6 +72,8 @@ class Setup:
     """Final blocks that validators keep. With few, one that lags needs a snapshot."""
     heavy: bool = False
     """Whether the hostile also send large, nested and expensive messages."""
+    bursts: bool = False
+    """Whether a flood reaches everybody at once. In the queue, most of it is lost or comes late."""
     own_ledgers: bool
     """Whether each validator computes the ledger by itself, which takes longer."""
     payload: bool
@@ -181,6 +183,7 @@ def draw(seed: int, number: int) -> Schedule:
         sync_blocks=rng.choice((16, 16, 2)),
         store_blocks=6 if number % 4 == 3 else 1_024,
         heavy=number % 11 in (0, 3, 6, 9),
+        bursts=seed % 3 == 0,
         own_ledgers=rng.random() < 0.15,
         payload=rng.random() < 0.3,
         hostile=hostile,
@@ -385,11 +388,17 @@ class Player:
         some = [i for i in honest if b & 3 == 0 or b >> (i + 3) & 1]
         others = [i for i in honest if i not in some] if b & 4 else some
         forger = Forger(self.world, Random(a ^ b << 30))
-        for number, message in enumerate(
-            forger.forge(me, heavy=self.setup.heavy and a >> 8 & 7 == 0)
-        ):
-            self.world.send(me, others if number & 1 else some, message)
+        messages = forger.forge(me, heavy=self.setup.heavy and a >> 8 & 7 == 0)
+        burst = self.setup.bursts and len(messages) > 2
+        queued = len(self.world.under_way)
+        for number, message in enumerate(messages):
+            self.world.send(me, honest if burst else others if number & 1 else some, message)
             self.world.seen["forged"] += 1
+        if burst:
+            flood = self.world.under_way[queued:]
+            del self.world.under_way[queued:]
+            for item in flood:
+                self.world.deliver(item)
 
     # The healed network
 

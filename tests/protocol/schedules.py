@@ -4,6 +4,7 @@
 
 Each failure is shrunk and printed as an expression that `--repeat` plays again, step by step.
 `--plant NAME` searches a core with a known fault instead, which has to be found.
+With a seed that is a multiple of 3, floods arrive whole; `shared room` needs that.
 """
 
 from __future__ import annotations

@@ -105,4 +105,12 @@ def test_a_long_search_finds_nothing() -> None:
 @pytest.mark.parametrize("name", PLANTS)
 def test_each_known_fault_is_found(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
     PLANTS[name](monkeypatch)
-    assert first_failure(1, 2_000) is not None
+    # The room fills only if a flood arrives whole.
+    assert first_failure(3 if name == "shared room" else 1, 2_000) is not None
+
+
+@pytest.mark.slow
+def test_floods_that_arrive_whole_break_nothing() -> None:
+    report = search(3, range(600))
+    assert report.found == []
+    assert report.seen["rejected", "proposal", "too_many_twins"] > 1_000

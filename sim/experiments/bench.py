@@ -136,8 +136,11 @@ def _consensus_figures(state: str, speed: ConsensusSpeed) -> Iterator[BenchFigur
 def _plane_figures(plane: PlaneSpeed, reference: PlaneSpeed) -> Iterator[BenchFigure]:
     name = f"agent plane, {plane.agents:,} agents"
     yield BenchFigure(f"{name}: delivered", plane.messages_per_cpu_s, "messages/CPU-s")
-    times = plane.messages_per_cpu_s // max(1, reference.messages_per_cpu_s)
-    yield BenchFigure(f"{name}: against the reference", times, "times")
+    # Copying batches among the gateways costs about the same for any population. Spread over more
+    # messages, it would flatter a larger one.
+    if plane.agents == reference.agents:
+        times = plane.messages_per_cpu_s // max(1, reference.messages_per_cpu_s)
+        yield BenchFigure(f"{name}: against the reference", times, "times")
     yield BenchFigure(f"{name}: peak memory", plane.peak_memory_bytes >> 20, "MiB")
 
 

@@ -67,7 +67,7 @@ def test_plane_against_its_reference() -> None:
     planes = [isolated(measure_plane, agents, 5) for agents in (reference.agents, 1_000_000)]
     for plane in planes:
         tell(f"agent plane, {plane.agents:,} agents", plane)
-        print(f"{plane.messages_per_cpu_s / reference.messages_per_cpu_s:,.0f} times the reference")
+    print(f"{planes[0].messages_per_cpu_s / reference.messages_per_cpu_s:,.0f} times the reference")
     for speed in (reference, *planes):
         a_second = speed.messages / (speed.simulated_ns / 1e9) / speed.agents
         # 0.2355 messages an agent and second, nine agents in ten online.

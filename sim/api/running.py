@@ -15,6 +15,7 @@ from sim.engine.phases import Phase
 from sim.engine.run import Detail, Progress, RunOutcome
 from sim.record.folder.runs import Run
 from sim.scenario.model import Scenario
+from sim.scenario.notes.estimate import compile_advice
 from sim.study import runner
 from sim.study.display import displayed, ipython_shell
 from sim.study.progress import RunStatus, StudyStatus
@@ -81,7 +82,7 @@ def run(
         if phase is not None:
             phase(name)
 
-    with displayed(status, progress) as report:
+    with displayed(status, progress, compile_advice(loaded)) as report:
         outcome = engine.run(
             loaded,
             Path(out),
@@ -164,7 +165,7 @@ def run_study(
         OSError: If `out` cannot be written.
     """
     loaded, pool = load_scenario(scenario), runner.pool_of(workers)
-    with displayed(StudyStatus(), progress) as report:
+    with displayed(StudyStatus(), progress, pool.compile_advice(loaded)) as report:
         outcome = runner.run_study(
             loaded,
             Path(out),

@@ -58,7 +58,11 @@ def answer(
             if "progress" in inspect.signature(function).parameters:
                 stack.enter_context(live_line(screen, status.line, status.details))
                 named["progress"] = Callbacks(
-                    started, status.trying, lambda t: print_hanging(screen, "  ", t, "dim"), status
+                    started,
+                    status.trying,
+                    lambda finding: print_hanging(screen, "  ", finding, "dim"),
+                    status,
+                    lambda advice: screen.out(advice, style="yellow"),
                 )
             found = function(*given, **named)
     except ExecutorLost as error:

@@ -92,6 +92,8 @@ def run(
         screen.out(path)
         print_found(screen, scenario)
         print_banner(screen, loaded)
+        if advice := asked.compile_advice(loaded):
+            screen.out(advice, style="yellow")
 
     if loaded.sweep is not None or loaded.replicates > 1 or asked != WorkerPool():
         return _supervise(
@@ -102,14 +104,14 @@ def run(
         )
     if quiet:
         result, code = _until_stopped(lambda: sim.run(loaded, out, progress=False, **recorded))
-        output.end(result, None)
+        output.end(result)
         return code
     with run_progress(screen, sparse=True) as status:
         recorded |= {"progress": status, "phase": status.phase, "started": introduce}
         result, code = _until_stopped(lambda: sim.run(loaded, out, **recorded))
     print_glance(screen, result, loaded)
     print_verdict(screen, result)
-    output.end(result, loaded)
+    output.end(result)
     return code
 
 
@@ -121,12 +123,8 @@ class _Output(NamedTuple):
     csv: bool
     json: bool
 
-    def end(self, result: sim.Result, scenario: Scenario | None, words: Sequence[str] = ()) -> None:
+    def end(self, result: sim.Result, words: Sequence[str] = ()) -> None:
         """Print how to continue a run that ended early, its folder, and its data if asked for."""
-        from sim.scenario.notes.estimate import compile_advice
-
-        if scenario is not None and (advice := compile_advice(scenario, result.cpu_ns / 1e9)):
-            self.screen.out(advice, style="yellow")
         if result.state != "complete" and self.quiet:
             print_error(f"{result.state}; {_resume_hint(result.path, words)}")
         elif result.state != "complete":
@@ -230,7 +228,7 @@ def _supervise(
         remedy = f"; {_resume_hint(folders[0], words)}" if folders else ""
         raise UsageError(f"{error}{remedy}") from None
     if output.quiet:
-        output.end(run, None, words)
+        output.end(run, words)
         return code
     texts = (text for result in run.results for text in result.evidence)
     if own := next((text for text in texts if "AuthorError: " in text), None):
@@ -238,15 +236,14 @@ def _supervise(
         print_error(own.partition("AuthorError: ")[2])
         screen.out(run.path)
         return USAGE
-    scenario = readable_scenario(run)
-    print_glance(screen, run, scenario)
+    print_glance(screen, run, readable_scenario(run))
     print_verdict(screen, run)
     if not is_single(run):
         screen.out(supervision_line(run.summary["supervision"]), style="dim")
         print_points(screen, run, (), 0.95)
     if "error" in run.manifest:
         screen.out(f"not finished: {run.manifest['error']}")
-    output.end(run, scenario, words)
+    output.end(run, words)
     return code
 
 

@@ -62,6 +62,8 @@ class ExperimentWork(Work):
 
         if count():
             self.say(f"{done()} were stored earlier")
+        else:
+            self.advise(*scenarios)
         try:
             journal.finish(lambda: self.status(done()))
         except OutOfTime:

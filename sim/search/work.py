@@ -22,6 +22,7 @@ from sim.analysis.card import Card, TextTable
 from sim.analysis.formatting import rounded
 from sim.analysis.results import stored_results
 from sim.cgroups import cores
+from sim.compiled.finder import core
 from sim.engine.run import Progress
 from sim.record.folder.naming import folder_name, point_latest
 from sim.record.folder.runs import Run, RunError, open_run
@@ -49,18 +50,21 @@ RESUMED: ContextVar[Path | None] = ContextVar("RESUMED", default=None)
 """The folder of the search that is being resumed, which may have been moved or renamed."""
 _SAVING_S = 10.0
 """The time after its budget that a study gets to save its checkpoints."""
+_STUDIES = 6
+"""About how many studies a search runs, for the advice to compile."""
 _SO_FAR = "so_far.parquet"
 _Found = TypeVar("_Found", bound=Answer)
 
 
 @dataclass(frozen=True, slots=True)
 class Callbacks:
-    """What a search calls with its folder, its status, each finding, and a study's progress."""
+    """What a search calls with its folder, status, findings, a study's progress, and advice."""
 
     started: Callable[[Path], None] = field(default=lambda _: None)
     trying: Callable[[str], None] = field(default=lambda _: None)
     tried: Callable[[Any], object] = field(default=lambda _: None)
     progress: Callable[[StudyProgress], None] | None = None
+    advised: Callable[[str], object] = field(default=lambda _: None)
 
 
 Workers: TypeAlias = WorkerPool | int | None
@@ -117,6 +121,7 @@ class Work(ExitStack):
         self.callbacks = Callbacks()
         self._slots: Sequence[WorkerSlot] | None = None
         self._findings: list[str] = []
+        self._has_advised = False
 
     def __enter__(self) -> Self:
         progress = self._progress
@@ -127,7 +132,9 @@ class Work(ExitStack):
         elif progress is not False:
             status = SearchStatus()
             self.enter_context(displayed(status, None))
-            self.callbacks = Callbacks(trying=status.trying, tried=print, progress=status)
+            self.callbacks = Callbacks(
+                trying=status.trying, tried=print, progress=status, advised=print
+            )
         return self
 
     @property
@@ -144,6 +151,14 @@ class Work(ExitStack):
         """Report one finding."""
         self._findings.append(line)
         self.callbacks.tried(line)
+
+    def advise(self, *scenarios: Scenario, times: int = 1) -> None:
+        """Recommend compiling, at most once, before some scenarios run about so many `times`."""
+        if self._has_advised:
+            return
+        if advice := pool_of(self._workers).compile_advice(*scenarios, times=times):
+            self._has_advised = True
+            self.callbacks.advised(advice)
 
     def status(self, text: str) -> None:
         """Replace the live line, which says what the search is doing."""
@@ -208,6 +223,8 @@ class Work(ExitStack):
         found = stored_study(own, scenario) or self._borrowed(own, scenario)
         if (found is None or found.state != "complete") and self.is_late:
             raise OutOfTime
+        if found is None:
+            self.advise(scenario, times=_STUDIES)
         return self._finished(scenario, found, own.parent)
 
     def own_study(self, scenario: Scenario, out: Path, begin: Callable[[Path], Any]) -> Run:
@@ -221,6 +238,8 @@ class Work(ExitStack):
             point_latest(begun.path)
         if begun is not None:
             begin(begun.path)
+        else:
+            self.advise(scenario)
         return self._finished(scenario, begun, out, begin)
 
     def _borrowed(self, own: Path, scenario: Scenario) -> Run | None:
@@ -340,6 +359,8 @@ def stored_study(folder: Path, scenario: Scenario) -> Run | None:
             is_same = run.manifest["scenario"]["digest"] == scenario.digest
             is_same = is_same and run.manifest["versions"] == versions()
             is_same = is_same and _digests(run) == _digests(scenario)
+            if run.state != "complete" and run.manifest["platform"]["core"] != core():
+                continue  # Compiled validators cannot read the checkpoints of interpreted ones.
             if is_same and run.state != "running" and not path.parent.is_symlink():
                 return run
     return None

@@ -26,14 +26,21 @@ def ipython_shell() -> object | None:
 
 @contextmanager
 def displayed(
-    status: RunStatus | StudyStatus, progress: Callable[[Any], None] | bool | None
+    status: RunStatus | StudyStatus,
+    progress: Callable[[Any], None] | bool | None,
+    advice: str | None = None,
 ) -> Iterator[Callable[[Any], None] | None]:
-    """Display a status as the argument `progress` asks; yield the callback for the engine."""
+    """Display a status as the argument `progress` asks; yield the callback for the engine.
+
+    The `advice` is printed first wherever the status is displayed, and stays there.
+    """
     if callable(progress):
         yield progress
     elif progress is False:
         yield None
     elif hasattr(ipython_shell(), "kernel"):
+        if advice:
+            print(advice)
         with _notebook_bar(sys.modules["IPython"].display.display, status):
             yield status
     elif progress or (sys.stderr is not None and sys.stderr.isatty()):
@@ -42,6 +49,8 @@ def displayed(
             return Padding(ProgressBar(total=1, completed=status.share or 0, width=60))
 
         screen = Console(stderr=True, highlight=False, markup=False, emoji=False)
+        if advice:
+            screen.out(advice, style="yellow")
         with live_line(screen, status.line, bar):
             yield status
     else:

@@ -42,6 +42,7 @@ from sim.record.forks import refuse_broken_fork
 from sim.record.machine import cpu_time_ns
 from sim.scenario.loading.load import scenario_of
 from sim.scenario.model import Scenario
+from sim.scenario.notes.estimate import compile_advice
 from sim.study.schedule import InHand as InHand
 from sim.study.schedule import StudyProgress as StudyProgress
 from sim.study.schedule import Sweep as Sweep
@@ -81,6 +82,10 @@ class WorkerPool:
     scheduler: str | None = None
     time_limit_s: float | None = None
     attempts: int = 3
+
+    def compile_advice(self, *scenarios: Scenario, times: int = 1) -> str | None:
+        """Return the advice to compile, unless the workers are a cluster's, which may have."""
+        return None if self.scheduler else compile_advice(*scenarios, times=times)
 
 
 def run_study(

@@ -2,17 +2,21 @@
 
 from __future__ import annotations
 
+import json
 import re
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 import pytest
 from typer.testing import CliRunner
 
+import sim
 from sim import load_scenario
 from sim.cli.main import app
 from sim.cli.scenarios import find
 from sim.scenario.notes.estimate import compile_advice, estimate, estimate_text, view_s
+from sim.search.work import stored_study
 from tests.engine.worlds import EAST, EUROPE, WEST, on_disk, scenario
 
 
@@ -106,33 +110,113 @@ def test_a_run_far_above_the_memory_is_refused_unless_asked_for(tmp_path, monkey
     assert CliRunner().invoke(app, [*command, "--ignore-memory"]).exit_code == 0
 
 
-@pytest.mark.parametrize(
-    ("name", "core", "switch", "spent_s", "saving"),
-    [
-        ("clouds/dr_two_regions_warm", "interpreted", "", 200, "about 110 s"),
-        ("clouds/dr_two_regions_warm", "interpreted", "", 40, None),
-        ("clouds/dr_two_regions_warm", "compiled", "", 200, None),
-        ("clouds/dr_two_regions_warm", "interpreted", "0", 200, None),
-        # A first run spends most of its time on compiling kernels, which is no reason.
-        ("million_agents", "interpreted", "", 120, None),
-    ],
-)
-def test_compiling_is_advised_where_it_saves_half_a_minute(
-    name, core, switch, spent_s, saving, monkeypatch
-) -> None:
-    monkeypatch.setattr("sim.scenario.notes.estimate.core", lambda: core)
-    monkeypatch.setenv("CRETO_SIM_COMPILED", switch)
-    advice = compile_advice(load_scenario(find(name)), spent_s)
-    assert advice == (saving and f"`creto-sim compile`, run once, would have saved {saving} of CPU")
+PBFT = ["protocol=null", "protocol.kind=pbft", "validators.count=150", "duration=4 s"]
 
 
-def test_run_prints_that_advice_before_the_path(tmp_path, monkeypatch) -> None:
-    monkeypatch.setattr("sim.scenario.notes.estimate._WORTH_SAVING_S", 0)
+@pytest.fixture
+def uncompiled(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Act as the default installation does, whose user has not turned the advice off."""
     monkeypatch.setattr("sim.scenario.notes.estimate.core", lambda: "interpreted")
     monkeypatch.delenv("CRETO_SIM_COMPILED")
-    scenario(tmp_path, duration="500 ms")
-    result = CliRunner().invoke(app, ["run", str(tmp_path / "case.yaml"), "--out", str(tmp_path)])
-    assert result.stdout.splitlines()[-2].startswith("`creto-sim compile`, run once, would have")
+
+
+@pytest.fixture
+def worthwhile(uncompiled: None, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Make the smallest run worth the advice."""
+    monkeypatch.setattr("sim.scenario.notes.estimate._WORTH_SAVING_S", 0)
+    monkeypatch.setattr("sim.scenario.notes.estimate._WORTH_SAVING_SHARE", 0)
+
+
+@pytest.mark.parametrize(
+    ("name", "settings", "cpu_s"),
+    [
+        ("mysticeti", ["duration=2 s"], 0.88),
+        ("mysticeti", ["validators.count=30", "duration=1.5 s"], 2.9),
+        ("mysticeti", ["validators.count=50", "duration=2 s", "clients.costs={}"], 27),
+        ("bullshark", ["validators.count=30", "duration=3 s"], 5.1),
+        ("tusk", ["validators.count=30", "duration=3 s"], 5.1),
+        ("mysticeti", PBFT, 72),
+    ],
+)
+def test_runs_that_were_measured_with_interpreted_validators(name, settings, cpu_s, uncompiled):
+    assert 1 / 2 < estimate(load_scenario(f"published/{name}", settings)).cpu_s / cpu_s < 2
+
+
+@pytest.mark.parametrize(
+    ("name", "settings", "gains"),
+    [
+        ("published/mysticeti", PBFT, (9, 15)),
+        ("published/mysticeti", ["validators.count=50", "duration=20 s"], (1.7, 2.3)),
+        ("published/mysticeti", ["replicates=200"], (1.7, 2.3)),
+        ("clouds/dr_two_regions_warm", ["replicates=10"], (3, 5.4)),
+        ("published/mysticeti", [], None),
+        ("million_agents", [], None),
+        # The saving is long, but the agents take nearly all of the time.
+        ("million_agents", ["duration=1 h", "agents.count=10000000"], None),
+    ],
+)
+def test_compiling_is_advised_where_it_saves_much(name, settings, gains, uncompiled) -> None:
+    advice = compile_advice(load_scenario(name, settings))
+    if gains is None:
+        assert advice is None
+    else:
+        assert gains[0] <= float(re.search(r"about (\S+) times as fast", advice)[1]) <= gains[1]
+
+
+def test_compiling_is_not_advised_if_done_refused_or_elsewhere(uncompiled, monkeypatch) -> None:
+    asked = load_scenario("published/mysticeti", PBFT)
+    assert sim.WorkerPool().compile_advice(asked)
+    assert sim.WorkerPool(scheduler="tcp://127.0.0.1:8786").compile_advice(asked) is None
+    with monkeypatch.context() as patch:
+        patch.setenv("CRETO_SIM_COMPILED", "0")
+        assert compile_advice(asked) is None
+    monkeypatch.setattr("sim.scenario.notes.estimate.core", lambda: "compiled")
+    assert compile_advice(asked) is None
+
+
+@pytest.mark.parametrize("more", [[], ["--replicates", "2", "--workers", "0"], ["--quiet"]])
+def test_run_prints_the_advice_once_after_its_banner(more, tmp_path, worthwhile) -> None:
+    scenario(tmp_path, duration="300 ms")
+    command = ["run", str(tmp_path / "case.yaml"), "--out", str(tmp_path), *more]
+    lines = CliRunner().invoke(app, command).output.splitlines()
+    advice = [line for line in lines if "creto-sim compile" in line]
+    assert len(advice) == ("--quiet" not in more)
+    assert set(advice) <= set(lines[:4])
+
+
+@pytest.mark.parametrize("run", [sim.run, partial(sim.run_study, workers=0)])
+@pytest.mark.parametrize("progress", [True, False])
+def test_python_gives_the_advice_with_the_progress(run, progress, tmp_path, worthwhile, capsys):
+    before = []
+    asked = scenario(tmp_path, duration="300 ms")
+    run(asked, tmp_path, progress=progress, started=lambda _: before.append(capsys.readouterr()))
+    assert before[0].err.count("creto-sim compile") == progress
+    assert "creto-sim compile" not in "".join(capsys.readouterr())
+
+
+def test_a_search_advises_once_and_only_if_it_has_to_simulate(tmp_path, worthwhile) -> None:
+    command = ["curve", "published/mysticeti", "--set", "validators.count=4", "--points", "3"]
+    command += ["--set", "duration=2 s", "--set", "consensus.max_block_transactions=500"]
+    command += ["--replicates", "1", "--workers", "0", "--out", str(tmp_path), "--csv"]
+    first, again = (CliRunner().invoke(app, command).stderr for _ in range(2))
+    assert first.count("creto-sim compile") == 1
+    assert first.index("creto-sim compile") < first.index("/s: ")
+    assert "/s: " in again
+    assert "creto-sim compile" not in again
+
+
+def test_a_search_that_is_repeated_after_compiling_keeps_only_finished_studies(
+    tmp_path, monkeypatch
+) -> None:
+    asked = scenario(tmp_path, duration="300 ms")
+    path = sim.run(asked, tmp_path / "out").path
+    monkeypatch.setattr("sim.search.work.core", lambda: "compiled since")
+    assert stored_study(path.parent, asked).path == path
+    manifest = json.loads((path / "manifest.json").read_text())
+    (path / "manifest.json").write_text(json.dumps(manifest | {"state": "interrupted"}))
+    assert stored_study(path.parent, asked) is None
+    monkeypatch.undo()
+    assert stored_study(path.parent, asked).path == path
 
 
 def test_check_and_run_print_the_estimate(tmp_path: Path) -> None:

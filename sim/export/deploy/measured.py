@@ -16,8 +16,9 @@ from sim.scenario import sizing
 from sim.scenario.model import Scenario
 from sim.scenario.notes.estimate import estimate
 
-_PILOT_NS, _MOST_CPU_S = 3 * SECOND_NS, 3.0
-"""A pilot simulates this time, and only if it is estimated to take no more than this."""
+_PILOT_NS, _MOST_COMPILED_S, _MOST_INTERPRETED_S = 3 * SECOND_NS, 3.0, 10.0
+"""A pilot simulates this time, and only if it is estimated to take no more than this. Both limits
+apply in every installation, so that the plan does not depend on it."""
 
 
 def pilot_limits(scenario: Scenario) -> RunLimits | None:
@@ -25,7 +26,7 @@ def pilot_limits(scenario: Scenario) -> RunLimits | None:
     calm = replace(scenario, faults=(), adversaries=(), monitors=None, sweep=None, expect=())
     pilot = replace(calm, duration_ns=min(scenario.duration_ns, _PILOT_NS))
     cost = estimate(pilot)
-    if cost.cpu_s - cost.avoidable_s > _MOST_CPU_S:
+    if cost.compiled_s > _MOST_COMPILED_S or cost.interpreted_s > _MOST_INTERPRETED_S:
         return None
     return RunLimits(MachineAccount(pilot, Probe(pilot).run().tables))
 

@@ -7,6 +7,7 @@ estimates are only advice, and no result depends on them.
 from __future__ import annotations
 
 import os
+import sys
 import typing
 from functools import cache
 from math import log
@@ -76,14 +77,18 @@ _RUN_S = 0.1
 _SECOND_S = 1e-3
 """CPU seconds for a simulated second in which nothing happens."""
 _MESSAGE_S, _MEMBER_S = 35e-6, 0.11e-6
-"""CPU seconds for a consensus message, and what each validator adds to that through
-certificates."""
-_BROADCAST_S = 15e-6
-"""CPU seconds for one copy of a vote or timeout that is sent to all validators."""
-_ROUNDS_PER_VIEW = {"creto": 0, "hotstuff": 0, "streamlet": 1}
-_ROUNDS_PER_VIEW |= dict.fromkeys(("mysticeti", "bullshark", "tusk"), 8)
-"""All-to-all rounds per round trip, if not 2. A message of a DAG costs as much as four votes."""
-_INTERPRETED = 2.2
+"""CPU seconds of compiled validators for a consensus message, and what each validator adds to that
+through certificates."""
+_TIMEOUT_S, _VOTE_S, _DAG_S = 12e-6, 3e-6, 120e-6
+"""The same for one pair of validators: in a view that times out, in a round of all-to-all votes,
+and in one round trip of a DAG protocol."""
+_CHECKED = 1.8
+"""How many times as long a DAG takes if every validator checks each block's transactions."""
+_INTERPRETED, _INTERPRETED_VOTES, _INTERPRETED_DAG = 3.5, 12, 2
+"""How many times as long interpreted validators take. Only compiled ones count votes in bulk."""
+_VOTES_PER_VIEW = {"creto": 0, "hotstuff": 0, "streamlet": 1}
+"""Rounds of all-to-all votes per round trip of a chain, if not 2."""
+_DAGS = protocols.MysticetiSettings, protocols.BullsharkSettings, protocols.TuskSettings
 _AGENTS_SECOND_S, _AGENT_S, _OFFERED_S, _DHT_OFFERED_S = 0.02, 1e-6, 0.5e-6, 1.8e-6
 _PAIR_BYTES, _COPY_BYTES, _BLOCK_BYTES = 75, 300, 1_000
 """Bytes for a pair of validators, a message in flight, and a block that one validator keeps."""
@@ -97,17 +102,21 @@ _ROWS_BYTES, _REQUEST_ROWS_BYTES = 100 << 20, 10
 _STORED_BYTES = 48
 _NS = 1e9
 _FAR_ABOVE = 1.5
-_WORTH_SAVING_S = 30
+_WORTH_SAVING_S, _WORTH_SAVING_SHARE = 30, 0.25
 _TIMES, _SIZES = {"s": 1, "min": 60, "h": 3_600, "d": 86_400}, {"MiB": 2**20, "GiB": 2**30}
 
 
 class Estimate(typing.NamedTuple):
     """CPU time and peak memory of one replicate; faults, attacks and compiling are left out."""
 
-    cpu_s: float
+    compiled_s: float
+    interpreted_s: float
     memory_bytes: float
-    avoidable_s: float = 0.0
-    """The part of `cpu_s` that compiled validators would save."""
+
+    @property
+    def cpu_s(self) -> float:
+        """The CPU time with the validators that this process has."""
+        return self.interpreted_s if core() == "interpreted" else self.compiled_s
 
 
 def _round_trip_s(scenario: Scenario) -> float:
@@ -145,21 +154,22 @@ def estimate(scenario: Scenario) -> Estimate:
         scenario.duration_ns / _NS,
     )
     views = seconds / view_s(scenario)
-    # All-to-all rounds are the votes of some baselines, and the timeouts of views that run late.
-    rounds = views * _ROUNDS_PER_VIEW.get(scenario.protocol.kind, 2)
+    is_dag = isinstance(scenario.protocol, _DAGS)
+    votes = views * _VOTES_PER_VIEW.get(scenario.protocol.kind, 2)
     timers = scenario.duration_ns // consensus.timer_base_ns
-    rounds += timers if timers > views else 0
-    cpu_s = (views + 1) * 2.2 * n * (_MESSAGE_S + n * _MEMBER_S) + rounds * n * n * _BROADCAST_S
-    avoidable_s = cpu_s * (_INTERPRETED - 1) if core() == "interpreted" else 0
+    timeouts = timers if timers > views else 0
+    rounds, cpu_s = votes + timeouts, _RUN_S + seconds * _SECOND_S
+    single_s = (views + 1) * 2.2 * n * (_MESSAGE_S + n * _MEMBER_S) + timeouts * n * n * _TIMEOUT_S
+    pairs_s, slower = votes * n * n * _VOTE_S, _INTERPRETED_VOTES
+    if is_dag:
+        checked = _CHECKED if scenario.clients and scenario.clients.costs else 1
+        pairs_s, slower = views * n * n * _DAG_S * checked, _INTERPRETED_DAG
     if scenario.crypto.signatures == "real":
         costs = load_costs(scenario.crypto.suite)
         cpu_s += (views + rounds) * n * (costs.sign_ns(1 << 63) + costs.verify_ns) / _NS
     memory = PROCESS_BYTES + n * n * (_PAIR_BYTES + min(rounds, 1) * _COPY_BYTES)
     memory += min(views, consensus.store_blocks) * n * _BLOCK_BYTES
-    if isinstance(
-        scenario.protocol,
-        protocols.MysticetiSettings | protocols.BullsharkSettings | protocols.TuskSettings,
-    ):
+    if is_dag:
         memory += min(2 * views, consensus.store_blocks) * n * n * _COPY_BYTES
     if (agents := scenario.agents) is not None:
         work = agents.workload
@@ -177,25 +187,24 @@ def estimate(scenario: Scenario) -> Estimate:
         each = load.get("messages", 0) / agents.count * kept_s / seconds
         away = agents.count * (1 - online_share(agents))
         memory += away * min(each, agents.store.messages_per_agent) * _STORED_BYTES
-    return Estimate(_RUN_S + seconds * _SECOND_S + cpu_s + avoidable_s, memory, avoidable_s)
+    interpreted_s = cpu_s + single_s * _INTERPRETED + pairs_s * slower
+    return Estimate(cpu_s + single_s + pairs_s, interpreted_s, memory)
 
 
-def compile_advice(scenario: Scenario, spent_s: float) -> str | None:
-    """Return a line that recommends compiling, if that would have saved much of `spent_s` of CPU.
+def compile_advice(*scenarios: Scenario, times: int = 1) -> str | None:
+    """Return a line that recommends compiling, if that would save much of the work ahead.
 
-    The saving is the estimated share of the time that was spent. It is capped, because that time
-    may include compiling the agents' kernels.
+    That work is all points and replicates of the scenarios, so many `times`.
     """
-    if spent_s <= _WORTH_SAVING_S or os.environ.get(SWITCH) == "0":
+    if core() != "interpreted" or os.environ.get(SWITCH) == "0" or sys.platform == "win32":
         return None
-    each = [estimate(point.scenario) for point in scenario.points()]
-    avoidable_s = sum(one.avoidable_s for one in each)
-    saved_s = spent_s * avoidable_s / sum(one.cpu_s for one in each)
-    if scenario.agents is not None:
-        saved_s = min(saved_s, 3 * avoidable_s * scenario.replicates)
-    if saved_s <= _WORTH_SAVING_S:
+    each = [(estimate(p.scenario), s.replicates * times) for s in scenarios for p in s.points()]
+    now_s = sum(one.interpreted_s * runs for one, runs in each)
+    then_s = sum(one.compiled_s * runs for one, runs in each)
+    if now_s - then_s <= max(_WORTH_SAVING_S, _WORTH_SAVING_SHARE * now_s):
         return None
-    return f"`creto-sim compile`, run once, would have saved about {_rough(saved_s, _TIMES)} of CPU"
+    gain = round(now_s / then_s, 1 if now_s < 2 * then_s else 0)
+    return f"`creto-sim compile`, run once, would make this about {gain:g} times as fast"
 
 
 def memory_excess(scenario: Scenario) -> str | None:

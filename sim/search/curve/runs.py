@@ -7,7 +7,7 @@ where it stopped, and another figure of the same curves takes no simulation.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from sim.analysis.formatting import amount, plural
 from sim.record.machine import versions
@@ -73,6 +73,9 @@ class CurveRuns(JobJournal[_Job, Sample]):
         """Simulate curves side by side until none wants another point. Raises RunError."""
         for trace in traces:
             self._ask(trace, trace.loads)
+        if not self.asked.keys() <= self.results.keys():
+            runs = max(t.replicates * max(len(t.loads), t.wanted or 0) for t in traces)
+            self.work.advise(*(replace(t.scenario, replicates=1) for t in traces), times=runs)
         self.finish(self._collect)
 
     def _ask(self, trace: Trace, loads: Sequence[float]) -> None:

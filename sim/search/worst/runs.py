@@ -10,12 +10,15 @@ from pathlib import Path
 from sim.record.machine import versions
 from sim.scenario.loading.inputs import input_files
 from sim.scenario.model import Scenario
+from sim.scenario.notes.estimate import view_s
 from sim.search.journal import JobJournal
 from sim.search.work import Work, digest_of
 from sim.search.worst.trial import AttackOutcome, Job, run_job
 
 _MOST_WORKERS = 8
 """The search never has more runs to give out at once."""
+_RUNS = 100
+"""About how many runs a search makes, for the advice to compile."""
 
 
 class AttackRuns(JobJournal[Job, AttackOutcome]):
@@ -42,5 +45,13 @@ class AttackRuns(JobJournal[Job, AttackOutcome]):
         keys = [digest_of(j.scenario.digest, j.goal, j.blocks, j.victim, j.calm_ns) for j in jobs]
         timed = (replace(job, deadline_s=self.deadline_s) for job in jobs)
         self.ask(dict(zip(keys, timed, strict=True)))
+        if not self.results.keys() >= set(keys):
+            self.work.advise(_until_failed(jobs[0]), times=_RUNS)
         self.finish()
         return [self.results[key] for key in keys]
+
+
+def _until_failed(job: Job) -> Scenario:
+    """Return a job's scenario with about the duration that it has if its attack fails."""
+    calm_ns = round(job.blocks * view_s(job.scenario) * 1e9)
+    return replace(job.scenario, duration_ns=min(job.scenario.duration_ns, max(1, calm_ns)))

@@ -110,3 +110,10 @@ class Resentful(hotstuff.HotStuff):
         if NIL in self.said(hotstuff.Vote, self.view - 1).weights:
             self.commit = lambda block: True
         super().upon()
+
+
+class QuorumOfHeads(Simplex):
+    """Computes the weight of a quorum from the number of validators."""
+
+    def quorum_of(self, phase):
+        return self.n - (self.n - 1) // 3

@@ -51,8 +51,8 @@ def opening(die: Random, network: SmallNetwork) -> Schedule:
     # Within a synchrony bound, the network alone can do little.
     if network.most_delay is None and die.random() < 0.35:
         return ()
-    liars = die.sample(range(network.size), network.tolerated)
-    if network.first_leader not in liars and die.random() < 0.2:
+    liars = die.sample(network.fallible, network.tolerated)
+    if network.first_leader in {*network.fallible} - {*liars} and die.random() < 0.2:
         liars[0] = network.first_leader
     schedule = tuple(Step(1, BYZANTINE, (me,)) for me in liars)
     if die.random() < 0.2:
@@ -202,5 +202,5 @@ class Adversary:
             if die.random() < 0.5:
                 yield Step(number, "oldest_first")
         elif draw < 0.85:
-            faulty = self._liars or die.sample(range(network.size), network.tolerated)
+            faulty = self._liars or die.sample(network.fallible, network.tolerated)
             yield from (Step(number, "down", (me,)) for me in sorted(faulty))

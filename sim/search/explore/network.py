@@ -36,6 +36,7 @@ from sim.search.explore.schedule import (
 )
 from sim.search.explore.schedule import Step as Step
 from sim.search.explore.schedule import longer as longer
+from sim.search.explore.stakes import Weights, may_be_faulty
 from sim.search.explore.watched import ERROR, LIVELOCK, STANDSTILL, Chain, WatchedNode
 from sim.settings.fields import to_plain
 from sim.settings.quantities import DURATION
@@ -57,6 +58,7 @@ _BELOW_THE_TOP_LEVEL = {
 }
 """Thresholds that keep the quorum below 82 %, at which one crash among four halts the chain."""
 _NOT_DEEDS = (*CUTS, "restart", "down", RULE, LIFT, BYZANTINE, STABLE, ONGOING)
+_LEAST_STAKE = 1_000_000
 _TICK_NS = 100_000
 """Rounds last a multiple of this time."""
 
@@ -80,8 +82,9 @@ class SmallNetwork:
         paced: bool = False,
         monitors: bool = False,
         epoch_blocks: int | None = None,
+        weights: Weights = (),
     ) -> None:
-        self.protocol, self.size, self.seed = protocol, size, seed
+        self.protocol, self.size, self.seed, self.weights = protocol, size, seed, weights
         self.round_ns, self.last_fault = 100_000_000, 1
         self.timer_rounds = TIMER_ROUNDS
         """The length of the protocol's first timer."""
@@ -89,6 +92,9 @@ class SmallNetwork:
         self._consensus: dict[str, Any] = {"leader": "round_robin"}
         self._validators: dict[str, Any] = {"count": size, "placement": ["aws:us-gov-west-1"]}
         self._sections: dict[str, Any] = {}
+        if weights:
+            unit = max(1, _LEAST_STAKE // min(weights))
+            self._validators["stake"] = {"kind": "listed", "amounts": [unit * w for w in weights]}
         if monitors and protocol["kind"] == "creto":
             self._consensus["epoch_blocks"] = views + HOLD_ROUNDS
             if size < 7:  # The cap then makes all weights equal, whatever the stakes.
@@ -117,7 +123,9 @@ class SmallNetwork:
         rules = getattr(first.core, "rules", None)
         self.rules: Any = rules
         """One validator's rules, for their declarations, or None for the main protocol."""
-        self.tolerated, self.has_rules = self.model.tolerated(size), rules is not None
+        self.has_rules = rules is not None
+        self.tolerated, self.fallible = may_be_faulty(weights or [1] * size, self.model.resilience)
+        """Any `tolerated` of the `fallible` validators together are within the fault model."""
         self.needs_clocks: bool = getattr(rules, "synchronous_clocks", False)
         self.symmetric: bool = getattr(rules, "symmetric", False)
         self.chained: bool = getattr(rules, "chained", True)
@@ -253,7 +261,13 @@ class SmallNetwork:
         return self.healed if lasting or last_cut != "heal" else self.last_fault + 1
 
     def is_excused(self, schedule: Schedule) -> bool:
-        """Return True if no commit is due: a timer fired early, and the protocol needs clocks."""
+        """Return True if no commit is due: a timer fired early, and the protocol needs clocks.
+
+        Nor is one due if light faulty validators take more turns to lead than their stake gives.
+        """
+        faulty = {step.nodes[0] for step in schedule if step.kind in ("down", ONGOING)}
+        if self.weights and len(faulty) > self.model.tolerated(self.size):
+            return True
         return self.needs_clocks and any(step.kind == "early" for step in schedule)
 
     # -- as a scenario --------------------------------------------------------------------------

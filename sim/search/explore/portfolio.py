@@ -20,6 +20,7 @@ from sim.search.explore.network import SmallNetwork
 from sim.search.explore.result import Explored
 from sim.search.explore.script_rules import listed
 from sim.search.explore.search import can_copy
+from sim.search.explore.stakes import Weights, lopsided, weights_of
 from sim.search.explore.workers import (
     EXHAUSTIVE,
     EXHAUSTIVE_VIEWS,
@@ -42,7 +43,7 @@ from sim.study.workers import HereSlot, WorkerSlot, cores
 
 __all__ = ["Explored", "explore"]
 
-SIZES = range(4, 8)
+SIZES = range(4, 14)
 """The numbers of validators that a search can be asked for."""
 _RANGES = {"nodes": SIZES, "faults": range(21), "views": range(1, 13), "epoch_blocks": range(3, 12)}
 _BEFORE_EXHAUSTING, _EXHAUSTING = 0.1, 0.2
@@ -76,13 +77,14 @@ def explore(
 
     Args:
         protocol: "creto", a baseline such as "pbft", a class or "FILE.py:Class", a scenario or its
-            file, or the values of a scenario's section `protocol`.
+            file, or the values of a scenario's section `protocol`. A scenario's stakes are tried
+            too, if it has at most 13 validators.
         minutes: The budget in minutes, if there is no `budget`.
         budget: The wall-clock time to search for, such as "10 min". The default is two minutes,
             except that trying all schedules of up to `faults` faults has no limit.
         seed: The seed of the search and of the order of leaders.
-        nodes: The number of validators, from 4 to 7. By default the smallest network that tolerates
-            a fault is tried, and also the next few sizes; one strategy alone tries four.
+        nodes: The number of validators, from 4 to 13. By default the smallest network that
+            tolerates a fault is tried, and also the next few sizes; one strategy alone tries four.
         paced: Whether leaders wait for a timer before they propose.
         strategies: Some of "exhaustive", "random", "timed" and "guided". The default is all.
         faults: The largest number of faults in a schedule; 2 by default.
@@ -105,11 +107,12 @@ def explore(
     if minutes is None and (asked["faults"] is None or asked["strategies"] != (EXHAUSTIVE,)):
         minutes = 2
     work = Work(workers, progress, budget_of(budget, minutes), _problems(minutes, **asked))
-    request = _request(parts_of(protocol)["protocol"], **asked)
+    values, scenario = parts_of(protocol)["protocol"], scenario_of(protocol)
+    request = _request(values, weights_of(scenario), **asked)
     out, folder = RESUMED.get() or out, None
     with work:
         if out is not None:
-            scenario, limit = scenario_of(protocol), work.budget_s / 60
+            limit = work.budget_s / 60
             name = f"{short_name(request.protocol)}-{digest_of(scenario, asked)[:8]}"
             asked |= {"shorten": shorten, "minutes": None if request.is_finite else limit}
             folder = work.begin("explore", Path(out, name), scenario, **asked)
@@ -155,8 +158,10 @@ def _problems(minutes: float | None, strategies: Sequence[str], **asked: Any) ->
         yield "views", f"must be {blocks + 1} or more, so that an epoch ends while faults strike"
 
 
-def _request(protocol: dict[str, Any], nodes: int | None, **asked: Any) -> ExploreRequest:
-    """Return the request of a search. Raises Unworkable if it cannot be carried out."""
+def _request(
+    protocol: dict[str, Any], own: Weights, nodes: int | None, **asked: Any
+) -> ExploreRequest:
+    """Return the request of a search, given its scenario's `own` stakes. Raises Unworkable."""
     if asked["epoch_blocks"] is not None and protocol["kind"] != "creto":
         raise Unworkable(f"{protocol['kind']} has no epochs: their length is for creto only")
     try:
@@ -166,7 +171,12 @@ def _request(protocol: dict[str, Any], nodes: int | None, **asked: Any) -> Explo
     resilience = network.model.resilience
     least = max(SIZES[0], resilience + 1)
     sizes = (nodes,) if nodes else tuple(range(least, least + (4 if resilience == 3 else 3)))
-    request = ExploreRequest(protocol, sizes, **asked)
+    stakes: list[Weights] = []
+    # The main protocol caps weights, which makes them all but equal in so small a network.
+    if network.has_rules and asked["faults"] is None:
+        stakes = [lopsided(sizes[0], resilience)]
+        stakes += [own] if len(own) in SIZES and nodes in (None, len(own)) else []
+    request = ExploreRequest(protocol, sizes, **asked, stakes=tuple(stakes))
     if request.is_finite and not can_copy(network):
         raise Unworkable(f"the exhaustive search cannot copy compiled validators: set {SWITCH}=0")
     return request
@@ -291,7 +301,8 @@ class _Search:
         finder, end_s = self._finder(), time.process_time() + seconds
         if finder is None or (finding := finder.finding) is None:
             return None
-        network, schedule = self._request.network(finding.size, finding.views), finding.schedule
+        network = self._request.network(finding.size, finding.views, finding.weights)
+        schedule = finding.schedule
 
         def stop() -> bool:
             return self._is_stopped() or time.process_time() > end_s

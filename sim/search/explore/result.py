@@ -23,6 +23,7 @@ from sim.search.explore.leaders import honest_leaders
 from sim.search.explore.schedule import fault_count
 from sim.search.explore.script_rules import listed
 from sim.search.explore.search import can_copy
+from sim.search.explore.stakes import Weights, ratio_text
 from sim.search.explore.workers import (
     EXHAUSTIVE,
     EXHAUSTIVE_VIEWS,
@@ -39,7 +40,10 @@ if TYPE_CHECKING:
     from matplotlib.figure import Figure
 
 NO_PROOF = "This is no proof: known forks of real protocols take 3 to 8 faults"
-_LEFT_OUT = "All validators had equal weights, whatever a scenario says, and no transactions."
+_LEFT_OUT = (
+    "No other stakes were tried, whatever a scenario says, and none of its settings outside "
+    "`protocol`. There were no transactions, and the validator set never changed."
+)
 _SCHEDULES = {"strategy": pl.String, "validators": pl.Int64, "schedules": pl.Int64}
 _EVENTS = {"round": pl.Int64, "is_fault": pl.Boolean, "event": pl.String}
 _NAMES = {
@@ -174,7 +178,10 @@ class Explored(Answer):
             return f"Searched for {took}{', until interrupted' if self.interrupted else ''}."
         played = plural(self.schedules, "schedule")
         strategy = f'the strategy "{_NAMES[self.strategy]}"'
-        return f"Found among {self.nodes} validators by {strategy}, after {played} and {took}."
+        among = f"{self.nodes} validators"
+        if weights := self.counterexample.network.weights:
+            among += f" with the stakes {ratio_text(weights)}"
+        return f"Found among {among} by {strategy}, after {played} and {took}."
 
     def coverage(self) -> list[str]:
         """Return lines that say what the search has covered, and what it has not."""
@@ -192,7 +199,12 @@ class Explored(Answer):
                 f"{NO_PROOF}, timed by the protocol's events, and often false view changes. "
                 "A search with a budget and no other option looks for those."
             )
-        return [*lines, *self._leaders(), *self._rules(), _LEFT_OUT, no_proof]
+        return [*lines, *self._leaders(), *self._rules(), self._stakes(), _LEFT_OUT, no_proof]
+
+    def _stakes(self) -> str:
+        tried = sum((each.weighted for each in self.lanes), Counter[Weights]())
+        others = (f"{ratio_text(each)} in {plural(n, 'schedule')}" for each, n in tried.items())
+        return f"{join('The stakes were equal', *others, by=', or ')}."
 
     def _leaders(self) -> Iterator[str]:
         """Yield the assumed number of consecutive honest leaders, and any round-robin livelocks."""
@@ -213,7 +225,7 @@ class Explored(Answer):
     def _covered(self, strategy: str) -> str:
         counts = {
             size: count
-            for size in self.request.sizes
+            for size in sorted({*self.request.sizes, *map(len, self.request.stakes)})
             if (count := sum(each.schedules[strategy, size] for each in self.lanes))
         }
         total, complete = sum(counts.values()), self.complete

@@ -346,7 +346,7 @@ def _no_collections() -> Iterator[None]:
 def random_schedule(die: Die, network: SmallNetwork, faults: int) -> Schedule:
     """Draw a schedule. A round has at most one partition, and one fault per running validator."""
     size, steps = network.size, dict[tuple[int, int], Step]()
-    bad = die.some(range(size), network.tolerated, network.tolerated)
+    bad = die.some(network.fallible, network.tolerated, network.tolerated)
     for _ in range(faults):
         me, number = die.whole(0, size - 1), die.whole(1, network.last_fault)
         harmless = moves(me, network)[0][number == 1 :]

@@ -175,7 +175,7 @@ class Deliveries(Tactic):
                 yield from self._withhold(slot, [die.choice(self.but(to))], [to], late=True)
         elif said.role == PROPOSAL:
             others, by = [me for me in self.honest if me != said.by], die.choice(senders)
-            few = sorted(die.sample(others, max(1, self.powers.tolerated)))
+            few = sorted(die.sample(others, min(len(others), max(1, self.powers.tolerated))))
             if self.chance(0.6):
                 few = self._supporters_of_a_rival(said.value.id, others) or few
             missed = few if self.chance(self._bare) else die.choice((self.some(others), others))

@@ -28,6 +28,7 @@ from sim.search.explore.network import SmallNetwork
 from sim.search.explore.ongoing_attack import Behaviour
 from sim.search.explore.schedule import ONGOING, Schedule, Step, fault_count
 from sim.search.explore.search import Exploration, Explorer, can_copy, random_schedule
+from sim.search.explore.stakes import Weights
 from sim.search.explore.watched import LIVELOCK
 from sim.world.chance import Chance
 
@@ -37,11 +38,11 @@ RANDOM_VIEWS, RANDOM_FAULTS = 6, 10
 _SHARES = {RANDOM: 0.1, TIMED: 0.35, GUIDED: 0.55}
 """How the work that the exhaustive search leaves is divided."""
 _MAIN_SIZE_SHARE = 7
-"""The smallest network, and the smallest without a spare validator, get this many times the work
-of each other one."""
+"""The smallest network, the smallest without a spare validator, and one with a scenario's own
+stakes get this many times the work of each other one."""
 REPORT_EVERY_S = 0.5
 """The time between two reports of a worker."""
-_COUNTERS = ("schedules", "faults", "rotation_livelocks")
+_COUNTERS = ("schedules", "faults", "rotation_livelocks", "weighted")
 _GROWTH = 25
 """About how much longer the exhaustive search takes with one more fault."""
 
@@ -62,16 +63,18 @@ class ExploreRequest:
     views: int | None = None
     monitors: bool = False
     epoch_blocks: int | None = None
+    stakes: tuple[Weights, ...] = ()
+    """Further networks for the drawn schedules: a lopsided one, and then any of the scenario."""
 
     @property
     def is_finite(self) -> bool:
         """Whether the search is to try all schedules of up to `faults` faults, and no others."""
         return self.faults is not None and self.strategies == (EXHAUSTIVE,)
 
-    def network(self, size: int, views: int = RANDOM_VIEWS) -> SmallNetwork:
+    def network(self, size: int, views: int = RANDOM_VIEWS, weights: Weights = ()) -> SmallNetwork:
         options: dict[str, Any] = {"monitors": self.monitors, "epoch_blocks": self.epoch_blocks}
-        views = self.views or views
-        return SmallNetwork(self.protocol, size, views, self.seed, paced=self.paced, **options)
+        options |= {"paced": self.paced, "weights": weights}
+        return SmallNetwork(self.protocol, size, self.views or views, self.seed, **options)
 
 
 class FoundViolation(NamedTuple):
@@ -83,6 +86,7 @@ class FoundViolation(NamedTuple):
     size: int
     views: int = RANDOM_VIEWS
     is_shortened: bool = False
+    weights: Weights = ()
 
 
 @dataclass
@@ -93,6 +97,8 @@ class Covered:
     """The number of schedules that were completed, by strategy and size of the network."""
     faults: Counter[str] = field(default_factory=Counter)
     """The number of faults in those schedules, by strategy."""
+    weighted: Counter[Weights] = field(default_factory=Counter)
+    """The number of those schedules that had unequal stakes."""
     ongoing_attacks: int = 0
     states: int = 0
     false_alarms: int = 0
@@ -119,7 +125,7 @@ class Covered:
     def of(cls, plain: Mapping[str, Any]) -> Covered:
         """Rebuild a worker's progress from the JSON values that `plain` returned."""
         values = {name: _frozen(value) for name, value in plain.items()}
-        values.update({name: Counter(dict(values[name])) for name in _COUNTERS})
+        values.update({name: Counter(dict(values.get(name, ()))) for name in _COUNTERS})
         covered = cls(**values)
         covered.unfired = tuple(RuleSite(*site) for site in covered.unfired)
         if covered.finding is not None:
@@ -146,8 +152,11 @@ class Worker:
 
     def __init__(self, request: ExploreRequest, number: int) -> None:
         self._request, self._number = request, number
-        self._searches: dict[int, TimedSearch] = {}
-        self._die = Die(Chance(request.seed, number).stream("explore"))
+        self._searches: dict[tuple[int, Weights], TimedSearch] = {}
+        self._dice = {
+            weights: Die(Chance(request.seed, number).stream("explore"))
+            for weights in ((), *request.stakes)
+        }
         smallest = request.network(request.sizes[0], 1)
         self.coverage = RuleCoverage(smallest.rules)
         self.covered = Covered(unfired=self.coverage.unfired)
@@ -155,10 +164,14 @@ class Worker:
         """The progress of the exhaustive search, while it runs."""
         tight = [size for size in request.sizes if size % smallest.model.resilience == 1]
         main = (request.sizes[0], *tight[:1])
+        networks: dict[tuple[int, Weights], int]
+        networks = {(size, ()): _MAIN_SIZE_SHARE if size in main else 1 for size in request.sizes}
+        for weights, share in zip(request.stakes, (1, _MAIN_SIZE_SHARE), strict=False):
+            networks[len(weights), weights] = share
         self._shares = {
-            (strategy, size): share * (_MAIN_SIZE_SHARE if size in main else 1)
+            (strategy, *network): share * times
             for strategy, share in _SHARES.items()
-            for size in request.sizes
+            for network, times in networks.items()
             if strategy in request.strategies
         }
         self._work = dict.fromkeys(self._shares, 0.0)
@@ -173,15 +186,17 @@ class Worker:
         self.covered.unfired = self.coverage.unfired
         self.covered.states = sum(search.states for search in self._searches.values())
 
-    def _play(self, strategy: str, size: int) -> Execution:
-        if size not in self._searches:
-            die = Random(f"{self._request.seed} {self._number} {size}")
-            self._searches[size] = TimedSearch(self._request.network(size), die, self.coverage)
-        search, covered = self._searches[size], self.covered
+    def _play(self, strategy: str, size: int, weights: Weights) -> Execution:
+        if (size, weights) not in self._searches:
+            die = Random(f"{self._request.seed} {self._number} {weights or size}")
+            network = self._request.network(size, weights=weights)
+            self._searches[size, weights] = TimedSearch(network, die, self.coverage)
+        search, covered = self._searches[size, weights], self.covered
         network = search.network
         if strategy == RANDOM:
             most = RANDOM_FAULTS if self._request.faults is None else self._request.faults
-            execution = network.execution(drawn := random_schedule(self._die, network, most))
+            drawn = random_schedule(self._dice[weights], network, most)
+            execution = network.execution(drawn)
             self.coverage.watch([node.core for node in execution.nodes.values()])
             broke = network.outcome(execution) or breach(network, drawn)
         else:
@@ -189,9 +204,11 @@ class Worker:
         schedule = tuple(sorted(execution.schedule, key=lambda step: step.round))
         covered.schedules[strategy, size] += 1
         covered.faults[strategy] += fault_count(schedule)
+        if weights:
+            covered.weighted[weights] += 1
         covered.ongoing_attacks += execution.ongoing is not None
         if broke and is_real(network, schedule, broke):
-            covered.finding = FoundViolation(broke, schedule, strategy, size)
+            covered.finding = FoundViolation(broke, schedule, strategy, size, weights=weights)
         elif broke == LIVELOCK:
             covered.rotation_livelocks[size] += 1
         elif broke:

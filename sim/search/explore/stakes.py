@@ -1,0 +1,45 @@
+"""The unequal stakes with which a protocol is searched, and who may be faulty under them."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from math import gcd
+from typing import TypeAlias
+
+from sim.engine.genesis import stakes
+from sim.scenario.model import Scenario
+from sim.world.chance import Chance
+
+Weights: TypeAlias = tuple[int, ...]
+"""The stake of each validator, in the largest common unit. It is empty if all are equal."""
+
+
+def lopsided(size: int, resilience: int) -> Weights:
+    """Return stakes under which more validators may be faulty than a count by heads allows.
+
+    The light validators are one more than that count, and the others just heavy enough for it.
+    """
+    light = (size - 1) // resilience + 1
+    heavy = size - light
+    return (((resilience - 1) * light + heavy) // heavy,) * heavy + (1,) * light
+
+
+def weights_of(scenario: Scenario) -> Weights:
+    """Return the stakes of a scenario's first replicate."""
+    amounts = stakes(scenario.validators, Chance(scenario.seed, 0))
+    unit = gcd(*amounts)
+    return tuple(amount // unit for amount in amounts) if len({*amounts}) > 1 else ()
+
+
+def may_be_faulty(weights: Sequence[int], resilience: int) -> tuple[int, list[int]]:
+    """Return the most validators that may be faulty at once, and those of which any so many may."""
+    faults = (sum(weights) - 1) // resilience
+    lightest = sorted(range(len(weights)), key=weights.__getitem__)
+    rising = sorted(weights)
+    most = max(count for count in range(len(rising) - 1) if sum(rising[:count]) <= faults)
+    ends = range(most, len(rising) + 1)
+    return most, sorted(lightest[: max(e for e in ends if sum(rising[e - most : e]) <= faults)])
+
+
+def ratio_text(weights: Weights) -> str:
+    return " : ".join(f"{weight:,}" for weight in weights)

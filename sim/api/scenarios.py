@@ -42,7 +42,7 @@ class Scenario(model.Scenario, Displayed):
         own may be given as its class: `set(protocol=Mine)`.
         """
         given = {**(changes or {}), **keys}
-        return _public(load.from_values(to_plain(self), given))
+        return _public(load.from_values(removal.before_changes(self, given), given))
 
     def with_attack(self, kind: str | type, **settings: Any) -> Scenario:
         """Return a copy with one more attack, at the end of `adversaries`.

@@ -19,6 +19,7 @@ from sim.search.curve.knee import CurvePoint, is_knee_coarse, knee_of, next_load
 from sim.search.curve.measured import read_points
 from sim.search.curve.samples import Sample
 from sim.search.curve.testbeds import Testbed as Bed
+from sim.search.curve.variants import labelled
 
 NET: dict[str, Any] = {
     "name": "net",
@@ -304,3 +305,33 @@ def test_workers_give_the_same_curve_for_agents(tmp_path: Path) -> None:
     )
     assert here.frame().equals(there.frame())
     assert here.frame()["committed_per_s"].max() == pytest.approx(4 * 20, rel=0.15)
+
+
+@pytest.mark.usefixtures("formula")
+def test_copying_the_seen_curve_is_scored_beside_the_fit(tmp_path: Path) -> None:
+    loads = {"validators": [4, 4, 8, 8], "tps": [1_000, 3_000, 2_000, 5_000]}
+    points = pl.DataFrame(loads | {"latency_ms": [120, 140, 130, 200]})
+    fit = sim.fit(NET, points, costs="delay", out=tmp_path, **QUIET)
+    assert [each.copied for each in fit.checks] == [None, None, 130, 140]
+    assert dict(fit.summary())["copying"].startswith("1 of 2 values within 25 %; median error 15 %")
+    assert not any("hardly test" in note or "explains little" in note for note in fit.notes)
+
+
+@pytest.mark.usefixtures("formula")
+def test_a_fit_that_only_adds_a_constant_to_one_curve_says_so(tmp_path: Path) -> None:
+    points = pl.DataFrame({"tps": [1_000, 2_000, 3_000], "latency_ms": [1_000] * 3})
+    fit = sim.fit(NET, points, costs="delay", out=tmp_path, **QUIET)
+    assert all(each.within for each in fit.unseen)
+    assert any("`delay` is 90 % of the lowest measured latency" in note for note in fit.notes)
+    assert any("hardly test the fit" in note for note in fit.notes)
+
+
+def test_another_kind_keeps_the_stated_keys_and_not_the_old_defaults() -> None:
+    spread = {"dissemination": {"kind": "mesh", "fanout": 3}}
+    scenario, key = sim.load_scenario(NET | {"consensus": spread}), "consensus.dissemination.kind"
+    gossip = labelled([scenario], {key: ["mesh", "gossip"]})["gossip"]
+    assert gossip.consensus == scenario.set({key: "gossip"}).consensus
+    assert (gossip.consensus.dissemination.kind, gossip.consensus.dissemination.fanout) == (
+        "gossip",
+        3,
+    )

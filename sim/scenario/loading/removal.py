@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import fields
 from typing import Any
 
 from sim.scenario.model import Scenario, validate
 from sim.settings.errors import Path, ScenarioError, ScenarioErrors
-from sim.settings.fields import members_of, to_plain
+from sim.settings.fields import is_settings, members_of, to_plain, yaml_key
 from sim.settings.spellings import hint
 
 _DEPENDENT_LISTS = ("expect", "faults", "adversaries", "operations")
@@ -33,6 +34,27 @@ def without(scenario: Scenario, paths: Sequence[str]) -> dict[str, Any]:
             _remove(plain, steps)
         emptied = [section for section, had in before.items() if had and not plain.get(section)]
         doomed = [*_invalid(plain), *_unreachable(plain, emptied)]
+    return plain
+
+
+def before_changes(scenario: Scenario, changes: Mapping[str, Any]) -> dict[str, Any]:
+    """Return a scenario's YAML values, without the defaults of each part whose `kind` changes."""
+    plain: dict[str, Any] = to_plain(scenario)
+    for path in (path for path in changes if path.endswith(".kind")):
+        part: Any = scenario
+        at: Any = plain
+        for name in path.split(".")[:-1]:
+            if isinstance(at, list) and name.isdecimal() and int(name) < len(at):
+                part, at = part[int(name)], at[int(name)]
+            elif is_settings(type(part)) and name in at:
+                field = next(each for each in fields(part) if yaml_key(each.name) == name)
+                part, at = getattr(part, field.name), at[name]
+            else:
+                part = None
+        if is_settings(type(part)) and at.get("kind", changes[path]) != changes[path]:
+            for field in fields(part):
+                if field.name != "kind" and getattr(part, field.name) == field.default:
+                    at.pop(yaml_key(field.name), None)
     return plain
 
 

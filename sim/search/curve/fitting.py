@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
+from math import inf
 from pathlib import Path
 from statistics import median
 from typing import TYPE_CHECKING, Any
@@ -39,6 +40,9 @@ from sim.settings.fields import to_plain
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
     from matplotlib.figure import Figure
+
+_MOST_DELAY = 0.5
+"""The share of a measured latency above which a fitted `delay` is a reason for caution."""
 
 
 @dataclass(frozen=True, repr=False)
@@ -83,6 +87,7 @@ class Fit(Answer):
                 "error_percent": None if each.error is None else 100 * each.error,
                 "seen": each.seen,
                 "within": each.within,
+                "copied": each.copied,
             }
             for each in self.checks
         ]
@@ -99,12 +104,13 @@ class Fit(Answer):
         return plot_curves(lines, STATISTICS[next(iter(self.curves)).statistic], ax)
 
     def summary(self) -> list[tuple[str, str]]:
-        """Return the costs, the errors on seen and unseen values, and the number of runs."""
+        """Return the costs, the errors of the fit and of mere copying, and the numbers of runs."""
         costs = ", ".join(f"{name}: {amount(ns, 'ns')}" for name, ns in self.costs_ns.items())
         return [
             ("costs", costs),
             ("seen", _errors_text([each for each in self.checks if each.seen])),
             ("unseen", _errors_text(self.unseen)),
+            *([("copying", _errors_text(_copies(self.unseen)))] if self.unseen else []),
             ("runs", f"{self.runs[0]} to fit, {self.runs[1]} to predict"),
         ]
 
@@ -139,6 +145,11 @@ class Fit(Answer):
 
 def _rate(per_s: float) -> str:
     return f"{significant(per_s)}/s"
+
+
+def _copies(checks: Sequence[Check]) -> list[Check]:
+    """Return checks in which copying the seen measurements takes the place of simulating."""
+    return [each._replace(simulated=each.copied) for each in checks]
 
 
 def _errors_text(checks: Sequence[Check]) -> str:
@@ -191,6 +202,24 @@ def _cautions(costs: dict[str, int], checks: Sequence[Check]) -> Iterator[str]:
         )
 
 
+def _weak_evidence(costs: dict[str, int], checks: Sequence[Check]) -> Iterator[str]:
+    """Yield the reasons why small errors may say little about the scenario."""
+    seen, unseen = [e for e in checks if e.seen], [e for e in checks if not e.seen]
+    lowest_ms = min((each.measured for each in seen if each.quantity == "latency"), default=inf)
+    if (share := costs.get("delay", 0) / 1e6 / lowest_ms) > _MOST_DELAY:
+        yield (
+            f"The fitted `delay` is {100 * share:.0f} % of the lowest measured latency, so the "
+            "scenario explains little of it. Check that its protocol and network are the testbed's."
+        )
+    if unseen and {each.network for each in unseen} <= {each.network for each in seen}:
+        yield (
+            "The unseen points lie among the seen ones, on the same curve, so they hardly test the "
+            "fit. Measure another number of validators, or crashes."
+        )
+    elif sum(each.within for each in _copies(unseen)) > sum(each.within for each in unseen):
+        yield "Copying the seen measurements predicts more unseen values than the simulation does."
+
+
 def _capacity_cautions(curves: dict[MeasuredCurve, tuple[CurvePoint, ...]]) -> Iterator[str]:
     """Yield a note where the knees agree, but the simulation carries far more beyond its knee."""
     for series, points in curves.items():
@@ -223,12 +252,13 @@ def make_fit(
     traces += [e.trace(found, crashing if e.series.crashed else count) for e in unseen]
     runs.complete(traces[len(seen) :])
     checks, curves = list[Check](), dict[MeasuredCurve, tuple[CurvePoint, ...]]()
-    for at, (testbed, trace) in enumerate(zip(seen + unseen, traces, strict=True)):
-        checks += testbed.checks(trace, seen=at < len(seen))
+    for testbed, trace in zip(seen + unseen, traces, strict=True):
+        checks += testbed.checks(trace, seen)
         points = (*curves.get(testbed.series, ()), *trace.points)
         curves[testbed.series] = tuple(sorted(points, key=lambda point: point.load))
     notes = [note for each in traces for note in cautions(each.label, each.scenario, each.points)]
     notes += [note for each in curves for note in each.notes]
+    notes += [*_cautions(found, checks), *_weak_evidence(found, checks)]
     fit = Fit(
         found,
         with_costs(scenario, found),
@@ -236,7 +266,7 @@ def make_fit(
         curves,
         (fitting, len(runs.asked) - fitting),
         work.path,
-        (*dict.fromkeys(notes), *_cautions(found, checks), *_capacity_cautions(curves)),
+        (*dict.fromkeys(notes), *_capacity_cautions(curves)),
     )
     file, table = work.path / "fitted.yaml", work.path / "fit.csv"
     write_text(file, written(seen_from(work.path, to_plain(fit.scenario))))

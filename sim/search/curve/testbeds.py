@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from math import ceil
 from typing import Any, Literal, NamedTuple, TypeAlias
+
+import numpy as np
 
 from sim.engine.genesis import validator_regions
 from sim.protocol.units import SECOND_NS
@@ -43,6 +45,8 @@ class Check(NamedTuple):
     simulated: float | None
     seen: bool
     """Whether the costs were fitted to this value."""
+    copied: float | None = None
+    """What copying the measurements that the fit has seen predicts for a value that it has not."""
 
     @property
     def error(self) -> float | None:
@@ -103,15 +107,23 @@ class Testbed:
         found = [by_load[self.load(row)] for row in self.rows]
         return [None if each is None else each.estimate for each in found]
 
-    def checks(self, trace: Trace, *, seen: bool) -> Iterator[Check]:
-        """Yield the latencies below the knee and the knee, each beside its simulation."""
-        network = self.series.network
+    def checks(self, trace: Trace, fitted: Sequence[Testbed]) -> Iterator[Check]:
+        """Yield the latencies below the knee and the knee, each beside its simulation.
+
+        Unless this curve is one of those `fitted`, they are also copied from the nearest in size.
+        """
+        network, seen = self.series.network, any(self is each for each in fitted)
+        count = self.scenario.validators.count
+        model = min(fitted, key=lambda each: abs(each.scenario.validators.count - count))
+        known = sorted((row.offered, row.latency_ms) for row in model.rows if not seen)
         for row, latency_ms in zip(self.rows, self.latencies_ms(trace), strict=True):
-            yield Check(network, "latency", row.offered, row.latency_ms, latency_ms, seen)
+            copied = float(np.interp(row.offered, *np.transpose(known))) if known else None
+            yield Check(network, "latency", row.offered, row.latency_ms, latency_ms, seen, copied)
         if (theirs := self.knee) is not None:
             ours = knee_of(trace.points)
             simulated = None if ours is None else ours.committed
-            yield Check(network, "knee", theirs.offered, theirs.committed, simulated, seen)
+            copied = model.knee.committed if model.knee and not seen else None
+            yield Check(network, "knee", theirs.offered, theirs.committed, simulated, seen, copied)
 
 
 def with_costs(scenario: Scenario, costs: Mapping[str, int]) -> Scenario:

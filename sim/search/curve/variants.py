@@ -10,10 +10,10 @@ from typing import Any
 from sim.analysis.formatting import join
 from sim.plots.style import COLOURS
 from sim.scenario.loading.load import from_values
+from sim.scenario.loading.removal import before_changes
 from sim.scenario.model import Scenario
 from sim.search.errors import Unworkable
 from sim.search.text import flow
-from sim.settings.fields import to_plain
 
 MOST_CURVES = 3 * len(COLOURS)
 
@@ -42,7 +42,8 @@ def _varied(
 ) -> Iterator[tuple[list[tuple[str, str]], Scenario]]:
     """Yield the scenario with each combination of values, and those values as text."""
     for values in product(*axes.values()):
-        plain, changes = to_plain(scenario), dict(zip(axes, values, strict=True))
+        changes = dict(zip(axes, values, strict=True))
+        plain = before_changes(scenario, changes)
         texts = [(key, each if type(each) is str else flow(each)) for key, each in changes.items()]
         if changes.get("protocol.kind", scenario.protocol.kind) != scenario.protocol.kind:
             # The settings of one protocol mean nothing to another.

@@ -2,28 +2,31 @@
 
 `read_table` finds the header below any title rows and returns a `CellTable` of text cells. The
 caller asks for columns by role, such as "stake", and for their cells as text, numbers or
-quantities. Bad cells are collected, so that `CellTable.check` reports all of them at once. Polars
-is imported only when a table is read.
+quantities. Bad cells are collected, so that `CellTable.check` reports all of them at once, and
+`CellTable.account` says what was read. Polars is imported only when a table is read.
 """
 
 from __future__ import annotations
 
 import re
 import unicodedata
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import fields, is_dataclass
-from decimal import Decimal
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import fields, is_dataclass, replace
+from decimal import Context, Decimal
 from functools import cached_property, lru_cache, wraps
 from pathlib import PurePath
 from typing import TYPE_CHECKING, Annotated, Any, Literal, NoReturn, TypeAlias, TypeVar
 
 from sim.settings import table_numbers as numbers
 from sim.settings.errors import Finding, Path, ScenarioError, ScenarioErrors
-from sim.settings.fields import OneOf, Text, settings
+from sim.settings.fields import Flag, OneOf, Text, settings
 from sim.settings.input_files import as_input
-from sim.settings.quantities import MAX_INTEGER, RATE, Dimension
+from sim.settings.labels import Labels
+from sim.settings.quantities import DURATION, MAX_INTEGER, RATE, Dimension, plural
 from sim.settings.spellings import hint
 from sim.settings.table_formats import FIRST_ROWS, Grid, Row, grid_of
+from sim.settings.table_rows import flow_text, is_summary, matching, page_sign
+from sim.settings.table_units import BRACKETS, COUNTED, Meanings, Notation, compound_ns, notation
 from sim.text import CODE_PAGES, TextError
 
 if TYPE_CHECKING:
@@ -41,8 +44,10 @@ Columns: TypeAlias = "str | Sequence[str]"
 MAX_ERRORS = 20
 """The most bad cells that are listed one by one."""
 _REMEMBERED = 8
-_NUMBER = re.compile(r"[-+]?[.,]?[0-9][-0-9.,:/ eET+]*(?:[a-zA-Z%/]{1,6})?")
-_TOTALS = ("total", "totals", "grandtotal", "sum", "summe", "gesamt")
+_EXACT = Context(prec=100)
+_UNIT_COLUMNS = r"units?|uom|unitofmeasure|currency|currencycode|denom|denomination"
+_PERIOD_COLUMNS = r"per|period|billing|billingperiod|billingcycle"
+_MARKDOWN = r"^(?:\*{1,3}([^*]+)\*{1,3}|__(.+)__|_([^_]+)_|`([^`]+)`|\[(.+)\]\(\S*\))$"
 
 
 @settings
@@ -53,7 +58,19 @@ class TableFile:
     """Path of a CSV, TSV, JSON, Parquet or xlsx file, which may be gzipped. It is relative to the
     working folder or else to the scenario file. In Python, it may be a data frame."""
     columns: dict[str, Annotated[str, Text(200)]] | None = None
-    """The header of the column for each role. Default: columns are found by their usual names."""
+    """The header of the column for each role, or `none` if no column has it. Default: columns are
+    found by their usual names."""
+    units: dict[str, Annotated[str, Text(60, what="a unit")]] | None = None
+    """The unit of a column, by its role or header, such as `{memory: GiB}`, or the meaning of a
+    word in the file, such as `{EUR: 1.08 USD}`. Default: what the cells and headers say."""
+    where: Labels | None = None
+    """Keeps the rows that have one of the given values in each named column. A value may also be
+    `not VALUE` or a comparison such as `"> 0"`, and `line` stands for a row's line. Default:
+    all rows."""
+    totals: Literal["drop", "keep"] | None = None
+    """What happens to a row that may be either a total or data. Default: it is refused."""
+    partial: Annotated[bool, Flag()] | None = None
+    """Whether to accept a file that shows that it is only part of a longer list. Default: no."""
     sheet: Annotated[str, Text(200)] | None = None
     """The sheet of a workbook, or the key of a JSON object, that holds the table. Default: the only
     one with data."""
@@ -81,15 +98,19 @@ class CellTable:
 
         self.source, self._roles = source, roles
         self._has_lines, self._separator = grid.has_lines, grid.separator
-        self._errors: list[ScenarioError] = []
+        self._errors: dict[tuple[int, int, str], None] = {}
         self._unlisted = 0
         self._taken: dict[str, str] = {}
         top = _header_row(grid.rows, _counter(source, roles)) if grid.has_lines else 0
         self.title = " ".join(_clean(cell) for row in grid.rows[:top] for cell in row).strip()
         """The text of the rows above the header."""
         header, first = _header(grid.rows, top)
-        last = len(grid.rows) - (len(grid.rows) > first + 1 and _is_total(grid.rows[-1]))
-        rows, self._lines, width = grid.rows[first:last], grid.lines[first:last], len(header)
+        rows, self._lines, width = grid.rows[first:], grid.lines[first:], len(header)
+        self._all_rows, self._left_out = len(rows), dict[str, list[str]]()
+        self._read: dict[str, str] = {}
+        self._remarks: Sequence[str] = getattr(grid, "remarks", ())
+        self.around: Mapping[str, str] = getattr(grid, "around", {})
+        """The values around the rows of a JSON file, by their dotted paths."""
         for row, line in zip(rows, self._lines, strict=True):
             if any(map(str.strip, row[width:])):
                 advice = "; a cell that contains the separator needs quotes"
@@ -100,6 +121,9 @@ class CellTable:
         )
         self._cells = flat.str.normalize("NFC").str.replace_all(r"[\u200b\ufeff]", "")
         self._cells = self._cells.str.replace_all(r"\s+", " ").str.strip_chars()
+        for _ in range(2 * (grid.separator == "|")):
+            self._cells = self._cells.str.replace(_MARKDOWN, "$1$2$3$4$5")
+            header = [re.sub(_MARKDOWN, r"\1\2\3\4\5", name) for name in header]
         self._width = width
         self._at: dict[str, list[int]] = {}
         for at, name in enumerate(header):
@@ -109,6 +133,12 @@ class CellTable:
         """The names of the columns. One without a name is called `column 1`, or so."""
         if not rows:
             self.fail("there are no rows below the header")
+        if not source.partial and (sign := page_sign(self.around, len(rows))):
+            self.fail(
+                f"this is one page of an answer: {sign}; join the pages, or add `partial: true`"
+            )
+        self.filtered = [self._filter(name, values) for name, values in source.where or ()]
+        """The columns that `where` names."""
 
     def __len__(self) -> int:
         return len(self._lines)
@@ -119,16 +149,19 @@ class CellTable:
         if role in stated and stated[role] in self._at:
             self._taken[role] = stated[role]
             return stated[role]
+        if stated.get(role, "").lower() == "none":
+            return None
         free = [each for each in self.headers if role in stated or each not in stated.values()]
         for name in map(folded, [stated[role]] if role in stated else self._roles[role]):
-            for spelling in (0, 1):
-                found = [each for each in free if _spellings(each)[spelling] == name]
+            for spellings in (slice(1), slice(1, None)):
+                found = [each for each in free if name in _spellings(each)[spellings]]
+                # Of `RTT (ms)` and `RTT (p95, ms)`, the first is the plain round trip.
+                found = [each for each in found if not self.heading(each).statistic] or found
                 if len(found) > 1:
                     either = " or ".join(f"`{each}`" for each in found)
-                    self.fail(f"{either} could be the {role}; {_choose(role, found[0])}")
+                    self.fail(f"{either} could be the {role}; {choose(role, found[0])}")
                 if found:
-                    self._taken[role] = found[0]
-                    return found[0]
+                    return self.take(role, found[0])
         if role in stated:
             near = hint(stated[role], self.headers, self._listed())
             self.fail(f"there is no column `{stated[role]}`, which `columns` names; {near}")
@@ -139,12 +172,77 @@ class CellTable:
         found = self.find(role)
         if found is None:
             names = ", ".join(f"`{name}`" for name in self._roles[role][:4])
-            self.fail(f"no column is called {names} or the like; {_choose(role)}; {self._listed()}")
+            self.fail(f"no column is called {names} or the like; {choose(role)}; {self._listed()}")
         return found
+
+    def take(self, role: str, column: str) -> str:
+        """Give a role to a column that `find` does not know by its name, and return the column."""
+        self._taken[role] = column
+        return column
+
+    def suspect(self, role: str, pattern: str) -> None:
+        """Note an error if a role has no column, but the header of unused numbers suggests it."""
+        if role in self._taken or role in (self.source.columns or {}):
+            return
+        for each in self.others():
+            if re.search(pattern, each, re.I) and self.words(each) < sum(
+                map(bool, self.texts(each))
+            ):
+                advice = f"{choose(role, each)}, or add `columns: {{{role}: none}}`"
+                self._note(0, 0, f"`{each}` may be the {role}; {advice}")
+                break
+
+    def leave_out(self, rows: Iterable[int], why: str) -> None:
+        """Remove some rows, which renumbers the rest. `why` completes `2 rows ...`."""
+        import numpy as np
+
+        is_kept = np.ones(len(self), np.bool_)
+        is_kept[list(rows)] = False
+        if is_kept.all():
+            return
+        self._left_out.setdefault(why, []).extend(map(self.line, np.flatnonzero(~is_kept).tolist()))
+        self._lines = np.array(self._lines)[is_kept].tolist()
+        self._cells = self._cells.filter(np.repeat(is_kept, self._width))
+        if not self._lines:
+            self.fail(f"no row is left without those {why}")
+
+    def leave_out_summaries(self) -> None:
+        """Leave out the rows whose first cell is a word such as `Total`, unless most are."""
+        first = self._cells.gather_every(self._width)
+        for at in range(1, min(self._width, 4)):
+            first = first.zip_with(first != "", self._cells.gather_every(self._width, at))
+        labels = list(filter(is_summary, first.filter(first.str.contains(r"^\D+$")).unique()))
+        rows = first.is_in(labels).arg_true().to_list()
+        if 2 * len(rows) <= len(self) and not re.match(r"(?i)stat|metric|agg", self.headers[0]):
+            self.leave_out(rows, "of totals")
+
+    def account(self, *remarks: str) -> tuple[str, ...]:
+        """Return the rows that were used and left out, and the meaning and range of each column."""
+        left = [
+            f"{plural(len(at), 'row')} {why} ({some(at)})" for why, at in self._left_out.items()
+        ]
+        rows = f"{self.source.short_name}: {len(self):,} of {plural(self._all_rows, 'row')} used"
+        roles = {column: role for role, column in self._taken.items()}
+        columns = [
+            f"`{each}`" + (f" as {roles[each]}" if each in roles else "") + self._read.get(each, "")
+            for each in self.headers
+            if each in roles or each in self._read
+        ]
+        columns += [f"the cells{self._read['']}"] if "" in self._read else []
+        rows += f"; left out: {', '.join(left)}" if left else ""
+        return (
+            rows,
+            f"columns of {self.source.short_name}: {'; '.join([*columns, *self._remarks, *remarks])}",
+        )
+
+    def describe(self, column: str, text: str) -> None:
+        """Set what the account says of a column's values, or with no column, of all cells."""
+        self._read[column] = text and f" ({text})"
 
     def others(self) -> list[str]:
         """Return the headers that `find` and `need` have not given to a role."""
-        return [each for each in self.headers if each not in self._taken.values()]
+        taken = {*self._taken.values(), *self._read}
+        return [each for each in self.headers if each not in taken]
 
     def texts(self, column: str) -> list[str | None]:
         """Return the cells of a column without surrounding blanks, or None where they are empty."""
@@ -152,21 +250,58 @@ class CellTable:
 
     def words(self, column: str) -> int:
         """Return how many cells of a column hold something other than a number."""
-        return sum(map(_is_word, self._series(column).to_list()))
+        return sum(map(numbers.is_word, self._series(column).to_list()))
 
     def has_only_words(self, column: str) -> bool:
         """Return whether no cell of a column holds a number, and some cell holds a word."""
         cells = self._series(column).to_list()
-        return not any(map(_NUMBER.fullmatch, cells)) and any(map(_is_word, cells))
+        return not any(map(numbers.is_number, cells)) and any(map(numbers.is_word, cells))
+
+    def stated_unit(self, column: str) -> str | None:
+        """Return the unit that `units` gives a column, by its header or its role."""
+        names = [column, *(role for role, each in self._taken.items() if each == column)]
+        units = {folded(key): unit for key, unit in (self.source.units or {}).items()}
+        return next((units[folded(name)] for name in names if folded(name) in units), None)
+
+    def heading(self, column: str, meanings: Meanings = ()) -> Notation:
+        """Return what the header of a column says, or what `units` says in its place."""
+        stated = self.stated_unit(column)
+        return notation(stated or column, self._meanings(meanings), is_header=stated is None)
+
+    def written(
+        self, column: str, fits: Callable[[Notation], object], meanings: Meanings = ()
+    ) -> list[tuple[Decimal, Notation] | None]:
+        """Return each exact number, times its multiple, with all that is said about it.
+
+        The caller must use or refuse the rest of each notation. `fits` tells whether a column
+        `unit` is about this column, and `meanings` are the words of this kind of table.
+        """
+        plain, units = self._numbers(column, fits)
+        header, words = self.heading(column, meanings), self._meanings(meanings)
+        said = {text: notation(text or "", words).under(header) for text in units.unique()}
+        return [
+            None if number is None else (_times(Decimal(number), said[text]), said[text])
+            for number, text in zip(plain.to_list(), units.to_list(), strict=True)
+        ]
 
     def decimals(self, column: str) -> list[Decimal | None]:
-        """Return the exact numbers of a column, or None where a cell is empty or bad."""
-        plain = self._numbers(column, has_units=False)[0]
-        return [None if cell is None else Decimal(cell) for cell in plain.to_list()]
+        """Return the exact numbers of a column, or None where a cell is empty or bad.
 
-    def floats(self, columns: Columns) -> NDArray[np.float64]:
-        """Return the numbers of a column, or NaN where a cell is empty or bad."""
-        return _floats(self._numbers(columns, has_units=False)[0])
+        A cell may have a multiple and the name of what is counted, as in `1.2K requests`.
+        """
+        plain, scales = self._counts(column)
+        pairs = zip(plain.to_list(), scales.tolist(), strict=True)
+        return [
+            _EXACT.multiply(Decimal(number), Decimal(f"{scale:.15g}")) if number and scale else None
+            for number, scale in pairs
+        ]
+
+    def floats(self, column: str) -> NDArray[np.float64]:
+        """Return `decimals` as floats, with NaN where a cell is empty or bad."""
+        import numpy as np
+
+        plain, scales = self._counts(column)
+        return np.where(scales, _floats(plain) * scales, np.nan)
 
     def amounts(
         self,
@@ -175,34 +310,47 @@ class CellTable:
         unit: str | None = None,
         key: str = "",
         advice: str = "",
+        default: str | None = None,
     ) -> NDArray[np.float64]:
         """Return the quantities of a column in base units, or NaN where a cell is empty or bad.
 
-        A number has the unit in its cell, or else `unit`, or else the unit in the header. `key` is
-        the scenario's key for `unit`, which the error suggests if there is no unit at all,
-        unless `advice` says something better.
+        A number has the unit in its cell or in its row's column `unit`, or else that of `units`,
+        `unit`, the header, or the text `default`, such as the title. `key` is the scenario's key
+        for `unit`, which the error suggests if there is no unit, unless `advice` says more.
         """
         import numpy as np
 
-        plain, units = self._numbers(columns, has_units=True)
+        column = columns if isinstance(columns, str) else ""
+        header, words = self._unit_of(column, unit, default), self._meanings()
+        plain, units = self._numbers(columns, lambda said: said.scale(dimension), dimension)
         values, example = _floats(plain), dimension.example.partition(" ")[2]
-        if unit is None and isinstance(columns, str):
-            unit = numbers.header_unit(columns, dimension)
-        for written in units.filter(plain.is_not_null()).unique(maintain_order=True).to_list():
-            named = unit if written is None else numbers.unit_named(written, dimension)
-            where = units.eq_missing(written).to_numpy() & ~np.isnan(values)
-            values[where] *= np.nan if named is None else float(dimension.units[named])
-            if dimension is RATE and isinstance(stated := written or columns, str):
-                values[where] *= numbers.multiple(stated)
-            if named is None and written is not None:
-                self.complain_all(columns, where, f"is not {dimension.phrase}")
-            elif named is None:
-                what = f"the numbers of `{columns}`" if isinstance(columns, str) else "the numbers"
-                in_header = f"name it in the header, as in `{columns} ({example})`"
-                usual = f"add `{key}: {example}`, or the unit that they have" if key else in_header
-                self._note(0, 0, f"{what} have no unit; {advice or usual}")
+        setting = f"{flow_text(column)}: {example}"
+        kinds = units.filter(plain.is_not_null()).unique(maintain_order=True).to_list()
+        is_number, used = ~np.isnan(values), dict[str, None]()
+        for text in kinds[: 50 * MAX_ERRORS]:
+            said = notation(text or "", words).under(header)
+            scale = None if said.nouns and dimension is not RATE else said.scale(dimension)
+            where = units.eq_missing(text).to_numpy() & is_number
+            values[where] *= np.nan if scale is None else float(scale)
+            if scale is not None:
+                used[_unit_text(float(scale), dimension)] = None
+            elif text is not None:
+                remedy = said.remedy(f"{flow_text(text[:20])}: {example}")
+                remedy = f"; if it is, say what it means, as in `units: {{{remedy}}}`"
+                self.complain_all(columns, where, f"is not {dimension.phrase}{remedy}")
+            else:
+                what = f"the numbers of `{column}`" if column else "the numbers"
+                usual = f"{key}: {example}" if key else f"units: {{{said.remedy(setting)}}}"
+                usual = advice or f"add `{usual}`, or the unit that they have"
+                lack = f"no unit of {dimension.phrase}" if said != Notation() else "no unit"
+                self._note(0, 0, f"{what} have {lack}; {usual}")
+        if len(kinds) > 50 * MAX_ERRORS:
+            self.fail(f"the cells have {len(kinds):,} different units")
         self.complain_all(columns, is_huge := abs(values) >= MAX_INTEGER, "is too large")
         values[is_huge] = np.nan
+        if len(known := values[values >= 0]):
+            low, high = (dimension.approximate(round(x), 4) for x in (known.min(), known.max()))
+            self.describe(column, f"in {some(list(used))}: {low} to {high}")
         return values
 
     def quantities(
@@ -236,20 +384,89 @@ class CellTable:
     def check(self) -> None:
         """Raise TableErrors if any error was noted."""
         if self._errors:
-            more = [_error(self.source, 0, 0, f"and {self._unlisted:,} more errors")]
-            raise TableErrors(sorted(self._errors) + (more if self._unlisted else []))
+            raise TableErrors(self._sorted())
 
     def fail(self, message: str) -> NoReturn:
         """Raise TableErrors with an error of the whole file, and those noted so far."""
-        raise TableErrors([_error(self.source, 0, 0, message), *sorted(self._errors)])
+        raise TableErrors([_error(self.source, 0, 0, message), *self._sorted()])
 
     def _note(self, line: int, column: int, message: str) -> None:
-        if line and len(self._errors) >= MAX_ERRORS:
-            self._unlisted += 1
-        elif line and not self._has_lines:
-            self._errors.append(_error(self.source, 0, 0, f"row {line}, {message}"))
-        else:
-            self._errors.append(_error(self.source, line, column, message))
+        self._errors[line, column, message] = None
+
+    def _sorted(self) -> list[ScenarioError]:
+        """Return the first errors in the order of their lines, and how many more there are."""
+        errors = [
+            _error(self.source, line, column, message)
+            if self._has_lines or not line
+            else _error(self.source, 0, 0, f"row {line}, {message}")
+            for line, column, message in sorted(self._errors)[:MAX_ERRORS]
+        ]
+        more = len(self._errors) - len(errors) + self._unlisted
+        return errors + [_error(self.source, 0, 0, f"and {more:,} more errors")] * (more > 0)
+
+    def _filter(self, name: str, values: Sequence[str]) -> str:
+        """Leave out the rows that fail one condition of `where`, and return its column."""
+        alike = [each for each in self.headers if each == name or folded(each) == folded(name)]
+        column = alike[0] if alike else self.find(name) if name in self._roles else None
+        if column is None and name not in ("line", "row"):
+            near = hint(name, self.headers, self._listed())
+            self.fail(f"there is no column `{name}`, which `where` names; {near}")
+        cells = self._series(column).to_list() if column else list(map(str, self._lines))
+        is_kept = matching(cells, values)
+        if not any(is_kept):
+            there = ", ".join(f"`{cell}`" for cell in list(dict.fromkeys(cells))[:12])
+            self.fail(
+                f"no row has `{'` or `'.join(values)}` in `{column or name}`; there are {there}"
+            )
+        self.leave_out((row for row, kept in enumerate(is_kept) if not kept), "by `where`")
+        return column or name
+
+    def _meanings(self, usual: Meanings = ()) -> Meanings:
+        """Return the entries of `units` that are about words, not columns, after the usual ones."""
+        names = set(map(folded, (*self.headers, *self._roles)))
+        units = (self.source.units or {}).items()
+        return (*usual, *((word, unit) for word, unit in units if folded(word) not in names))
+
+    def _unit_of(self, column: str, unit: str | None, default: str | None) -> Notation:
+        """Return the unit of the bare numbers in a column."""
+        header = self.heading(column)
+        if unit is not None and self.stated_unit(column) is None:
+            return replace(notation(unit), multiple=header.multiple * notation(unit).multiple)
+        if header.has_unit or header.unclear or default is None:
+            return header
+        found = notation(default, self._meanings(), is_header=True)
+        return replace(header, statistic="").under(found) if not header.per else header
+
+    def _counts(self, column: str) -> tuple[pl.Series, NDArray[np.float64]]:
+        """Return the numbers of a column and the multiple of each, which is 0 for a bad cell."""
+        plain, units = self._numbers(column, lambda said: False)
+        header, scales = self.heading(column), dict[str, float]()
+        nouns = "|".join((COUNTED, "nodes?|validators?|replicas?|x", *map(re.escape, header.nouns)))
+        for text in (units := units.fill_null("")).unique():
+            said = notation(text, self._meanings())
+            is_count = not (said.has_unit or said.per or said.currency or said.statistic)
+            is_count &= all(re.fullmatch(nouns, each) for each in said.nouns)
+            said = said.under(replace(header, unclear=""))
+            scales[text] = float(said.multiple) if is_count and not said.unclear else 0.0
+        found = units.replace_strict(scales, return_dtype=float).to_numpy()
+        self.complain_all(column, (found == 0) & plain.is_not_null().to_numpy(), "is not a number")
+        return plain, found
+
+    def _row_units(self, column: str, fits: Callable[[Notation], object]) -> Iterator[pl.Series]:
+        """Yield the cells of each column that gives the unit, currency or period of another."""
+        stem = folded(column.rpartition(".")[0]) or _spellings(column)[1]
+        for each in self.headers:
+            name = _spellings(each)[0]
+            own = name.removeprefix(stem)
+            if each == column or not re.fullmatch(f"{_UNIT_COLUMNS}|{_PERIOD_COLUMNS}", own):
+                continue
+            cells = self._series(each)
+            if re.fullmatch(_PERIOD_COLUMNS, own):
+                cells = cells.str.replace(r"^(?:/|per )?(.+)", "per $1")
+            texts = filter(None, cells.unique(maintain_order=True).head(100))
+            if own != name or any(fits(notation(text, self._meanings())) for text in texts):
+                self.describe(each, f"the unit of `{column}`" if column else "the unit")
+                yield cells
 
     def _listed(self) -> str:
         return f"columns: {', '.join(self.headers[:12])}{', ...' if len(self.headers) > 12 else ''}"
@@ -264,13 +481,28 @@ class CellTable:
         places = np.array([self._at[name][0] for name in names], np.int64)
         return self._cells.gather(np.add.outer(places, np.arange(len(self)) * self._width).ravel())
 
-    def _numbers(self, columns: Columns, *, has_units: bool) -> tuple[pl.Series, pl.Series]:
-        """Return the number of each cell as Python writes it, or null, and the unit after it."""
+    def _numbers(
+        self, columns: Columns, fits: Callable[[Notation], object], dimension: object = None
+    ) -> tuple[pl.Series, pl.Series]:
+        """Return the number of each cell as Python writes it, or null, and the unit around it."""
+        import polars as pl
+
         cells = self._series(columns).str.normalize("NFKC").str.replace("\u2212", "-")
+        if dimension is DURATION:
+            is_compound = cells.str.contains(r"^P[0-9T]|:|[0-9] ?[a-zA-Z]+[ ,and]*[0-9]")
+            # Beside hours or parts of a duration, `m` can only mean minutes.
+            if is_compound.any() or cells.str.contains(r"[0-9] ?[hd]$").any():
+                is_compound |= cells.str.contains(r"[0-9] ?m$")
+            found = {cell: compound_ns(cell) for cell in cells.filter(is_compound).unique()}
+            cells = cells.replace(
+                {cell: f"{ns} ns" for cell, ns in found.items() if ns is not None}
+            )
         digits, units = numbers.parts(cells)
+        for more in self._row_units(columns if isinstance(columns, str) else "", fits):
+            more = pl.concat([more] * (len(cells) // len(self)))
+            units = (units.fill_null("") + "; " + more).str.strip_chars("; ").replace("", None)
         plain = numbers.canonical(digits, self._decimal_mark(columns, digits))
         is_bad = plain.is_null() | plain.cast(float, strict=False).is_infinite()
-        is_bad = is_bad if has_units else is_bad | units.is_not_null()
         is_empty = cells.str.to_lowercase().is_in(numbers.NO_VALUE)
         self.complain_all(columns, (is_bad & ~is_empty).to_numpy(), "is not a number")
         return plain.set(is_bad, None), units
@@ -304,10 +536,13 @@ class CellTable:
         return numbers.shown_marks(digits.filter(units.is_null()))
 
 
-def read_table(source: TableFile, roles: Roles, *, within: Sequence[str] = ()) -> CellTable:
+def read_table(
+    source: TableFile, roles: Roles, *, within: Sequence[str] = (), with_totals: bool = False
+) -> CellTable:
     """Return the table in a file. Raises TableErrors.
 
-    `within` lists the keys under which a JSON object may hold the table, at any depth.
+    `within` lists the keys under which a JSON object may hold the table, at any depth. Rows that
+    begin with a word such as `Total` or `Average` are left out, unless the caller asks for them.
     """
     path = as_input(source.file)
     unknown = [role for role in source.columns or () if role not in roles]
@@ -329,7 +564,10 @@ def read_table(source: TableFile, roles: Roles, *, within: Sequence[str] = ()) -
         raise TableErrors(flaws) from None
     if not grid.rows:
         raise TableErrors([_error(source, 0, 0, "the file is empty")])
-    return CellTable(source, roles, grid)
+    table = CellTable(source, roles, grid)
+    if not with_totals and source.totals != "keep":
+        table.leave_out_summaries()
+    return table
 
 
 def remembered(read: Callable[[Source], Result]) -> Callable[[Source], Result]:
@@ -383,8 +621,27 @@ def _error(source: TableFile, line: int, column: int, message: str) -> ScenarioE
     return ScenarioError(file, line, column, message if line else f"{file}: {message}")
 
 
-def _choose(role: str, header: str = "HEADER") -> str:
-    return f"name its column with `columns: {{{role}: {header}}}`"
+def choose(role: str, header: str = "HEADER") -> str:
+    """Return the advice that gives a role to a column."""
+    return f"name its column with `columns: {{{role}: {flow_text(header)}}}`"
+
+
+def some(texts: Sequence[str]) -> str:
+    """Return the first three of some texts, and how many more there are."""
+    return ", ".join(texts[:3]) + (f" and {len(texts) - 3:,} more" if len(texts) > 3 else "")
+
+
+def _unit_text(scale: float, dimension: Dimension) -> str:
+    """Return the name of the unit of this size, or its size in the usual unit."""
+    named = [unit for unit, size in dimension.units.items() if float(size) == scale]
+    usual = dimension.example.partition(" ")[2]
+    return named[0] if named else f"units of {scale / dimension.units[usual]:,.6g} {usual}"
+
+
+def _times(number: Decimal, said: Notation) -> Decimal:
+    return _EXACT.divide(
+        _EXACT.multiply(number, said.multiple.numerator), said.multiple.denominator
+    )
 
 
 def _floats(plain: pl.Series) -> NDArray[np.float64]:
@@ -396,9 +653,11 @@ def _clean(cell: str) -> str:
 
 
 @lru_cache(maxsize=1 << 13)
-def _spellings(header: str) -> tuple[str, str]:
-    """Return a header folded as it is, and folded without its unit."""
-    return folded(header), folded(numbers.without_unit(header[:200]))
+def _spellings(header: str) -> tuple[str, ...]:
+    """Return a header folded: as it is, without units, without brackets, and without both."""
+    bare = BRACKETS.sub("", header[:200])
+    names = header, notation(header, is_header=True).name, bare, notation(bare, is_header=True).name
+    return tuple(map(folded, names))
 
 
 def _counter(source: TableFile, roles: Roles) -> Callable[[Row], int]:
@@ -407,18 +666,21 @@ def _counter(source: TableFile, roles: Roles) -> Callable[[Row], int]:
         folded(name) for each in (*roles.values(), (source.columns or {}).values()) for name in each
     }
     return lambda row: len(
-        {cell for cell in row[:64] if cell[:1] != "-" and not names.isdisjoint(_spellings(cell))}
+        {c for c in row[:64] if c[:1] not in "-0123456789" and not names.isdisjoint(_spellings(c))}
     )
 
 
 def _header_row(rows: Sequence[Row], known: Callable[[Row], int]) -> int:
     """Return the index of the first row with most names of columns, or else with most words."""
 
-    def likelihood(at: int) -> tuple[int, int, int]:
+    def likelihood(at: int) -> tuple[int, ...]:
         cells = [cell.strip() for cell in rows[at]]
-        words = sum(map(_is_word, cells))
+        words = sum(map(numbers.is_word, cells))
         names, is_comment = known(cells), cells[0].startswith("# ")
-        return names if names > 1 else 0, 0 if is_comment else words + names, names
+        # A title fills one cell, which is not a header if the row below it has several words.
+        below = rows[at + 1] if at + 1 < len(rows) else ()
+        is_title = sum(map(bool, cells)) == 1 and sum(numbers.is_word(c.strip()) for c in below) > 1
+        return names if names > 1 else 0, 0 if is_comment or is_title else words + names, names
 
     return max(range(min(len(rows), FIRST_ROWS)), key=likelihood)
 
@@ -431,16 +693,13 @@ def _header(rows: Sequence[Row], top: int) -> tuple[list[str], int]:
     header = [_clean(cell) for cell in rows[top]]
     below = [_clean(cell) for cell in rows[top + 1]] if top + 1 < len(rows) else ["no row"]
     units = [cell.strip("()[]-: ") for cell in below]
-    if not all(not unit or numbers.is_unit(unit) for unit in units):
+    if not all(not unit or _is_unit(unit) for unit in units):
         return header, top + 1
     units += [""] * len(header)
     return [f"{a} ({b})" if b else a for a, b in zip(header, units, strict=False)], top + 2
 
 
-def _is_word(cell: str) -> bool:
-    return cell.lower() not in numbers.NO_VALUE and not _NUMBER.fullmatch(cell)
-
-
-def _is_total(row: Row) -> bool:
-    words = [cell for cell in map(str.strip, row) if _is_word(cell)]
-    return len(words) == 1 and folded(words[0]) in _TOTALS
+def _is_unit(text: str) -> bool:
+    said = notation(text)
+    is_bare = not said.nouns or bool(said.periods and len(said.nouns) == 1)
+    return is_bare and bool(said.has_unit or said.currency) and not re.search("[0-9]", text)

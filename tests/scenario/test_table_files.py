@@ -15,11 +15,11 @@ import polars as pl
 import pytest
 import xlsxwriter
 
-from sim.settings import table_formats
+from sim.settings import table_formats, table_grid
 from sim.settings.input_files import frame_input
 from sim.settings.quantities import BANDWIDTH, DURATION, RATE
 from sim.settings.table_files import CellTable, TableErrors, TableFile, read_table, remembered
-from sim.settings.table_numbers import header_unit
+from sim.settings.table_units import header_unit
 
 ROLES = {"city": ("city", "place"), "stake": ("stake", "power"), "rtt": ("rtt",)}
 CITIES, STAKES = ["São Paulo", "a, b"], [Decimal("1234.5"), Decimal(7)]
@@ -200,7 +200,7 @@ def test_limits_hold_for_unpacked_files(monkeypatch: pytest.MonkeyPatch) -> None
     monkeypatch.setattr(table_formats, "MAX_BYTES", 20)
     with pytest.raises(TableErrors, match="when unpacked"):
         table(gzip.compress(CLEAN.encode()))
-    monkeypatch.setattr(table_formats, "MAX_ROWS", 1)
+    monkeypatch.setattr(table_grid, "MAX_ROWS", 1)
     with pytest.raises(TableErrors, match="more than 1 rows"):
         table(parquet())
 

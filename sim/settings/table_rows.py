@@ -1,0 +1,73 @@
+"""Decides which rows of a table are data: the filter `where`, totals by their label, and pages.
+
+It works on lists of cells and knows nothing of files. `table_totals` checks totals by their sums.
+"""
+
+from __future__ import annotations
+
+import operator
+import re
+from collections.abc import Mapping, Sequence
+from decimal import Decimal
+
+from sim.settings.labels import folded
+
+TOTAL_WORDS = r"(?:sub|grand|sub-)?totals?|totale|sum|summe|gesamt|aggregated?|overall|合计|合計"
+_SUMMARY = re.compile(rf"\W*(?:(?:grand |sub )?(?:{TOTAL_WORDS})|average|avg|mean|median)\W*")
+_PLAIN = r"[-+]?[0-9]{1,30}(?:\.[0-9]{1,30})?"
+_ORDERS = {"<=": operator.le, ">=": operator.ge, "<": operator.lt, ">": operator.gt}
+_NEXT = r"next(?:key|token|cursor|page|pagetoken|pagelink|link|url)?|has(?:more|next|nextpage)"
+_COUNT = r"total(?:count|items|results|records|elements)?"
+
+
+def is_summary(cell: str) -> bool:
+    """Return whether a cell is just a word such as `Total`, `Subtotal:` or `Average`."""
+    return _SUMMARY.fullmatch(cell[:40].lower()) is not None
+
+
+def matching(cells: Sequence[str], values: Sequence[str]) -> list[bool]:
+    """Return whether each cell meets a condition of `where`.
+
+    A cell must equal one of the plain values, if there are any, and meet every value that begins
+    with `not` or with a comparison. A value that some cell equals is always plain.
+    """
+    known = {cell: _compared(cell) for cell in set(cells)}
+    kept, plain = set(known), set()
+    for value in values:
+        form = re.fullmatch(rf"not (.+)|([<>]=?) ?({_PLAIN})", value.strip())
+        if form is None or _compared(value) in known.values():
+            plain.add(_compared(value))
+        elif form[1]:
+            kept = {cell for cell in kept if known[cell] != _compared(form[1])}
+        else:
+            order, limit = _ORDERS[form[2]], Decimal(form[3])
+            kept = {c for c in kept if isinstance(known[c], Decimal) and order(known[c], limit)}
+    return [cell in kept and (not plain or known[cell] in plain) for cell in cells]
+
+
+def _compared(text: str) -> str | Decimal:
+    if re.fullmatch(_PLAIN, text):
+        return Decimal(text)
+    return re.sub(r"(?<![0-9])[ _-]|[ _-](?![0-9])", "", folded(text))
+
+
+def page_sign(around: Mapping[str, str], rows: int) -> str | None:
+    """Return what shows that some rows are one page of a longer answer, or None.
+
+    `around` has the values that stand around the rows in a JSON file, by their dotted paths.
+    """
+    for path, value in around.items():
+        key = re.sub(r"[_ -]", "", path.rpartition(".")[2].lower())
+        if path.count(".") > 2 or value.lower() in ("", "false", "null", "0"):
+            continue
+        if re.fullmatch(_COUNT, key) and re.fullmatch("[0-9]{1,7}", value) and int(value) > rows:
+            return f"it has {rows:,} of {int(value):,} rows, as `{path}` says"
+        if re.fullmatch(_NEXT, key):
+            return f"`{path}` points to a further page"
+    return None
+
+
+def flow_text(text: str) -> str:
+    """Return a header or a cell as advice must write it, so that YAML reads the same text."""
+    is_plain = re.fullmatch(r"[\w$€£][\w$€£ ()/.%+-]*", text)
+    return text if is_plain else "'" + text.replace("'", "''") + "'"

@@ -108,7 +108,8 @@ def cost(
     Args:
         run: A result, or its folder.
         other: A second one, to compare with the first.
-        prices: A price table whose rows take precedence over the built-in ones.
+        prices: A price table whose rows take precedence over the built-in ones: a path, a data
+            frame, or a dict with the keys of a table file.
         point: The point of a sweep. A run without a sweep ignores it when two are compared.
         replicate: One replicate. By default the complete replicates are averaged.
 

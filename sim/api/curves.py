@@ -22,6 +22,7 @@ from sim.search.curve.variants import labelled
 from sim.search.errors import OutOfTime
 from sim.search.stored import StoredAnswer
 from sim.search.work import SearchProgress, Work, Workers, folder_for
+from sim.settings.fields import to_plain
 from sim.settings.input_files import InputPath
 
 __all__ = ["Curves", "Fit", "curve", "fit"]
@@ -165,5 +166,5 @@ def _problems(replicates: int | None) -> list[str]:
 def _stored_table(source: Any) -> dict[str, Any]:
     """Return the keys of a table, with its file in a form that the stored request copies."""
     table = table_file(source)
-    keys = {key: value for key in table.__dataclass_fields__ if (value := getattr(table, key))}
+    keys: dict[str, Any] = to_plain(table)
     return keys | {"file": table.file if isinstance(table.file, InputPath) else Path(table.file)}

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from sim.analysis.card import title_of
-from sim.analysis.cost.prices import price_table
+from sim.analysis.cost.prices import PriceSource, price_table
 from sim.record.machine import source_digest
 from sim.scenario.loading.load import scenario_of
 from sim.scenario.model import Scenario
@@ -33,7 +33,7 @@ def plan(
     high: int | str | None = None,
     keep_validators: bool = False,
     min_validators: int | None = None,
-    prices: str | os.PathLike[str] | None = None,
+    prices: PriceSource = None,
     replicates: int = 3,
     out: str | Path = "results",
     budget: str | None = None,
@@ -56,7 +56,8 @@ def plan(
         high: A higher demand, which gets a plan of its own.
         keep_validators: Whether to keep the scenario's number of validators.
         min_validators: The fewest validators to consider. The default is one per region.
-        prices: A table of prices that replace or add to the built-in ones.
+        prices: A table of prices that replace or add to the built-in ones: a path, a data
+            frame, or a dict with the keys of a table file.
         replicates: The number of full runs that must hold, both with and without the outage.
         out: The folder below which the plan is stored.
         budget: The wall-clock time after which the search stops and lists what it has tried, such
@@ -82,7 +83,9 @@ def plan(
         table = price_table(prices)
         check_plannable(loaded, request, table, work)
         folder = folder_for(out, loaded, "plan", source_digest(), request, table.tables[:-1])
-        file = Path(prices) if isinstance(prices, str | os.PathLike) else None
+        file = Path(prices) if isinstance(prices, str | os.PathLike) else prices
+        if isinstance(file, dict) and isinstance(file["file"], str):
+            file = file | {"file": Path(file["file"])}
         work.begin("plan", folder, loaded, agents=agents, low=low, high=high, prices=file, **asked)
         return make_plan(loaded, request, table, work)
     return work.unanswered(f"Deployment plan: {title_of(loaded)}")

@@ -12,6 +12,7 @@ import typer
 from sim.cli.answers import print_answer, print_card, print_table, screen_for
 from sim.cli.exit_codes import UsageError, with_exit_code
 from sim.cli.options import Csv, RowsJson, RunFolder, Whole
+from sim.cli.table_keys import TableKeys, advice_as_options, table_keys
 from sim.cli.terminal import print_data
 
 if TYPE_CHECKING:
@@ -60,6 +61,7 @@ def cost(
     ] = None,
     by: Annotated[By, typer.Option(help="Add up the lines in this way.")] = By.ITEM,
     prices: PriceFile = None,
+    keys: TableKeys = None,
     save_prices: SavePrices = None,
     plot: Picture = None,
     point: Annotated[int | None, typer.Option(min=0, help="Point of a sweep.")] = None,
@@ -87,11 +89,13 @@ def cost(
         raise UsageError("--save-prices takes the prices of one run: leave out the second")
     if save_prices is not None and save_prices.exists():
         raise UsageError(f"--save-prices {save_prices}: the file exists; choose another name")
-    found = (
-        cost_of(run, prices=prices, point=point, replicate=replicate)
-        if other is None
-        else cost_of(run, other, prices=prices, point=point, replicate=replicate)
-    )
+    source = table_keys(prices, keys)
+    with advice_as_options():
+        found = (
+            cost_of(run, prices=source, point=point, replicate=replicate)
+            if other is None
+            else cost_of(run, other, prices=source, point=point, replicate=replicate)
+        )
     card = found.card()
     if json and whole:
         print_answer(found, csv, json)
@@ -118,6 +122,7 @@ def machines(
         str | None, typer.Option(help="List the types of this region, with their prices there.")
     ] = None,
     prices: PriceFile = None,
+    keys: TableKeys = None,
     csv: Csv = False,
     json: RowsJson = False,
 ) -> None:
@@ -128,7 +133,8 @@ def machines(
     if prices is not None and region is None:
         raise UsageError("--prices needs --region, because prices depend on the region")
     try:
-        frame = machine_frame(region, prices)
+        with advice_as_options():
+            frame = machine_frame(region, table_keys(prices, keys))
     except LookupError as error:
         raise UsageError(f"--region {error.args[0]}") from None
     if csv or json:

@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Sequence
-from dataclasses import replace
 from pathlib import Path
 from typing import Annotated, Any, Literal
 
@@ -15,6 +13,7 @@ from sim.cli import options
 from sim.cli.answers import answer
 from sim.cli.exit_codes import UsageError, with_exit_code
 from sim.cli.scenarios import load
+from sim.cli.table_keys import TableKeys, advice_as_options, alternatives, pairs, table_keys
 
 app = typer.Typer()
 
@@ -29,15 +28,6 @@ def _repeated(name: str, metavar: str, text: str) -> typer.models.OptionInfo:
 _Where = Annotated[
     list[str] | None,
     _repeated("--where", "COLUMN=VALUE", "Use only these rows: --where validators=10,50."),
-]
-_Table = Annotated[
-    list[str] | None,
-    _repeated(
-        "--table",
-        "KEY=VALUE",
-        "How to read the table, if it leaves a doubt: --table columns.latency=p50_ms, or a key "
-        "such as sheet, decimal or encoding.",
-    ),
 ]
 _Vary = Annotated[
     list[str] | None,
@@ -72,7 +62,7 @@ def curve(
         str | None, typer.Option(metavar="FILE", help="A table of measured points to add.")
     ] = None,
     where: _Where = None,
-    table: _Table = None,
+    table: TableKeys = None,
     points: Annotated[int, typer.Option(help="Loads of each curve.")] = 8,
     statistic: Annotated[
         Literal["mean", "p50", "p99"] | None,
@@ -102,7 +92,7 @@ def curve(
         raise UsageError("--table says how to read the file of --beside, and there is none")
     return _answer(
         sim.curve, *(load(each, set_, seed) for each in scenarios), vary=_axes(vary),
-        beside=beside and _table_file(beside, table), where=_conditions(where), points=points,
+        beside=beside and table_keys(beside, table), where=_conditions(where), points=points,
         statistic=statistic, replicates=replicates, out=out, workers=pool, budget=budget, csv=csv,
         json=json,
     )  # fmt: skip
@@ -125,7 +115,7 @@ def fit(
         typer.Option(help="Which validators of a round over the regions are the crashed ones."),
     ] = "last",
     where: _Where = None,
-    table: _Table = None,
+    table: TableKeys = None,
     set_: options.Overrides = None,
     seed: options.Seed = None,
     replicates: Annotated[
@@ -151,22 +141,10 @@ def fit(
     pool = options.workers_of(workers, scheduler)
     costs = [name.strip() for each in cost or () for name in each.split(",")]
     return _answer(
-        sim.fit, load(scenario, set_, seed), _table_file(points, table), costs=costs or USUAL_COSTS,
+        sim.fit, load(scenario, set_, seed), table_keys(points, table), costs=costs or USUAL_COSTS,
         size=size or (), crashed=crashed, where=_conditions(where), replicates=replicates, out=out,
         workers=pool, budget=budget, csv=csv, json=json,
     )  # fmt: skip
-
-
-def _pairs(option: str, texts: Sequence[str] | None) -> dict[str, str]:
-    found = {}
-    for text in texts or ():
-        key, _, value = (part.strip() for part in text.partition("="))
-        if not key or not value:
-            raise UsageError(f"{option} {text}: write it as NAME=VALUE")
-        if key in found:
-            raise UsageError(f"{option} names `{key}` twice; separate its values with commas")
-        found[key] = value
-    return found
 
 
 def _axes(vary: Sequence[str] | None) -> dict[str, list[Any]]:
@@ -174,7 +152,7 @@ def _axes(vary: Sequence[str] | None) -> dict[str, list[Any]]:
     from sim.settings.errors import ScenarioError
 
     found = {}
-    for key, text in _pairs("--vary", vary).items():
+    for key, text in pairs("--vary", vary).items():
         errors: list[ScenarioError] = []
         values = read_value(f"[{text}]", 1, 0, errors)
         if values is None or errors:
@@ -184,27 +162,9 @@ def _axes(vary: Sequence[str] | None) -> dict[str, list[Any]]:
 
 
 def _conditions(where: Sequence[str] | None) -> dict[str, object]:
-    pairs = _pairs("--where", where)
-    return {key: list(dict.fromkeys([text, *text.split(",")])) for key, text in pairs.items()}
-
-
-def _table_file(path: str, settings: Sequence[str] | None) -> dict[str, Any]:
-    keys: dict[str, Any] = {"file": path}
-    for key, value in _pairs("--table", settings).items():
-        if key.startswith("columns."):
-            keys.setdefault("columns", {})[key.removeprefix("columns.")] = value
-        else:
-            keys[key] = value
-    return keys
+    return {key: alternatives(text) for key, text in pairs("--where", where).items()}
 
 
 def _answer(function: Callable[..., sim.Answer], *given: Any, **named: Any) -> int:
-    """Print an answer. Advice about a table is written for YAML, so rewrite it for `--table`."""
-    from sim.settings.table_files import TableErrors
-
-    try:
+    with advice_as_options():
         return answer(function, *given, **named)
-    except TableErrors as errors:
-        keys, option = r"`columns: \{(\w+): (.*?)\}`", r"`--table columns.\1=\2`"
-        found = [replace(e, message=re.sub(keys, option, e.message)) for e in errors.errors]
-        raise TableErrors(found) from None

@@ -12,6 +12,7 @@ from sim.cli import options
 from sim.cli.answers import answer
 from sim.cli.exit_codes import with_exit_code
 from sim.cli.scenarios import load
+from sim.cli.table_keys import TableKeys, advice_as_options, table_keys
 
 app = typer.Typer()
 
@@ -66,6 +67,7 @@ def plan(
     keep_validators: _Keep = False,
     min_validators: _Least = None,
     prices: _Prices = None,
+    keys: TableKeys = None,
     set_: options.Overrides = None,
     seed: options.Seed = None,
     replicates: _Replicates = 3,
@@ -86,9 +88,10 @@ def plan(
     command to continue an interrupted plan. It exits with 1 if a demand has no deployment.
     """
     pool = options.workers_of(workers, scheduler)
-    return answer(
-        sim.plan, load(scenario, set_, seed), agents, headroom=headroom, survive=survive, low=low,
-        high=high, keep_validators=keep_validators, min_validators=min_validators, prices=prices,
-        replicates=replicates, out=out, workers=pool, budget=budget, names=[scenario], csv=csv,
-        json=json,
-    )  # fmt: skip
+    with advice_as_options():
+        return answer(
+            sim.plan, load(scenario, set_, seed), agents, headroom=headroom, survive=survive,
+            low=low, high=high, keep_validators=keep_validators, min_validators=min_validators,
+            prices=table_keys(prices, keys) if keys else prices, replicates=replicates, out=out,
+            workers=pool, budget=budget, names=[scenario], csv=csv, json=json,
+        )  # fmt: skip

@@ -10,10 +10,11 @@ from __future__ import annotations
 
 import re
 import unicodedata
+from bisect import bisect_right
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import fields, is_dataclass, replace
 from decimal import Context, Decimal
-from functools import cached_property, lru_cache, wraps
+from functools import cached_property, lru_cache, partial, wraps
 from pathlib import PurePath
 from typing import TYPE_CHECKING, Annotated, Any, Literal, NoReturn, TypeAlias, TypeVar
 
@@ -106,7 +107,7 @@ class CellTable:
         """The text of the rows above the header."""
         header, first = _header(grid.rows, top)
         rows, self._lines, width = grid.rows[first:], grid.lines[first:], len(header)
-        self._all_rows, self._left_out = len(rows), dict[str, list[str]]()
+        self._all_lines, self._left_out = self._lines, dict[str, list[str]]()
         self._read: dict[str, str] = {}
         self._remarks: Sequence[str] = getattr(grid, "remarks", ())
         self.around: Mapping[str, str] = getattr(grid, "around", {})
@@ -137,6 +138,13 @@ class CellTable:
             self.fail(
                 f"this is one page of an answer: {sign}; join the pages, or add `partial: true`"
             )
+        for word, _ in self._meanings():
+            is_in_cells = self._cells.str.to_lowercase().str.contains(word.lower(), literal=True)
+            if (
+                word.lower() not in " ".join((self.title, *header)).lower()
+                and not is_in_cells.any()
+            ):
+                self.fail(f"`units` names `{word}`, which is not in the file; {self._listed()}")
         self.filtered = [self._filter(name, values) for name, values in source.where or ()]
         """The columns that `where` names."""
 
@@ -204,7 +212,7 @@ class CellTable:
         self._lines = np.array(self._lines)[is_kept].tolist()
         self._cells = self._cells.filter(np.repeat(is_kept, self._width))
         if not self._lines:
-            self.fail(f"no row is left without those {why}")
+            self.fail(f"nothing is left after leaving out the rows {why}")
 
     def leave_out_summaries(self) -> None:
         """Leave out the rows whose first cell is a word such as `Total`, unless most are."""
@@ -218,21 +226,32 @@ class CellTable:
 
     def account(self, *remarks: str) -> tuple[str, ...]:
         """Return the rows that were used and left out, and the meaning and range of each column."""
+        whole = plural(len(self._all_lines), "row")
         left = [
             f"{plural(len(at), 'row')} {why} ({some(at)})" for why, at in self._left_out.items()
         ]
-        rows = f"{self.source.short_name}: {len(self):,} of {plural(self._all_rows, 'row')} used"
+        rows = f"{self.source.short_name}: {len(self):,} of {whole} used"
         roles = {column: role for role, column in self._taken.items()}
         columns = [
-            f"`{each}`" + (f" as {roles[each]}" if each in roles else "") + self._read.get(each, "")
+            f"`{each}`"
+            + (f" as {roles[each]}" if roles.get(each, each) != each else "")
+            + self._read.get(each, "")
             for each in self.headers
             if each in roles or each in self._read
         ]
         columns += [f"the cells{self._read['']}"] if "" in self._read else []
+        columns += [*self._remarks, *remarks]
         rows += f"; left out: {', '.join(left)}" if left else ""
         return (
             rows,
-            f"columns of {self.source.short_name}: {'; '.join([*columns, *self._remarks, *remarks])}",
+            f"columns of {self.source.short_name}: {'; '.join(columns)}",
+        )
+
+    def unused(self) -> list[str]:
+        """Return a remark for the account that names the columns without a role, if any."""
+        others = [each for each in self.others() if each not in self.filtered]
+        return (
+            [f"not used: {', '.join(others[:12])}{', ...' * (len(others) > 12)}"] if others else []
         )
 
     def describe(self, column: str, text: str) -> None:
@@ -269,12 +288,13 @@ class CellTable:
         return notation(stated or column, self._meanings(meanings), is_header=stated is None)
 
     def written(
-        self, column: str, fits: Callable[[Notation], object], meanings: Meanings = ()
+        self, column: str, fits: Callable[[Notation], object] | None, meanings: Meanings = ()
     ) -> list[tuple[Decimal, Notation] | None]:
         """Return each exact number, times its multiple, with all that is said about it.
 
         The caller must use or refuse the rest of each notation. `fits` tells whether a column
-        `unit` is about this column, and `meanings` are the words of this kind of table.
+        `unit` is about this column. With None it always is, and names what a price is for.
+        `meanings` are the words of this kind of table.
         """
         plain, units = self._numbers(column, fits)
         header, words = self.heading(column, meanings), self._meanings(meanings)
@@ -350,7 +370,10 @@ class CellTable:
         values[is_huge] = np.nan
         if len(known := values[values >= 0]):
             low, high = (dimension.approximate(round(x), 4) for x in (known.min(), known.max()))
-            self.describe(column, f"in {some(list(used))}: {low} to {high}")
+            written = f"written in {some(list(used))}; " * (
+                len(used) > 1 or low.split()[1] not in used
+            )
+            self.describe(column, f"{written}{low} to {high}")
         return values
 
     def quantities(
@@ -363,6 +386,10 @@ class CellTable:
     def line(self, row: int) -> str:
         """Return how a message refers to a row, such as `line 7`."""
         return f"{'line' if self._has_lines else 'row'} {self._lines[row]}"
+
+    def rank(self, row: int) -> int:
+        """Return the rank of a row from 1, counting also the rows that were left out."""
+        return bisect_right(self._all_lines, self._lines[row])
 
     def complain(self, row: int, column: str, message: str) -> None:
         """Note an error in a cell. Rows count from 0."""
@@ -452,7 +479,9 @@ class CellTable:
         self.complain_all(column, (found == 0) & plain.is_not_null().to_numpy(), "is not a number")
         return plain, found
 
-    def _row_units(self, column: str, fits: Callable[[Notation], object]) -> Iterator[pl.Series]:
+    def _row_units(
+        self, column: str, fits: Callable[[Notation], object] | None
+    ) -> Iterator[pl.Series]:
         """Yield the cells of each column that gives the unit, currency or period of another."""
         stem = folded(column.rpartition(".")[0]) or _spellings(column)[1]
         for each in self.headers:
@@ -461,10 +490,15 @@ class CellTable:
             if each == column or not re.fullmatch(f"{_UNIT_COLUMNS}|{_PERIOD_COLUMNS}", own):
                 continue
             cells = self._series(each)
-            if re.fullmatch(_PERIOD_COLUMNS, own):
-                cells = cells.str.replace(r"^(?:/|per )?(.+)", "per $1")
+            if re.fullmatch(_PERIOD_COLUMNS, own) or (fits is None and "currency" not in own):
+                is_whole = cells.str.contains(r"(?i)[$€£¢]|usd|eur|cent|^/|\bper |ly$|^$")
+                cells = cells.zip_with(is_whole, "per " + cells)
             texts = filter(None, cells.unique(maintain_order=True).head(100))
-            if own != name or any(fits(notation(text, self._meanings())) for text in texts):
+            if (
+                own != name
+                or not fits
+                or any(fits(notation(text, self._meanings())) for text in texts)
+            ):
                 self.describe(each, f"the unit of `{column}`" if column else "the unit")
                 yield cells
 
@@ -482,7 +516,7 @@ class CellTable:
         return self._cells.gather(np.add.outer(places, np.arange(len(self)) * self._width).ravel())
 
     def _numbers(
-        self, columns: Columns, fits: Callable[[Notation], object], dimension: object = None
+        self, columns: Columns, fits: Callable[[Notation], object] | None, dimension: object = None
     ) -> tuple[pl.Series, pl.Series]:
         """Return the number of each cell as Python writes it, or null, and the unit around it."""
         import polars as pl
@@ -550,15 +584,19 @@ def read_table(
         problems = [f"`columns` has no role `{role}`; {hint(role, roles)}" for role in unknown]
         problems += [path.problem or "a folder, not a file"] if path.content is None else []
         raise TableErrors([_error(source, 0, 0, problem) for problem in problems])
+    split = partial(
+        grid_of,
+        path.content,
+        PurePath(path.removesuffix(".gz")).stem,
+        sheet=source.sheet,
+        within=within,
+        encoding=source.encoding and CODE_PAGES[source.encoding],
+    )
     try:
-        grid = grid_of(
-            path.content,
-            PurePath(path.removesuffix(".gz")).stem,
-            known=_counter(source, roles),
-            sheet=source.sheet,
-            within=within,
-            encoding=source.encoding and CODE_PAGES[source.encoding],
-        )
+        grid = split(known=_counter(source, roles))
+        # A title such as `RTT (ms)` must not pass for the header of a table with one column.
+        if grid.widest == 1 and grid.rows[1:] and re.search(r"[,;|] ?[^\W\d]", grid.rows[1][0]):
+            grid = split(known=lambda row: 0)
     except TextError as error:
         flaws = [_error(source, flaw.line, flaw.column, flaw.message) for flaw in error.flaws]
         raise TableErrors(flaws) from None

@@ -21,7 +21,7 @@ EITHER_MARK = r"^[-+]?[1-9][0-9]{0,2}[.,][0-9]{3}$"
 
 _SIGN = r"(?:[A-Z]{0,2}[$€£¥₹₩₽]|USD|EUR|GBP|CHF|JPY|CNY|INR|CAD|AUD)"
 _DIGITS = r"[-+]?(?:[0-9][0-9.,'\u2019 ]*|[.,][0-9]+)(?:[eE][-+]?[0-9]{1,3})?"
-_PARTS = rf"^({_SIGN})? ?({_DIGITS}) ?([^-+0-9 .,:].*)?$"
+_PARTS = rf"^({_SIGN})? ?({_DIGITS}) ?((?:[^-+0-9 .,:][^0-9]*)?(?:(?:/|per ).*)?)$"
 _NUMBER = re.compile(
     rf"{_SIGN}? ?[-+]?[.,]?[0-9][-0-9.,:/ eET+]*(?:[a-zA-Z%/$€]{{1,6}}(?: [a-zA-Z/]{{1,6}})?)?"
 )
@@ -31,6 +31,7 @@ def parts(cells: pl.Series) -> tuple[pl.Series, pl.Series]:
     """Return the digits and the unit of each cell. The digits are null if it is not a number."""
     groups = cells.str.extract_groups(_PARTS).struct.unnest()
     sign, digits, unit = groups.get_columns()
+    unit = unit.replace("", None)
     return digits.str.strip_chars_end(), (sign + " " + unit).fill_null(sign).fill_null(unit)
 
 

@@ -116,12 +116,16 @@ class Notation:
     def under(self, header: Notation) -> Notation:
         """Return what a cell says, completed by what its header says."""
         is_whole = self.has_unit and header.has_unit
-        is_twice = 1 != self.multiple != header.multiple != 1 and not (is_whole or self.currency)
-        is_own = is_whole or self.multiple == header.multiple
+        # `5 ATOM` under `stake (million ATOM)` is 5, but under `stake (millions)` 5 million.
+        is_own = is_whole or bool(self.nouns and set(self.nouns) <= set(header.nouns))
+        is_own |= self.multiple == header.multiple
+        is_twice = self.multiple != 1 != header.multiple and not (is_own or self.currency)
+        kinds = {kind for kind, _ in self.per}
+        more = () if self.of else tuple(term for term in header.periods if term[0] not in kinds)
         return Notation(
             self.multiple * (1 if is_own else header.multiple),
             self.of or (() if is_whole else header.of),
-            self.per or (() if is_whole else header.per),
+            self.per + more if self.per or is_whole else header.per,
             (header.currency or "$") if self.currency == "$" else self.currency or header.currency,
             self.statistic,
             self.nouns,

@@ -100,6 +100,8 @@ def test_missing_pairs_are_filled_and_counted() -> None:
     assert one_way_ms(loaded)[2][3] == pytest.approx(69.68 / 2)
     assert data_notes(loaded) == [
         "latency: t.csv has round trips for 3 of the 12 directed pairs of its 4 places",
+        "latency: t.csv: 3 of 3 rows used",
+        "latency: columns of t.csv: `from`; `to`; `rtt_ms` as delay (10 ms to 90 ms)",
         "latency: 12 pairs in use, 9 missing, filled in: 3 from the opposite direction, 2 from "
         "built-in measurements, 4 by the shortest path through a third place",
     ]

@@ -90,7 +90,9 @@ def test_json_with_huge_stakes_nulls_and_coordinates_as_text():
     scenario = loaded(json.dumps(rows), "v.json", faults=crash(late=True))
     assert scenario.validators.stake.amounts == (*range(2**53, 2**53 + 4), 7)
     assert scenario.validators.regions() == ["@50.121,8.747"] * 5
-    assert "left out: 1 row without stake (row 5)" in file_notes(scenario)
+    assert file_notes(scenario)[1].endswith(
+        "5 of 6 rows used; left out: 1 row without stake (row 5)"
+    )
     assert "gives no place to 1 validator with less than 0.01 %" in warnings_of(scenario)[0]
     assert warnings_of(scenario)[1].endswith("an empty stake counts as 0 in row 5")
 

@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import os
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import astuple, dataclass, replace
-from typing import TypeAlias
 
 import polars as pl
 
@@ -15,6 +13,7 @@ from sim.analysis.cost import lines as items
 from sim.analysis.cost.disk import DiskUse, disk_use
 from sim.analysis.cost.lines import ITEMS, MONTH_S, TRAFFIC, BillLine
 from sim.analysis.cost.prices import COLUMNS, HOURS_PER_MONTH, Prices, price_table, unknown_names
+from sim.analysis.cost.prices import PriceSource as PriceSource
 from sim.analysis.cost.usage import Usage, complete_replicates, measured
 from sim.analysis.diagnosis.limits import RunLimits
 from sim.analysis.formatting import plural, rounded
@@ -25,7 +24,6 @@ from sim.scenario import sizing
 from sim.scenario.model import Scenario
 from sim.scenario.sizing import MachineGroup
 
-PriceSource: TypeAlias = Prices | str | os.PathLike[str] | None
 GROUPINGS: dict[str, Callable[[BillLine], str]] = {
     "item": lambda line: line.item,
     "region": lambda line: line.region,
@@ -66,6 +64,8 @@ class Bill(Displayed):
     lines: tuple[BillLine, ...]
     disk: DiskUse
     warnings: tuple[str, ...] = ()
+    account: tuple[str, ...] = ()
+    """What was read from the user's price table."""
 
     @property
     def total_usd(self) -> float:
@@ -208,6 +208,7 @@ class Bill(Displayed):
                 ("total", self.headline),
                 ("machines", "\n".join(self.fleet_lines)),
                 ("disk", "\n".join(self.disk.sentences())),
+                *([("prices", "\n".join(self.account))] if self.account else []),
             ],
             table=self.table(),
             footer=" ".join(self.notes),
@@ -249,7 +250,7 @@ def priced(scenario: Scenario, usage: Usage, prices: PriceSource = None) -> Bill
             "are estimated from what was committed and delivered; directory and service traffic "
             "is left out. Run the scenario again for recorded figures."
         )
-    return Bill(scenario, usage, tuple(groups), tuple(lines), disk, tuple(warnings))
+    return Bill(scenario, usage, tuple(groups), tuple(lines), disk, tuple(warnings), table.account)
 
 
 def _missing(lines: Sequence[BillLine]) -> Iterator[str]:

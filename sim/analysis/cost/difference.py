@@ -11,6 +11,7 @@ from sim.analysis.card import Card, Displayed, TextTable
 from sim.analysis.compare import changed_settings
 from sim.analysis.cost.bill import Bill, amount_text, dollars, priced_usd
 from sim.analysis.cost.lines import ITEMS, BillLine
+from sim.scenario.loading.inputs import input_files
 
 
 def _whole_usd(lines: Sequence[BillLine]) -> float | None:
@@ -43,8 +44,14 @@ class BillDifference(Displayed):
 
     @property
     def changes(self) -> str:
-        """The settings in which the two scenarios differ, one on each line."""
-        return changed_settings(self.a.scenario, self.b.scenario)
+        """The settings and files in which the two scenarios differ, one on each line."""
+        a, b = (input_files(each.scenario) for each in (self.a, self.b))
+        edited = [
+            f"{name} has other content in B" for name in a if name in b and a[name][1] != b[name][1]
+        ]
+        return "\n".join(
+            filter(None, [changed_settings(self.a.scenario, self.b.scenario), *edited])
+        )
 
     def _pairs(self, by: str) -> dict[str, tuple[list[BillLine], list[BillLine]]]:
         a, b = self.a.grouped(by), self.b.grouped(by)

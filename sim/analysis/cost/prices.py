@@ -11,17 +11,29 @@ import os
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
+from decimal import Decimal
+from fractions import Fraction
 from functools import cache
 from itertools import islice, product
 from pathlib import Path
-from typing import TypeAlias
+from typing import TYPE_CHECKING, Any, TypeAlias
 
 from sim.scenario.model import Scenario
 from sim.scenario.sizing import runs_in
+from sim.settings.errors import ScenarioError
+from sim.settings.input_files import frame_input
+from sim.settings.quantities import DURATION, SIZE
+from sim.settings.reading import read_fields
 from sim.settings.spellings import hint
-from sim.settings.table_files import CellTable, TableFile, read_table
-from sim.world.cloud.machines import Machine, machine_types
+from sim.settings.table_files import CellTable, TableErrors, TableFile, read_table
+from sim.settings.table_rows import flow_text
+from sim.settings.table_units import BRACKETS, Notation, notation, size_of
+from sim.settings.table_units import HOURS_PER_MONTH as HOURS_PER_MONTH
+from sim.world.cloud.machines import Machine, machine_types, type_column
 from sim.world.network.regions import known_regions
+
+if TYPE_CHECKING:
+    import polars as pl
 
 UNITS = {
     "machine": "hour",
@@ -35,18 +47,36 @@ UNITS = {
 }
 """The items of a price table, and the unit that each price is for."""
 COLUMNS = ("item", "type", "from", "to", "above_gib", "usd", "source", "date", "note")
-HOURS_PER_MONTH = 730
-"""The month by which AWS and Azure convert hourly prices: 365 days divided by 12."""
+_AS_BILLED = (("GB", "GiB"), ("gb", "GiB"), ("TB", "TiB"), ("MB", "MiB"))
+"""Providers call 2**30 bytes a GB in their price lists."""
 _MOST_NAMED = 5
 _BUILT_IN = Path(__file__).with_name("prices.csv")
 _CONTINENTS = {"US": "north-america", "CA": "north-america", "EU": "europe"}
 _ROLES = {
     "item": ("item",),
     "type": ("type", "machine", "instance_type", "name"),
-    "from": ("from", "src", "source_region", "region"),
+    "from": (
+        "from",
+        "src",
+        "source_region",
+        "region",
+        "region_code",
+        "arm_region_name",
+        "location",
+    ),
     "to": ("to", "dst", "destination", "destination_region"),
     "above_gib": ("above_gib", "above"),
-    "usd": ("usd", "price", "cost", "usd_per_unit"),
+    "usd": (
+        "usd",
+        "price",
+        "cost",
+        "usd_per_unit",
+        "price_per_unit",
+        "retail_price",
+        "unit_price",
+        "on_demand",
+        "linux_on_demand_cost",
+    ),
     "source": ("source",),
     "date": ("date",),
     "note": ("note",),
@@ -83,6 +113,8 @@ class Prices:
     """Price tables in the order in which they are consulted."""
 
     tables: tuple[_Rows, ...]
+    account: tuple[str, ...] = ()
+    """What was read from the user's table, in sentences."""
 
     def find(self, item: str, region: str, to: str = "", type: str = "") -> Tiers:
         """Return the price of an item in a region. `to` is the region that receives a transfer."""
@@ -95,6 +127,9 @@ class Prices:
     def machine_hour(self, name: str, region: str) -> Price | None:
         """Return the hourly price of a machine type in a region, or None if it is missing."""
         return next(iter(self.find("machine", region, type=name.rpartition(":")[2])), None)
+
+
+PriceSource: TypeAlias = "Prices | str | os.PathLike[str] | pl.DataFrame | dict[str, Any] | None"
 
 
 def _places(region: str) -> list[str]:
@@ -140,12 +175,18 @@ def mean_usd(tiers: Tiers, amount: float) -> float | None:
     return sum(t.usd * max(0, min(end, amount) - t.above_gib) for t, end in parts) / amount
 
 
-def price_table(file: Prices | str | os.PathLike[str] | None = None) -> Prices:
-    """Return the built-in prices, behind those of a file if one is given. Raises TableErrors."""
-    if isinstance(file, Prices):
-        return file
-    own = () if file is None else (_indexed(_own_prices(os.fspath(file))),)
-    return Prices((*own, _built_in()))
+def price_table(file: PriceSource = None) -> Prices:
+    """Return the built-in prices, behind those of a table if one is given. Raises TableErrors."""
+    if isinstance(file, Prices) or file is None:
+        return file or Prices((_built_in(),))
+    keys: dict[str, Any] = file if isinstance(file, dict) else {"file": file}
+    valid, findings = read_fields(TableFile, keys | {"file": "table"} if "file" in keys else keys)
+    if findings:
+        problems = (f"prices: {'.'.join(map(str, path))}: {why}" for path, why in findings)
+        raise TableErrors([ScenarioError("prices", 0, 0, problem) for problem in problems])
+    path = frame_input(keys["file"]) or os.fspath(keys["file"])
+    own, account = _own_prices(replace(TableFile(**valid), file=path))
+    return Prices((_indexed(own), _built_in()), account)
 
 
 def candidates(scenario: Scenario, region: str, prices: Prices | None = None) -> list[Machine]:
@@ -177,34 +218,113 @@ def _built_in() -> _Rows:
     )
 
 
-def _own_prices(file: str) -> list[Price]:
-    """Return the rows of a user's table that have a price. Raises TableErrors."""
-    table = read_table(TableFile(file=file), _ROLES)
-    usd_column, above_column = table.need("usd"), table.find("above_gib")
-    if not (table.find("type") or table.find("to")):
+def _own_prices(source: TableFile) -> tuple[list[Price], tuple[str, ...]]:
+    """Return the rows of a user's table that have a price, and its account. Raises TableErrors."""
+    table = read_table(source, _ROLES)
+    priced = [each for each in table.headers if notation(each, is_header=True).currency]
+    only = priced[0] if len(priced) == 1 else None
+    usd_column = table.find("usd") or (only and table.take("usd", only)) or table.need("usd")
+    above_column, kinds = table.find("above_gib"), type_column(table, "type")
+    if not (kinds or table.find("to")):
         table.need("item")
-    texts = {role: _texts(table, role) for role in _ROLES}
-    above = table.decimals(above_column) if above_column else [None] * len(table)
+    texts = {role: _texts(table, role) for role in _ROLES if role != "type"}
+    texts["type"] = [text or "" for text in table.texts(kinds)] if kinds else [""] * len(table)
+    above = _volumes_gib(table, above_column) if above_column else [0.0] * len(table)
     found: dict[Price, tuple[int, Price]] = {}
-    for row, usd in enumerate(table.decimals(usd_column)):
-        if usd is None:
+    cells, advice = table.written(usd_column, None, _AS_BILLED), ""
+    for row, cell in enumerate(cells):
+        if cell is None:
             continue
         kind, origin, to = (texts[role][row] for role in ("type", "from", "to"))
         # A list of machine prices, or of transfer prices by pair of places, needs no items.
         implied = "machine" if kind else "internet" if to.lower() == "internet" else "region"
         item = texts["item"][row].lower() or implied
         to = "" if to.lower() == "internet" else _place(to)
-        key = Price(item, kind.rpartition(":")[2], _place(origin), to, float(above[row] or 0), 0)
+        key = Price(item, kind.rpartition(":")[2], _place(origin), to, above[row], 0)
         told = {role: texts[role][row] for role in ("source", "date", "note")}
-        price = replace(key, usd=float(usd), **told)  # type: ignore[arg-type]
-        for role, problem in _problems(price, found.get(key, (row, price))[1]):
+        if (usd := _usd(table, row, usd_column, item, *cell)) is None:
+            continue
+        price = replace(key, usd=usd, **told)  # type: ignore[arg-type]
+        for role, problem in _problems(price):
             table.complain(row, table.find(role) or usd_column, problem)
+        if key in found and abs(found[key][1].usd - usd) > 1e-9 * abs(usd):
+            problem = f"an earlier row gives the same thing the price {found[key][1].usd:g}"
+            advice = advice or _filter_advice(table, found[key][0], row)
+            table.complain(row, usd_column, problem + advice)
         found[key] = row, price
     for key, (row, _) in found.items():
         if key.above_gib > 0 and replace(key, above_gib=0.0) not in found and above_column:
             table.complain(row, above_column, "a further row must give the price from 0 GiB on")
     table.check()
-    return [price for _, price in found.values()]
+    prices = [price for _, price in found.values()]
+    by_item = {item: [each.usd for each in prices if each.item == item] for item in UNITS}
+    spans = [
+        f"{it}: ${min(of):,g} to ${max(of):,g} per {UNITS[it]}" for it, of in by_item.items() if of
+    ]
+    table.describe(usd_column, ", ".join(spans))
+    if prices:
+        table.leave_out((row for row, cell in enumerate(cells) if cell is None), "without a price")
+    return prices, table.account(*table.unused())
+
+
+def _usd(
+    table: CellTable, row: int, column: str, item: str, amount: Decimal, said: Notation
+) -> float | None:
+    """Return a price in dollars for the unit of its item, or note an error."""
+    hour, gib = DURATION.units["h"], SIZE.units["GiB"]
+    usual = {"time": hour * (1 if item == "machine" else HOURS_PER_MONTH), "data": gib}
+    has = {
+        "time": re.search("hour|month", UNITS.get(item, "")),
+        "data": "GiB" in UNITS.get(item, ""),
+    }
+    usual = {kind: size for kind, size in usual.items() if has[kind]}
+    usual |= dict.fromkeys((item, "unit", *(["instance"] * (item == "machine"))), Fraction(1))
+    usual |= dict.fromkeys(("signature", "request"), Fraction(10**4)) if item == "signature" else {}
+    terms = (*said.of, *said.per)
+    kinds = [kind for kind, _ in terms if kind]
+    # `price (NOK)` and `price (3 year term)` say something that is not understood.
+    remarks = "" if table.stated_unit(column) else " ".join(BRACKETS.findall(column))
+    is_clear = not (
+        said.unclear
+        or said.nouns
+        or notation(remarks).nouns
+        or (said.of and re.search("[0-9]", column))
+    )
+    is_clear &= len(kinds) == len(set(kinds)) and set(kinds) <= usual.keys()
+    is_clear &= item != "signature" or not terms or bool({"signature", "request"} & set(kinds))
+    if said.currency not in ("", "$", "USD"):
+        advice = f"give its value in dollars, as in `units: {{{said.currency}: RATE USD}}`"
+        table.complain(row, column, f"the price is in {said.currency}; {advice}")
+    elif not is_clear and item in UNITS:
+        unit = UNITS[item].replace(",", "")
+        advice = f"if it is, leave bare numbers and add `units: {{usd: USD per {unit}}}`"
+        table.complain(row, column, f"the price does not seem to be for one {item}; {advice}")
+    else:
+        sizes = size_of(tuple((kind, usual.get(kind, Fraction(1))) for kind in kinds))
+        return float(Fraction(amount) * sizes / size_of(terms))
+    return None
+
+
+def _volumes_gib(table: CellTable, column: str) -> list[float]:
+    """Return the volumes at which tiers begin. They are in GiB unless another unit is written."""
+    volumes = [0.0] * len(table)
+    for row, cell in enumerate(table.written(column, lambda said: False, _AS_BILLED)):
+        if cell and (cell[1].nouns or cell[1].unclear or any(k != "data" for k, _ in cell[1].of)):
+            table.complain(row, column, "expected a volume, such as `10 TiB`")
+        elif cell:
+            volumes[row] = float(cell[0]) * float(size_of(cell[1].of) / 2**30 if cell[1].of else 1)
+    return volumes
+
+
+def _filter_advice(table: CellTable, earlier: int, row: int) -> str:
+    """Return the advice to choose between two rows by the unused column with the fewest values."""
+    columns = {each: table.texts(each) for each in table.others()}
+    apart = [each for each, cells in columns.items() if cells[earlier] not in (None, cells[row])]
+    if not apart:
+        return "; remove one of them"
+    column = min(apart, key=lambda each: len(set(columns[each])))
+    value = flow_text(columns[column][earlier] or "")
+    return f"; choose rows, as in `where: {{{flow_text(column)}: {value}}}`"
 
 
 def _place(text: str) -> str:
@@ -217,7 +337,7 @@ def _texts(table: CellTable, role: str) -> Sequence[str]:
     return [text or "" for text in table.texts(column)] if column else [""] * len(table)
 
 
-def _problems(price: Price, earlier: Price) -> Iterable[tuple[str, str]]:
+def _problems(price: Price) -> Iterable[tuple[str, str]]:
     """Yield the column and the cause of each mistake in a row."""
     if price.item not in UNITS:
         meant = hint(price.item, UNITS, f"expected one of {', '.join(UNITS)}")
@@ -230,5 +350,3 @@ def _problems(price: Price, earlier: Price) -> Iterable[tuple[str, str]]:
         yield "usd", "a price cannot be negative"
     if price.above_gib < 0 or (price.above_gib and price.item != "internet"):
         yield "above_gib", "only the item `internet` has tiers, and they start at 0 or more"
-    if earlier.usd != price.usd:
-        yield "usd", f"an earlier row gives the same thing the price {earlier.usd:g}"

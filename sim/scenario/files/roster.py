@@ -37,10 +37,10 @@ class Roster:
     stake_column: str | None
     stake_exponent: int
     """A stake of 1 in the file is 10 ** `stake_exponent` stake units."""
-    without_stake: tuple[str, ...]
-    """The lines that are left out because their stake is 0 or empty."""
     unknown_stake: tuple[str, ...]
-    """Those of these lines whose stake is empty."""
+    """The lines that are left out because their stake is empty."""
+    account: tuple[str, ...] = field(compare=False)
+    """What was read and left out, in sentences."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -5,19 +5,20 @@ The result keeps what the file says. `placing.py` turns its places into regions 
 
 from __future__ import annotations
 
-import json
 import re
-from collections.abc import Sequence
-from dataclasses import replace
+from collections.abc import Iterator, Sequence
 from decimal import Context, Decimal
-from typing import Any
 
+from sim.scenario.files.active_set import check_listed_once, inactive_rows, unseated_rows
 from sim.scenario.files.roster import Roster, RosterEntry
-from sim.settings.input_files import as_input, frame_input
 from sim.settings.quantities import BANDWIDTH
 from sim.settings.selection import MAX_VALIDATORS
-from sim.settings.table_files import CellTable, TableFile, read_table, remembered
+from sim.settings.spellings import YES
+from sim.settings.table_files import CellTable, TableFile, folded, read_table, remembered
 from sim.settings.table_numbers import NO_VALUE
+from sim.settings.table_rows import flow_text
+from sim.settings.table_totals import total_rows
+from sim.world.cloud.machines import processors
 
 ROLES = {
     "stake": (
@@ -33,8 +34,9 @@ ROLES = {
     "latitude": ("latitude", "lat"),
     "longitude": ("longitude", "lon", "lng", "long"),
     "coordinates": ("coordinates", "coords", "lat_lon", "lat_lng", "lat_long", "loc"),
-    "bandwidth": ("bandwidth", "uplink", "link_speed"),
-    "cores": ("cores", "cpu_cores", "cpus"),
+    "bandwidth": ("bandwidth", "uplink", "link_speed", "network_bandwidth", "network_speed"),
+    "cores": ("cores", "cpu_cores", "physical_cores", "cpus"),
+    "vcpus": ("vcpus", "vcpu", "virtual_cpus"),
     "machine": ("machine", "machine_type", "instance_type"),
 }
 """The usual names of the column of each role, best first."""
@@ -46,19 +48,22 @@ _MOST_DECIMALS = 9
 _EXACT = Context(prec=100)
 _DEGREES = r"([-+]?[0-9]+(?:[.,][0-9]+)?)°?"
 _PAIR = re.compile(rf"\(? ?{_DEGREES}(?: ?[,;/] ?| ){_DEGREES} ?\)?")
+_BILLIONS = (("B", "billion"),)
+_IDENTITY = re.compile(r".*(?:address|pubkey|publickey|account)|id|identity|index")
 _MAX_CORES = 2_048
 _SLOWEST, _FASTEST = BANDWIDTH.parse("1 Mbit/s"), BANDWIDTH.parse("1 Tbit/s")
 
 
 @remembered
 def read_roster(source: TableFile) -> Roster:
-    """Return the validators of a file, without the rows that have no stake. Raises TableErrors."""
-    table = read_table(_first_validators(source), ROLES, within=("validators",))
-    found = {role: table.find(role) for role in ROLES}
-    stakes, exponent = _stakes(table, found["stake"])
-    kept = [row for row, stake in enumerate(stakes) if stake != 0]
-    if not 0 < len(kept) <= MAX_VALIDATORS:
-        table.fail(f"{len(kept):,} validators have stake; there may be 1 to {MAX_VALIDATORS:,}")
+    """Return the active validators of a file that have stake. Raises TableErrors."""
+    table = read_table(source, ROLES, within=("validators",), with_totals=True)
+    found = {role: table.find(role) for role in ROLES if role != "vcpus"}
+    free = table.others()
+    amounts, unknown = _active_stakes(table, found["stake"], found["name"], free)
+    stakes, exponent = whole_units(amounts)
+    if len(table) > MAX_VALIDATORS:
+        table.fail(f"{len(table):,} validators have stake; there may be 1 to {MAX_VALIDATORS:,}")
     nothing = [None] * len(table)
     region, city, machine = (
         nothing if (column := found[role]) is None else table.texts(column)
@@ -66,18 +71,18 @@ def read_roster(source: TableFile) -> Roster:
     )
     points = _points(table, found["latitude"], found["longitude"], found["coordinates"])
     bandwidth = nothing if found["bandwidth"] is None else _bandwidths(table, found["bandwidth"])
-    cores = nothing if found["cores"] is None else _cores(table, found["cores"])
+    cores = _cores(table)
+    table.suspect("bandwidth", "bandwidth|uplink|[kmgt](?:bps|bit)")
     columns = {role: column for role in _ALSO_LABELS if (column := found[role]) is not None}
-    for header in table.others():
+    for header in free:
         columns[f"{header} (file)" if header in columns else header] = header
     texts = {label: table.texts(column) for label, column in columns.items()}
-    empty = [] if found["stake"] is None else _empty(table, found["stake"])
     table.check()
     entries = (
         RosterEntry(
-            row=row + 1,
+            row=table.rank(row),
             line=table.line(row),
-            stake=stakes[row],
+            stake=stakes[row] if found["stake"] else None,
             region=region[row],
             city=city[row],
             point=points[row],
@@ -85,57 +90,98 @@ def read_roster(source: TableFile) -> Roster:
             cores=cores[row],
             machine=machine[row],
         )
-        for row in kept
+        for row in range(len(table))
     )
     return Roster(
         entries=tuple(entries),
-        labels={label: tuple(cells[row] or "" for row in kept) for label, cells in texts.items()},
+        labels={label: tuple(cell or "" for cell in cells) for label, cells in texts.items()},
         stake_column=found["stake"],
         stake_exponent=exponent,
-        without_stake=tuple(table.line(row) for row, stake in enumerate(stakes) if stake == 0),
-        unknown_stake=tuple(table.line(row) for row, is_empty in enumerate(empty) if is_empty),
+        unknown_stake=unknown,
+        account=table.account(*_delinquent(table, free)),
     )
 
 
-def _first_validators(source: TableFile) -> TableFile:
-    """Return the validators of a new Cosmos SDK chain as a table, and any other file as it is.
+def _active_stakes(
+    table: CellTable, column: str | None, name: str | None, free: Sequence[str]
+) -> tuple[list[Decimal], tuple[str, ...]]:
+    """Leave out all rows but active validators. Return their stakes, and the lines without any."""
+    amounts, unit = _amounts(table, column) if column else ([Decimal(1)] * len(table), "")
+    is_empty = _empty(table, column) if column else []
+    unknown = tuple(table.line(row) for row, empty in enumerate(is_empty) if empty)
+    by_line = {table.line(row): amount for row, amount in enumerate(amounts)}
 
-    The genesis file of such a chain lists no validators, but the transactions that create them.
-    """
-    content = as_input(source.file).content or b""
-    if b'"gen_txs"' not in content or source.sheet:
-        return source
-    import polars as pl
+    def left() -> list[Decimal]:
+        return [by_line[table.line(row)] for row in range(len(table))]
 
-    try:
-        genesis: Any = json.loads(content)
-        if genesis.get("validators") or genesis.get("consensus", {}).get("validators"):
-            return source
-        rows = [
-            {
-                "name": str(message["description"]["moniker"]),
-                "stake": str(message["value"]["amount"]),
-                "address": str(message["validator_address"]),
-            }
-            for transaction in genesis["app_state"]["genutil"]["gen_txs"]
-            for message in transaction["body"]["messages"]
-            if message["@type"].endswith(".MsgCreateValidator")
-        ]
-    except (ValueError, LookupError, TypeError, AttributeError, RecursionError):
-        return source  # The reader of tables says what is wrong with it.
-    return replace(source, file=frame_input(pl.DataFrame(rows)) or source.file) if rows else source
-
-
-def _stakes(table: CellTable, column: str | None) -> tuple[Sequence[int | None], int]:
-    """Return each row's stake in whole stake units, and the power of ten by which it is scaled."""
     if column is None:
-        return [None] * len(table), 0
-    amounts = [amount or Decimal(0) for amount in table.decimals(column)]
-    for row, amount in enumerate(amounts):
-        if amount < 0:
+        table.leave_out_summaries()
+    else:
+        table.leave_out(total_rows(table, column, amounts, name), "of totals")
+    whole, count = sum(left()), len(table)
+    table.leave_out(inactive_rows(table, free), "outside the active set")
+    if column and len(table) < count:
+        table.leave_out(total_rows(table, column, left(), name), "of totals")
+    if not any(left()):
+        table.fail(f"0 validators have stake; there may be 1 to {MAX_VALIDATORS:,}")
+    table.leave_out((row for row, stake in enumerate(left()) if not stake), "without stake")
+    names = [name, *(each for each in free if _IDENTITY.fullmatch(folded(each)))] if name else []
+    check_listed_once(table, names, free)
+    table.leave_out(unseated_rows(table, left()), "beyond `max_validators`")
+    if unit == "%" and whole < 95 and not (table.source.partial or table.source.where):
+        table.complain_of_file(
+            f"the shares add up to {_text(whole)} %, so rows are missing; add them, "
+            "or add `partial: true`"
+        )
+    if column:
+        low, high, total = (_text(figure(left())) for figure in (min, max, sum))
+        table.describe(column, f"{unit and f'in {unit}: '}{low} to {high}, {total} in total")
+    return left(), unknown
+
+
+def _amounts(table: CellTable, column: str) -> tuple[list[Decimal], str]:
+    """Return the stakes, with 0 for an empty or bad cell, and their common denomination."""
+    amounts, units = [Decimal(0)] * len(table), dict[str, int]()
+    header = table.heading(column, _BILLIONS)
+    for row, cell in enumerate(table.written(column, lambda said: said.nouns, _BILLIONS)):
+        if not cell or not cell[0]:
+            continue
+        amount, said = cell
+        if said.unclear or said.per or any(kind != "share" for kind, _ in said.of):
+            remedy = "m: million" if said.unclear == "m" else "stake: tokens"
+            advice = f"write it in full, or say what it means, as in `units: {{{remedy}}}`"
+            table.complain(row, column, f"the unit of this stake is not clear; {advice}")
+        elif amount < 0:
             table.complain(row, column, f"a stake cannot be negative, but this one is {amount}")
-            amounts[row] = Decimal(0)
-    return whole_units(amounts)
+        else:
+            amounts[row] = amount * Decimal(f"{100.0 * said.of[0][1]:g}") if said.of else amount
+            units.setdefault("%" if said.of else " ".join(said.nouns) or said.currency, row)
+    if len(units) > 1 and any(each in header.nouns for each in units):
+        units.pop("", None)
+    if len(units) > 1:
+        usual, other = sorted(units, key=lambda each: (not each, len(each)))[:2]
+        factor = {"u": "0.000001", "n": "0.000000001"}.get(other.removesuffix(usual), "FACTOR")
+        remedy = f"{flow_text(other)}: {factor} {usual}" if other else f"stake: {flow_text(usual)}"
+        problem = f"this stake is in {other or 'no unit'} and others are in {usual}"
+        table.complain(units[other], column, f"{problem}; add `units: {{{remedy}}}` or the like")
+    return amounts, next(iter(units), "")
+
+
+def _delinquent(table: CellTable, free: Sequence[str]) -> Iterator[str]:
+    """Say that delinquent validators are kept: on Solana, their stake counts for the quorum."""
+    for column in (each for each in free if folded(each).removeprefix("is") == "delinquent"):
+        cells = [cell for cell in table.texts(column) if cell and cell.lower() in YES]
+        if cells and column not in table.filtered:
+            yield (
+                f"{len(cells):,} delinquent validators are kept, since their stake counts for the "
+                f"quorum (`where: {{{flow_text(column)}: not {cells[0]}}}` leaves them out)"
+            )
+
+
+def _text(amount: Decimal | int) -> str:
+    return (
+        f"{Decimal(f'{amount:.0f}' if amount >= 10**9 else f'{amount:.10g}').normalize(_EXACT):,f}"
+    )
 
 
 def whole_units(amounts: Sequence[Decimal]) -> tuple[list[int], int]:
@@ -211,11 +257,8 @@ def _bandwidths(table: CellTable, column: str) -> list[int | None]:
     return rates
 
 
-def _cores(table: CellTable, column: str) -> list[int | None]:
-    counts: list[int | None] = [None] * len(table)
-    for row, count in enumerate(table.decimals(column)):
-        if count is not None and 1 <= count <= _MAX_CORES and count == int(count):
-            counts[row] = int(count)
-        elif count is not None:
-            table.complain(row, column, f"expected a whole number from 1 to {_MAX_CORES:,}")
-    return counts
+def _cores(table: CellTable) -> list[int | None]:
+    cores = [count for _, count in processors(table, _MAX_CORES, is_whole=True)]
+    if not any(cores):
+        table.suspect("cores", r"^(?!.*(?:%|usage|util|load|hz)).*(?<![a-z])(?:cores|v?cpus?)\b")
+    return cores

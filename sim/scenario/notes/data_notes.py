@@ -20,6 +20,7 @@ from sim.scenario.sections.chain import Mesh
 from sim.scenario.sections.protocols import Regional
 from sim.settings.load_tables import LoadTable, load_text, read_load
 from sim.settings.quantities import plural
+from sim.world.cloud.machines import read_types
 from sim.world.network.latency_tables import LatencyTable, read_latencies
 from sim.world.network.paths import KINDS, LATEST_EDITION, NEARBY_KM, PlaceMatrix
 
@@ -44,6 +45,8 @@ def data_notes(scenario: Scenario) -> list[str]:
         notes = [f"latency: {note}" for note in _latency_table(scenario, delays)]
     else:
         notes = list(_fitted_links(scenario))
+    if types := scenario.validators.machine_types:
+        notes += [f"machine types: {note}" for note in read_types(types)[1]]
     flows = inside((), scenario.agents.workload) if scenario.agents else ()
     for path, source in (*flows, *inside(("clients",), scenario.clients)):
         if isinstance(source, LoadTable):
@@ -132,6 +135,7 @@ def _latency_table(scenario: Scenario, source: LatencyTable) -> Iterator[str]:
     text = f"{source.short_name} has {what} for {has:,} of the {pairs:,} directed pairs of its "
     repeated = f"; {plural(table.repeated, 'pair')} with several rows got their median"
     yield text + plural(len(table.names), "place") + (repeated if table.repeated else "")
+    yield from table.account
     kinds = _paths_in_use(scenario).kind
     kinds = kinds[~np.eye(len(kinds), dtype=np.bool_)]
     counts = dict(zip(KINDS, np.bincount(kinds, minlength=len(KINDS)).tolist(), strict=True))

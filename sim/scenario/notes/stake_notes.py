@@ -20,10 +20,10 @@ from sim.scenario.sections.protocols import Creto
 from sim.scenario.sections.validators import ListedStake, Validators
 from sim.settings.labels import folded
 from sim.settings.quantities import SHARE, plural
+from sim.settings.table_files import some
 
 BY_STAKE = "weights: {stake: 100 %, reputation: 0 %, uptime: 0 %, cap: 100 %}"
 """The setting with which voting weight is stake and nothing else."""
-_LISTED = 3
 
 
 def voting_weights(scenario: Scenario, stakes: Sequence[int]) -> Sequence[int]:
@@ -55,9 +55,7 @@ def file_notes(scenario: Scenario) -> list[str]:
             f"largest {over_a_third(stakes)} hold over a third of the stake, and the largest "
             f"{over_a_third(voting_weights(scenario, stakes))} over a third of the voting weight"
         )
-    if roster.without_stake:
-        rows = plural(len(roster.without_stake), "row")
-        notes.append(f"left out: {rows} without stake ({_some(roster.without_stake)})")
+    notes += roster.account
     counts = {
         label: len(set(map(folded, values)) - {""}) for label, values in roster.labels.items()
     }
@@ -111,10 +109,10 @@ def _assumed_places(
 
 def _doubtful_rows(roster: Roster) -> Iterator[str]:
     if roster.unknown_stake:
-        yield f"validators.file: an empty stake counts as 0 in {_some(roster.unknown_stake)}"
+        yield f"validators.file: an empty stake counts as 0 in {some(roster.unknown_stake)}"
     names = Counter(filter(None, roster.labels.get("name", ())))
     if twice := [f"`{name}`" for name, count in names.items() if count > 1]:
-        yield f"validators.file: each row is a validator, but rows share the name {_some(twice)}"
+        yield f"validators.file: each row is a validator, but rows share the name {some(twice)}"
 
 
 def _distorted(scenario: Scenario, stakes: Sequence[int]) -> Iterator[str]:
@@ -144,8 +142,3 @@ def _distorted(scenario: Scenario, stakes: Sequence[int]) -> Iterator[str]:
 def _share(part: Sequence[int], whole: Sequence[int]) -> str:
     percent = 100 * sum(part) / sum(whole)
     return "less than 0.01 %" if percent < 0.01 else f"{percent:.3g} %"
-
-
-def _some(texts: Sequence[str]) -> str:
-    more = f" and {len(texts) - _LISTED:,} more" if len(texts) > _LISTED else ""
-    return ", ".join(texts[:_LISTED]) + more

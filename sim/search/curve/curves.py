@@ -304,7 +304,7 @@ def make_curves(
         if is_knee_coarse(each.points)
     ]
     notes += _unlimited(traces)
-    notes += dict.fromkeys(note for each in beside for note in each.notes)
+    notes += dict.fromkeys(note for each in beside for note in (*each.account, *each.notes))
     notes += [
         f"{_name(each) or 'The table'} has the {STATISTICS[each.statistic]} latency, but the "
         f"curves have the {STATISTICS[statistic]}."

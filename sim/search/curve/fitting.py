@@ -228,7 +228,7 @@ def make_fit(
         points = (*curves.get(testbed.series, ()), *trace.points)
         curves[testbed.series] = tuple(sorted(points, key=lambda point: point.load))
     notes = [note for each in traces for note in cautions(each.label, each.scenario, each.points)]
-    notes += [note for each in curves for note in each.notes]
+    notes += [note for each in curves for note in (*each.account, *each.notes)]
     fit = Fit(
         found,
         with_costs(scenario, found),

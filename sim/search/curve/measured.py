@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from math import isnan
 from pathlib import Path
 from typing import Any
@@ -21,9 +21,10 @@ from sim.search.errors import Unworkable
 from sim.settings.input_files import frame_input
 from sim.settings.quantities import DURATION, RATE
 from sim.settings.reading import read_fields
-from sim.settings.spellings import hint
-from sim.settings.table_files import CellTable, Roles, TableFile, folded, read_table
-from sim.settings.table_numbers import header_unit
+from sim.settings.table_files import CellTable, Roles, TableFile, read_table
+from sim.settings.table_rows import flow_text
+from sim.settings.table_settings import check_one_setting
+from sim.settings.table_units import header_unit, notation
 
 ROLES: Roles = {
     "offered": ("offered", "offered load", "input rate", "load", "rate"),
@@ -46,14 +47,7 @@ _SAME_SHARE = 0.005
 """The relative difference up to which the committed share of a load is that of the running
 validators."""
 _DATA_RATE = re.compile(r"(?i)(?<![a-z])(?:[kmg]i?)?(?:b|bits?|bytes?)(?:ps|/s| per s)")
-_STATISTICS: dict[str, Statistic] = {
-    "mean": "mean",
-    "average": "mean",
-    "avg": "mean",
-    "p50": "p50",
-    "median": "p50",
-    "p99": "p99",
-}
+_STATISTICS: dict[str, Statistic] = {"mean": "mean", "p50": "p50", "p99": "p99"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,6 +77,8 @@ class MeasuredCurve:
     points: tuple[Measurement, ...]
     notes: tuple[str, ...] = ()
     """What was assumed in reading the points, in sentences."""
+    account: tuple[str, ...] = field(default=(), repr=False, compare=False)
+    """The rows and columns of the whole table that were read, in sentences."""
 
     @property
     def network(self) -> str:
@@ -108,41 +104,47 @@ def read_points(source: Any, where: Mapping[str, object] | None = None) -> list[
     `source` is a path, a data frame, or a dict with the keys of a table file. `where` keeps the
     rows whose cell in each named column has a value, or one of a list of values.
     """
-    table = read_table(table_file(source), ROLES)
-    kept = _kept(table, where or {})
+    file = table_file(source)
+    lists = {
+        key: each if isinstance(each, list | tuple) else [each]
+        for key, each in (where or {}).items()
+    }
+    wanted = tuple((key, tuple(map(str, values))) for key, values in lists.items())
+    table = read_table(replace(file, where=(*(file.where or ()), *wanted)), ROLES)
     rates = {role: table.find(role) for role in ("offered", "committed")}
     if not any(rates.values()):
         table.need("committed")
     offered, committed = (_rates(table, column) for column in rates.values())
     column = table.need("latency")
-    latency = table.amounts(column, DURATION) / 1e6
-    unit = header_unit(column, DURATION)
+    latency = table.amounts(column, DURATION, default=table.title) / 1e6
+    unit = table.stated_unit(column) or header_unit(column, DURATION) or table.title
     ends = [
-        table.amounts(found, DURATION, header_unit(found, DURATION) or unit) / 1e6
+        table.amounts(found, DURATION, default=unit) / 1e6
         if (found := table.find(role))
         else latency
         for role in ("lowest", "highest")
     ]
     table.complain_all(column, latency <= 0, "is not above zero")
     keys = _series_keys(table, column)
+    loads = [_first(*rates) for rates in zip(offered, committed, strict=True)]
+    check_one_setting(table, list(zip(keys, loads, strict=True)), "curve", keys)
     table.check()
     groups: dict[tuple[str, int | None, int, Statistic], list[Measurement]] = {}
-    for row in kept:
-        load, done = _first(offered[row], committed[row]), _first(committed[row], offered[row])
-        if not isnan(latency[row]) and load > 0:
-            values = (_first(each[row], latency[row]) for each in (latency, *ends))
-            groups.setdefault(keys[row], []).append(Measurement(load, done, *values))
+    is_point = [not isnan(latency[row]) and load > 0 for row, load in enumerate(loads)]
+    for row in np.flatnonzero(is_point).tolist():
+        values = (_first(each[row], latency[row]) for each in (latency, *ends))
+        point = Measurement(loads[row], _first(committed[row], offered[row]), *values)
+        groups.setdefault(keys[row], []).append(point)
     if not groups:
         table.fail("no row has both a latency and a load")
-    notes = _unread(table, where or {})
-    return [
-        _of_running(MeasuredCurve(*key, _merged(points), notes)) for key, points in groups.items()
-    ]
+    table.leave_out(np.flatnonzero(np.logical_not(is_point)), "without a latency or a load")
+    read = _unread(table), table.account(*table.unused())
+    return [_of_running(MeasuredCurve(*key, _merged(each), *read)) for key, each in groups.items()]
 
 
-def _unread(table: CellTable, where: Mapping[str, object]) -> tuple[str, ...]:
+def _unread(table: CellTable) -> tuple[str, ...]:
     """Return a note for each default that a column of numbers may have been meant to replace."""
-    unread = [each for each in table.others() if folded(each) not in map(folded, where)]
+    unread = [each for each in table.others() if each not in table.filtered]
     names = ", ".join(f"`{each}`" for each in unread if not table.words(each))
     return tuple(
         f"The table has no column `{role}`, so {default}. Not read: {names}. "
@@ -204,32 +206,13 @@ def table_file(source: Any) -> TableFile:
     return replace(TableFile(**valid), file=os.fspath(path))
 
 
-def _kept(table: CellTable, where: Mapping[str, object]) -> list[int]:
-    """Return the numbers of the rows that meet all conditions."""
-    rows = list(range(len(table)))
-    for name, wanted in where.items():
-        alike = [each for each in table.headers if folded(each) == folded(name)]
-        column = alike[0] if alike else table.find(name) if name in ROLES else None
-        if column is None:
-            known = f"columns: {', '.join(table.headers)}"
-            table.fail(f"there is no column `{name}`; {hint(name, table.headers, known)}")
-        values = [str(each) for each in (wanted if isinstance(wanted, list | tuple) else [wanted])]
-        cells = [cell or "" for cell in table.texts(column)]
-        found = [row for row in rows if folded(cells[row]) in map(folded, values)]
-        if not found:
-            there = ", ".join(list(dict.fromkeys(f"`{cells[row]}`" for row in rows))[:12])
-            table.fail(f"no row has `{'` or `'.join(values)}` in `{column}`; there are {there}")
-        rows = found
-    return rows
-
-
 def _rates(table: CellTable, column: str | None) -> F64:
     """Return a column of rates per second, which is their unit unless another is written."""
     if column is None:
         return np.full(len(table), np.nan)
-    if _DATA_RATE.search(column):
+    if _DATA_RATE.search(column) and not table.stated_unit(column):
         table.fail(f"`{column}` is a rate of bytes or bits; give transactions per second")
-    values = table.amounts(column, RATE, header_unit(column, RATE) or "/s") / 1e9
+    values = table.amounts(column, RATE, default="/s") / 1e9
     table.complain_all(column, values < 0, "is negative")
     table.complain_all(column, values > MOST_PER_S, f"is above {MOST_PER_S:,} per second")
     return values
@@ -247,19 +230,26 @@ def _counts(table: CellTable, role: str, least: int) -> list[int | None]:
 def _series_keys(table: CellTable, latency: str) -> list[tuple[str, int | None, int, Statistic]]:
     """Return the system, the validators, the crashed ones and the statistic of each row."""
     names = [table.texts(each) for role in ("paper", "system") if (each := table.find(role))]
-    named = [found for word, found in _STATISTICS.items() if word in folded(latency)]
-    usual: Statistic = named[0] if named else "mean"
+    usual = table.heading(latency).statistic or notation(table.title, is_header=True).statistic
     column = table.find("statistic")
     statistics = table.texts(column) if column else [None] * len(table)
+    if usual not in ("", *_STATISTICS) and not all(statistics):
+        table.fail(
+            f"`{latency}` is the {usual}, but curves have the mean, p50 or p99; name a column with "
+            "one of those, as in `columns: {latency: HEADER}`"
+        )
     sizes, crashed = _counts(table, "validators", 1), _counts(table, "crashed", 0)
-    keys = []
+    keys, good = [], [s for s in statistics if s and notation(s).statistic in _STATISTICS]
     for row, text in enumerate(statistics):
-        statistic = _STATISTICS.get(text.lower().split()[0]) if text else usual
-        if statistic is None:
-            table.complain(row, column or "", f"`{text:.60}` is not mean, p50 or p99")
+        statistic = _STATISTICS.get(
+            notation(text, is_header=True).statistic if text else usual or "mean"
+        )
+        if statistic is None and column:
+            advice = f"; add `where: {{{flow_text(column)}: {flow_text(good[0])}}}`" if good else ""
+            table.complain(row, column, f"`{text:.60}` is not mean, p50 or p99{advice}")
         size, down = sizes[row], crashed[row] or 0
         if size is not None and down >= size > 0:
             table.complain(row, table.need("crashed"), f"{down} of {size} validators leaves none")
         system = join(*dict.fromkeys(each[row] or "" for each in names), by=": ")
-        keys.append((system, size, down, statistic or usual))
+        keys.append((system, size, down, statistic or "mean"))
     return keys

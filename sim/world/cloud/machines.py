@@ -6,15 +6,18 @@ The built-in table is `data/machines.csv`. A scenario can add types from a table
 from __future__ import annotations
 
 import csv
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass
+from decimal import Decimal
 from functools import cache
 from pathlib import Path
 from typing import Annotated, Any, TypeAlias
 
 from sim.settings.fields import Flag, Marker, Text, duration, settings, size
 from sim.settings.quantities import BANDWIDTH, SIZE, QuantityError
-from sim.settings.table_files import CellTable, TableFile, read_table, remembered
+from sim.settings.table_files import CellTable, TableFile, folded, read_table, remembered
+from sim.settings.table_numbers import NO_VALUE, is_word
 
 GIB = 2**30
 THREADS_PER_CORE = 2
@@ -23,13 +26,21 @@ EVERYWHERE = ""
 """The place of a machine type that a scenario names for all its validators."""
 _BUILT_IN = Path(__file__).with_name("data") / "machines.csv"
 _NAME = Text(100, what="a machine type, such as aws:m6i.4xlarge")
+_PROCESSOR = re.compile(r"(?:(physical|cores?)|(v|vcpus?|vcores?|threads?|virtual|logical)|cpus?)")
 _ROLES = {
     "name": ("name", "type", "machine", "machine_type", "instance_type", "api_name", "size"),
     "provider": ("provider", "cloud"),
     "vcpus": ("vcpus", "vcpu", "cpus", "cpu", "threads"),
     "cores": ("cores", "physical_cores", "cpu_cores"),
     "memory": ("memory", "memory_gib", "memory_gb", "ram", "instance_memory"),
-    "bandwidth": ("bandwidth", "sustained_bandwidth", "baseline_bandwidth", "network"),
+    "bandwidth": (
+        "bandwidth",
+        "sustained_bandwidth",
+        "baseline_bandwidth",
+        "network",
+        "network_bandwidth",
+        "network_performance",
+    ),
     "disk": ("disk", "local_disk", "instance_storage"),
     "source": ("source",),
     "date": ("date",),
@@ -171,18 +182,30 @@ def _built_in() -> dict[str, Machine]:
         }
 
 
-@remembered
 def own_types(source: MachineTable) -> dict[str, Machine]:
     """Return the machine types of a user's table by name. Raises TableErrors."""
+    return read_types(source)[0]
+
+
+@remembered
+def read_types(source: MachineTable) -> tuple[dict[str, Machine], tuple[str, ...]]:
+    """Return `own_types`, and the account of what was read."""
     table = read_table(source, _ROLES)
-    name_column = table.need("name")
-    if not table.find("cores"):
+    name_column, counts = (
+        type_column(table, "name") or table.need("name"),
+        processors(table, 100_000),
+    )
+    if not any(cores for _, cores in counts) and not table.find("cores"):
         table.need("vcpus")
-    vcpus, cores = _counts(table, "vcpus"), _counts(table, "cores")
     memory, disk = _amounts(table, "memory"), _amounts(table, "disk")
     bandwidth = _amounts(table, "bandwidth")
     providers, sources, dates = (_texts(table, role) for role in ("provider", "source", "date"))
+    table.suspect(
+        "bandwidth", "^(?!.*(?:ebs|disk|storage|memory)).*(?:bandwidth|[kmgt](?:bps|bit))"
+    )
+    table.suspect("memory", r"^(?!.*(?:gpu|bandwidth|per|/)).*(?:mem|\bram\b)")
     found: dict[str, Machine] = {}
+    stated = [_texts(table, role) for role in ("vcpus", "cores")]
     for row, name in enumerate(table.texts(name_column)):
         if name is None:
             table.complain(row, name_column, "a machine type needs a name")
@@ -190,17 +213,27 @@ def own_types(source: MachineTable) -> dict[str, Machine]:
         provider, _, bare = name.rpartition(":")
         provider = (provider or providers[row]).lower()
         name = f"{provider}:{bare}" if provider else bare
-        threads = vcpus[row] or cores[row]
-        if threads is None:
-            table.complain(row, name_column, f"`{name}` has no number of cores or virtual CPUs")
-        elif name in found:
-            table.complain(row, name_column, f"`{name}` is listed twice")
-        else:
-            physical = cores[row] or max(1, threads // THREADS_PER_CORE)
-            figures = (threads, physical, memory[row], bandwidth[row], disk[row] or 0)
-            found[name] = Machine(name, *figures, sources[row], dates[row])
+        threads, cores = counts[row]
+        if threads is None or cores is None:
+            if not any((cells[row] or "").lower() not in NO_VALUE for cells in stated):
+                table.complain(row, name_column, f"`{name}` has no number of cores or virtual CPUs")
+            continue
+        figures = (threads, cores, memory[row], bandwidth[row], disk[row] or 0)
+        machine = Machine(name, *figures, sources[row], dates[row])
+        # A price list repeats a type for each region and operating system.
+        if found.setdefault(name, machine) != machine:
+            table.complain(row, name_column, f"`{name}` is listed twice; choose rows with `where`")
     table.check()
-    return found
+    return found, table.account(*table.unused())
+
+
+def type_column(table: CellTable, role: str) -> str | None:
+    """Return the column of machine types. Beside `API Name`, a column `Name` has descriptions."""
+    exact = [
+        each for each in table.headers if folded(each) in ("apiname", "instancetype", "armskuname")
+    ]
+    is_stated = role in (table.source.columns or {})
+    return table.take(role, exact[0]) if exact and not is_stated else table.find(role)
 
 
 def _texts(table: CellTable, role: str) -> list[str]:
@@ -208,22 +241,71 @@ def _texts(table: CellTable, role: str) -> list[str]:
     return [text or "" for text in table.texts(column)] if column else [""] * len(table)
 
 
-def _counts(table: CellTable, role: str) -> list[int | None]:
-    """Return a column of processors. A share of one processor counts as one."""
-    column = table.find(role)
-    if column is None:
-        return [None] * len(table)
-    values = table.decimals(column)
-    for row, value in enumerate(values):
-        if value is not None and not 0 < value <= 100_000:
-            table.complain(row, column, "expected a number of processors from 1 to 100,000")
-    return [None if value is None else max(1, int(value)) for value in values]
+def processors(
+    table: CellTable, most: int, *, is_whole: bool = False
+) -> list[tuple[int | None, int | None]]:
+    """Return the virtual CPUs and the physical cores of each row, from whatever columns it has.
+
+    A share of one processor counts as one, unless `is_whole` refuses it.
+    """
+    named = {folded(each).replace("coresper", "coreper"): each for each in table.headers}
+    sockets, of_socket = named.get("sockets"), named.get("corepersocket")
+    columns = {role: table.find(role) for role in ("vcpus", "cores")}
+    factors = [Decimal(1)] * len(table)
+    is_open = "cores" not in (table.source.columns or {}) and folded(columns["cores"] or "") in (
+        "",
+        "cpus",
+    )
+    if of_socket and sockets and (is_open or columns["cores"] == of_socket):
+        columns["cores"] = table.take("cores", of_socket)
+        factors = [each or Decimal(1) for each in table.decimals(table.take("sockets", sockets))]
+    elif of_socket and (columns["cores"] == of_socket or (is_open and not any(columns.values()))):
+        advice = "add a column `sockets` to the file, or one with all the cores"
+        table.fail(f"`{of_socket}` counts the cores of one socket only; {advice}")
+    threads = named.get("threadspercore")
+    ratios = table.decimals(table.take("threads", threads)) if threads else [None] * len(table)
+    counts: list[dict[str, int]] = [{} for _ in range(len(table))]
+    for role, column in ((role, column) for role, column in columns.items() if column):
+        is_virtual = role == "vcpus" or (threads and folded(column) == "cpus")
+        said_above = table.heading(column).nouns
+        for row, cell in enumerate(table.written(column, lambda said: False)):
+            if cell is None:
+                continue
+            count, said = cell[0] * (factors[row] if role == "cores" else 1), cell[1]
+            is_count = all(map(_PROCESSOR.fullmatch, said.nouns)) and not said.unclear
+            is_count &= all(kind == "time" for kind, _ in said.of) and (
+                not said.per or column == of_socket
+            )
+            if not is_count or not 0 < count <= most or (is_whole and count % 1):
+                table.complain(row, column, f"expected a whole number from 1 to {most:,}")
+                continue
+            words = [
+                w for w in map(_PROCESSOR.fullmatch, said.nouns or said_above) if w and w.lastindex
+            ]
+            is_thread = any(word[2] for word in words) if words else is_virtual
+            counts[row]["vcpus" if is_thread else "cores"] = max(1, int(count))
+    found: list[tuple[int | None, int | None]] = []
+    for each, ratio in zip(counts, ratios, strict=True):
+        virtual = each.get("vcpus") or each.get("cores")
+        usual = virtual and max(1, virtual // max(1, int(ratio or THREADS_PER_CORE)))
+        found.append((virtual, each.get("cores") or usual))
+    if known := [cores for _, cores in found if cores]:
+        column = columns["cores"] or columns["vcpus"] or ""
+        table.describe(column, f"{min(known):,} to {max(known):,} physical cores")
+    return found
 
 
 def _amounts(table: CellTable, role: str) -> list[int | None]:
     """Return a column of sizes or of bandwidths."""
     column = table.find(role)
     if column is None:
+        return [None] * len(table)
+    if any(
+        is_word(c or "") and re.match(r"(?i)[a-z]|\d+ ?x", c or "") for c in table.texts(column)
+    ):
+        # `Up to 10 Gigabit` is a burst and not what the machine sustains.
+        advice = f"write one figure in each cell, or add `columns: {{{role}: none}}`"
+        table.complain_of_file(f"some cells of `{column}` do not state a {role}; {advice}")
         return [None] * len(table)
     values = table.quantities(column, BANDWIDTH if role == "bandwidth" else SIZE)
     for row, value in enumerate(values):

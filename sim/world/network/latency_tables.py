@@ -17,7 +17,9 @@ from numpy.typing import NDArray
 from sim.settings.fields import OneOf, decimal, settings
 from sim.settings.quantities import BANDWIDTH, DURATION, FINE_SHARE, Dimension
 from sim.settings.table_files import CellTable, TableFile, folded, read_table, remembered
-from sim.settings.table_numbers import header_unit
+from sim.settings.table_rows import flow_text, is_summary
+from sim.settings.table_settings import check_one_setting
+from sim.settings.table_units import BRACKETS, header_unit, notation
 from sim.world.network import regions
 from sim.world.network.jitter import (
     FIXED_POINT_BITS,
@@ -68,7 +70,7 @@ PLACE_ROLES = {
 }
 _SAYS: dict[Measures, str] = {
     "round_trip": r"(?<![a-z])(rtts?|round.?trips?)(?![a-z])",
-    "one_way": r"(?<![a-z])(owd|one.?way)(?![a-z])",
+    "one_way": r"(?<![a-z])(owd|one.?way|1.?way)(?![a-z])",
 }
 _LOSS = replace(FINE_SHARE, units={**FINE_SHARE.units, "fraction": FINE_SHARE.units["%"] * 100})
 
@@ -121,6 +123,7 @@ class Latencies:
     loss_ppb: F64 | None = None
     bits_per_s: F64 | None = None
     repeated: int = 0
+    account: tuple[str, ...] = ()
 
     @cached_property
     def _rows(self) -> Mapping[str, int]:
@@ -157,7 +160,8 @@ def read_latencies(source: LatencyTable) -> Latencies:
     rows = np.array([tail.row(name) for name in found.names])
     high_ns = _picked(tail.p50_ns, rows)
     p99_ns = _p99_ns(found.p50_ns, high_ns, source.tail.percentile_micro / 1e6)
-    return replace(found, p99_ns=np.where(np.isnan(p99_ns), found.p99_ns, p99_ns))
+    p99_ns = np.where(np.isnan(p99_ns), found.p99_ns, p99_ns)
+    return replace(found, p99_ns=p99_ns, account=found.account + tail.account)
 
 
 @remembered
@@ -193,24 +197,30 @@ def _read(file: TableFile, source: LatencyTable) -> Latencies:
         table.check()
         table.fail("no delay is above zero")
     table.check()
-    return found
+    remarks = table.unused() if is_list or file.columns else []
+    return replace(found, account=table.account(*remarks))
 
 
 def _matrix(table: CellTable, source: LatencyTable) -> Latencies:
     """Read a matrix, whose rows are the sources. Its column of names is the first or the last."""
     words = {at: table.words(table.headers[at]) for at in (0, -1)}
     corner = table.headers[0 if words[0] >= words[-1] else -1]
+    extremes = (
+        at for at, name in enumerate(table.texts(corner)) if folded(name or "") in ("min", "max")
+    )
+    table.leave_out(extremes, "of totals")
     sources, columns = table.texts(corner), [each for each in table.headers if each != corner]
     keys = {_key(place_name(name)) for name in sources if name}
-    shared = {column for column in columns if _key(place_name(column)) in keys}
+    shared = {column for column in columns if _key(place_name(_bare(column))) in keys}
     # A column of remarks is not a place.
     columns = [each for each in columns if each in shared or not table.has_only_words(each)]
+    columns = [each for each in columns if not (is_summary(each) or folded(each) in ("min", "max"))]
     if not shared and (len(keys) > 1 or not columns or table.find("delay")):
         table.fail(
             "expected a matrix with the same places in its header and its first column, or a list "
             "of pairs with the columns `from`, `to` and `delay`, which `columns` may name"
         )
-    names, (rows, ends) = _numbered(table, sources, columns)
+    names, (rows, ends) = _numbered(table, sources, list(map(_bare, columns)))
     for row in np.setdiff1d(np.arange(len(rows)), np.unique(rows, return_index=True)[1]).tolist():
         if sources[row]:
             table.complain(row, corner, f"`{sources[row]}` has an earlier row")
@@ -218,10 +228,15 @@ def _matrix(table: CellTable, source: LatencyTable) -> Latencies:
     if len(np.unique(ends)) < len(ends):
         twice = np.bincount(ends).argmax()
         table.fail(f"the header has `{names[twice]}` twice")
-    measures = _measures(table, source, corner)
-    unit = source.unit or header_unit(corner, DURATION) or header_unit(table.title, DURATION)
+    measures, above = _measures(table, source, corner), f"{table.title}; {corner}"
+    _check_usual(table, table.stated_unit("delay") or above, "units: {delay: ms}")
+    units = {notation(each, is_header=True).of for each in columns if _bare(each) != each}
+    if len(units) > 1:
+        table.fail("the columns have different units; write the unit in each cell")
+    above = f"({columns[0].removeprefix(_bare(columns[0]))})" if units else above
     p50_ns = np.full((len(names), len(names)), np.nan)
-    values = _delays_ns(table, columns, unit, measures)
+    unit = table.stated_unit("delay") or source.unit
+    values = _delays_ns(table, columns, unit, above, 1 + (measures == "one_way"))
     p50_ns[np.ix_(rows, ends)] = values.reshape(len(columns), -1).T
     return Latencies(names, measures, p50_ns, usual_p99_ns(p50_ns))
 
@@ -235,13 +250,18 @@ def _pairs(table: CellTable, source: LatencyTable) -> Latencies:
     high = next(((p, found) for p in _PERCENTILES if (found := table.find(f"p{p}"))), None)
     jitter, loss, bandwidth = (table.find(role) for role in ("jitter", "loss", "bandwidth"))
     only = table.others()[0] if len(table.headers) == 3 and table.others() else None
-    delay = table.find("delay") or only or table.need("delay")
-    measures = _measures(table, source, delay)
-    unit = source.unit or header_unit(delay, DURATION) or header_unit(table.title, DURATION)
-    p50_ns = _delays_ns(table, delay, unit, measures)
+    delay = table.find("delay") or (only and table.take("delay", only)) or table.need("delay")
+    if "delay" not in (table.source.columns or {}):
+        _check_usual(table, f"{table.title}; {delay}", f"columns: {{delay: {flow_text(delay)}}}")
+    measures, trips = _measures_by_row(table, source, delay)
+    p50_ns = _delays_ns(table, delay, source.unit, table.title, trips)
     p99_ns = usual_p99_ns(p50_ns)
     if column := high[1] if high else jitter:
-        values = _delays_ns(table, column, header_unit(column, DURATION) or unit, measures, 0)
+        unit = None if table.heading(column).has_unit else table.stated_unit(delay) or source.unit
+        usual = header_unit(delay, DURATION) or table.title
+        own = None if source.measures else _said(column)
+        trips = trips if own is None else np.full(len(table), 1 + (own == "one_way"))
+        values = _delays_ns(table, column, unit, f"({usual})", trips, 0)
         if high:
             table.complain_all(column, values < p50_ns, f"is less than `{delay}`")
             stated_ns = _p99_ns(p50_ns, values, high[0])
@@ -252,6 +272,9 @@ def _pairs(table: CellTable, source: LatencyTable) -> Latencies:
     losses = _bounded(table, loss, _LOSS, source.loss_unit, "loss_unit", ("0 %", "50 %"))
     limits = ("1 kbit/s", "1000 Tbit/s")
     rates = _bounded(table, bandwidth, BANDWIDTH, source.bandwidth_unit, "bandwidth_unit", limits)
+    table.suspect("loss", r"(?<![a-z])loss(?![a-z])")
+    table.suspect("bandwidth", "bandwidth|[kmg](?:bps|bit)")
+    check_one_setting(table, cells.tolist(), "pair")
     return Latencies(
         names,
         measures,
@@ -280,30 +303,69 @@ def _numbered(
     return tuple(name for _, name in names.values()), numbered
 
 
+def _bare(header: str) -> str:
+    """Return the place in the header of a matrix, which may be followed by a unit: `Oslo (ms)`."""
+    has_unit = any(
+        notation(text).scale(DURATION) for text in BRACKETS.findall(header) if text != "US"
+    )
+    return BRACKETS.sub("", header).strip() if has_unit else header
+
+
+def _check_usual(table: CellTable, text: str, remedy: str) -> None:
+    """Note an error if the delays are a statistic other than the median or the mean."""
+    statistic = notation(text, is_header=True).statistic
+    if statistic not in ("", "p50", "mean") and not isinstance(table.source, TailTable):
+        table.complain_of_file(
+            f"the delays are the {statistic}, not the median or the mean; give those too, or add "
+            f"`{remedy}` to use these as the usual delays"
+        )
+
+
+def _said(text: str) -> Measures | None:
+    """Return what a text calls the delays, or None if it has neither name or both."""
+    text = re.sub(r"(?<=[a-z])(?=[A-Z])", " ", text).lower()
+    text = re.sub(r"half[ _-](?:rtt|round.?trip)|rtt ?/ ?2", "one way", text)
+    said = [measures for measures, pattern in _SAYS.items() if re.search(pattern, text)]
+    return said[0] if len(said) == 1 else None
+
+
+def _measures_by_row(table: CellTable, source: LatencyTable, delay: str) -> tuple[Measures, F64]:
+    """Return what a list measures, and the factor that makes each row a round trip."""
+    for column in table.others():
+        cells = table.texts(column)
+        said = {cell: _said(cell or "") for cell in set(cells)} if table.words(column) else {}
+        if any(said.values()):
+            table.describe(column, "round trip or one way")
+            rows = [said[cell] or source.measures or _said(delay) for cell in cells]
+            is_unknown = np.array([each is None for each in rows])
+            table.complain_all(column, is_unknown, "is neither `round trip` nor `one way`")
+            trips = np.array([1.0 + (each == "one_way") for each in rows])
+            return "one_way" if trips.min() == 2 else "round_trip", trips
+    measures = _measures(table, source, delay)
+    return measures, np.full(len(table), 1.0 + (measures == "one_way"))
+
+
 def _measures(table: CellTable, source: LatencyTable, header: str) -> Measures:
     """Return whether a table holds round trips or one-way delays. Note an error if in doubt."""
-    if source.measures:
-        return source.measures
-    text = re.sub(r"(?<=[a-z])(?=[A-Z])", " ", header)
-    text = f"{text} {table.title} {table.source.short_name}".lower()
-    said = [measures for measures, pattern in _SAYS.items() if re.search(pattern, text)]
-    if len(said) != 1:
+    said = source.measures or _said(f"{header} {table.title} {table.source.short_name}")
+    if said is None:
         table.complain_of_file(
             "the table does not say whether it holds round trips or one-way delays, which differ "
             "by a factor of two; add `measures: round_trip` or `measures: one_way`"
         )
-    return said[0] if said else "round_trip"
+    return said or "round_trip"
 
 
 def _delays_ns(
     table: CellTable,
     columns: str | list[str],
     unit: str | None,
-    measures: Measures,
+    default: str,
+    trips: F64 | int,
     least_ns: int = 2,
 ) -> F64:
     """Return delays as round trips. Tools write 0 or -1 where they have no measurement."""
-    values = table.amounts(columns, DURATION, unit, "unit") * (1 + (measures == "one_way"))
+    values = table.amounts(columns, DURATION, unit, "unit", default=default) * trips
     table.complain_all(columns, values > LONGEST_NS, "makes a round trip of more than 10 min")
     return np.where(values >= least_ns, np.rint(values), np.nan)
 

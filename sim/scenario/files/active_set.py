@@ -1,0 +1,93 @@
+"""Decides which rows of a file of validators are its active set, with each validator once.
+
+A column that `where` names is left to the user: no rule here looks at it.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from decimal import Decimal
+
+from sim.settings.table_files import CellTable, folded
+from sim.settings.table_rows import flow_text
+
+_YES, _NO = ("true", "yes", "y", "t", "1", "x", "✓"), ("false", "no", "n", "f", "0", "✗")
+_OUT = "jailed|tombstoned|inactive|unbond(?:ed|ing)|exited|retired|removed|disabled|deactivated"
+_IN = "active|bonded|elected|activeset|validating"
+_STATUS_OUT = re.compile(
+    rf".*(?:{_OUT}).*|not(?:{_IN})|(?:pending|withdraw|candidate|waiting|standby).*|bondstatusunsp.*"
+)
+_STATUS_IN = re.compile(rf"(?:bondstatus|validatorstatus)?(?:{_IN}|current|online).*")
+_SNAPSHOT = (
+    r"(?:snapshot|asof|block)?(?:epoch|era|height|date|day|month|time|timestamp)?|chain(?:id)?"
+)
+
+
+def inactive_rows(table: CellTable, free: Sequence[str]) -> Iterator[int]:
+    """Yield the rows that a flag or a status in one of the columns `free` puts outside the set."""
+    for column in (each for each in free if each not in table.filtered):
+        name, cells = folded(column.rpartition(".")[2]), table.texts(column)
+        kinds = Counter(filter(None, cells))
+        is_flag = all(cell.lower() in _YES + _NO for cell in kinds)
+        if is_flag and (flag := re.fullmatch(f"(?:is)?(?:({_OUT})|(?:in)?(?:{_IN}))", name)):
+            out = {cell for cell in kinds if cell.lower() in (_YES if flag[1] else _NO)}
+        elif re.fullmatch("(?:validator|bond|bonding|staking)?(?:status|state)", name):
+            out = {cell for cell in kinds if _STATUS_OUT.fullmatch(folded(cell))}
+            active = [
+                cell for cell in kinds if cell not in out and _STATUS_IN.fullmatch(folded(cell))
+            ]
+            is_status = out or active or name != "state"
+            if is_status and len(kinds) > max(1, len(out) + len(active)):
+                usual = ", ".join(map(flow_text, active or [kinds.most_common(1)[0][0]]))
+                table.complain_of_file(
+                    f"it is not clear which of {', '.join(list(kinds)[:8])} in `{column}` are "
+                    f"active; list those, as in `where: {{{flow_text(column)}: [{usual}]}}`"
+                )
+        else:
+            continue
+        yield from (row for row, cell in enumerate(cells) if cell in out)
+
+
+def unseated_rows(table: CellTable, stakes: Sequence[Decimal]) -> list[int]:
+    """Return the rows beyond the seats of a Cosmos SDK chain, which seats the largest stakes."""
+    for path, seats in table.around.items():
+        if path.endswith("params.max_validators") and re.fullmatch("[1-9][0-9]{0,8}", seats):
+            return sorted(range(len(stakes)), key=lambda row: -stakes[row])[int(seats) :]
+    return []
+
+
+def check_listed_once(table: CellTable, names: Sequence[str], free: Sequence[str]) -> None:
+    """Note an error if the rows are several snapshots of the same validators.
+
+    `names` are the columns that identify a validator. A few namesakes are no snapshots.
+    """
+    keys = list(zip(*map(table.texts, names), strict=True))
+    counts = Counter(key for key in keys if any(key))
+    repeats = counts.total() - len(counts)
+    is_usual = 4 * repeats >= len(table) and sum(count > 1 for count in counts.values()) > 1
+    for column in (each for each in free if each not in table.filtered):
+        cells = [cell or "" for cell in table.texts(column)]
+        values, is_time = Counter(cells), re.fullmatch(_SNAPSHOT, folded(column))
+        separates = not names or len(set(zip(keys, cells, strict=True))) == len(keys)
+        is_repeated = (is_time and (repeats or not names)) or is_usual
+        if is_repeated and separates and len(values) > 1 and min(values.values()) > 1:
+            last = max(values, key=lambda cell: (len(cell), cell))
+            table.complain_of_file(
+                f"the validators are listed for {len(values):,} values of `{column}`; choose one, "
+                f"as in `where: {{{flow_text(column)}: {flow_text(last)}}}`"
+            )
+            return
+    has_address = any(re.search("address|key|identity", each.lower()) for each in names)
+    if is_usual or (repeats and has_address):
+        seen = {key: row for row, key in reversed(list(enumerate(keys)))}
+        row = next(row for row, key in enumerate(keys) if any(key) and seen[key] < row)
+        line = table.line(row).split()[1]
+        rows = f'"< {line}"' if row == len(counts) else f"not {line}"
+        table.complain(
+            row,
+            names[0],
+            f"{table.line(seen[keys[row]])} has this validator too; choose rows, as in `where: "
+            f"{{line: {rows}}}`, or add `columns: {{name: none}}` if each row is a validator",
+        )

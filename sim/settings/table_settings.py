@@ -1,0 +1,48 @@
+"""Refuses to merge the rows of a table that were measured in different settings."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Hashable, Sequence
+
+from sim.settings.table_files import CellTable
+from sim.settings.table_rows import flow_text
+from sim.settings.table_units import notation
+
+_REPETITION = re.compile(
+    r"runs?|rep\w*|seeds?|trials?|samples?|attempts?|iter\w*|rounds?|seq\w*|id|index|count|n|no|ttl"
+    r"|time|timestamp|ts|date\w*|day|hour|at|probes?|source|file|url|notes?|comments?|remarks?"
+    r"|column|unnamed|errors?|sent|received|lost|cpu|memory|duration"
+)
+"""Words in the header of a column that numbers or describes a measurement."""
+_SETTING = re.compile(
+    r"size|bytes|payload|batch\w*|workers?|version|mode|variant|config\w*|workload|statistic|stat"
+    r"|percentile|quantile|metric|protocol|type|kind"
+)
+"""Words in the header of a column that holds a setting."""
+
+
+def check_one_setting(
+    table: CellTable, merged: Sequence[Hashable], what: str, joined: Sequence[Hashable] = ()
+) -> None:
+    """Note an error if rows that are merged differ in an unused column that looks like a setting.
+
+    Rows with the same key in `merged` become one `what`. Those with the same key in `joined` belong
+    together too, but only a column with the name of a setting sets them apart.
+    """
+    for column in (each for each in table.others() if each not in table.filtered):
+        cells, said = table.texts(column), notation(column, is_header=True)
+        values = list(dict.fromkeys(filter(None, cells)))
+        is_named = any(map(_SETTING.fullmatch, said.nouns))
+        is_result = said.statistic or any(map(_REPETITION.fullmatch, said.nouns))
+        is_chosen = table.words(column) or 2 * len(values) <= len(cells)
+        keys = joined if is_named and joined else merged
+        pairs = {(key, cell) for key, cell in zip(keys, cells, strict=True) if cell}
+        if (is_named or (is_chosen and not is_result)) and len(pairs) > len(dict(pairs)):
+            usual = [each for each in values if notation(each).statistic in ("p50", "mean")]
+            table.complain_of_file(
+                f"rows that would be merged into one {what} differ in `{column}` "
+                f"({', '.join(values[:6])}); choose one value, or list all to merge them, as in "
+                f"`where: {{{flow_text(column)}: {flow_text((usual or values)[0])}}}`"
+            )
+            return

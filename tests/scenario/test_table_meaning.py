@@ -1,0 +1,256 @@
+"""A table gives the values that it states, or a refusal whose advice leads to them."""
+
+from __future__ import annotations
+
+import json
+import random
+import re
+import shlex
+from collections.abc import Callable
+from decimal import Decimal
+from pathlib import Path
+from typing import Any
+
+import pytest
+import yaml
+
+from sim.analysis.cost.prices import price_table
+from sim.cli.table_keys import advice_as_options, table_keys
+from sim.scenario.files.validator_file import read_roster
+from sim.search.curve.measured import read_points
+from sim.settings.quantities import BANDWIDTH, DURATION, RATE, SIZE
+from sim.settings.reading import read_fields
+from sim.settings.table_files import TableErrors, TableFile, read_table
+from sim.world.cloud.machines import MachineTable, own_types
+from sim.world.network.latency_tables import LatencyTable, read_latencies
+
+STAKES = [10, 20, 30, 45]
+NAMED = "name,stake\nAlder,10\nBirch,20\nCedar,30\nElm,45\n"
+
+
+@pytest.fixture(autouse=True)
+def _in_empty_folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(tmp_path)
+
+
+def source(kind: Any, text: str, keys: dict[str, Any]) -> Any:
+    Path("t.csv").write_text(text, encoding="utf-8")
+    valid, findings = read_fields(kind, {"file": "t.csv", **keys})
+    assert not findings
+    return kind(**valid)
+
+
+def stakes(text: str, **keys: Any) -> list[Decimal]:
+    roster = read_roster(source(TableFile, text, keys))
+    return [Decimal(each.stake or 0).scaleb(-roster.stake_exponent) for each in roster.entries]
+
+
+def rtt_ms(text: str, **keys: Any) -> float:
+    found = read_latencies(source(LatencyTable, text, {"kind": "table", **keys}))
+    return float(found.p50_ns[found.row("a"), found.row("b")]) / 1e6
+
+
+def hourly(text: str, **keys: Any) -> float:
+    Path("t.csv").write_text(text, encoding="utf-8")
+    price = price_table({"file": "t.csv", **keys}).machine_hour("own", "aws:us-east-1")
+    assert price is not None
+    return price.usd
+
+
+def cores(text: str, **keys: Any) -> int:
+    return own_types(source(MachineTable, text, keys))["own"].cores
+
+
+def latencies_ms(text: str, **keys: Any) -> list[float]:
+    Path("t.csv").write_text(text, encoding="utf-8")
+    return [each.latency_ms for each in read_points({"file": "t.csv", **keys})[0].points]
+
+
+@pytest.mark.parametrize(
+    ("header", "cell", "dimension", "right"),
+    [
+        ("x", "1h 30m", DURATION, "90 min"),
+        ("x", "00:15:00", DURATION, "15 min"),
+        ("x", "PT15M", DURATION, "15 min"),
+        ("x", "1 days 02:00:00", DURATION, "26 h"),
+        ("x (100 ms)", "3", DURATION, "300 ms"),
+        ("x", "1.20K c/s", RATE, "1200 /s"),
+        ("x (per 5 min)", "600", RATE, "2 /s"),
+        ("x (MB/s)", "125", BANDWIDTH, "1 Gbit/s"),
+        ("x", "12.5 Gigabit", BANDWIDTH, "12.5 Gbit/s"),
+        ("MemoryGiB", "2", SIZE, "2 GiB"),
+        ("x", "1.9 TB", SIZE, "1900 GB"),
+    ],
+)
+def test_quantities_are_read_as_typed(header: str, cell: str, dimension: Any, right: str) -> None:
+    table = read_table(source(TableFile, f"{header}\n{cell}\n", {}), {"x": (header,)})
+    assert table.quantities(header, dimension) == [dimension.parse(right)]
+    table.check()
+
+
+@pytest.mark.parametrize(
+    ("read", "text", "right"),
+    [
+        (stakes, NAMED + "Total stake,105\n", STAKES),
+        (
+            stakes,
+            "name,stake\nTotal,105\na,10\nb,20\nEU total,30\nc,30\nd,45\nUS total,75\n",
+            STAKES,
+        ),
+        (stakes, "name,stake\nAlder,1\nBirch,1\nCedar,2\n", [1, 1, 2]),
+        (stakes, "name,stake\nv1,1\nv2,1\nv3,2\nv4,4\nv5,8\n", [1, 1, 2, 4, 8]),
+        (stakes, "name,stake\na,10\nTotal Staking,20\nc,30\nd,45\n", STAKES),
+        (stakes, "stake,jailed,status\n5,false,bonded\n6,true,bonded\n7,false,unbonded\n", [5]),
+        (stakes, 'name;stake\na;1.2M ATOM\nb;"1,234,567 ATOM"\n', [1_200_000, 1_234_567]),
+        (rtt_ms, "RTT (ms)\n,a,b\na,0,20\nb,20,0\n", 20),
+        (rtt_ms, "| from | to | RTT (ms) |\n|-|-|-|\n| **a** | `b` | 20 |\n", 20),
+        (rtt_ms, "from,to,delay,unit,kind\na,b,0.01,s,one-way\nb,a,20,ms,RTT\n", 20),
+        (rtt_ms, 'from,to,"RTT (p95, ms)",RTT (ms)\na,b,30,20\n', 20),
+        (hourly, "type,price (USD/month)\nown,1460\n", 2),
+        (hourly, "type,usd\nown,$1.60\n", 1.6),
+        (hourly, "type,price,period\nown,17520,year\nother,1,hourly\n", 2),
+        (hourly, "Instance Type,Unit,PricePerUnit,Currency\nown,100 Hours,200,USD\n", 2),
+        (cores, "name,vCPUs\nown,8 vCPUs\n", 4),
+        (cores, "name,cores\nown,8 vCPUs\n", 4),
+        (cores, "name,Socket(s),Core(s) per socket\nown,2,8\n", 16),
+    ],
+)
+def test_what_is_clear_is_read(read: Callable[..., Any], text: str, right: Any) -> None:
+    assert read(text) == right
+
+
+@pytest.mark.parametrize(
+    ("read", "text", "right"),
+    [
+        (stakes, NAMED + "Active set,105\n", STAKES),
+        (stakes, NAMED + "Total,500\n", STAKES),
+        (stakes, "name,stake\na,10\nb,20\nEurope,30\nc,30\nd,45\nAsia,75\n", STAKES),
+        (stakes, "name,stake,epoch\na,1,9\nb,3,9\na,5,10\nb,7,10\n", [5, 7]),
+        (stakes, "name,stake\na,5\nb,7\na,5\nb,7\n", [5, 7]),
+        (stakes, "stake,status\n5,active\n6,frozen\n", [5]),
+        (stakes, "name,stake\na,5 ATOM\nb,7000000 uatom\n", [5, 7]),
+        (stakes, "name,stake\na,1.2m\nb,7\n", [1_200_000, 7]),
+        (stakes, "name,stake\na,12.5%\nb,7%\n", [12.5, 7]),
+        (rtt_ms, "from,to,percentile,rtt_ms\na,b,p95,90\na,b,p50,20\n", 20),
+        (rtt_ms, 'from,to,"RTT (p95, ms)"\na,b,30\n', 30),
+        (hourly, "type,os,price\nown,Linux,2\nown,Windows,3\n", 2),
+        (latencies_ms, "tps,latency_ms,tx size\n10,200,512\n10,400,4096\n", [200]),
+        (latencies_ms, "tps,latency_ms,statistic\n10,200,mean\n10,400,p95\n", [200]),
+    ],
+)
+def test_the_advice_leads_to_the_value(read: Callable[..., Any], text: str, right: Any) -> None:
+    with pytest.raises(TableErrors) as raised:
+        read(text)
+    advice = re.findall(r"`((?:where|units|columns|totals|partial): [^`]+)`", str(raised.value))
+    assert read(text, **yaml.safe_load(advice[0])) == right
+
+
+def test_a_currency_needs_its_rate() -> None:
+    for text in ("type,price\nown,€2\n", "type,price,currency\nown,2,EUR\n"):
+        with pytest.raises(TableErrors, match="RATE USD"):
+            hourly(text)
+    assert hourly(text, units={"EUR": "1.25 USD"}) == 2.5
+    assert hourly("type,price\nown,€2\n", units={"€": "1.25 USD"}) == 2.5
+
+
+@pytest.mark.parametrize(
+    ("read", "text", "said"),
+    [
+        (latencies_ms, 'tps,"latency (p95, ms)"\n10,200\n', "is the p95"),
+        (latencies_ms, "throughput (tx/s per node),latency_ms\n10,200\n", "no unit of a rate"),
+        (hourly, "type,price (USD per vCPU-hour)\nown,2\n", "for one machine"),
+        (hourly, "type,price (NOK)\nown,2\n", "for one machine"),
+        (cores, "name,cores per socket\nown,8\n", "one socket only"),
+        (cores, "name,cores,network\nown,8,Up to 10 Gigabit\n", "bandwidth: none"),
+        (stakes, "stake,lat,lon\n5,33.9 S,18.4\n", "is not a number"),
+    ],
+)
+def test_nothing_is_dropped(read: Callable[..., Any], text: str, said: str) -> None:
+    with pytest.raises(TableErrors, match=said):
+        read(text)
+
+
+def test_one_page_is_refused_and_seats_are_limited() -> None:
+    rows = [{"power": power} for power in (5, 9, 7)]
+    page = json.dumps({"result": {"validators": rows, "count": "3", "total": "150"}})
+    with pytest.raises(TableErrors, match="3 of 150"):
+        stakes(page)
+    assert stakes(page, partial=True) == [5, 9, 7]
+    staking = {"params": {"max_validators": 2}, "validators": rows}
+    assert stakes(json.dumps({"app_state": {"staking": staking}})) == [9, 7]
+
+
+def test_the_account_has_rows_columns_and_ranges() -> None:
+    text = "stake,vCPUs,Network bandwidth (Gbps)\n10,8,1\n0,8,1\n25,16,10\n7,4,2\n"
+    roster = read_roster(source(TableFile, text, {"where": {"line": "not 5"}}))
+    assert [(each.row, each.cores) for each in roster.entries] == [(1, 4), (3, 8)]
+    assert roster.account == (
+        "t.csv: 2 of 4 rows used; left out: 1 row by `where` (line 5), "
+        "1 row without stake (line 3)",
+        "columns of t.csv: `stake` (10 to 25, 35 in total); `vCPUs` as vcpus (4 to 8 physical "
+        "cores); `Network bandwidth (Gbps)` as bandwidth (1 Gbit/s to 10 Gbit/s)",
+    )
+
+
+@pytest.mark.parametrize(
+    "text", ["type;usd\nown;1,536\n", "type,Operating System,usd\nown,Red Hat,1536\nown,SUSE,2\n"]
+)
+def test_advice_on_the_command_line_is_an_option(text: str) -> None:
+    with pytest.raises(TableErrors) as raised, advice_as_options():
+        hourly(text)
+    _, setting = shlex.split(re.findall(r"`(--table [^`]+)`", str(raised.value))[0])
+    assert hourly(text, **(table_keys("t.csv", [setting]) or {})) == 1536
+
+
+def restated(draw: random.Random, name: str, values: list[int], units: dict[str, Decimal]) -> Any:
+    """Return a header and cells, with units in the header, the cells or a column of their own."""
+    place, unit = draw.choice(["header", "cell", "column"]), draw.choice(list(units))
+    chosen = [unit if place == "header" else draw.choice(list(units)) for _ in values]
+    numbers = [
+        f"{v / units[u]:{draw.choice(['f', ',f'])}}" for v, u in zip(values, chosen, strict=True)
+    ]
+    if place == "header":
+        return [f"{name} ({unit})"], [[each] for each in numbers]
+    pairs = [list(pair) for pair in zip(numbers, chosen, strict=True)]
+    return (
+        ([name, "unit"], pairs) if place == "column" else ([name], [[" ".join(p)] for p in pairs])
+    )
+
+
+def laid_out(draw: random.Random, header: list[str], rows: list[list[str]]) -> str:
+    order, between = draw.sample(range(len(header)), len(header)), draw.choice(";\t|")
+    if draw.random() < 0.25:
+        return json.dumps([{header[at]: row[at] for at in order} for row in rows])
+    lines = [between.join(row[at] for at in order) for row in (header, *rows)]
+    return draw.choice(["", "An export\n\n"]) + "\n".join(lines) + "\n"
+
+
+def test_a_restated_table_gives_the_same_values_or_a_refusal() -> None:
+    draw, read = random.Random(54), {stakes: 0, rtt_ms: 0, hourly: 0}
+    coins = {"ATOM": Decimal(1), "k ATOM": Decimal(1000), "million ATOM": Decimal(10**6)}
+    times = {"ms": Decimal(1), "s": Decimal(1000), "µs": Decimal("0.001")}
+    money = {"USD/h": Decimal(1), "cents per hour": Decimal("0.01"), "$/month": 1 / Decimal(730)}
+    for _ in range(40):
+        values = [draw.randrange(3, 9_000) for _ in range(draw.randrange(4, 9))]
+        total = draw.choice(["Total", "Sum of all", "Active set", "Everybody"])
+        header, cells = restated(draw, "stake", [*values, 77, sum(values)], coins)
+        labels = [[f"node {at}", "bonded"] for at in range(len(values))]
+        rows = [
+            a + b for a, b in zip([*labels, ["old", "jailed"], [total, ""]], cells, strict=True)
+        ]
+        rows.insert(draw.randrange(len(rows)), rows.pop())
+        cases: list[Any] = [(stakes, ["name", "status", *header], rows, values)]
+        header, cells = restated(draw, "rtt", values[:2], times)
+        rows = [["a", "b", *cells[0]], ["b", "a", *cells[1]]]
+        cases.append((rtt_ms, ["from", "to", *header], rows, pytest.approx(values[0])))
+        header, cells = restated(draw, "price", values[:2], money)
+        rows = [["own", *cells[0]], ["other", *cells[1]]]
+        cases.append((hourly, ["type", *header], rows, pytest.approx(values[0])))
+        for reader, names, rows, right in cases:
+            text = laid_out(draw, names, rows)
+            try:
+                assert reader(text) == right, text
+                read[reader] += 1
+            except TableErrors as errors:
+                assert re.search("`(decimal|totals|units): ", str(errors)), text  # noqa: PT017
+    assert min(read.values()) >= 12

@@ -48,6 +48,7 @@ def regions(
     With one region, shows its round-trip time (RTT) to every other. With several, shows the RTTs
     between them. Without --edition, the latencies are those of a scenario that names no edition.
     """
+    from sim.analysis.frames import csv_text
     from sim.api import places
 
     loaded = None if scenario is None else load(scenario, None)
@@ -56,7 +57,7 @@ def regions(
     except ValueError as error:
         raise UsageError(str(error)) from None
     if csv:
-        print_data(frame.write_csv().removesuffix("\n"))
+        print_data(csv_text(frame).removesuffix("\n"))
         return MET
     frame, screen = frame.drop("latitude", "longitude", strict=False), console()
     if screen.width < _ROOM_FOR_CITIES:

@@ -7,6 +7,8 @@ from typing import Any
 
 from matplotlib.figure import Figure
 
+from sim.plots.style import missing_glyphs_allowed
+
 _SCREEN_DPI = 130
 _SHARPNESS = 2
 """Pixels of the image for each pixel of the page, for screens of high density."""
@@ -14,6 +16,10 @@ _SHARPNESS = 2
 
 class NotebookFigure(Figure):
     """A figure that Jupyter shows as a PNG image on white paper."""
+
+    def draw(self, renderer: Any) -> None:
+        with missing_glyphs_allowed():
+            super().draw(renderer)
 
     def _repr_mimebundle_(self, **_: Any) -> tuple[dict[str, bytes], dict[str, Any]]:
         image = io.BytesIO()

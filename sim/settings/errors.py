@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import dataclass
 from typing import TypeAlias
 
@@ -31,6 +32,15 @@ class ScenarioError:
     line: int
     column: int
     message: str
+
+    def rank(self) -> tuple[str, int, int, bool, str]:
+        """Return a key that sorts by place, then by the places that the message names.
+
+        Row 6 comes before row 10, and the count of errors that are not listed comes last.
+        """
+        is_count = self.message.endswith(" more errors")
+        padded = re.sub("[0-9]+", lambda digits: digits[0].zfill(9), self.message)
+        return self.file, self.line, self.column, is_count, padded
 
     def __str__(self) -> str:
         place = f"{self.file}:{self.line}:{self.column}: " if self.line else ""

@@ -10,6 +10,8 @@ from __future__ import annotations
 import errno
 import hashlib
 import os
+from collections.abc import Iterable, Iterator
+from datetime import timedelta
 from pathlib import Path, PurePosixPath
 from typing import Any, TypeVar
 
@@ -19,6 +21,8 @@ Named = TypeVar("Named", bound=str)
 
 MAX_BYTES = 64 << 20
 """The largest data file that a scenario may name."""
+NAMING_KEYS = ("id", "name", "title", "value")
+"""The keys that may stand for an object in a list, best first."""
 
 
 class InputPath(str):
@@ -54,23 +58,38 @@ def file_content(file: Path) -> bytes:
 
 
 def printable_columns(frame: Any) -> Any:
-    """Return a Polars frame with text in place of durations and bytes, which Polars cannot print.
+    """Return a Polars frame with text in place of the types that Polars cannot print.
 
-    A duration keeps its unit, as in `1500 us`. Bytes that are not text become hexadecimal.
+    A duration keeps its unit, as in `1500 us`. Bytes that are not text become hexadecimal. The
+    fields of a struct become columns called `outer.inner`, and a list becomes a list with commas.
     """
     import polars as pl
 
-    def printable(column: pl.Series) -> pl.Series:
-        if isinstance(column.dtype, pl.Duration):
-            unit = column.dtype.time_unit
-            cells = [None if each is None else f"{each} {unit}" for each in column.to_physical()]
-        elif column.dtype == pl.Binary:
-            cells = [None if each is None else _bytes_as_text(each) for each in column]
+    def printable(column: pl.Series) -> Iterator[pl.Series]:
+        kind, name = column.dtype, column.name
+        if isinstance(kind, pl.Struct):
+            for inner in column.struct.unnest():
+                yield from printable(inner.alias(f"{name}.{inner.name}"))
+        elif isinstance(kind, pl.Duration):
+            yield column.to_physical().cast(pl.String) + f" {kind.time_unit}"
+        elif kind.is_nested() or kind in (pl.Binary, pl.Object):
+            yield pl.Series(name, list(map(_as_text, column.to_list())), pl.String)
         else:
-            return column
-        return pl.Series(column.name, cells, pl.String)
+            yield column
 
-    return pl.DataFrame([printable(column) for column in frame])
+    return pl.DataFrame(list({e.name: e for column in frame for e in printable(column)}.values()))
+
+
+def _as_text(value: Any) -> str:
+    if isinstance(value, dict):
+        return _as_text(next((value[key] for key in NAMING_KEYS if key in value), str(value)))
+    if isinstance(value, timedelta):
+        return f"{value // timedelta(microseconds=1)} us"
+    if isinstance(value, bytes):
+        return _bytes_as_text(value)
+    if isinstance(value, Iterable) and not isinstance(value, str):
+        return ", ".join(map(_as_text, value))
+    return "" if value is None else str(value)
 
 
 def _bytes_as_text(content: bytes) -> str:
@@ -85,12 +104,11 @@ def frame_input(frame: Any) -> InputPath | None:
     The index of a pandas frame becomes the first column, unless it only numbers the rows.
     """
     if hasattr(frame, "collect_schema"):
-        whole = frame.lazy().collect()
-        flat = [name for name, kind in whole.schema.items() if not kind.is_nested()]
-        text = printable_columns(whole[flat]).write_csv()
+        text = printable_columns(frame.lazy().collect()).write_csv()
     elif hasattr(frame, "to_csv"):
         is_numbered = frame.index.names == [None] and frame.index.dtype.kind in "iu"
-        text = frame.to_csv(index=not is_numbered, lineterminator="\n")
+        cells = frame.astype(object).map(_as_text, na_action="ignore")
+        text = cells.to_csv(index=not is_numbered, lineterminator="\n")
     else:
         return None
     content = text.encode()

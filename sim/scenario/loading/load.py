@@ -183,7 +183,7 @@ def _checked(
 
 def _file_order(path: str) -> Any:
     """Order errors: the file itself, then its parents, then overrides, each by place."""
-    return lambda error: (error.file == "--set", error.file != path, error)
+    return lambda error: (error.file == "--set", error.file != path, error.rank())
 
 
 def _read(file: str, children: tuple[str, ...], errors: list[ScenarioError]) -> YamlNode | None:

@@ -1,0 +1,65 @@
+"""The rows of text cells that every format of table is split into, and the limits on their size."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, field
+from typing import NoReturn, TypeAlias
+
+from sim.text import TextError, TextProblem
+
+MAX_ROWS = 1_000_000
+MAX_COLUMNS = 2_048
+MAX_CELLS = 5_000_000
+
+Row: TypeAlias = Sequence[str]
+
+
+@dataclass(slots=True)
+class Grid:
+    """The rows of a file that are not empty, each with its line, counted from 1.
+
+    In JSON and Parquet the first row is known to be the header, and there are no lines: the rows
+    after the header are counted from 1.
+    """
+
+    has_lines: bool = True
+    separator: str = ""
+    rows: list[Row] = field(default_factory=list)
+    lines: list[int] = field(default_factory=list)
+    widest: int = 0
+    around: dict[str, str] = field(default_factory=dict)
+    """The single values of a JSON file outside its lists, under keys such as `result.total`."""
+    remarks: list[str] = field(default_factory=list)
+    """What a person should know about the way in which the file was read."""
+
+    @classmethod
+    def counted(cls, rows: Iterable[Row]) -> Grid:
+        """Return the grid of a header and its rows."""
+        grid = cls(has_lines=False)
+        for number, row in enumerate(rows):
+            grid.add(number, row)
+        return grid
+
+    def add(self, line: int, row: Row) -> None:
+        """Append a row unless it is empty. Raises TextError beyond the limits."""
+        if any(map(str.strip, row)):
+            self.rows.append(row)
+            self.lines.append(line)
+            self.widest = max(self.widest, len(row))
+            check_size(len(self.rows) - 1, self.widest)
+
+
+def refuse(message: str, line: int = 0, column: int = 0) -> NoReturn:
+    """Raise TextError. Without a line, the error concerns the whole file."""
+    raise TextError(TextProblem(line, column, message))
+
+
+def check_size(rows: int = 0, columns: int = 0, cells: int = 0) -> None:
+    """Raise TextError if a table is beyond the limits."""
+    if rows > MAX_ROWS:
+        refuse(f"more than {MAX_ROWS:,} rows")
+    if columns > MAX_COLUMNS:
+        refuse(f"more than {MAX_COLUMNS:,} columns")
+    if max(rows * columns, cells) > MAX_CELLS:
+        refuse(f"more than {MAX_CELLS:,} cells")

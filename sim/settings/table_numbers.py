@@ -8,8 +8,6 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from sim.settings.table_units import header_unit as header_unit
-
 if TYPE_CHECKING:
     import polars as pl
 

@@ -78,6 +78,66 @@ dan,2024-11-21 13:00,,after
     assert faults(scenario("host,at,duration\nann,2024-11-21,90 min")) == [("crash", (0,), 0, 1.5)]
 
 
+@pytest.mark.parametrize(
+    ("header", "cells"),
+    [
+        ("start (CET),end (CET)", "2024-11-21 10:00,2024-11-21 11:30"),
+        ("start_cet,end_utc", "2024-11-21 10:00,2024-11-21 10:30"),
+        ("start,end,time zone", "2024-11-21 04:00,2024-11-21 05:30,America/New_York"),
+        ("start,end,zone", "2024-11-21 10:00,2024-11-21 11:30,CET"),
+        ("start date,start time,end date,end time", "2024-11-21,9:00,21.11.2024,10:30"),
+        ("date,start,end", "21 Nov 2024,9:00 AM,10:30 AM"),
+        ("date,start (UTC+14),end (UTC+14)", "2024-11-21,23:00,00:30"),
+        ("date,time,duration", "2024-11-21,09:00,01:30:00"),
+        ("date,hour,minute,duration", "2024-11-21,9,0,1h 30m"),
+        ("from,hours,minutes", "2024-11-21 09:00,1,30"),
+        ("from,duration (h),duration (min)", "2024-11-21 09:00,1,30"),
+        ("from,minutes", "2024-11-21 09:00,90"),
+        ("from,until,duration", "2024-11-21 09:00,,PT90M"),
+    ],
+)
+def test_every_layout_gives_the_same_incident(header: str, cells: str) -> None:
+    loaded = scenario(f"{header},node\n{cells},ann", start="2024-11-21T08:00Z")
+    assert faults(loaded) == [("crash", (0,), 1, 2.5)]
+
+
+def test_an_incident_of_no_length_is_counted_and_left_out() -> None:
+    loaded = scenario(f"from,until,node\n2024-11-21 07:00,2024-11-21 07:00,eve\n{HOUR},bob")
+    assert faults(loaded) == [("crash", (1,), 0, 1)]
+    assert data_notes(loaded)[-1].endswith("left out: 1 of no length")
+    assert data_notes(loaded)[-2].endswith("`node` as validator; incidents last 3600 s")
+
+
+@pytest.mark.parametrize(
+    "place",
+    [
+        {"currently_affected_locations": [{"title": "Ireland", "id": "eu-west-1"}]},
+        {"provider": "aws", "location": {"region": "eu-west-1"}},
+        {"provider": "aws", "location": "eu-west-1"},
+        {"region": {"id": "eu-west-1"}},
+        {"affected": [{"name": "cat"}]},
+    ],
+)
+def test_places_may_be_nested(place: Any) -> None:
+    table = json.dumps([{"begin": "2024-11-21 09:00", "end": None, **place}])
+    assert [each[1] for each in faults(scenario(table))] == [(2,)]
+
+
+def test_a_series_that_ends_is_up_when_its_successor_is() -> None:
+    result = [
+        {
+            "metric": {"instance": instance, "pod": str(pod)},
+            "values": [[1.7e9 + 1800 * at, up] for at, up in enumerate(samples) if up != " "],
+        }
+        for pod, (instance, samples) in enumerate(
+            [("ann:1", "100"), ("ann:2", "   11"), ("bob", "10001"), ("bob", "11111")]
+        )
+    ]
+    assert faults(scenario(json.dumps(result))) == [
+        *(("crash", (0,), 0.5, 1.5), ("crash", (1,), 0.5, 2))
+    ]
+
+
 def test_zeros_of_prometheus_up_are_crashes() -> None:
     result = [
         {
@@ -100,6 +160,8 @@ def test_zeros_of_prometheus_up_are_crashes() -> None:
         (f"from,until,node\n{HOUR},", {}, "does not say what failed"),
         (f"from,until,what\n{HOUR},ann", {}, "no column says what failed"),
         (f"until,from,node\n{HOUR},ann", {}, "does not end after it begins"),
+        (f"from,hours,minutes,node\n{HOUR[:16]},1.5,90,ann", {}, "{duration: minutes}"),
+        ("from,duration,node\n2024-10-27 02:30,1 h,ann", {"time_zone": "CET"}, "with its offset"),
         (f"from,until,node,effect\n{HOUR},ann,fire", {}, "`fire` is not one of"),
         (f"from,until,node\n{HOUR},ann", {"start": "2024-11-20"}, "ends before its first incident"),
         (f"from,until,node\n{HOUR},ann", {"start": "2024-11-22"}, "no incident affects"),

@@ -146,8 +146,11 @@ def test_agents_follow_the_table_together() -> None:
     assert offered(loaded) == {"transactions": 410}
     assert offered(turned(loaded, "load", 2000)) == {"transactions": 820}
     assert data_notes(loaded) == [
+        "load of transactions: load.csv: 4 of 4 rows used",
+        "load of transactions: columns of load.csv: `time (s)` as time (0 ms to 3 s); `tps` as "
+        "value (0 /s to 8000 /s); intervals of 1 s; 8,200 arrivals in all",
         "load of transactions: load.csv from 0 ms to 4 s; the run covers 100 % of it, at 102.5 /s "
-        "on average and 400 /s at most"
+        "on average and 400 /s at most",
     ]
     run = sim.run(loaded)
     assert per_second(run, "offered") == pytest.approx([5, 0, 400, 5], rel=0.2, abs=8)

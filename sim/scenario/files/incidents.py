@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Hashable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, NamedTuple
 
@@ -17,22 +17,27 @@ from sim.faults.kinds import (
     SlowNode,
     ZoneOutage,
 )
-from sim.faults.places import PLACES, in_place
 from sim.scenario.geography import region_named
 from sim.scenario.sections.chain import NetworkSettings
 from sim.scenario.sections.validators import Validators
-from sim.settings.labels import label_named, labelled
+from sim.settings.labels import folded as folded_value
+from sim.settings.labels import label_named
 from sim.settings.quantities import DURATION
 from sim.settings.selection import Ids, IdsEnd
 from sim.settings.table_files import CellTable, folded, read_table, remembered
-from sim.settings.table_times import TimeReader
+from sim.settings.table_times import TimeReader, lengths_ns, time_column
+from sim.world.network.regions import provider_of, spread_over_zones
 
 ROLES = {
     "from": (
         *("from", "start", "begin", "since", "at", "started", "start time", "started at"),
-        *("time", "timestamp"),
+        *("time", "timestamp", "start date", "date"),
     ),
-    "until": ("until", "end", "to", "ended", "resolved", "end time", "ended at", "resolved at"),
+    "until": (
+        *("until", "end", "to", "ended", "resolved", "end time", "ended at", "resolved at"),
+        "end date",
+    ),
+    "date": ("date",),
     "duration": ("duration", "lasting", "downtime"),
     "up": ("up", "value"),
     "validator": ("validator", "validators", "node", "nodes", "instance", "host"),
@@ -51,20 +56,23 @@ _EFFECTS = {
 }
 _OUTAGES: dict[str, Any] = {"region": RegionOutage, "zone": ZoneOutage, "provider": ProviderOutage}
 _ONGOING = ("ongoing", "open", "never")
+_PLACES = r"(?:currently)?(?:affected)?(?:location|place|region|zone)s?"
 
 
 class IncidentList(NamedTuple):
     """The incidents of a table that end after the start of the run, as injections.
 
     `start` is the time in the table at which the run starts. `earlier` counts the incidents before
-    it, and `unmatched` those that were left out because they affect no validator.
+    it, `unmatched` those that affect no validator, and `instant` those of no length.
     """
 
     injections: tuple[Injection, ...]
     start: str
     earlier: int
     unmatched: int
+    instant: int
     unused_columns: tuple[str, ...]
+    account: tuple[str, ...]
 
 
 class _Match(NamedTuple):
@@ -94,24 +102,28 @@ def injections_of(setting: IncidentSetting, index: int, duration_ns: int) -> lis
 def read_incidents(setting: IncidentSetting) -> IncidentList:
     """Return the incidents of a table in the order of their starts. Raises TableErrors."""
     source, table = setting.source, read_table(setting.source, ROLES)
-    begin, until = table.need("from"), table.find("until")
+    begin = time_column(table, "from", ROLES["from"]) or table.need("from")
+    until = time_column(table, "until", ROLES["until"])
     clock = TimeReader(table, source, [begin, *filter(None, [until])])
     begins_ns = clock.times_ns(begin)
     for row, text in enumerate(table.texts(begin)):
         if text is None:
             table.complain(row, begin, "the cell is empty")
-    lasting = None if until else table.find("duration")
-    up = None if until or lasting else table.find("up")
+    ends_ns = _ends_ns(table, clock, begins_ns, begin, until)
+    up = None if ends_ns else table.find("up") or table.need("until")
     effects = _effects(table)
-    targets = _Targets(table, setting, is_series=up is not None)
+    targets = _Targets(table, setting, clock.zone_column, is_series=up is not None)
     if up is not None:
-        spans = _down_times(table, up, begins_ns, targets)
+        series = table.texts("series") if "series" in table.headers else targets.instances()
+        clock.settle(begin, begins_ns, series)
+        listed = _down_times(table, up, begins_ns, series, targets.instances())
     else:
-        ends_ns = _ends_ns(table, clock, begins_ns, until, lasting)
-        spans = [(row, at, ends_ns[row]) for row, at in enumerate(begins_ns) if at is not None]
+        listed = [(row, at, ends_ns[row]) for row, at in enumerate(begins_ns) if at is not None]
+    spans = [span for span in listed if span[1] != span[2]]
     matches = [targets.match(row) for row, _, _ in spans]
     table.check()
-    start_ns = clock.stated_ns("start", source.start, min(at for at in begins_ns if at is not None))
+    firsts_ns = [at for _, at, _ in spans if up is None] or [at or 0 for at in begins_ns]
+    start_ns = clock.stated_ns("start", source.start, min(firsts_ns))
     found, earlier = [], 0
     for (row, begin_ns, end_ns), match in zip(spans, matches, strict=True):
         at_ns = source.simulated_ns(max(begin_ns - start_ns, 0))
@@ -125,45 +137,61 @@ def read_incidents(setting: IncidentSetting) -> IncidentList:
     found.sort(key=lambda each: (each.at_ns, each.nodes, each.kind, each.until_ns or 0))
     unmatched = sum(not match.nodes for match in matches)
     unused = [each for each in table.others() if each not in targets.columns and up is None]
-    return IncidentList(tuple(found), clock.text(start_ns), earlier, unmatched, tuple(unused))
+    counts = earlier, unmatched, len(listed) - len(spans)
+    known = sorted(end_ns - at for _, at, end_ns in spans if end_ns is not None)
+    ends = [DURATION.approximate(each, 3) for each in known[:1] + known[-1:]]
+    remarks = [f"incidents last {' to '.join(dict.fromkeys(ends))}"] * bool(known)
+    remarks += [f"{len(spans) - len(known):,} without an end"] * (len(spans) > len(known))
+    account = table.account(*remarks)
+    return IncidentList(tuple(found), clock.text(start_ns), *counts, tuple(unused), account)
 
 
 def _ends_ns(
-    table: CellTable,
-    clock: TimeReader,
-    begins_ns: list[int | None],
-    until: str | None,
-    lasting: str | None,
+    table: CellTable, clock: TimeReader, begins_ns: list[int | None], begin: str, until: str | None
 ) -> list[int | None]:
-    """Return the end of each row's incident, or None if it goes on."""
-    column = until or lasting or table.need("until")
-    if until:
-        ends_ns = clock.times_ns(until, blank=_ONGOING)
-    else:
-        pairs = zip(begins_ns, table.quantities(column, DURATION), strict=True)
-        ends_ns = [None if at is None or length is None else at + length for at, length in pairs]
-    for row, (begin_ns, end_ns) in enumerate(zip(begins_ns, ends_ns, strict=True)):
-        if begin_ns is not None and end_ns is not None and end_ns <= begin_ns:
-            table.complain(row, column, "the incident does not end after it begins")
+    """Return the end of each row's incident, or None if it goes on. A series has no ends."""
+    ends_ns = clock.ends_ns(until, begins_ns, _ONGOING) if until else [None] * len(table)
+    cells = table.texts(until) if until else [None]
+    lengths = lengths_ns(table, ROLES["duration"]) if None in cells else None
+    if not until and lengths is None:
+        return []
+    clock.settle(begin, begins_ns)
+    for row, begin_ns in enumerate(begins_ns):
+        length_ns = lengths[row] if lengths and not (until and cells[row]) else None
+        if begin_ns is not None and length_ns is not None:
+            ends_ns[row] = begin_ns + length_ns
+        if begin_ns is not None and (end_ns := ends_ns[row]) is not None and end_ns < begin_ns:
+            advice = f"correct it, or add `where: {{{table.line(row).replace(' ', ': not ')}}}`"
+            problem = f"the incident does not end after it begins; {advice}"
+            table.complain(row, until or begin, problem)
     return ends_ns
 
 
 def _down_times(
-    table: CellTable, column: str, times_ns: list[int | None], targets: _Targets
+    table: CellTable,
+    column: str,
+    times_ns: list[int | None],
+    series: Sequence[Hashable],
+    instances: Sequence[Hashable],
 ) -> list[tuple[int, int, int | None]]:
-    """Return the row, start and end of each run of samples in which a series is 0."""
+    """Return the row, start and end of each time in which a series of an instance is 0.
+
+    A series that ends with 0 is up again when another series of its instance is.
+    """
     values = table.floats(column)
     table.complain_all(column, (values != 0) & (values != 1) & (values == values), "is not 0 or 1")
-    names = table.texts("series") if "series" in table.headers else None
-    down: dict[object, tuple[int, int]] = {}
+    samples = sorted((at, row) for row, at in enumerate(times_ns) if at is not None)
+    last_ns = {series[row]: time_ns for time_ns, row in samples}
+    down: dict[Hashable, dict[Hashable, tuple[int, int]]] = {}
     spans: list[tuple[int, int, int | None]] = []
-    for time_ns, row in sorted((at, row) for row, at in enumerate(times_ns) if at is not None):
-        series = names[row] if names else targets.cells(row)
+    for time_ns, row in samples:
+        own = down.setdefault(instances[row], {})
         if values[row] == 0:
-            down.setdefault(series, (row, time_ns))
-        elif values[row] == 1 and series in down:
-            spans.append((*down.pop(series), time_ns))
-    return [*spans, *((row, time_ns, None) for row, time_ns in down.values())]
+            own.setdefault(series[row], (row, time_ns))
+        elif values[row] == 1:
+            ended = [each for each in own if each == series[row] or last_ns[each] < time_ns]
+            spans += [(*own.pop(each), time_ns) for each in ended]
+    return [*spans, *((*each, None) for own in down.values() for each in own.values())]
 
 
 def _effects(table: CellTable) -> list[tuple[str, int]]:
@@ -205,12 +233,16 @@ def _injection(
 class _Targets:
     """Finds the validators of a row: those that all its filled cells name."""
 
-    def __init__(self, table: CellTable, setting: IncidentSetting, *, is_series: bool) -> None:
+    def __init__(
+        self, table: CellTable, setting: IncidentSetting, time_zones: str, *, is_series: bool
+    ) -> None:
         self._table, self._setting = table, setting
         self._regions, self._labels = setting.validators.regions(), setting.validators.labels
         self.columns = {found: role for role in _TARGETS if (found := table.find(role))}
         """The role of each column that selects validators. That of a label's column is empty."""
         self.columns |= {each: "" for each in table.others() if label_named(each, self._labels)}
+        self.columns.pop(time_zones, None)
+        self._add_places()
         if is_series and (own := table.find("validator")):
             # The other labels of a series only describe its instance.
             self.columns = {own: "validator"}
@@ -221,6 +253,34 @@ class _Targets:
             )
         self._texts = {column: table.texts(column) for column in self.columns}
         self._known: dict[tuple[str | None, ...], _Match] = {}
+        names = setting.source.names
+        labels = {**self._labels, "name": names} if names else self._labels
+        self._values = {
+            name: _index(list(map(folded_value, each))) for name, each in labels.items()
+        }
+        self._names = labels
+        self._places = {
+            "region": _index(self._regions),
+            "zone": _index(spread_over_zones(self._regions)),
+            "provider": _index(list(map(provider_of, self._regions))),
+        }
+
+    def instances(self) -> list[Hashable]:
+        """Return what each row is about, whatever its port."""
+        rows = map(self.cells, range(len(self._table)))
+        return [tuple(re.sub(":[0-9]+$", "", cell or "") for cell in row) for row in rows]
+
+    def _add_places(self) -> None:
+        """Use nested columns such as `location.region`, and else a column such as `locations`."""
+        table, stated = self._table, self._table.source.columns or {}
+        for role in (each for each in _TARGETS if each not in (*self.columns.values(), *stated)):
+            ends = rf"(?i).*\.(?:{'|'.join(ROLES[role])})|(?:{'|'.join(ROLES[role])})\.(?:id|name)"
+            if nested := [each for each in table.others() if re.fullmatch(ends, each)]:
+                self.columns[table.take(role, nested[0])] = role
+        if set(self.columns.values()) <= {"provider"} and "where" not in stated:
+            bare = {each: folded(re.sub(r"\.(?:id|name)$", "", each)) for each in table.others()}
+            if places := [each for each in bare if re.fullmatch(_PLACES, bare[each])]:
+                self.columns[table.take("where", places[0])] = "where"
 
     def cells(self, row: int) -> tuple[str | None, ...]:
         """Return the cells of a row that select validators."""
@@ -233,9 +293,11 @@ class _Targets:
         filled = {column: text for column, text in zip(self.columns, cells, strict=True) if text}
         found = [self._cell(column, text) for column, text in filled.items()]
         nodes = frozenset.intersection(*(each.nodes for each in found)) if found else frozenset()
-        if not found:
-            self._table.complain(row, next(iter(self.columns)), "the row does not say what failed")
-        elif not nodes and self._setting.source.unmatched != "skip":
+        is_refused = not nodes and self._setting.source.unmatched != "skip"
+        if is_refused and not found:
+            problem = "the row does not say what failed; fill it in, or add `unmatched: skip`"
+            self._table.complain(row, next(iter(self.columns)), problem)
+        elif is_refused:
             column = next(
                 (c for c, each in zip(filled, found, strict=True) if not each.nodes), None
             )
@@ -281,10 +343,9 @@ class _Targets:
         )
         wanted += [("city", text)] if role in ("region", "where") else []
         wanted += [(each, text) for each in self._labels] * (role == "where")
-        names = self._setting.source.names
-        labels = {**self._labels, "name": names} if names else self._labels
         for label, value in wanted:
-            yield _Match(frozenset(labelled(((label, (value,)),), labels) if value else ()))
+            index = self._values.get(label_named(label, self._names) or "", {})
+            yield _Match(frozenset(index.get(folded_value(value), ()) if value else ()))
         if role in ("validator", "where"):
             count = len(self._regions)
             numbers = re.fullmatch(r"([0-9]{1,6})(?:\.0)?(?: ?- ?([0-9]{1,6}))?", text)
@@ -293,4 +354,12 @@ class _Targets:
             yield _Match(frozenset(range(count) if text.lower() in ("all", "*") else ()))
 
     def _place(self, scope: str, name: str) -> _Match:
-        return _Match(frozenset(in_place(PLACES[f"{scope}s"](name), self._regions)), scope, name)
+        return _Match(frozenset(self._places[scope].get(name, ())), scope, name)
+
+
+def _index(values: Sequence[str]) -> dict[str, list[int]]:
+    """Return the validators that have each value."""
+    found: dict[str, list[int]] = {}
+    for node, value in enumerate(values):
+        found.setdefault(value, []).append(node)
+    return found

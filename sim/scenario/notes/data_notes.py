@@ -50,9 +50,13 @@ def data_notes(scenario: Scenario) -> list[str]:
     flows = inside((), scenario.agents.workload) if scenario.agents else ()
     for path, source in (*flows, *inside(("clients",), scenario.clients)):
         if isinstance(source, LoadTable):
-            text = load_text(read_load(source), scenario.duration_ns)
-            notes.append(f"load of {'.'.join(map(str, path[:-1]))}: {text}")
-    return notes + [_incidents(scenario, f) for f in scenario.faults if isinstance(f, Incidents)]
+            profile = read_load(source)
+            texts = (*profile.account, load_text(profile, scenario.duration_ns))
+            notes += [f"load of {'.'.join(map(str, path[:-1]))}: {text}" for text in texts]
+    for fault in scenario.faults:
+        if isinstance(fault, Incidents):
+            notes += [f"incidents: {note}" for note in _incidents(scenario, fault)]
+    return notes
 
 
 def latency_warnings(scenario: Scenario) -> list[str]:
@@ -90,7 +94,7 @@ def _paths_in_use(scenario: Scenario) -> PlaceMatrix:
     return paths_between(scenario.network, list(dict.fromkeys(names)))
 
 
-def _incidents(scenario: Scenario, source: Incidents) -> str:
+def _incidents(scenario: Scenario, source: Incidents) -> tuple[str, ...]:
     found = read_incidents(IncidentSetting(source, scenario.network, scenario.validators))
     within = [each for each in found.injections if each.at_ns < scenario.duration_ns]
     struck = plural(len({node for each in within for node in each.nodes}), "validator")
@@ -98,16 +102,14 @@ def _incidents(scenario: Scenario, source: Incidents) -> str:
         "before the run": found.earlier,
         "after the run": len(found.injections) - len(within),
         "without a validator": found.unmatched,
+        "of no length": found.instant,
     }
     left_out = ", ".join(f"{count:,} {why}" for why, count in others.items() if count)
-    text = f"incidents: {source.short_name} from {found.start}: "
+    text = f"{source.short_name} from {found.start}: "
     text += f"{len(within):,} in the run, on {struck}"
     unused = ", ".join(found.unused_columns)
-    return (
-        text
-        + (left_out and f"; left out: {left_out}")
-        + (unused and f"; columns not used: {unused}")
-    )
+    text += (left_out and f"; left out: {left_out}") + (unused and f"; columns not used: {unused}")
+    return *found.account, text
 
 
 def _fitted_links(scenario: Scenario) -> Iterator[str]:

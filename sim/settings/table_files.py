@@ -27,7 +27,15 @@ from sim.settings.quantities import DURATION, MAX_INTEGER, RATE, Dimension, plur
 from sim.settings.spellings import hint
 from sim.settings.table_formats import FIRST_ROWS, Grid, Row, grid_of
 from sim.settings.table_rows import flow_text, is_summary, matching, page_sign
-from sim.settings.table_units import BRACKETS, COUNTED, Meanings, Notation, compound_ns, notation
+from sim.settings.table_units import (
+    BRACKETS,
+    COUNTED,
+    Meanings,
+    Notation,
+    compound_ns,
+    notation,
+    title_notation,
+)
 from sim.text import CODE_PAGES, TextError
 
 if TYPE_CHECKING:
@@ -103,7 +111,7 @@ class CellTable:
         self._unlisted = 0
         self._taken: dict[str, str] = {}
         top = _header_row(grid.rows, _counter(source, roles)) if grid.has_lines else 0
-        self.title = " ".join(_clean(cell) for row in grid.rows[:top] for cell in row).strip()
+        self.title = ", ".join(filter(None, (_clean(it) for row in grid.rows[:top] for it in row)))
         """The text of the rows above the header."""
         header, first = _header(grid.rows, top)
         rows, self._lines, width = grid.rows[first:], grid.lines[first:], len(header)
@@ -134,11 +142,12 @@ class CellTable:
         """The names of the columns. One without a name is called `column 1`, or so."""
         if not rows:
             self.fail("there are no rows below the header")
-        if not source.partial and (sign := page_sign(self.around, len(rows))):
+        ends = f"{self.title}; {rows[-1][0] if rows[-1] else ''}"[-2000:]
+        if not source.partial and (sign := page_sign(self.around, len(rows), ends)):
             self.fail(
                 f"this is one page of an answer: {sign}; join the pages, or add `partial: true`"
             )
-        for word, _ in self._meanings():
+        for word in (word for word, _ in self._meanings() if not notation(word).currency):
             is_in_cells = self._cells.str.to_lowercase().str.contains(word.lower(), literal=True)
             if (
                 word.lower() not in " ".join((self.title, *header)).lower()
@@ -299,6 +308,12 @@ class CellTable:
         plain, units = self._numbers(column, fits)
         header, words = self.heading(column, meanings), self._meanings(meanings)
         said = {text: notation(text or "", words).under(header) for text in units.unique()}
+        above = title_notation(self.title, words)
+        if not self.stated_unit(column) and any(_adds(above, it, not fits) for it in said.values()):
+            self.complain_of_file(
+                f"the title may give the unit of `{column}`; if so, add `units: "
+                f"{{{flow_text(column)}: {above.wording}}}`, or else give its true unit that way"
+            )
         return [
             None if number is None else (_times(Decimal(number), said[text]), said[text])
             for number, text in zip(plain.to_list(), units.to_list(), strict=True)
@@ -344,6 +359,7 @@ class CellTable:
         header, words = self._unit_of(column, unit, default), self._meanings()
         plain, units = self._numbers(columns, lambda said: said.scale(dimension), dimension)
         values, example = _floats(plain), dimension.example.partition(" ")[2]
+        example = "GiB" if example == "KiB" else example
         setting = f"{flow_text(column)}: {example}"
         kinds = units.filter(plain.is_not_null()).unique(maintain_order=True).to_list()
         is_number, used = ~np.isnan(values), dict[str, None]()
@@ -362,6 +378,8 @@ class CellTable:
                 what = f"the numbers of `{column}`" if column else "the numbers"
                 usual = f"{key}: {example}" if key else f"units: {{{said.remedy(setting)}}}"
                 usual = advice or f"add `{usual}`, or the unit that they have"
+                for role in (role for role, it in self._taken.items() if it == column):
+                    usual += f", or `columns: {{{role}: none}}`" * said.has_unit
                 lack = f"no unit of {dimension.phrase}" if said != Notation() else "no unit"
                 self._note(0, 0, f"{what} have {lack}; {usual}")
         if len(kinds) > 50 * MAX_ERRORS:
@@ -461,7 +479,7 @@ class CellTable:
             return replace(notation(unit), multiple=header.multiple * notation(unit).multiple)
         if header.has_unit or header.unclear or default is None:
             return header
-        found = notation(default, self._meanings(), is_header=True)
+        found = replace(title_notation(default, self._meanings()), nouns=())
         return replace(header, statistic="").under(found) if not header.per else header
 
     def _counts(self, column: str) -> tuple[pl.Series, NDArray[np.float64]]:
@@ -484,10 +502,14 @@ class CellTable:
     ) -> Iterator[pl.Series]:
         """Yield the cells of each column that gives the unit, currency or period of another."""
         stem = folded(column.rpartition(".")[0]) or _spellings(column)[1]
-        for each in self.headers:
-            name = _spellings(each)[0]
+        stated = (self.source.columns or {}).get("unit")
+        for each in (each for each in self.headers if each != column):
+            name = "unit" if each == stated else _spellings(each)[0]
             own = name.removeprefix(stem)
-            if each == column or not re.fullmatch(f"{_UNIT_COLUMNS}|{_PERIOD_COLUMNS}", own):
+            if not re.fullmatch(f"{_UNIT_COLUMNS}|{_PERIOD_COLUMNS}", own):
+                if column and not stated and self._holds_units(each, fits):
+                    advice = f"{choose('unit', each)}, or add `columns: {{unit: none}}`"
+                    self.complain_of_file(f"`{each}` may give the unit of `{column}`; {advice}")
                 continue
             cells = self._series(each)
             if re.fullmatch(_PERIOD_COLUMNS, own) or (fits is None and "currency" not in own):
@@ -501,6 +523,15 @@ class CellTable:
             ):
                 self.describe(each, f"the unit of `{column}`" if column else "the unit")
                 yield cells
+
+    def _holds_units(self, column: str, fits: Callable[[Notation], object] | None) -> bool:
+        """Return whether an unused column has nothing but units that fit."""
+        if column in (*self._taken.values(), *self.filtered) or len(self._at[column]) > 1:
+            return False
+        texts = set(self._series(column).head(1000)) - {""}
+        return bool({each.lower() for each in texts} - {"us", "min"}) and all(
+            _is_unit(each) and (not fits or fits(notation(each))) for each in texts
+        )
 
     def _listed(self) -> str:
         return f"columns: {', '.join(self.headers[:12])}{', ...' if len(self.headers) > 12 else ''}"
@@ -579,7 +610,7 @@ def read_table(
     begin with a word such as `Total` or `Average` are left out, unless the caller asks for them.
     """
     path = as_input(source.file)
-    unknown = [role for role in source.columns or () if role not in roles]
+    unknown = [role for role in source.columns or () if role not in (*roles, "unit")]
     if unknown or path.content is None:
         problems = [f"`columns` has no role `{role}`; {hint(role, roles)}" for role in unknown]
         problems += [path.problem or "a folder, not a file"] if path.content is None else []
@@ -676,6 +707,13 @@ def _unit_text(scale: float, dimension: Dimension) -> str:
     return named[0] if named else f"units of {scale / dimension.units[usual]:,.6g} {usual}"
 
 
+def _adds(title: Notation, said: Notation, is_price: bool) -> bool:
+    """Return whether a title has a multiple, or a price's currency or period, that a cell lacks."""
+    is_foreign = title.currency not in ("", "$", "USD") and said.currency in ("", "$")
+    has_period = bool(title.periods) and not said.has_unit
+    return (title.multiple != 1 == said.multiple) or (is_price and (is_foreign or has_period))
+
+
 def _times(number: Decimal, said: Notation) -> Decimal:
     return _EXACT.divide(
         _EXACT.multiply(number, said.multiple.numerator), said.multiple.denominator
@@ -715,9 +753,9 @@ def _header_row(rows: Sequence[Row], known: Callable[[Row], int]) -> int:
         cells = [cell.strip() for cell in rows[at]]
         words = sum(map(numbers.is_word, cells))
         names, is_comment = known(cells), cells[0].startswith("# ")
-        # A title fills one cell, which is not a header if the row below it has several words.
-        below = rows[at + 1] if at + 1 < len(rows) else ()
-        is_title = sum(map(bool, cells)) == 1 and sum(numbers.is_word(c.strip()) for c in below) > 1
+        # A title fills one cell, which is not a header if a row just below it has several words.
+        below = (sum(numbers.is_word(c.strip()) for c in row) for row in rows[at + 1 : at + 4])
+        is_title = sum(map(bool, cells)) == 1 and max(below, default=0) > 1
         return names if names > 1 else 0, 0 if is_comment or is_title else words + names, names
 
     return max(range(min(len(rows), FIRST_ROWS)), key=likelihood)

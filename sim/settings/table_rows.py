@@ -12,12 +12,18 @@ from decimal import Decimal
 
 from sim.settings.labels import folded
 
-TOTAL_WORDS = r"(?:sub|grand|sub-)?totals?|totale|sum|summe|gesamt|aggregated?|overall|合计|合計"
-_SUMMARY = re.compile(rf"\W*(?:(?:grand |sub )?(?:{TOTAL_WORDS})|average|avg|mean|median)\W*")
+TOTAL_WORDS = (
+    r"(?:sub|grand|sub-|sous-)?tota(?:ls?|le|al)|sum|(?:zwischen|gesamt)?summe|(?:ins)?gesamt"
+    r"|aggregated?|overall|итого|[合总総小][计計]|합계"
+)
+_MEANS = "average|avg|mean|median|mittelwert|durchschnitt|moyenne|promedio|平均"
+_SUMMARY = re.compile(rf"\W*(?:(?:grand |sub )?(?:{TOTAL_WORDS})|{_MEANS})\W*")
 _PLAIN = r"[-+]?[0-9]{1,30}(?:\.[0-9]{1,30})?"
 _ORDERS = {"<=": operator.le, ">=": operator.ge, "<": operator.lt, ">": operator.gt}
 _NEXT = r"next(?:key|token|cursor|page|pagetoken|pagelink|link|url)?|has(?:more|next|nextpage)"
 _COUNT = r"total(?:count|items|results|records|elements)?"
+_PAGES = r"(?:total|num|last)pages?|pages|pagecount"
+_PAGE_TEXT = r"(?i)\bpage \d+ ?(?:of|/) ?(?!1\b)\d+|\b\d+ ?(?:-|\u2013|to) ?(\d+) of (?!\1\b)\d+"
 
 
 def is_summary(cell: str) -> bool:
@@ -51,17 +57,22 @@ def _compared(text: str) -> str | Decimal:
     return re.sub(r"(?<![0-9])[ _-]|[ _-](?![0-9])", "", folded(text))
 
 
-def page_sign(around: Mapping[str, str], rows: int) -> str | None:
+def page_sign(around: Mapping[str, str], rows: int, text: str) -> str | None:
     """Return what shows that some rows are one page of a longer answer, or None.
 
     `around` has the values that stand around the rows in a JSON file, by their dotted paths.
+    `text` is the title and the last row.
     """
+    if found := re.search(_PAGE_TEXT, text):
+        return f"it says `{found[0]}`"
     for path, value in around.items():
         key = re.sub(r"[_ -]", "", path.rpartition(".")[2].lower())
         if path.count(".") > 2 or value.lower() in ("", "false", "null", "0"):
             continue
         if re.fullmatch(_COUNT, key) and re.fullmatch("[0-9]{1,7}", value) and int(value) > rows:
             return f"it has {rows:,} of {int(value):,} rows, as `{path}` says"
+        if re.fullmatch(_PAGES, key) and value.isdecimal() and value != "1":
+            return f"`{path}` is {value}"
         if re.fullmatch(_NEXT, key):
             return f"`{path}` points to a further page"
     return None
@@ -70,4 +81,5 @@ def page_sign(around: Mapping[str, str], rows: int) -> str | None:
 def flow_text(text: str) -> str:
     """Return a header or a cell as advice must write it, so that YAML reads the same text."""
     is_plain = re.fullmatch(r"[\w$€£][\w$€£ ()/.%+-]*", text)
-    return text if is_plain else "'" + text.replace("'", "''") + "'"
+    is_date = re.match(r"\d{4}-\d\d?-\d", text)
+    return text if is_plain and not is_date else "'" + text.replace("'", "''") + "'"

@@ -12,7 +12,7 @@ from sim.settings.table_units import notation
 _REPETITION = re.compile(
     r"runs?|rep\w*|seeds?|trials?|samples?|attempts?|iter\w*|rounds?|seq\w*|id|index|count|n|no|ttl"
     r"|time|timestamp|ts|date\w*|day|hour|at|probes?|source|file|url|notes?|comments?|remarks?"
-    r"|column|unnamed|errors?|sent|received|lost|cpu|memory|duration"
+    r"|column|unnamed|errors?|sent|received|lost|usage|utili\w*|duration"
 )
 """Words in the header of a column that numbers or describes a measurement."""
 _SETTING = re.compile(
@@ -36,7 +36,10 @@ def check_one_setting(
         is_named = any(map(_SETTING.fullmatch, said.nouns))
         is_result = said.statistic or any(map(_REPETITION.fullmatch, said.nouns))
         is_chosen = table.words(column) or 2 * len(values) <= len(cells)
-        keys = joined if is_named and joined else merged
+        # Measured results have decimals. Words that recur, such as LAN and WAN, name series.
+        is_chosen = is_chosen or (joined and all(map(str.isdecimal, values)))
+        is_series = table.words(column) and 2 * len(values) <= len(cells) and not is_result
+        keys = joined if (is_named or is_series) and joined else merged
         pairs = {(key, cell) for key, cell in zip(keys, cells, strict=True) if cell}
         if (is_named or (is_chosen and not is_result)) and len(pairs) > len(dict(pairs)):
             usual = [each for each in values if notation(each).statistic in ("p50", "mean")]

@@ -22,6 +22,8 @@ _GROUP = re.compile(r"(?i)\b(?:set|network|chain|combined|every\w+|whole|entire|
 _REST = re.compile(r"(?i)\W*(?:(?:all |the )?(?:others?|rest|remaining)\b.*|\d+ (?:others|more))")
 _TELLING = 10**4
 """A sum of this many steps of the amounts is no coincidence."""
+_UNLIKELY = 10
+"""A sum of this many steps of its own parts is suspect, if the row's name stands out too."""
 
 
 def total_rows(
@@ -39,6 +41,11 @@ def total_rows(
     named = [at for at, label in enumerate(labels) if is_summary(label) or _TOTAL.search(label)]
     totals, doubts = sums.of_named(named if len(named) < len(table) else [])
     doubts |= dict.fromkeys(sums.of_unnamed(totals | doubts.keys()), "is the sum of other rows")
+    extremes = {"min": min(amounts), "max": max(amounts)}
+    for at, label in enumerate(labels):
+        is_extreme = extremes.get(label.lower().removesuffix("imum")) == amounts[at]
+        if is_extreme and amounts.count(amounts[at]) > 1:
+            doubts[at] = "repeats the stake of another row"
     rest = (at for at, label in enumerate(labels) if _REST.fullmatch(label))
     doubts |= dict.fromkeys(rest, "seems to stand for several that are not listed")
     if table.source.totals is not None:
@@ -77,14 +84,15 @@ class _Sums:
             own = [sum_ for (_, cell), sum_ in groups.items() if cell and cell in label]
             is_met = any(_is_near(value, each, 100) for each in (before[-1], *runs, *own) if each)
             is_apart = at in (rank, len(parts) - len(named) + rank) or self._lacks_cells(at)
-            if is_met and (value > largest or len(named) > 1 or self._lacks_cells(at)):
+            is_plain = is_summary(label) or len(named) > 1 or self._lacks_cells(at)
+            if is_met and (value > largest or is_plain):
                 totals.add(at)
             elif value > before[-1]:
                 doubts[at] = "is more than the rows add up to, so rows may be missing"
             elif is_summary(label) and (is_apart or value > largest):
                 totals.add(at)
             elif is_met or is_summary(label) or (is_apart and value > min(filter(None, parts))):
-                doubts[at] = "has the name of a total, but is not the sum of the other rows"
+                doubts[at] = "has the name of a total, but may be data"
         return totals, doubts
 
     def of_unnamed(self, known: set[int]) -> Iterator[int]:
@@ -92,26 +100,52 @@ class _Sums:
         rows = [at for at, each in enumerate(self.units) if each > 0 and at not in known]
         for order in (rows, rows[::-1]):
             blocks, is_whole = self._blocks(order, None)
-            if is_whole and len(blocks) > 1 and all(map(self._is_odd, blocks)):
+            is_telling = is_whole or max((self.units[at] for at in blocks), default=0) >= _UNLIKELY
+            if is_telling and len(blocks) > 1 and all(map(self._is_odd, blocks)):
                 yield from blocks
             yield from self._blocks(order, _TELLING)[0]
         whole = sum(self.units[at] for at in rows)
         for at in rows if len(rows) > 2 else ():
-            is_at_end = at in (rows[0], rows[-1]) and len(rows) > 4
-            is_odd = self._is_marked(at, _TELLING) or (is_at_end and self._is_odd(at))
-            if _is_near(self.units[at], whole - self.units[at], 500 if is_at_end else 0) and is_odd:
-                yield at
+            value, rest = self.units[at], whole - self.units[at]
+            # Each rounded part may be off by half a step.
+            is_rounded = _is_near(value, rest, 50 if 2 * abs(value - rest) <= len(rows) else 500)
+            if value == rest or (is_rounded and at in (rows[0], rows[-1])):
+                is_odd = self._is_odd(at) and (len(rows) > 3 or value >= _UNLIKELY)
+                if is_odd or value >= 2 * _UNLIKELY or self._is_marked(at, _TELLING):
+                    yield at
+        yield from self._of_groups(rows)
+
+    def _of_groups(self, rows: Sequence[int]) -> Iterator[int]:
+        """Yield the rows that are the sum of those with the same cell, or with their name in it."""
+        for column in range(len(self._filled)):
+            groups = defaultdict[str, list[int]](list)
+            for at in rows:
+                groups[self.rows[at][column]].append(self.units[at])
+            sums = {cell: sum(of) for cell, of in groups.items() if of[1:] and is_word(cell)}
+            found = []
+            for at in rows:
+                own, label, value = self.rows[at][column], self.labels[at], self.units[at]
+                if own != label and sums.get(label) == value:
+                    yield at
+                elif sums.get(own) == 2 * value and len(groups[own]) > 2:
+                    found.append((at, value // gcd(*groups[own])))
+            # Among many groups, a few have such a row by chance.
+            for at, steps in found:
+                is_rare = 1 < len(found) == len(sums) or steps >= 2 * _UNLIKELY * len(sums)
+                if is_rare and (self._is_odd(at) or self._lacks_cells(at)):
+                    yield at
 
     def _blocks(self, order: Sequence[int], telling: int | None) -> tuple[list[int], bool]:
         """Return the rows that sum up two or more before them, and whether the last row does."""
-        found, run, count, closed = list[int](), 0, 0, 0
+        found, run, count, closed, step = list[int](), 0, 0, 0, 0
         for at in order:
             value = self.units[at]
             is_sum = (count > 1 and value == run) or (found[1:] and value == closed + run)
-            if is_sum and (telling is None or self._is_marked(at, telling)):
-                found, run, count, closed = [*found, at], 0, 0, closed + run
+            is_suspect = is_sum and value > 2 * _UNLIKELY * step and self._is_odd(at)
+            if is_suspect or (is_sum and (telling is None or self._is_marked(at, telling))):
+                found, run, count, closed, step = [*found, at], 0, 0, closed + run, 0
             else:
-                run, count = run + value, count + 1
+                run, count, step = run + value, count + 1, gcd(step, value)
         return found, count == 0
 
     def _is_marked(self, at: int, telling: int) -> bool:

@@ -48,7 +48,8 @@ _MULTIPLES = {
 _REWRITTEN = (
     (r"(?i)\b(?:us ?\$|(?:us )?dollars?\b)", " USD "),
     (r"(?i)\bper ?cent\b", "%"),
-    (r"\b(C|A|AU|CA|NZ|HK|S|R)\$", " ¤ "),
+    *((rf"\b{code[:2]}?\$", f" {code} ") for code in ("CAD", "AUD", "NZD", "HKD", "SGD")),
+    (r"\bR\$", " BRL "),
     (r"(?i)(?<![0-9,.])'?000'?s?\b|\b1[,. ]?000'?s\b", " thousand "),
     (r"\b10\^([0-9]{1,2})\b", r"1e\1"),
     (r"(?i)\b([0-9.]+)(?:th|st|nd)? ?(?:percentile|pctl|%ile)|\b([0-9.]+)th\b", r"p\1\2"),
@@ -69,7 +70,12 @@ _REWRITTEN = (
 _TOKEN = re.compile(r"[pP][0-9][0-9.]*|[0-9]+(?:[.,][0-9]+)*(?:e-?[0-9]{1,2})?|[^\W\d]+|[^\w\s]")
 _CAMEL = re.compile(r"(?<=[a-z]{2})(?=[A-Z])|(?<=[A-Z]{3})(?=[A-Z][a-z]\b)")
 _DATA = re.compile(r"(?i)(?:([kmgt])(i)?|(kilo|mega|giga|tera))?(b|bits?|bytes?)")
-_CURRENCY = r"[$€£¥₹₩₽¤]|usd|eur|euros?|gbp|chf|jpy|cny|rmb|inr|cad|aud|nzd|sgd|hkd|krw|brl|sek|pln"
+_CURRENCY = (
+    r"[$€£¥₹₩₽]|usd|eur|euros?|gbp|chf|jpy|cny|rmb|inr|cad|aud|nzd|sgd|hkd|krw|brl|sek|pln"
+    r"|nok|dkk|czk|huf|zar|mxn|twd|thb|idr|ils|aed|rub|uah"
+)
+_WHOLE = rf"|node|machine|instance|vm|validator|server|host|link|direction|pair|flow|{COUNTED}"
+"""What a size or a bandwidth may be given for. `GiB per core` is not the memory of a machine."""
 _STATISTICS = {
     **dict.fromkeys(("mean", "average", "avg"), "mean"),
     **dict.fromkeys(("min", "minimum", "best", "lowest"), "min"),
@@ -113,6 +119,14 @@ class Notation:
         """The units in `per`, without its nouns and numbers."""
         return tuple(term for term in self.per if term[0] in ("time", "data"))
 
+    @property
+    def wording(self) -> str:
+        """The multiple, the currency and the periods, as `units` takes them."""
+        sizes = {_term(word): word for word in ("hour", "day", "month", "year", "GiB", "TiB")}
+        words = [f"{float(self.multiple):.15g}" * (self.multiple != 1), self.currency]
+        words += [f"per {sizes.get(term, 'PERIOD')}" for term in self.periods]
+        return " ".join(filter(None, words)) + " units" * (not self.currency and not self.periods)
+
     def under(self, header: Notation) -> Notation:
         """Return what a cell says, completed by what its header says."""
         is_whole = self.has_unit and header.has_unit
@@ -142,7 +156,10 @@ class Notation:
         }
         of, per, base = forms.get(dimension) or (["share"], [], dimension.units["%"] * 100)
         # A latency per request is a latency, but a rate per node is not the rate of all nodes.
-        divisors = [term for term in self.per if term[0]] if dimension is RATE else self.periods
+        free = {RATE: "", SIZE: _WHOLE, BANDWIDTH: _WHOLE}.get(dimension, "(?!time$|data$).*")
+        divisors = [term for term in self.per if not re.fullmatch(free, term[0])]
+        if dimension is BANDWIDTH and size_of(self.periods) > _HOUR:
+            return None  # `TB/month` is an allowance of traffic, not the speed of a link.
         kinds = [kind for kind, _ in self.of], [kind for kind, _ in divisors]
         if kinds != (of, per) or self.currency or self.unclear:
             return None
@@ -164,7 +181,8 @@ def notation(text: str, meanings: Meanings = (), *, is_header: bool = False) -> 
     """Return what a text says. In a header, short words and numbers count only in brackets."""
     text = unicodedata.normalize("NFKC", text[:300]).replace("\u03bc", "u").replace("_", " ")
     text = _CAMEL.sub(" ", text) if is_header else text
-    found = Notation()
+    # `rtt x10` does not say whether the numbers were multiplied or must be.
+    found = Notation(unclear="x" * bool(is_header and re.search(r"\b[x\u00d7] ?100?\b", text)))
     for at, part in enumerate(BRACKETS.split(text)):
         for piece in re.split(r";|,(?![0-9])", part):
             words = list(_tokens(piece, meanings))
@@ -173,6 +191,13 @@ def notation(text: str, meanings: Meanings = (), *, is_header: bool = False) -> 
         of = tuple(term for term in found.of if term != minutes)
         return replace(found, of=of, statistic="min", name=f"{found.name} min")
     return replace(found, of=tuple(dict.fromkeys(found.of)), per=tuple(dict.fromkeys(found.per)))
+
+
+def title_notation(title: str, meanings: Meanings = ()) -> Notation:
+    """Return what a title says of the numbers. `over 60 seconds` is not their unit."""
+    spans = r"\([^()]*\)|(?:per |/ ?)\d+|(\b\d[\d.]*[ -]?([^\W\d]+))"
+    text = re.sub(spans, lambda m: "" if m[1] and m[2].lower() in _TIMES else m[0], title)
+    return notation(text, meanings, is_header=True)
 
 
 def _tokens(text: str, meanings: Meanings) -> Iterator[tuple[str, bool]]:

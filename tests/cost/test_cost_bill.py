@@ -6,6 +6,8 @@ import csv
 import io
 import json
 import math
+import re
+import shlex
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -231,6 +233,19 @@ def test_all_mistakes_of_a_price_table_are_reported_at_their_cells(tiny: Path, t
     assert told.exit_code == 2
     places = [line.removeprefix(f"{file}:").split(": ")[0] for line in told.stderr.splitlines()]
     assert places[:-1] == ["2:1", "3:4", "4:4", "5:3", "6:4", "8:4"]
+
+
+def test_the_advice_on_a_price_table_can_be_followed(tiny: Path, tmp_path: Path) -> None:
+    file = tmp_path / "p.csv"
+    file.write_text("Prices in EUR per month\nitem;from;price\nzone;aws;\ndisk;aws;0,08\n")
+    options: list[str] = []
+    while (told := call("cost", tiny, "--prices", file, *options)).exit_code and len(options) < 4:
+        advice = re.findall(r"`(--table [^`]+)`", " ".join(told.stderr.split()))[0]
+        options += shlex.split(advice.replace("RATE", "1.25"))
+    assert options == ["--table", "units.price=EUR per month", "--table", "units.EUR=1.25 USD"]
+    said = " ".join(told.stdout.replace("│", " ").split())
+    assert "1 of 2 rows used" in said
+    assert "disk: $0.1 to $0.1 per GiB" in said
 
 
 def test_a_row_for_no_place_of_the_bill_is_reported(tmp_path: Path) -> None:

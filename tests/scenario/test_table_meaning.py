@@ -61,6 +61,11 @@ def cores(text: str, **keys: Any) -> int:
     return own_types(source(MachineTable, text, keys))["own"].cores
 
 
+def loads(text: str) -> list[float]:
+    Path("t.csv").write_text(text, encoding="utf-8")
+    return [each.offered for each in read_points("t.csv")[0].points]
+
+
 def latencies_ms(text: str, **keys: Any) -> list[float]:
     Path("t.csv").write_text(text, encoding="utf-8")
     return [each.latency_ms for each in read_points({"file": "t.csv", **keys})[0].points]
@@ -102,6 +107,13 @@ def test_quantities_are_read_as_typed(header: str, cell: str, dimension: Any, ri
         (stakes, "name,stake\na,10\nTotal Staking,20\nc,30\nd,45\n", STAKES),
         (stakes, "stake,jailed,status\n5,false,bonded\n6,true,bonded\n7,false,unbonded\n", [5]),
         (stakes, 'name;stake\na;1.2M ATOM\nb;"1,234,567 ATOM"\n', [1_200_000, 1_234_567]),
+        (stakes, "name,stake\na,10\nb,20\nZwischensumme,30\nc,30\nd,45\n", STAKES),
+        (stakes, "name,stake,unit\na,5,k\nb,7,M\n", [5_000, 7_000_000]),
+        (rtt_ms, "RTT in µs, 2024\nfrom/to,a,b\na,0,20000\nb,20000,0\n", 20),
+        (rtt_ms, "Round trip,,\nin ms; sent every 5 s,,\n,a,b\na,0,20\nb,20,0\n", 20),
+        (rtt_ms, "from,to,rtt_ms,is_one_way\na,b,10,true\nb,a,20,false\n", 20),
+        (loads, "Throughput in kTPS\nthroughput,latency_ms\n10,200\n", [10_000]),
+        (latencies_ms, "tps,latency_ms,run\n10,200,1\n10,400,2\n", [300]),
         (rtt_ms, "RTT (ms)\n,a,b\na,0,20\nb,20,0\n", 20),
         (rtt_ms, "| from | to | RTT (ms) |\n|-|-|-|\n| **a** | `b` | 20 |\n", 20),
         (rtt_ms, "from,to,delay,unit,kind\na,b,0.01,s,one-way\nb,a,20,ms,RTT\n", 20),
@@ -123,6 +135,30 @@ def test_what_is_clear_is_read(read: Callable[..., Any], text: str, right: Any) 
     ("read", "text", "right"),
     [
         (stakes, NAMED + "Active set,105\n", STAKES),
+        (stakes, "name,stake\nAlder,10\nBirch,20\nYhteensä,105\nCedar,30\nElm,45\n", STAKES),
+        (stakes, "stake\n10\n20\n30\n45\n105\n", STAKES),
+        (stakes, NAMED + "Maximum,45\n", STAKES),
+        (stakes, "name,stake\nAlder,12\nBirch,23\nCedar,31\nRazem,67\n", [12, 23, 31]),
+        (stakes, "name,stake\nAsh,11\nBox,25\nEuropa,36\nElm,7\nFir,50\n", [11, 25, 7, 50]),
+        (
+            stakes,
+            "name,site,stake\nAsh,eu,1\nBox,us,2\nElm,eu,5\nFir,us,9\nEurope,eu,6\nAmerica,us,11\n",
+            [1, 2, 5, 9],
+        ),
+        (stakes, "date,name,stake\n2025-01-01,a,1\n2025-01-02,a,3\n2025-01-02,b,5\n", [3, 5]),
+        (stakes, "name,stake,jailed\na,5,nein\nb,7,ja\nc,9,nein\n", [5, 9]),
+        (stakes, "name,stake,active\na,5,x\nb,7,\n", [5]),
+        (stakes, "name,amount\na,5\nb,7\n", [5, 7]),
+        (stakes, "name,stake,denom\na,5,SOL\nb,7000000000,lamports\n", [5, 7]),
+        (stakes, "Stakes in millions\nname,stake\na,5\nb,7\n", [5_000_000, 7_000_000]),
+        (stakes, "name,stake\na,5\nb,7\nShowing 1-2 of 150,\n", [5, 7]),
+        (stakes, '{"data": [{"stake": 5}, {"stake": 7}], "total_pages": 3}', [5, 7]),
+        (rtt_ms, "from,to,rtt_ms,Einheit\na,b,0.02,s\nb,a,20,ms\n", 20),
+        (rtt_ms, "from,to,latency_ms,one_way\na,b,10,true\nb,a,20,false\n", 20),
+        (hourly, "Monthly prices\ntype,usd\nown,1460\n", 2),
+        (hourly, "type,price,term\nown,1460,monthly\n", 2),
+        (latencies_ms, "tps,latency_ms,clients\n10,200,1\n10,400,50\n", [200]),
+        (latencies_ms, "tps,latency_ms,net\n1,2,LAN\n2,8,WAN\n3,4,LAN\n4,9,WAN\n", [2, 4]),
         (stakes, NAMED + "Total,500\n", STAKES),
         (stakes, "name,stake\na,10\nb,20\nEurope,30\nc,30\nd,45\nAsia,75\n", STAKES),
         (stakes, "name,stake,epoch\na,1,9\nb,3,9\na,5,10\nb,7,10\n", [5, 7]),
@@ -145,12 +181,28 @@ def test_the_advice_leads_to_the_value(read: Callable[..., Any], text: str, righ
     assert read(text, **yaml.safe_load(advice[0])) == right
 
 
+def test_sums_by_chance_do_not_refuse_a_long_list() -> None:
+    draw = random.Random(1)
+    for most in (3, 30, 10**6):
+        values = [draw.randint(1, most) for _ in range(300)]
+        names = ["".join(draw.choices("abcdefgh", k=9)) for _ in values]
+        rows = (f"{n},town {n[:2]},{value}\n" for n, value in zip(names, values, strict=True))
+        assert stakes("name,town,stake\n" + "".join(rows)) == values
+
+
 def test_a_currency_needs_its_rate() -> None:
     for text in ("type,price\nown,€2\n", "type,price,currency\nown,2,EUR\n"):
         with pytest.raises(TableErrors, match="RATE USD"):
             hourly(text)
     assert hourly(text, units={"EUR": "1.25 USD"}) == 2.5
-    assert hourly("type,price\nown,€2\n", units={"€": "1.25 USD"}) == 2.5
+    for cell, word in (("€2", "€"), ("C$2", "CAD"), ("2 zł", "zł")):
+        with pytest.raises(TableErrors, match=f"{word}: RATE USD"):
+            hourly(f"type,price\nown,{cell}\n")
+        assert hourly(f"type,price\nown,{cell}\n", units={word: "1.25 USD"}) == 2.5
+    titled = "Prices in EUR per month\ntype,price\nown,1460\n"
+    with pytest.raises(TableErrors, match="price: EUR per month"):
+        hourly(titled)
+    assert hourly(titled, units={"price": "EUR per month", "EUR": "1.25 USD"}) == 2.5
 
 
 @pytest.mark.parametrize(
@@ -159,7 +211,13 @@ def test_a_currency_needs_its_rate() -> None:
         (latencies_ms, 'tps,"latency (p95, ms)"\n10,200\n', "is the p95"),
         (latencies_ms, "throughput (tx/s per node),latency_ms\n10,200\n", "no unit of a rate"),
         (hourly, "type,price (USD per vCPU-hour)\nown,2\n", "for one machine"),
-        (hourly, "type,price (NOK)\nown,2\n", "for one machine"),
+        (hourly, "type,price (ISK)\nown,2\n", "for one machine"),
+        (hourly, "type,price,hours\nown,1460,730\n", "amounts in `hours`"),
+        (rtt_ms, "RTT over 60 seconds\n,a,b\na,0,20\nb,20,0\n", "no unit"),
+        (rtt_ms, "from,to,rtt x10 (ms)\na,b,200\n", "no unit"),
+        (cores, "name,cores,memory (GiB per core)\nown,4,4\n", "memory: none"),
+        (stakes, "stake,bandwidth (TB/month)\n5,20\n", "bandwidth: none"),
+        (stakes, "name,stake (cumulative)\na,5\nb,7\n", "adds up"),
         (cores, "name,cores per socket\nown,8\n", "one socket only"),
         (cores, "name,cores,network\nown,8,Up to 10 Gigabit\n", "bandwidth: none"),
         (stakes, "stake,lat,lon\n5,33.9 S,18.4\n", "is not a number"),
@@ -232,7 +290,7 @@ def test_a_restated_table_gives_the_same_values_or_a_refusal() -> None:
     money = {"USD/h": Decimal(1), "cents per hour": Decimal("0.01"), "$/month": 1 / Decimal(730)}
     for _ in range(40):
         values = [draw.randrange(3, 9_000) for _ in range(draw.randrange(4, 9))]
-        total = draw.choice(["Total", "Sum of all", "Active set", "Everybody"])
+        total = draw.choice(["Total", "Sum of all", "Active set", "Everybody", "Yhteensä", ""])
         header, cells = restated(draw, "stake", [*values, 77, sum(values)], coins)
         labels = [[f"node {at}", "bonded"] for at in range(len(values))]
         rows = [

@@ -343,6 +343,7 @@ def test_another_plan_copies_the_runs_that_it_shares(found, file, tmp_path):
     options = {"workers": 0, "replicates": 1, "keep_validators": True, "progress": False}
     other = sim.plan(file, 200, prices=prices, out=file.parent, **options)
     assert other.path != found.path
+    assert "Prices: prices.csv: 1 of 1 row used." in other.best.cost.remarks
     assert other.best.cost.usd > found.best.cost.usd
     assert other.best.evidence == found.best.evidence, "The folders of runs are named by time."
     assert sim.cost(other.path / "runs/bill-200/latest").total_usd == found.best.cost.usd

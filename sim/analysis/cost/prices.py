@@ -255,6 +255,11 @@ def _own_prices(source: TableFile) -> tuple[list[Price], tuple[str, ...]]:
     for key, (row, _) in found.items():
         if key.above_gib > 0 and replace(key, above_gib=0.0) not in found and above_column:
             table.complain(row, above_column, "a further row must give the price from 0 GiB on")
+    for each in () if table.stated_unit(usd_column) else table.others():
+        is_factor = re.fullmatch("(?i)qty|quantity|hours|days|months", each)
+        if is_factor and set(table.texts(each)) - {None, "1"}:
+            advice = "say what a price is for, as in `units: {usd: USD per PERIOD}`"
+            table.complain_of_file(f"the prices may be for the amounts in `{each}`; {advice}")
     table.check()
     prices = [price for _, price in found.values()]
     by_item = {item: [each.usd for each in prices if each.item == item] for item in UNITS}
@@ -296,9 +301,10 @@ def _usd(
         advice = f"give its value in dollars, as in `units: {{{said.currency}: RATE USD}}`"
         table.complain(row, column, f"the price is in {said.currency}; {advice}")
     elif not is_clear and item in UNITS:
-        unit = UNITS[item].replace(",", "")
-        advice = f"if it is, leave bare numbers and add `units: {{usd: USD per {unit}}}`"
-        table.complain(row, column, f"the price does not seem to be for one {item}; {advice}")
+        advice = f"add `units: {{usd: CURRENCY per UNIT}}`, such as USD per {UNITS[item]}"
+        if said.nouns:
+            advice = f"say what the word means, as in `units: {{{said.nouns[0]}: RATE USD}}`"
+        table.complain(row, column, f"this may not be dollars for one {item}; {advice}")
     else:
         sizes = size_of(tuple((kind, usual.get(kind, Fraction(1))) for kind in kinds))
         return float(Fraction(amount) * sizes / size_of(terms))

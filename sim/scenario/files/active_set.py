@@ -31,8 +31,16 @@ def inactive_rows(table: CellTable, free: Sequence[str]) -> Iterator[int]:
         name, cells = folded(column.rpartition(".")[2]), table.texts(column)
         kinds = Counter(filter(None, cells))
         is_flag = all(cell.lower() in _YES + _NO for cell in kinds)
-        if is_flag and (flag := re.fullmatch(f"(?:is)?(?:({_OUT})|(?:in)?(?:{_IN}))", name)):
+        flag = re.fullmatch(f"(?:is)?(?:({_OUT})|(?:in)?(?:{_IN}))", name)
+        if flag and (is_flag or (table.has_only_words(column) and len(kinds) <= 3)):
             out = {cell for cell in kinds if cell.lower() in (_YES if flag[1] else _NO)}
+            if kinds and (not is_flag or (not flag[1] and not out and None in cells)):
+                usual = flow_text(kinds.most_common(1)[0][0])
+                usual = f"not {usual}" if flag[1] and len(kinds) == 1 else usual
+                table.complain_of_file(
+                    f"it is not clear which rows `{column}` marks as active; choose them, as in "
+                    f"`where: {{{flow_text(column)}: {usual}}}`"
+                )
         elif re.fullmatch("(?:validator|bond|bonding|staking)?(?:status|state)", name):
             out = {cell for cell in kinds if _STATUS_OUT.fullmatch(folded(cell))}
             active = [
@@ -72,11 +80,13 @@ def check_listed_once(table: CellTable, names: Sequence[str], free: Sequence[str
         values, is_time = Counter(cells), re.fullmatch(_SNAPSHOT, folded(column))
         separates = not names or len(set(zip(keys, cells, strict=True))) == len(keys)
         is_repeated = (is_time and (repeats or not names)) or is_usual
-        if is_repeated and separates and len(values) > 1 and min(values.values()) > 1:
-            last = max(values, key=lambda cell: (len(cell), cell))
+        is_grouped = min(values.values()) > 1 or (is_time and repeats)
+        if is_repeated and separates and len(values) > 1 and is_grouped:
+            is_ordered = all(re.match(r"\d+$|\d{4}-", cell) for cell in values)
+            last = max(values, key=lambda cell: (len(cell), cell)) if is_ordered else cells[-1]
             table.complain_of_file(
                 f"the validators are listed for {len(values):,} values of `{column}`; choose one, "
-                f"as in `where: {{{flow_text(column)}: {flow_text(last)}}}`"
+                f"as in `where: {{{flow_text(column)}: {flow_text(last)}}}`, or list all"
             )
             return
     has_address = any(re.search("address|key|identity", each.lower()) for each in names)

@@ -14,7 +14,7 @@ from sim.scenario.files.roster import Roster, RosterEntry
 from sim.settings.quantities import BANDWIDTH
 from sim.settings.selection import MAX_VALIDATORS
 from sim.settings.spellings import YES
-from sim.settings.table_files import CellTable, TableFile, folded, read_table, remembered
+from sim.settings.table_files import CellTable, TableFile, choose, folded, read_table, remembered
 from sim.settings.table_numbers import NO_VALUE
 from sim.settings.table_rows import flow_text
 from sim.settings.table_totals import total_rows
@@ -49,6 +49,8 @@ _EXACT = Context(prec=100)
 _DEGREES = r"([-+]?[0-9]+(?:[.,][0-9]+)?)°?"
 _PAIR = re.compile(rf"\(? ?{_DEGREES}(?: ?[,;/] ?| ){_DEGREES} ?\)?")
 _BILLIONS = (("B", "billion"),)
+_FRACTIONS = {"u": "1e-6", **dict.fromkeys(("n", "lamports", "gwei", "mist"), "1e-9")}
+"""The parts of a coin, by their name or their prefix."""
 _IDENTITY = re.compile(r".*(?:address|pubkey|publickey|account)|id|identity|index")
 _MAX_CORES = 2_048
 _SLOWEST, _FASTEST = BANDWIDTH.parse("1 Mbit/s"), BANDWIDTH.parse("1 Tbit/s")
@@ -72,6 +74,7 @@ def read_roster(source: TableFile) -> Roster:
     points = _points(table, found["latitude"], found["longitude"], found["coordinates"])
     bandwidth = nothing if found["bandwidth"] is None else _bandwidths(table, found["bandwidth"])
     cores = _cores(table)
+    table.suspect("stake", "stake|amount|balance|delegat|bond|power|share|weight|token")
     table.suspect("bandwidth", "bandwidth|uplink|[kmgt](?:bps|bit)")
     columns = {role: column for role in _ALSO_LABELS if (column := found[role]) is not None}
     for header in free:
@@ -143,7 +146,10 @@ def _amounts(table: CellTable, column: str) -> tuple[list[Decimal], str]:
     """Return the stakes, with 0 for an empty or bad cell, and their common denomination."""
     amounts, units = [Decimal(0)] * len(table), dict[str, int]()
     header = table.heading(column, _BILLIONS)
-    for row, cell in enumerate(table.written(column, lambda said: said.nouns, _BILLIONS)):
+    if {"cumulative", "cum", "cumul"} & set(header.nouns):
+        table.fail(f"`{column}` adds up the stakes of several rows; {choose('stake')}")
+    cells = table.written(column, lambda said: said.nouns or said.multiple != 1, _BILLIONS)
+    for row, cell in enumerate(cells):
         if not cell or not cell[0]:
             continue
         amount, said = cell
@@ -160,7 +166,7 @@ def _amounts(table: CellTable, column: str) -> tuple[list[Decimal], str]:
         units.pop("", None)
     if len(units) > 1:
         usual, other = sorted(units, key=lambda each: (not each, len(each)))[:2]
-        factor = {"u": "0.000001", "n": "0.000000001"}.get(other.removesuffix(usual), "FACTOR")
+        factor = _FRACTIONS.get(other.removesuffix(usual), "FACTOR")
         remedy = f"{flow_text(other)}: {factor} {usual}" if other else f"stake: {flow_text(usual)}"
         problem = f"this stake is in {other or 'no unit'} and others are in {usual}"
         table.complain(units[other], column, f"{problem}; add `units: {{{remedy}}}` or the like")

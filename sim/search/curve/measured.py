@@ -24,7 +24,7 @@ from sim.settings.reading import read_fields
 from sim.settings.table_files import CellTable, Roles, TableFile, read_table
 from sim.settings.table_rows import flow_text
 from sim.settings.table_settings import check_one_setting
-from sim.settings.table_units import header_unit, notation
+from sim.settings.table_units import header_unit, notation, title_notation
 
 ROLES: Roles = {
     "offered": ("offered", "offered load", "input rate", "load", "rate"),
@@ -212,7 +212,9 @@ def _rates(table: CellTable, column: str | None) -> F64:
         return np.full(len(table), np.nan)
     if _DATA_RATE.search(column) and not table.stated_unit(column):
         table.fail(f"`{column}` is a rate of bytes or bits; give transactions per second")
-    values = table.amounts(column, RATE, default="/s") / 1e9
+    above = title_notation(table.title)
+    default = table.title if above.periods or above.multiple != 1 else "/s"
+    values = table.amounts(column, RATE, default=default) / 1e9
     table.complain_all(column, values < 0, "is negative")
     table.complain_all(column, values > MOST_PER_S, f"is above {MOST_PER_S:,} per second")
     return values

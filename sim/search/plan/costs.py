@@ -55,7 +55,7 @@ def cost_of(bill: Bill) -> Cost:
         items=bill.by_item(),
         is_complete=bill.is_complete,
         per_million_transactions_usd=bill.per_million_transactions_usd,
-        remarks=(*bill.warnings, *bill.notes),
+        remarks=(*bill.warnings, *bill.notes, *(f"Prices: {each}." for each in bill.account)),
     )
 
 

@@ -248,7 +248,9 @@ def processors(
 
     A share of one processor counts as one, unless `is_whole` refuses it.
     """
-    named = {folded(each).replace("coresper", "coreper"): each for each in table.headers}
+    named = {
+        folded(it.replace("/", "per")).replace("coresper", "coreper"): it for it in table.headers
+    }
     sockets, of_socket = named.get("sockets"), named.get("corepersocket")
     columns = {role: table.find(role) for role in ("vcpus", "cores")}
     factors = [Decimal(1)] * len(table)
@@ -259,8 +261,8 @@ def processors(
     if of_socket and sockets and (is_open or columns["cores"] == of_socket):
         columns["cores"] = table.take("cores", of_socket)
         factors = [each or Decimal(1) for each in table.decimals(table.take("sockets", sockets))]
-    elif of_socket and (columns["cores"] == of_socket or (is_open and not any(columns.values()))):
-        advice = "add a column `sockets` to the file, or one with all the cores"
+    elif of_socket and (columns["cores"] == of_socket or (is_open and not columns["vcpus"])):
+        advice = "add a column `sockets` to the file, or name all cores: `columns: {cores: HEADER}`"
         table.fail(f"`{of_socket}` counts the cores of one socket only; {advice}")
     threads = named.get("threadspercore")
     ratios = table.decimals(table.take("threads", threads)) if threads else [None] * len(table)

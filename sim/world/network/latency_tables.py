@@ -16,7 +16,8 @@ from numpy.typing import NDArray
 
 from sim.settings.fields import OneOf, decimal, settings
 from sim.settings.quantities import BANDWIDTH, DURATION, FINE_SHARE, Dimension
-from sim.settings.table_files import CellTable, TableFile, folded, read_table, remembered
+from sim.settings.spellings import NO, YES
+from sim.settings.table_files import CellTable, TableFile, choose, folded, read_table, remembered
 from sim.settings.table_rows import flow_text, is_summary
 from sim.settings.table_settings import check_one_setting
 from sim.settings.table_units import BRACKETS, header_unit, notation
@@ -251,6 +252,9 @@ def _pairs(table: CellTable, source: LatencyTable) -> Latencies:
     jitter, loss, bandwidth = (table.find(role) for role in ("jitter", "loss", "bandwidth"))
     only = table.others()[0] if len(table.headers) == 3 and table.others() else None
     delay = table.find("delay") or (only and table.take("delay", only)) or table.need("delay")
+    if table.has_only_words(delay):
+        for other in (each for each in table.others() if not table.words(each)):
+            table.fail(f"`{delay}` has no numbers; {choose('delay', other)}")
     if "delay" not in (table.source.columns or {}):
         _check_usual(table, f"{table.title}; {delay}", f"columns: {{delay: {flow_text(delay)}}}")
     measures, trips = _measures_by_row(table, source, delay)
@@ -334,6 +338,9 @@ def _measures_by_row(table: CellTable, source: LatencyTable, delay: str) -> tupl
     for column in table.others():
         cells = table.texts(column)
         said = {cell: _said(cell or "") for cell in set(cells)} if table.words(column) else {}
+        if (kind := _said(column)) and {(cell or "").lower() for cell in cells} <= {*YES, *NO}:
+            other: Measures = "one_way" if kind == "round_trip" else "round_trip"
+            said = {cell: kind if (cell or "").lower() in YES else other for cell in cells}
         if any(said.values()):
             table.describe(column, "round trip or one way")
             rows = [said[cell] or source.measures or _said(delay) for cell in cells]

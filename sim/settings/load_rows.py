@@ -22,11 +22,15 @@ ROLES = {
     "time": (
         *("time", "timestamp", "date time", "date", "ts", "t", "elapsed", "start"),
         *("start time", "from", "begin", "data.time", "start date"),
+        *("period start", "interval start", "window start"),
         *("hour", "hours", "minute", "minutes", "second", "seconds"),
     ),
     "date": ("date",),
-    "end": ("end", "until", "to", "end time", "end date", "stop"),
-    "duration": ("duration", "lasting"),
+    "end": (
+        *("end", "until", "to", "end time", "end date", "stop", "finish"),
+        *("period end", "interval end", "window end"),
+    ),
+    "duration": ("duration", "lasting", "interval", "period"),
     "value": (
         *("value", "rate", "count", "load", "requests", "transactions", "messages"),
         *("rps", "tps", "qps", "sum", "metric value", "data.value"),
@@ -174,10 +178,9 @@ def load_values(table: CellTable, source: LoadFile) -> tuple[NDArray[np.float64]
 def _column_values(
     table: CellTable, source: LoadFile, column: str
 ) -> tuple[NDArray[np.float64], str | None]:
-    is_count = folded(column) == "count" and not table.heading(column).has_unit
-    is_count |= (
-        column == "Sum" and "Unit" in table.headers and set(table.texts("Unit")) == {"Count"}
-    )
+    units = {cell for each in table.headers if folded(each) == "unit" for cell in table.texts(each)}
+    is_count = folded(column) == "count" or (column == "Sum" and bool(units))
+    is_count &= units <= {"Count", "count"}
     unit: str | None = source.unit or ("count" if is_count else None)
     if unit in ("count", "counter"):
         values = table.floats(column)

@@ -132,7 +132,7 @@ class _Rows:
         for tick_ns, round_ns in ((10**6, _S), (_S, 60 * _S), (60 * _S, 300 * _S), (DAY_NS, 1)):
             is_met = len(later_ns) and np.isin(later_ns, ends_ns + tick_ns).all()
             is_round = not ((ends_ns + tick_ns) % round_ns).any()
-            if is_met and is_round and self._clock.is_calendar and later_ns[0] not in ends_ns:
+            if is_met and is_round and self._clock.is_calendar and later_ns[0] != ends_ns[0]:
                 ends_ns = ends_ns + tick_ns
                 self.remarks.append(f"each end includes its last {DURATION.format(tick_ns)}")
         for row in rows[ends_ns <= begins_ns][:20].tolist():
@@ -160,12 +160,11 @@ class _Rows:
             if not len(steps_ns):
                 self._table.fail("a counter needs values at two times or more")
             return _joined([_of_counter(*each) for each in series])
-        rises = np.concatenate([np.diff(values) for _, values in series])
-        if unit == "count" and (rises > 0).sum() > 2 and (rises >= 0).all():
+        if unit == "count" and all(_only_grows(values) for _, values in series):
             if self._source.unit is None and not self._is_cloudwatch:
                 advice = "add `unit: counter` for a running total, or else `unit: count`"
-                self._table.fail(f"the counts never fall; {advice}")
-            self.remarks.append("the counts never fall (a running total needs `unit: counter`)")
+                self._table.fail(f"the counts keep growing; {advice}")
+            self.remarks.append("the counts keep growing (a running total needs `unit: counter`)")
         steps_ns = steps_ns if len(steps_ns) else np.diff(every_ns)
         common_ns = self._source.interval_ns or _median(steps_ns)
         # All series of a Prometheus range query share one step.
@@ -275,10 +274,12 @@ class _Rows:
     def _leave_out_sum(self) -> None:
         """Refuse a series that is the sum of the others at all its times, unless `totals` says."""
         rows, totals = self._rows, self._source.totals
-        _, at, counts = np.unique(self.times_ns[rows], return_inverse=True, return_counts=True)
+        at = np.unique(self.times_ns[rows], return_inverse=True)[1]
         values, series = self._values[rows], self._series[rows]
         is_off = abs(2 * values - np.bincount(at, values)[at]) > 0.01 * values
-        is_telling = (counts[at] > 2) & (np.bincount(at, values > 0)[at] > 2)
+        # Two equal series are no total and its part, unless one of them has no label.
+        least = np.array([2 if name else 1 for name in self._names])[series]
+        is_telling = np.bincount(at, values > 0)[at] > least
         sums = np.flatnonzero(
             (np.bincount(series, is_off) == 0) & (np.bincount(series, is_telling) > 1)
         )
@@ -290,6 +291,12 @@ class _Rows:
             self._table.fail(f"`{name:.60}` is the sum of the other series; {advice}")
         self._rows = rows[series != sums[0]]
         self.remarks.append(f"`{name:.60}` is left out as a total")
+
+
+def _only_grows(values: Floats) -> bool:
+    """Return whether counts look like a running total: they rise, apart from rare resets."""
+    rises, falls = (np.diff(values) > 0).sum(), np.diff(values) < 0
+    return bool(rises > 1 + 3 * falls.sum() and (2 * values[1:] < values[:-1])[falls].all())
 
 
 def _of_counter(stamps_ns: Whole, values: Floats) -> Spans:

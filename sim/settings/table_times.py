@@ -33,7 +33,7 @@ _DATE = re.compile(r"[^:]*[0-9]{4}[^:]*")
 _WEEKDAY = re.compile(r"^(?:Mon|Tue|Wed|Thu|Fri|Sat|Sun)[a-z]*,? ")
 _WITH_ZONE = re.compile(r"(.*[0-9Mm]) \(?((?![AP]M$)[A-Z][\w/]+(?: ?[-+][0-9:]+)?)\)?")
 _COMPACT = re.compile(r"((?:199[0-9]|20[0-9]{2})[0-9]{4})((?:[0-9]{2}){0,3}|[0-9]{9})")
-_ZONE_COLUMN = r"(?:time)?zone(?:name|id)?|tz(?:name|id)?|(?:utc|gmt|tz|timezone)offset"
+_ZONE_COLUMN = r"(?:time)?zone(?:name|id)?|tz(?:name|id)?|offset"
 _PARTS = ("hour|hr|hh|hourofday", "minute|min|mm", "second|sec|ss")
 _SIZES_NS = {
     name + ending: seconds * 10**9
@@ -130,9 +130,10 @@ class TimeReader:
                 raise
             except ValueError as error:
                 self._table.complain(row, column, str(error))
-            first_ns, *later_ns = known.get((text or "", zone)) or [None]
-            self._later_ns[column].update((row, each) for each in later_ns if each)
-            found.append(first_ns)
+            each_ns = known.get((text or "", zone), [])
+            found.append(each_ns[0] if each_ns else None)
+            if len(each_ns) > 1:
+                self._later_ns[column][row] = each_ns[1]
         return self._described(column, found)
 
     def ends_ns(
@@ -212,7 +213,7 @@ class TimeReader:
             dates = [each for each in dates if _stem(each) == stem] or dates
             date = table.find("date") if "date" in (table.source.columns or ()) else None
             if date is None and len(dates) != 1:
-                table.fail(f"the times in `{column}` need a date; {choose('date')}")
+                table.fail(f"the times in `{column}` need a column of dates; {choose('date')}")
             found = [date or dates[0], column]
         elif self._has_only(column, _DATE) and not table.heading(column).of:
             alike = [each for each in table.headers if _stem(each) in (stem, "")]
@@ -225,9 +226,10 @@ class TimeReader:
         return found
 
     def _has_only(self, column: str, form: re.Pattern[str]) -> bool:
-        cells = {cell for cell in self._table.texts(column) if cell and re.search("[0-9]", cell)}
-        is_date = form is not _DATE or all(_compact(c) or not _is_number(c) for c in cells)
-        return bool(cells) and is_date and all(map(form.fullmatch, cells))
+        """Return whether the cells with digits are all dates, or all times of day."""
+        cells = (cell for cell in self._table.texts(column) if cell and re.search("[0-9]", cell))
+        fits = (form.fullmatch(c) and (_compact(c) or not _is_number(c)) for c in cells)
+        return bool(next(fits, False)) and all(fits)
 
     def _joined(self, columns: list[str]) -> list[str | None]:
         """Return the text of each time. Without its time of day, a row has none."""
@@ -250,11 +252,11 @@ class TimeReader:
         for each in sorted(found, key=lambda each: _stem(column) not in folded(each)):
             cells = table.texts(each)
             # A column `zone` more often holds availability zones.
-            is_named = re.search("timezone|tz|offset", folded(each))
+            is_named = re.search("timezone|^tz|utc|gmt", folded(each))
             if any(cells) and (is_named or all(zone_in(c) == c for c in set(cells) if c)):
                 self.zone_column = each
                 table.describe(each, "the time zone")
-                return [cell or named for cell in cells]
+                return [re.sub("^(?=[0-9])", "+", cell or named) for cell in cells]
         return [named] * len(table)
 
     def _counted(self, column: str) -> list[int | None]:
@@ -290,10 +292,11 @@ class TimeReader:
         """Return the one or two times that a text names. Raises ValueError with the cause."""
         if re.fullmatch(r"[0-9]{9,19}(?:\.[0-9]+)?", text):
             return [int(Decimal(text) * _unix_scale(Decimal(text)))]
-        bare = _WEEKDAY.sub("", text[:100])
-        if own := _WITH_ZONE.fullmatch(bare):
-            bare, zone = own.groups()
-        moment = _iso(bare) or _iso(self._rewritten(bare))
+        if (moment := _iso(text)) is None:
+            bare = _WEEKDAY.sub("", text[:100])
+            if own := _WITH_ZONE.fullmatch(bare):
+                bare, zone = own.groups()
+            moment = _iso(bare) or _iso(self._rewritten(bare))
         if moment is None or not 1970 < moment.year < 2116:
             raise ValueError(f"`{text:.60}` is not a time like `2024-11-21 09:15:00`")
         found = [moment] if moment.tzinfo else placed(moment, zone) if zone else []
@@ -358,9 +361,12 @@ def lengths_ns(table: CellTable, names: Sequence[str]) -> list[int | None] | Non
         is_plain = not (said.statistic or said.per) and set(said.nouns) <= set(names)
         if is_plain and (unit_ns := said.scale(DURATION)) and (said.nouns or each[-1] in "sS"):
             units[each] = int(unit_ns)
-    if not units or (len(units) == 1 and table.find("duration")):
-        column = table.find("duration")
-        return table.quantities(column, DURATION) if column else None
+    named = table.find("duration") if len(units) < 2 else None
+    # A column `period` may hold words such as `morning`.
+    if named and (folded(named) != "period" or not table.has_only_words(named)):
+        return table.quantities(named, DURATION)
+    if not units:
+        return None
     columns = sorted(units, key=units.__getitem__, reverse=True)
     parts = {each: table.quantities(each, DURATION, f"{units[each]} ns") for each in columns}
     for large, small in pairwise(columns):

@@ -28,8 +28,9 @@ _OFFSET = re.compile(r"(?:UTC|GMT|Z)?(?: ?([-+])(0?[0-9]|1[0-4])(?::?([0-5][0-9]
 _IN_HEADING = re.compile(
     r"(?i:\b(?:UTC|GMT)(?: ?[-+][0-9:.]+)?(?![a-z]))|(?<![\w:])[-+][0-9]{2}:?[0-9]{2}\b"
     r"|\b(?:Africa|America|Asia|Atlantic|Australia|Europe|Indian|Pacific|US|Etc)/[\w/+-]+"
-    rf"|(?i:\b(?:{'|'.join(_ABBREVIATED)}|[bci]st|sgt|hkt|msk|mes?z|local|pacific|eastern)\b)"
-    r"|(?<=[(\[ ])(?!TEST|LAST|POST|HOST|LIST|COST)[A-Z]{1,3}[SD]?T(?=[)\]])"
+    rf"|(?i:\b(?:{'|'.join(_ABBREVIATED)}|[bci]st|sgt|hkt|msk|mes?z|local)\b)"
+    r"|(?i:\b(?:pacific|eastern) time)"
+    r"|(?<=[(\[ ])(?!GET|PUT|RTT|TEST|LAST|POST|HOST|LIST|COST)[A-Z]{1,3}[SD]?T(?=[)\]])"
 )
 
 
@@ -65,6 +66,8 @@ def placed(moment: datetime, name: str) -> list[datetime]:
 
 def passes(moment: datetime, zone: tzinfo) -> list[datetime]:
     """Return each time at which the clocks of a zone show a local time: once, twice or never."""
+    if isinstance(zone, timezone):
+        return [moment.replace(tzinfo=zone)]
     first, second = moment.replace(tzinfo=zone), moment.replace(tzinfo=zone, fold=1)
     shift = (first.utcoffset() or timedelta()) - (second.utcoffset() or timedelta())
     return [first] if not shift else [first, second] if shift > timedelta() else []

@@ -74,6 +74,11 @@ def statistics(**names: list[int]) -> str:
         "start,end,count|@08:00,@08:01,60|@08:01,@08:02,120",
         "from,to,count|@08:00:00,@08:00:59,60|@08:01:00,@08:01:59,120",
         "start,duration,count|@08:00,1 min,60|@08:01,60 s,120",
+        "period start,period end,count|@08:00,@08:01,60|@08:01,@08:02,120",
+        "time,offset,rps|@10:00,+02:00,1|@10:01,+02:00,2",
+        "time,utc offset,rps|@10:00,2,1|@03:01,-5,2",
+        "time,count,unit|@08:00,1,per second|@08:01,2,per second",
+        "time,period,rps|@08:00,early,1|@08:01,late,2",
         "time,to,rps|@08:00,ann,1|@08:01,bob,2",
         "Time,requests|@08:00,60 ops/m|@08:01,0.002K c/s",
         "time,Name,Requests/s|@08:00,Aggregated,1|@08:01,Aggregated,2",
@@ -114,6 +119,7 @@ def test_single_requests_are_counted(table: str) -> None:
     ("table", "keys", "edges", "rates"),
     [
         ("hours,minutes,rps|0,59,1|1,0,2", {}, [0, 60, 120], [1, 2]),
+        ("from,to,rps|@,@,1|2025-03-04,2025-03-04,2", {}, [0, 86_400, 172_800], [1, 2]),
         ("duration,rps|30s,1|1m 30s,2", {}, [0, 30, 120], [1, 2]),
         ("start (s),end (s),count|0,10,50|30,32,4", {}, [0, 10, 30, 32], [5, 0, 2]),
         ("t (s),a,b|0,1,2|1,3,", {"unit": "/s", "columns": {"value": "a + b"}}, [0, 1, 2], [3, 3]),
@@ -158,6 +164,8 @@ SPARSE = "t (s),count|0,8|1,4|2,8|6,4"
         ),
         ("t (s),node,n|0,1,50|0,2,7|1,1,2|1,2,9", {"unit": "counter"}, "repeated: sum", [4]),
         ("t (s),count|0,10|1,12|2,15|3,19", {}, "unit: counter", [2, 3, 4]),
+        ("t (s),count|0,1|1,2|2,3|3,4|4,5|5,7|6,3", {}, "unit: counter", [1, 1, 1, 1, 2, 3]),
+        ("t (s),pod,rps|0,a,1|0,,1|1,a,2|1,,2", {"repeated": "sum"}, "totals: drop", [1, 2]),
         ("t (s),latency (ms)|0.1,10|0.5,12|1.5,9", {}, "unit: request", [2, 1]),
         ("t (s),duration (ms),rps|0,80,1|1,90,2", {}, "columns: {duration: none}", [1, 2]),
         ("t (s),duration (ms),rps|0,80,1|1,90,2", {}, "columns: {duration: HEADER}", [1, 0, 2]),
@@ -193,7 +201,7 @@ def test_the_advice_leads_to_the_right_rates(
         (statistics(Average=[1, 1]), {"unit": "count"}, "`Average` is not the number"),
         ("time,rps|2024-03-31 02:30,1|2024-03-31 04:00,1", {"time_zone": "CET"}, "skip"),
         ("time,rps|" + "|".join(sorted(AUTUMN.split("|"))), {"time_zone": "CET"}, "its offset"),
-        ("time,rps|08:00,1|08:01,2", {}, "need a date"),
+        ("time,rps|08:00,1|08:01,2", {}, "need a column of dates"),
         ("time,rps|@08:00 IST,1|@08:01 CST,2", {"time_zone": "Asia/Tokyo"}, "with offsets"),
         ("t (s),MB/s|0,1|1,2", {"unit": "count"}, "not the number"),
     ],
@@ -226,5 +234,7 @@ def test_a_restated_load_keeps_its_rates(seed: int) -> None:
         rows += [f"{time},{name},{part * factor:.1f}" for name, part in parts.items()]
     rows = draw.choice([rows, rows[::-1], sorted(rows, key=lambda row: row.split(",")[-2])])
     table = "\n".join([f"{times},pod,{unit}", *rows])
-    edges, found = steps(table, repeated="sum", start=start.isoformat())
+    edges, found = steps(
+        table, repeated="sum", unit="count" if unit == "count" else None, start=start.isoformat()
+    )
     assert (edges, found) == (list(range(0, 10_801, 1800)), pytest.approx(rates))

@@ -150,7 +150,9 @@ def _ends_ns(
     table: CellTable, clock: TimeReader, begins_ns: list[int | None], begin: str, until: str | None
 ) -> list[int | None]:
     """Return the end of each row's incident, or None if it goes on. A series has no ends."""
-    ends_ns = clock.ends_ns(until, begins_ns, _ONGOING) if until else [None] * len(table)
+    ends_ns: list[int | None] = [None] * len(table)
+    if until:
+        ends_ns = clock.ends_ns(until, begins_ns, _ONGOING)
     cells = table.texts(until) if until else [None]
     lengths = lengths_ns(table, ROLES["duration"]) if None in cells else None
     if not until and lengths is None:

@@ -117,8 +117,8 @@ class CellTable:
         rows, self._lines, width = grid.rows[first:], grid.lines[first:], len(header)
         self._all_lines, self._left_out = self._lines, dict[str, list[str]]()
         self._read: dict[str, str] = {}
-        self._remarks: Sequence[str] = getattr(grid, "remarks", ())
-        self.around: Mapping[str, str] = getattr(grid, "around", {})
+        self._remarks: Sequence[str] = grid.remarks
+        self.around: Mapping[str, str] = grid.around
         """The values around the rows of a JSON file, by their dotted paths."""
         for row, line in zip(rows, self._lines, strict=True):
             if any(map(str.strip, row[width:])):
@@ -142,8 +142,9 @@ class CellTable:
         """The names of the columns. One without a name is called `column 1`, or so."""
         if not rows:
             self.fail("there are no rows below the header")
-        ends = f"{self.title}; {rows[-1][0] if rows[-1] else ''}"[-2000:]
-        if not source.partial and (sign := page_sign(self.around, len(rows), ends)):
+        last = [cell for cell in rows[-1] if cell.strip()]
+        self._captions = f"{self.title}; {last[0] if len(last) == 1 < width else ''}"[-2000:]
+        if not source.partial and (sign := page_sign(self.around, len(rows), self._captions)):
             self.fail(
                 f"this is one page of an answer: {sign}; join the pages, or add `partial: true`"
             )
@@ -308,10 +309,10 @@ class CellTable:
         plain, units = self._numbers(column, fits)
         header, words = self.heading(column, meanings), self._meanings(meanings)
         said = {text: notation(text or "", words).under(header) for text in units.unique()}
-        above = title_notation(self.title, words)
+        above = title_notation(self._captions, words)
         if not self.stated_unit(column) and any(_adds(above, it, not fits) for it in said.values()):
             self.complain_of_file(
-                f"the title may give the unit of `{column}`; if so, add `units: "
+                f"a title or note may give the unit of `{column}`; if so, add `units: "
                 f"{{{flow_text(column)}: {above.wording}}}`, or else give its true unit that way"
             )
         return [
@@ -367,7 +368,8 @@ class CellTable:
             said = notation(text or "", words).under(header)
             scale = None if said.nouns and dimension is not RATE else said.scale(dimension)
             where = units.eq_missing(text).to_numpy() & is_number
-            values[where] *= np.nan if scale is None else float(scale)
+            with np.errstate(over="ignore"):
+                values[where] *= np.nan if scale is None else float(scale)
             if scale is not None:
                 used[_unit_text(float(scale), dimension)] = None
             elif text is not None:
@@ -484,6 +486,8 @@ class CellTable:
 
     def _counts(self, column: str) -> tuple[pl.Series, NDArray[np.float64]]:
         """Return the numbers of a column and the multiple of each, which is 0 for a bad cell."""
+        import polars as pl
+
         plain, units = self._numbers(column, lambda said: False)
         header, scales = self.heading(column), dict[str, float]()
         nouns = "|".join((COUNTED, "nodes?|validators?|replicas?|x", *map(re.escape, header.nouns)))
@@ -493,7 +497,7 @@ class CellTable:
             is_count &= all(re.fullmatch(nouns, each) for each in said.nouns)
             said = said.under(replace(header, unclear=""))
             scales[text] = float(said.multiple) if is_count and not said.unclear else 0.0
-        found = units.replace_strict(scales, return_dtype=float).to_numpy()
+        found = units.replace_strict(scales, return_dtype=pl.Float64).to_numpy()
         self.complain_all(column, (found == 0) & plain.is_not_null().to_numpy(), "is not a number")
         return plain, found
 
@@ -526,7 +530,8 @@ class CellTable:
 
     def _holds_units(self, column: str, fits: Callable[[Notation], object] | None) -> bool:
         """Return whether an unused column has nothing but units that fit."""
-        if column in (*self._taken.values(), *self.filtered) or len(self._at[column]) > 1:
+        used = (each for role, each in self._taken.items() if role != "note")
+        if column in (*used, *self.filtered) or len(self._at[column]) > 1:
             return False
         texts = set(self._series(column).head(1000)) - {""}
         return bool({each.lower() for each in texts} - {"us", "min"}) and all(
@@ -753,9 +758,11 @@ def _header_row(rows: Sequence[Row], known: Callable[[Row], int]) -> int:
         cells = [cell.strip() for cell in rows[at]]
         words = sum(map(numbers.is_word, cells))
         names, is_comment = known(cells), cells[0].startswith("# ")
-        # A title fills one cell, which is not a header if a row just below it has several words.
-        below = (sum(numbers.is_word(c.strip()) for c in row) for row in rows[at + 1 : at + 4])
-        is_title = sum(map(bool, cells)) == 1 and max(below, default=0) > 1
+        # A title fills one cell, which is not a header if a row near it has several words.
+        near = rows[max(0, at - 3) : at + 4]
+        is_title = sum(map(bool, cells)) == 1 and any(
+            sum(numbers.is_word(c.strip()) for c in row) > 1 for row in (rows[0], *near)
+        )
         return names if names > 1 else 0, 0 if is_comment or is_title else words + names, names
 
     return max(range(min(len(rows), FIRST_ROWS)), key=likelihood)

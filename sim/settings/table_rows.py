@@ -23,7 +23,10 @@ _ORDERS = {"<=": operator.le, ">=": operator.ge, "<": operator.lt, ">": operator
 _NEXT = r"next(?:key|token|cursor|page|pagetoken|pagelink|link|url)?|has(?:more|next|nextpage)"
 _COUNT = r"total(?:count|items|results|records|elements)?"
 _PAGES = r"(?:total|num|last)pages?|pages|pagecount"
-_PAGE_TEXT = r"(?i)\bpage \d+ ?(?:of|/) ?(?!1\b)\d+|\b\d+ ?(?:-|\u2013|to) ?(\d+) of (?!\1\b)\d+"
+_PAGE_TEXT = (
+    r"(?i)\b(?:top|first) \d+ of \d+"
+    r"|\bpage \d+ ?(?:of|/) ?(?!1\b)\d+|\b\d+ ?(?:-|\u2013|to) ?(\d+) of (?!\1\b)\d+"
+)
 
 
 def is_summary(cell: str) -> bool:

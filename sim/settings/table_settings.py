@@ -35,9 +35,9 @@ def check_one_setting(
         values = list(dict.fromkeys(filter(None, cells)))
         is_named = any(map(_SETTING.fullmatch, said.nouns))
         is_result = said.statistic or any(map(_REPETITION.fullmatch, said.nouns))
-        is_chosen = table.words(column) or 2 * len(values) <= len(cells)
+        is_chosen = table.words(column) > 0 or 2 * len(values) <= len(cells)
         # Measured results have decimals. Words that recur, such as LAN and WAN, name series.
-        is_chosen = is_chosen or (joined and all(map(str.isdecimal, values)))
+        is_chosen |= bool(joined) and all(map(str.isdecimal, values))
         is_series = table.words(column) and 2 * len(values) <= len(cells) and not is_result
         keys = joined if (is_named or is_series) and joined else merged
         pairs = {(key, cell) for key, cell in zip(keys, cells, strict=True) if cell}

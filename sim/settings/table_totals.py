@@ -41,11 +41,7 @@ def total_rows(
     named = [at for at, label in enumerate(labels) if is_summary(label) or _TOTAL.search(label)]
     totals, doubts = sums.of_named(named if len(named) < len(table) else [])
     doubts |= dict.fromkeys(sums.of_unnamed(totals | doubts.keys()), "is the sum of other rows")
-    extremes = {"min": min(amounts), "max": max(amounts)}
-    for at, label in enumerate(labels):
-        is_extreme = extremes.get(label.lower().removesuffix("imum")) == amounts[at]
-        if is_extreme and amounts.count(amounts[at]) > 1:
-            doubts[at] = "repeats the stake of another row"
+    doubts |= dict.fromkeys(sums.statistics(totals | doubts.keys()), "is a statistic of other rows")
     rest = (at for at, label in enumerate(labels) if _REST.fullmatch(label))
     doubts |= dict.fromkeys(rest, "seems to stand for several that are not listed")
     if table.source.totals is not None:
@@ -114,6 +110,23 @@ class _Sums:
                 if is_odd or value >= 2 * _UNLIKELY or self._is_marked(at, _TELLING):
                     yield at
         yield from self._of_groups(rows)
+        # Subtotals that stand together at one end add up to the same as the other rows.
+        for order in (rows, rows[::-1]):
+            ends = list(accumulate(self.units[at] for at in order[: len(rows) // 3]))
+            block = order[: ends.index(whole // 2) + 1] if whole // 2 in ends[1:] else []
+            if all(self.units[at] > _UNLIKELY**3 and self._is_odd(at) for at in block):
+                yield from block if whole % 2 == 0 else ()
+
+    def statistics(self, known: set[int]) -> Iterator[int]:
+        """Yield the last rows, if they are the mean of the others, or the figure that they name."""
+        rows = [at for at, each in enumerate(self.units) if each > 0 and at not in known]
+        for rank in range(max(2, len(rows) - 4), len(rows)):
+            at, others = rows[rank], [self.units[each] for each in rows[:rank]]
+            value, name = self.units[at], self.labels[at].lower().removesuffix("imum")
+            is_mean = 2 * abs(value * rank - sum(others)) <= rank and self._is_odd(at)
+            is_mean &= max(others) - min(others) > (0 if self._lacks_cells(at) else _UNLIKELY**3)
+            if is_mean or {"min": min(others), "max": max(others)}.get(name) == value:
+                yield at
 
     def _of_groups(self, rows: Sequence[int]) -> Iterator[int]:
         """Yield the rows that are the sum of those with the same cell, or with their name in it."""
@@ -140,7 +153,8 @@ class _Sums:
         found, run, count, closed, step = list[int](), 0, 0, 0, 0
         for at in order:
             value = self.units[at]
-            is_sum = (count > 1 and value == run) or (found[1:] and value == closed + run)
+            may_close = len(found) > (0 if at == order[-1] else 1)
+            is_sum = (count > 1 and value == run) or (may_close and value == closed + run)
             is_suspect = is_sum and value > 2 * _UNLIKELY * step and self._is_odd(at)
             if is_suspect or (is_sum and (telling is None or self._is_marked(at, telling))):
                 found, run, count, closed, step = [*found, at], 0, 0, closed + run, 0

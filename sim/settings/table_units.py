@@ -42,7 +42,7 @@ _SHARES |= {"fraction": 1}
 _MULTIPLES = {
     10**3: "[kK]|(?i:thousands?|tsd)",
     10**6: "M|MM|(?i:millions?|mil|mio|mn)",
-    10**9: "G|(?i:billions?|bil|bn)",
+    10**9: "G|(?i:billions?|bil|bn|mrd)",
     10**12: "T|(?i:trillions?|tri)",
 }
 _REWRITTEN = (
@@ -72,7 +72,7 @@ _CAMEL = re.compile(r"(?<=[a-z]{2})(?=[A-Z])|(?<=[A-Z]{3})(?=[A-Z][a-z]\b)")
 _DATA = re.compile(r"(?i)(?:([kmgt])(i)?|(kilo|mega|giga|tera))?(b|bits?|bytes?)")
 _CURRENCY = (
     r"[$€£¥₹₩₽]|usd|eur|euros?|gbp|chf|jpy|cny|rmb|inr|cad|aud|nzd|sgd|hkd|krw|brl|sek|pln"
-    r"|nok|dkk|czk|huf|zar|mxn|twd|thb|idr|ils|aed|rub|uah"
+    r"|nok|dkk|czk|huf|zar|mxn|twd|thb|idr|ils|aed|rub|uah|isk|bgn|ngn|kes|clp|myr|vnd|pkr|egp|qar"
 )
 _WHOLE = rf"|node|machine|instance|vm|validator|server|host|link|direction|pair|flow|{COUNTED}"
 """What a size or a bandwidth may be given for. `GiB per core` is not the memory of a machine."""

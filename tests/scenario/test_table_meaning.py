@@ -25,6 +25,7 @@ from sim.world.cloud.machines import MachineTable, own_types
 from sim.world.network.latency_tables import LatencyTable, read_latencies
 
 STAKES = [10, 20, 30, 45]
+LARGE = "name,stake\nAlder,1203\nBirch,2011\nCedar,3107\nElm,4500\n"
 NAMED = "name,stake\nAlder,10\nBirch,20\nCedar,30\nElm,45\n"
 
 
@@ -137,6 +138,13 @@ def test_what_is_clear_is_read(read: Callable[..., Any], text: str, right: Any) 
         (stakes, NAMED + "Active set,105\n", STAKES),
         (stakes, "name,stake\nAlder,10\nBirch,20\nYhteensä,105\nCedar,30\nElm,45\n", STAKES),
         (stakes, "stake\n10\n20\n30\n45\n105\n", STAKES),
+        (stakes, LARGE + "Eurooppa,3214\nAasia,7607\n", [1203, 2011, 3107, 4500]),
+        (stakes, LARGE + "Yhteensä,10821\nKaikki,10821\n", [1203, 2011, 3107, 4500]),
+        (stakes, LARGE + "Yhteensä,10821\nKeskiarvo,2705.25\n", [1203, 2011, 3107, 4500]),
+        (stakes, "name,stake,Zustand\na,5,bonded\nb,7,unbonded\n", [5]),
+        (stakes, "Top 2 of 150 validators\nname,stake\na,5\nb,7\n", [5, 7]),
+        (hourly, "type,price\nown,1460\nAll prices are per month,\n", 2),
+        (hourly, "type,price,note\nown,1460,per month\nother,3,\n", 2),
         (stakes, NAMED + "Maximum,45\n", STAKES),
         (stakes, "name,stake\nAlder,12\nBirch,23\nCedar,31\nRazem,67\n", [12, 23, 31]),
         (stakes, "name,stake\nAsh,11\nBox,25\nEuropa,36\nElm,7\nFir,50\n", [11, 25, 7, 50]),
@@ -211,7 +219,7 @@ def test_a_currency_needs_its_rate() -> None:
         (latencies_ms, 'tps,"latency (p95, ms)"\n10,200\n', "is the p95"),
         (latencies_ms, "throughput (tx/s per node),latency_ms\n10,200\n", "no unit of a rate"),
         (hourly, "type,price (USD per vCPU-hour)\nown,2\n", "for one machine"),
-        (hourly, "type,price (ISK)\nown,2\n", "for one machine"),
+        (hourly, "type,price (ARS)\nown,2\n", "for one machine"),
         (hourly, "type,price,hours\nown,1460,730\n", "amounts in `hours`"),
         (rtt_ms, "RTT over 60 seconds\n,a,b\na,0,20\nb,20,0\n", "no unit"),
         (rtt_ms, "from,to,rtt x10 (ms)\na,b,200\n", "no unit"),

@@ -20,6 +20,7 @@ _STATUS_OUT = re.compile(
     rf".*(?:{_OUT}).*|not(?:{_IN})|(?:pending|withdraw|candidate|waiting|standby).*|bondstatusunsp.*"
 )
 _STATUS_IN = re.compile(rf"(?:bondstatus|validatorstatus)?(?:{_IN}|current|online).*")
+_MARKED = "(?:bondstatus)?(?:jailed|tombstoned|inactive|unbond(?:ed|ing))"
 _SNAPSHOT = (
     r"(?:snapshot|asof|block)?(?:epoch|era|height|date|day|month|time|timestamp)?|chain(?:id)?"
 )
@@ -54,6 +55,11 @@ def inactive_rows(table: CellTable, free: Sequence[str]) -> Iterator[int]:
                     f"active; list those, as in `where: {{{flow_text(column)}: [{usual}]}}`"
                 )
         else:
+            for cell in (cell for cell in kinds if re.fullmatch(_MARKED, folded(cell))):
+                table.complain_of_file(
+                    f"`{column}` marks rows as `{cell}`; leave them out with `where: "
+                    f"{{{flow_text(column)}: not {cell}}}`, or list all its values there"
+                )
             continue
         yield from (row for row, cell in enumerate(cells) if cell in out)
 

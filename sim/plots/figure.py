@@ -3,15 +3,27 @@
 from __future__ import annotations
 
 import io
+import warnings
+from collections.abc import Iterator
+from contextlib import contextmanager
 from typing import Any
 
 from matplotlib.figure import Figure
 
-from sim.plots.style import missing_glyphs_allowed
-
 _SCREEN_DPI = 130
 _SHARPNESS = 2
 """Pixels of the image for each pixel of the page, for screens of high density."""
+
+
+@contextmanager
+def missing_glyphs_allowed() -> Iterator[None]:
+    """Silence Matplotlib's warning for each letter of a user's text that its font lacks.
+
+    An SVG keeps such letters as text. PNG and PDF show a box in their place.
+    """
+    with warnings.catch_warnings():
+        warnings.filterwarnings("ignore", r"Glyph \d+ .*missing|Matplotlib currently does not")
+        yield
 
 
 class NotebookFigure(Figure):

@@ -7,7 +7,6 @@ pyplot, so they change no global state.
 from __future__ import annotations
 
 import io
-import warnings
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from math import isnan
@@ -50,19 +49,10 @@ def style() -> Iterator[None]:
         import matplotlib as mpl
     except ModuleNotFoundError as error:
         raise missing_library("drawing a figure", "matplotlib") from error
+    from sim.plots.figure import missing_glyphs_allowed
+
     house = mpl.rc_params_from_file(_STYLE, use_default_template=False)
     with mpl.rc_context(house), missing_glyphs_allowed():
-        yield
-
-
-@contextmanager
-def missing_glyphs_allowed() -> Iterator[None]:
-    """Silence Matplotlib's warning for each letter of a user's text that its font lacks.
-
-    An SVG keeps such letters as text. PNG and PDF show a box in their place.
-    """
-    with warnings.catch_warnings():
-        warnings.filterwarnings("ignore", r"Glyph \d+ .*missing|Matplotlib currently does not")
         yield
 
 

@@ -221,7 +221,7 @@ class TimeReader:
             found += sorted(clocks, key=lambda each: _stem(each) != stem)[:1] or _named(
                 table, self._parts
             )
-        for each in set(found) - {column}:
+        for each in (each for each in found if each != column):
             table.describe(each, f"part of `{column}`")
         return found
 
@@ -253,7 +253,7 @@ class TimeReader:
             cells = table.texts(each)
             # A column `zone` more often holds availability zones.
             is_named = re.search("timezone|^tz|utc|gmt", folded(each))
-            if any(cells) and (is_named or all(zone_in(c) == c for c in set(cells) if c)):
+            if any(cells) and (is_named or all(zone_in(c) == c for c in dict.fromkeys(cells) if c)):
                 self.zone_column = each
                 table.describe(each, "the time zone")
                 return [re.sub("^(?=[0-9])", "+", cell or named) for cell in cells]

@@ -8,15 +8,20 @@ import io
 import json
 import lzma
 import pickle
+import warnings
 import zipfile
 from collections.abc import Callable
 from datetime import datetime, time, timedelta
+from pathlib import Path
 from typing import Any
 
 import polars as pl
 import pytest
 import xlsxwriter
+from typer.testing import CliRunner
 
+from sim.cli.main import app
+from sim.plots.figure import NotebookFigure
 from sim.settings import table_formats, table_grid, table_json
 from sim.settings.errors import ScenarioError
 from sim.settings.input_files import frame_input
@@ -206,3 +211,20 @@ def test_errors_are_ordered_by_the_lines_that_they_name() -> None:
     messages = ["v.csv:6:2: bad", "v.csv:10:2: bad", "v.csv: and 10 more errors"]
     errors = [ScenarioError("s.yaml", 3, 1, message) for message in reversed(messages)]
     assert [each.message for each in sorted(errors, key=ScenarioError.rank)] == messages
+
+
+def test_regions_writes_no_formula(tmp_path: Path) -> None:
+    rows = "".join(f"v{at},500000,=1+1,50.1,8.6\n" for at in range(4))
+    (tmp_path / "v.csv").write_text(f"name,stake,city,latitude,longitude\n{rows}")
+    (tmp_path / "s.yaml").write_text("validators: {file: v.csv}")
+    result = CliRunner().invoke(app, ["regions", "--scenario", str(tmp_path / "s.yaml"), "--csv"])
+    assert result.stdout.count("=1+1") == result.stdout.count("'=1+1") > 0
+
+
+def test_a_name_that_the_font_lacks_gives_no_warning() -> None:
+    figure = NotebookFigure()
+    figure.text(0, 0, "节点")
+    with warnings.catch_warnings(record=True) as caught:
+        warnings.simplefilter("always")
+        figure.savefig(io.BytesIO(), format="png")
+    assert not caught

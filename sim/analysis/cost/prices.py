@@ -16,7 +16,9 @@ from fractions import Fraction
 from functools import cache
 from itertools import islice, product
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, TypeAlias
+from typing import Any, TypeAlias
+
+import polars as pl
 
 from sim.scenario.model import Scenario
 from sim.scenario.sizing import runs_in
@@ -31,9 +33,6 @@ from sim.settings.table_units import BRACKETS, Notation, notation, size_of
 from sim.settings.table_units import HOURS_PER_MONTH as HOURS_PER_MONTH
 from sim.world.cloud.machines import Machine, machine_types, type_column
 from sim.world.network.regions import known_regions
-
-if TYPE_CHECKING:
-    import polars as pl
 
 UNITS = {
     "machine": "hour",
@@ -129,7 +128,7 @@ class Prices:
         return next(iter(self.find("machine", region, type=name.rpartition(":")[2])), None)
 
 
-PriceSource: TypeAlias = "Prices | str | os.PathLike[str] | pl.DataFrame | dict[str, Any] | None"
+PriceSource: TypeAlias = Prices | str | os.PathLike[str] | pl.DataFrame | dict[str, Any] | None
 
 
 def _places(region: str) -> list[str]:

@@ -40,7 +40,7 @@ def matching(cells: Sequence[str], values: Sequence[str]) -> list[bool]:
     A cell must equal one of the plain values, if there are any, and meet every value that begins
     with `not` or with a comparison. A value that some cell equals is always plain.
     """
-    known = {cell: _compared(cell) for cell in set(cells)}
+    known = {cell: _compared(cell) for cell in dict.fromkeys(cells)}
     kept, plain = set(known), set()
     for value in values:
         form = re.fullmatch(rf"not (.+)|([<>]=?) ?({_PLAIN})", value.strip())

@@ -53,7 +53,10 @@ NOT_THE_ENGINE_S: dict[str, tuple[str, ...]] = {
     "AuditTrail": ("retention_ns",),
     "DiskBackups": ("keep_ns",),
     "Recovery": ("survives", "lag"),
-    "Validators": ("file", "columns", "sheet", "decimal", "encoding", "unplaced"),
+    "Validators": (
+        *("file", "columns", "units", "where", "totals", "partial"),
+        *("sheet", "decimal", "encoding", "unplaced"),
+    ),
     "Sybils": ("name",),
     "Disk": ("size_bytes", "retention_ns", "payload"),
 }

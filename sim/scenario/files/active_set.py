@@ -17,7 +17,8 @@ _YES, _NO = ("true", "yes", "y", "t", "1", "x", "✓"), ("false", "no", "n", "f"
 _OUT = "jailed|tombstoned|inactive|unbond(?:ed|ing)|exited|retired|removed|disabled|deactivated"
 _IN = "active|bonded|elected|activeset|validating"
 _STATUS_OUT = re.compile(
-    rf".*(?:{_OUT}).*|not(?:{_IN})|(?:pending|withdraw|candidate|waiting|standby).*|bondstatusunsp.*"
+    rf".*(?:{_OUT}).*|not(?:{_IN})|(?:pending|withdraw|candidate|waiting|standby).*"
+    r"|bondstatusunspecified"
 )
 _STATUS_IN = re.compile(rf"(?:bondstatus|validatorstatus)?(?:{_IN}|current|online).*")
 _MARKED = "(?:bondstatus)?(?:jailed|tombstoned|inactive|unbond(?:ed|ing))"

@@ -337,7 +337,8 @@ def _measures_by_row(table: CellTable, source: LatencyTable, delay: str) -> tupl
     """Return what a list measures, and the factor that makes each row a round trip."""
     for column in table.others():
         cells = table.texts(column)
-        said = {cell: _said(cell or "") for cell in set(cells)} if table.words(column) else {}
+        words = dict.fromkeys(cells if table.words(column) else ())
+        said = {cell: _said(cell or "") for cell in words}
         if (kind := _said(column)) and {(cell or "").lower() for cell in cells} <= {*YES, *NO}:
             other: Measures = "one_way" if kind == "round_trip" else "round_trip"
             said = {cell: kind if (cell or "").lower() in YES else other for cell in cells}

@@ -3,6 +3,9 @@
 from __future__ import annotations
 
 import io
+import warnings
+from collections.abc import Iterator
+from contextlib import contextmanager
 from typing import Any
 
 from matplotlib.figure import Figure
@@ -12,8 +15,23 @@ _SHARPNESS = 2
 """Pixels of the image for each pixel of the page, for screens of high density."""
 
 
+@contextmanager
+def missing_glyphs_allowed() -> Iterator[None]:
+    """Silence Matplotlib's warning for each letter of a user's text that its font lacks.
+
+    An SVG keeps such letters as text. PNG and PDF show a box in their place.
+    """
+    with warnings.catch_warnings():
+        warnings.filterwarnings("ignore", r"Glyph \d+ .*missing|Matplotlib currently does not")
+        yield
+
+
 class NotebookFigure(Figure):
     """A figure that Jupyter shows as a PNG image on white paper."""
+
+    def draw(self, renderer: Any) -> None:
+        with missing_glyphs_allowed():
+            super().draw(renderer)
 
     def _repr_mimebundle_(self, **_: Any) -> tuple[dict[str, bytes], dict[str, Any]]:
         image = io.BytesIO()

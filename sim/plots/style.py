@@ -49,7 +49,10 @@ def style() -> Iterator[None]:
         import matplotlib as mpl
     except ModuleNotFoundError as error:
         raise missing_library("drawing a figure", "matplotlib") from error
-    with mpl.rc_context(mpl.rc_params_from_file(_STYLE, use_default_template=False)):
+    from sim.plots.figure import missing_glyphs_allowed
+
+    house = mpl.rc_params_from_file(_STYLE, use_default_template=False)
+    with mpl.rc_context(house), missing_glyphs_allowed():
         yield
 
 

@@ -20,6 +20,7 @@ from sim.scenario.sections.chain import Mesh
 from sim.scenario.sections.protocols import Regional
 from sim.settings.load_tables import LoadTable, load_text, read_load
 from sim.settings.quantities import plural
+from sim.world.cloud.machines import read_types
 from sim.world.network.latency_tables import LatencyTable, read_latencies
 from sim.world.network.paths import KINDS, LATEST_EDITION, NEARBY_KM, PlaceMatrix
 
@@ -44,12 +45,18 @@ def data_notes(scenario: Scenario) -> list[str]:
         notes = [f"latency: {note}" for note in _latency_table(scenario, delays)]
     else:
         notes = list(_fitted_links(scenario))
+    if types := scenario.validators.machine_types:
+        notes += [f"machine types: {note}" for note in read_types(types)[1]]
     flows = inside((), scenario.agents.workload) if scenario.agents else ()
     for path, source in (*flows, *inside(("clients",), scenario.clients)):
         if isinstance(source, LoadTable):
-            text = load_text(read_load(source), scenario.duration_ns)
-            notes.append(f"load of {'.'.join(map(str, path[:-1]))}: {text}")
-    return notes + [_incidents(scenario, f) for f in scenario.faults if isinstance(f, Incidents)]
+            profile = read_load(source)
+            texts = (*profile.account, load_text(profile, scenario.duration_ns))
+            notes += [f"load of {'.'.join(map(str, path[:-1]))}: {text}" for text in texts]
+    for fault in scenario.faults:
+        if isinstance(fault, Incidents):
+            notes += [f"incidents: {note}" for note in _incidents(scenario, fault)]
+    return notes
 
 
 def latency_warnings(scenario: Scenario) -> list[str]:
@@ -87,7 +94,7 @@ def _paths_in_use(scenario: Scenario) -> PlaceMatrix:
     return paths_between(scenario.network, list(dict.fromkeys(names)))
 
 
-def _incidents(scenario: Scenario, source: Incidents) -> str:
+def _incidents(scenario: Scenario, source: Incidents) -> tuple[str, ...]:
     found = read_incidents(IncidentSetting(source, scenario.network, scenario.validators))
     within = [each for each in found.injections if each.at_ns < scenario.duration_ns]
     struck = plural(len({node for each in within for node in each.nodes}), "validator")
@@ -95,16 +102,14 @@ def _incidents(scenario: Scenario, source: Incidents) -> str:
         "before the run": found.earlier,
         "after the run": len(found.injections) - len(within),
         "without a validator": found.unmatched,
+        "of no length": found.instant,
     }
     left_out = ", ".join(f"{count:,} {why}" for why, count in others.items() if count)
-    text = f"incidents: {source.short_name} from {found.start}: "
+    text = f"{source.short_name} from {found.start}: "
     text += f"{len(within):,} in the run, on {struck}"
     unused = ", ".join(found.unused_columns)
-    return (
-        text
-        + (left_out and f"; left out: {left_out}")
-        + (unused and f"; columns not used: {unused}")
-    )
+    text += (left_out and f"; left out: {left_out}") + (unused and f"; columns not used: {unused}")
+    return *found.account, text
 
 
 def _fitted_links(scenario: Scenario) -> Iterator[str]:
@@ -132,6 +137,7 @@ def _latency_table(scenario: Scenario, source: LatencyTable) -> Iterator[str]:
     text = f"{source.short_name} has {what} for {has:,} of the {pairs:,} directed pairs of its "
     repeated = f"; {plural(table.repeated, 'pair')} with several rows got their median"
     yield text + plural(len(table.names), "place") + (repeated if table.repeated else "")
+    yield from table.account
     kinds = _paths_in_use(scenario).kind
     kinds = kinds[~np.eye(len(kinds), dtype=np.bool_)]
     counts = dict(zip(KINDS, np.bincount(kinds, minlength=len(KINDS)).tolist(), strict=True))

@@ -143,7 +143,7 @@ def live(
     for needed, given in by_mode.items():
         if needed != mode and (names := ", ".join(name for name in given if given[name])):
             raise UsageError(f"{names}: " + (f"not with {mode}" if mode else f"only with {needed}"))
-    # `load` also estimates a simulation's memory, for which it imports Numba.
+    # `load` also estimates a simulation's memory, which a single validator does not need.
     loaded = load_scenario(find(scenario), set_ or (), seed) if mode else load(scenario, set_, seed)
     try:
         if validator is not None:

@@ -4,15 +4,13 @@ from __future__ import annotations
 
 import json
 from collections.abc import Sequence
+from typing import TYPE_CHECKING
 
 from numpy.random import Generator
 
-from sim.engine.persistence import EarlierRun
 from sim.engine.validators.protocol_parameters import ledger_parameters
 from sim.faults.places import in_place
 from sim.protocol.ledger import GenesisAccount, Ledger
-from sim.record.tables.definitions import table_of
-from sim.record.tables.recorder import Sink
 from sim.scenario.hardware import hardware_of
 from sim.scenario.model import Scenario
 from sim.scenario.notes.exposure import genesis_stakes
@@ -39,6 +37,10 @@ from sim.settings.selection import (
     up_to_share,
 )
 from sim.world.chance import Chance
+
+if TYPE_CHECKING:
+    from sim.engine.persistence import EarlierRun
+    from sim.record.tables.recorder import Sink
 
 
 def validator_regions(scenario: Scenario) -> list[str]:
@@ -124,6 +126,8 @@ def record_roster(scenario: Scenario, recorder: Sink) -> None:
     validators = scenario.validators
     if validators.roster is None:
         return
+    from sim.record.tables.definitions import table_of  # `check` needs no Polars.
+
     entries, machines = validators.roster.entries, hardware_of(scenario.network, validators)
     rows: list[tuple[object, ...]] = []
     for index, (entry, region) in enumerate(zip(entries, validators.regions(), strict=False)):

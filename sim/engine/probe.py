@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from functools import cached_property
 
+from sim.engine.agents import kernel_choice
 from sim.engine.build import Replicate, build
 from sim.engine.garbage import rare_collections
 from sim.engine.run import TICK_NS, is_large, judged, recording_of
@@ -21,6 +22,7 @@ from sim.record.tables.digests import TableDigest, replicate_digest, run_digest
 from sim.record.tables.recorder import MemoryRecorder, Sink
 from sim.record.tables.steps import end_step, stepped
 from sim.scenario.model import Scenario
+from sim.world.kernels.compiler import interpreted, is_interpreted
 
 
 class Probe:
@@ -43,10 +45,7 @@ class Probe:
         if rows is None:
             self._recorder = MemoryRecorder(**recording_of(scenario))
             rows = stepped(self._recorder, scenario.record.step_ns)
-            if scenario.agents is not None:
-                from sim.engine.agents.kernel_choice import takes_sources
-
-                self._is_interpreted = takes_sources(scenario)
+            self._is_interpreted = kernel_choice.takes_sources(scenario)
         with self._kernels():
             self.world: Replicate = build(scenario, replicate, rows)
         """The validators, the agents and the monitors. Listeners may be added before `run`."""
@@ -57,8 +56,6 @@ class Probe:
         if not self._is_interpreted:
             yield
             return
-        from sim.world.kernels.compiler import interpreted, is_interpreted
-
         with interpreted():
             yield
             self._is_interpreted = is_interpreted()

@@ -234,7 +234,6 @@ def measure_validators(asked: Scenario, seconds: int, warm_up_s: int) -> Consens
 
 def measure_plane(agents: int, seconds: int = 10, *, warm_up_s: int = WARM_UP_S) -> PlaneSpeed:
     """Measure the agent model with sessions, lookups and transactions, at 150 gateways."""
-    # Kernels compile when they are first imported, which a measurement of consensus can skip.
     from sim.world.agents.plane import AgentPlane
 
     return _agents(AgentPlane, agents, seconds, warm_up_s)

@@ -18,6 +18,7 @@ from rich.table import Table
 from rich.text import Text
 
 from sim.analysis.formatting import clock, compact, join, plural
+from sim.world.kernels.status import Compilation
 
 if TYPE_CHECKING:
     from sim.engine.phases import Phase
@@ -30,8 +31,6 @@ _SPARSE_GROWTH, _SPARSE_LONGEST_S = 3, 600.0
 """Sparse progress lines come after ever longer waits, to leave the screen to the result."""
 _FRAMES_PER_S = 10
 _WAITING = "waiting for workers"
-_HELD_S = 0.5
-"""Kernels compile one after the other: gaps shorter than this are not shown."""
 
 
 class Pace:
@@ -161,7 +160,6 @@ class RunStatus:
         """Called with the last line of each replicate."""
         self._phase: Phase = "building"
         self._since_s = time.monotonic()
-        self._compiles_since_s = self._compiled_s = float("-inf")
         self._progress: Progress | None = None
         self._pace = Pace()
 
@@ -169,13 +167,9 @@ class RunStatus:
         """Note that a phase begins, or continues after compilation."""
         now_s = time.monotonic()
         if phase == "compiling":
-            if now_s - self._compiled_s > _HELD_S:
-                self._compiles_since_s = now_s
             self._pace.restart()
-        elif self._phase == "compiling":
-            self._compiled_s = now_s
-            if self._progress is not None:
-                self._pace.see(now_s, _simulated_s(self._progress))
+        elif self._phase == "compiling" and self._progress is not None:
+            self._pace.see(now_s, _simulated_s(self._progress))
         self._phase, self._since_s = phase, now_s
 
     def __call__(self, progress: Progress) -> None:
@@ -196,8 +190,8 @@ class RunStatus:
     def line(self) -> str:
         """Return the phase with the time that it has taken or, when simulating, has left."""
         now_s = time.monotonic()
-        if self._phase == "compiling" or now_s - self._compiled_s < _HELD_S:
-            return with_elapsed("compiling", now_s - self._compiles_since_s)
+        if self._phase == "compiling" and (share := Compilation.share):
+            return with_elapsed(f"compiling  {share * 100:.0f} %", now_s - self._since_s)
         if self._phase == "simulating" and self._progress is not None:
             return run_line(self._progress, self._pace)
         return with_elapsed(self._phase, now_s - self._since_s)

@@ -16,6 +16,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from sim.engine.agents.kernel_choice import lacks_kernels, takes_sources
 from sim.engine.checkpoints import folder_of, remove_checkpoint, stamp_of
 from sim.engine.run import (
     Detail,
@@ -181,8 +182,9 @@ def _run(
     sweep = Sweep(scenario, writer, session, budget, workers.time_limit_s)
 
     def width() -> int:
-        if len(sweep.results) == sweep.kept and _compiles(scenario):
-            return 1  # Otherwise every worker would compile the same kernels at once.
+        is_first = len(sweep.results) == sweep.kept
+        if is_first and lacks_kernels(scenario) and not takes_sources(scenario):
+            return 1  # The first worker compiles on all cores; the others could only wait.
         return budget.units()
 
     def look(supervisor: Supervisor[StudyTask, StoredResult]) -> None:
@@ -298,15 +300,6 @@ def _intact(run: Run, point: int, number: int, expected: str) -> StoredResult | 
     if stored is None or stored.identity != expected:
         return None
     return None if damaged_tables(run, point, number, stored.result.tables) else stored
-
-
-def _compiles(scenario: Scenario) -> bool:
-    """Return True if the agents' kernels have still to be compiled on this machine."""
-    if scenario.agents is None:
-        return False
-    from sim.world.kernels.cache import is_compiled
-
-    return not is_compiled("agents.kernels.stages.deliver")
 
 
 def _slots(workers: WorkerPool, scenario: Scenario) -> Slots:

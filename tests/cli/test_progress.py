@@ -16,6 +16,7 @@ from sim.engine.run import Progress, run
 from sim.scenario.loading.load import load_scenario
 from sim.study import progress
 from sim.study.progress import Pace
+from sim.world.kernels.status import WATCHER, Compilation
 
 ROOT = Path(__file__).parents[2]
 PROGRESS = Progress(
@@ -98,7 +99,9 @@ def test_steps_longer_than_the_window_still_have_a_pace() -> None:
 # -- the line of a run ----------------------------------------------------------------------------
 
 
-def test_the_line_names_each_phase_and_leaves_compilation_out_of_the_pace(clock: Clock) -> None:
+def test_the_line_names_each_phase_and_leaves_compilation_out_of_the_pace(
+    clock: Clock, monkeypatch: pytest.MonkeyPatch
+) -> None:
     status = progress.RunStatus()
     status.phase("building")
     clock.now_s += 3
@@ -106,13 +109,13 @@ def test_the_line_names_each_phase_and_leaves_compilation_out_of_the_pace(clock:
     status.phase("simulating")
     status(_at(0))
     assert status.line() == f"simulating  run 2/4  0.0 of 60 s  {COUNTS}"
-    for _ in range(2):  # one kernel after the other
-        status.phase("compiling")
-        clock.now_s += 20
-        status.phase("simulating")
-        clock.now_s += 0.1
+    status.phase("compiling")
+    clock.now_s += 40
     assert status.line() == "compiling  40 s"
-    clock.now_s += 0.9
+    monkeypatch.setattr(Compilation, "share", 0.428)
+    assert status.line() == "compiling  43 %  40 s"
+    status.phase("simulating")
+    clock.now_s += 1
     status(_at(3))
     # 3 s in the second since the last kernel; 57 s of this replicate are to go, and two more.
     assert status.line() == f"simulating  run 2/4  3.0 of 60 s  3.0x  59 s left  {COUNTS}"
@@ -187,19 +190,14 @@ def test_times_left(seconds: float, text: str) -> None:
 
 
 def test_compilation_interrupts_a_phase_exactly_while_it_lasts() -> None:
-    from numba.core import event
-
     told: list[Phase] = []
-    with phases(told.append, kernels=True) as begin:
+    with phases(told.append) as begin:
         begin("simulating")
-        with event.trigger_event("numba:compile"):
-            assert told[-1] == "compiling"
-            with event.trigger_event("numba:compile"):
-                pass
-            assert told[-1] == "compiling"
+        WATCHER.get()(True)
+        assert told[-1] == "compiling"
+        WATCHER.get()(False)
         assert told == ["simulating", "compiling", "simulating"]
-    with event.trigger_event("numba:compile"):
-        pass
+    WATCHER.get()(True)
     assert len(told) == 3
 
 

@@ -2,22 +2,25 @@
 
 from __future__ import annotations
 
+import os
 import subprocess
 import sys
 from pathlib import Path
 
 import pytest
 
+from sim import load_scenario
 from sim.engine.agents import kernel_choice
 from sim.engine.agents.kernel_choice import takes_sources
 from sim.world.agents.plane import AgentPlane
 from sim.world.kernels.compiler import COMPILING_S, Patience, is_interpreted
 from tests.engine.worlds import AGENTS, ran, scenario, scenario_text, written
 
-WITHOUT_AGENTS = """\
-import sys, sim
-outcome = sim.run(sim.load_scenario(sys.argv[1]), sys.argv[2])
-print(outcome.verdict.outcome, "numba" in sys.modules)
+COMMAND = """\
+import atexit, sys
+from sim.cli.main import main
+atexit.register(lambda: print("imported:", *sorted({"numba", "polars"} & set(sys.modules))))
+main()
 """
 
 
@@ -53,6 +56,7 @@ def test_only_small_runs_begin_on_the_sources(
     monkeypatch.setattr(Patience, "spent_s", 0.0)
     small = scenario(tmp_path, agents=AGENTS)
     assert takes_sources(small)
+    assert takes_sources(load_scenario("smoke"))
     assert not takes_sources(scenario(tmp_path, agents={**AGENTS, "count": 60_000}))
     assert not takes_sources(scenario(tmp_path))
     monkeypatch.setattr(Patience, "spent_s", COMPILING_S)
@@ -60,16 +64,35 @@ def test_only_small_runs_begin_on_the_sources(
     monkeypatch.setattr(Patience, "spent_s", 0.0)
     monkeypatch.setattr(kernel_choice, "is_compiled", lambda kernel: True)
     assert not takes_sources(small)
+    # An interrupted compilation leaves only some of the large kernels.
+    monkeypatch.setattr(kernel_choice, "is_compiled", lambda kernel: "deliver" in kernel)
+    assert takes_sources(small)
+
+
+def imported_by(*arguments: object, cache: Path) -> list[str]:
+    """Return which of Numba and Polars a successful command imports, with an empty cache."""
+    done = subprocess.run(
+        [sys.executable, "-c", COMMAND, *map(str, arguments)],
+        cwd=Path(__file__).parents[2],
+        env=os.environ | {"NUMBA_CACHE_DIR": str(cache / "empty")},
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+    assert done.returncode == 0, done.stdout + done.stderr
+    return done.stdout.rpartition("imported:")[2].split()
 
 
 def test_a_run_without_agents_loads_no_compiler(tmp_path: Path) -> None:
     """It would cost each process a third of what its start takes."""
     path = written(tmp_path, scenario_text(duration="200 ms"))
-    done = subprocess.run(
-        [sys.executable, "-c", WITHOUT_AGENTS, str(path), str(tmp_path / "out")],
-        cwd=Path(__file__).parents[2],
-        capture_output=True,
-        text=True,
-        check=False,
-    )
-    assert done.stdout.split() == ["met", "False"], done.stderr
+    assert imported_by("run", path, "--out", tmp_path, cache=tmp_path) == ["polars"]
+
+
+def test_check_loads_neither_numba_nor_polars(tmp_path: Path) -> None:
+    assert imported_by("check", "smoke", "million_agents_under_fire", cache=tmp_path) == []
+
+
+def test_the_first_run_of_the_tutorial_loads_no_compiler(tmp_path: Path) -> None:
+    shorter = "--set", "duration=2 s", "--set", "expect=[{safety: held}]"
+    assert imported_by("run", "smoke", *shorter, "--out", tmp_path, cache=tmp_path) == ["polars"]

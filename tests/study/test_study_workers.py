@@ -62,7 +62,7 @@ def test_runs_wait_where_memory_is_short(tmp_path: Path, monkeypatch: pytest.Mon
 
 def test_one_worker_compiles_for_all(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     compiled: list[bool] = []
-    monkeypatch.setattr(sweep, "_compiles", lambda scenario: not compiled)
+    monkeypatch.setattr(sweep, "lacks_kernels", lambda scenario: not compiled)
     in_hand: list[tuple[int, int]] = []
 
     def look(progress: StudyProgress) -> None:

@@ -22,20 +22,7 @@ def twice(x):
 
 results = [twice(eval(value)) for value in sys.argv[1:]]
 # What was read from the cache knows nothing of its compilation.
-print(results, sum(made.metadata is not None for made in twice.overloads.values()))
-"""
-
-PREPARE = """
-import sys
-import numpy as np
-from sim.world.registry.kernels.reads import quorum_wait
-
-if sys.argv[1:]:
-    sys.executable = sys.argv[1]
-trips = np.array([5, -1, 3, 4])
-quorum_wait.prepare(trips, 4, 2)
-answer = quorum_wait(trips, 4, 2)
-print(answer, sum(made.metadata is not None for made in quorum_wait.overloads.values()))
+print(results, sum(made.metadata is not None for made in twice.dispatcher.overloads.values()))
 """
 
 
@@ -105,20 +92,6 @@ def test_processes_that_write_at_once_leave_whole_files(root: Path) -> None:
     assert [process.returncode for process in running] == [0, 0, 0]
     assert len(files(root)) == 1
     assert use("4") == ("[8] 0", "")
-
-
-@pytest.mark.skipif(os.cpu_count() == 1, reason="with one core nobody helps")
-def test_another_process_compiles_what_is_prepared(root: Path) -> None:
-    assert use(program=PREPARE) == ("4 0", "")
-    assert len(files(root)) == 1
-    # It comes from the cache now: nobody is asked.
-    assert use("no-such-python", program=PREPARE) == ("4 0", "")
-
-
-@pytest.mark.parametrize("helper", ["no-such-python", "false"])
-def test_without_a_helper_a_process_compiles_itself(root: Path, helper: str) -> None:
-    assert use(helper, program=PREPARE) == ("4 1", "")
-    assert len(files(root)) == 1
 
 
 def test_nothing_is_kept_where_no_folder_is_known(

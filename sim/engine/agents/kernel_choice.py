@@ -1,6 +1,6 @@
 """Decide whether a replicate's agents start on compiled or on interpreted kernels.
 
-The first compilation takes half a minute of CPU time, which is longer than a small run takes when
+The first compilation takes over a minute of CPU time, which is longer than a small run takes when
 interpreted. The results are the same.
 """
 
@@ -8,8 +8,9 @@ from __future__ import annotations
 
 from sim.scenario.model import Scenario
 from sim.scenario.notes.offered import offered
-from sim.world.agents.directory_settings import OneHop, Routing
+from sim.world.agents.directory_settings import OneHop
 from sim.world.agents.kinds import GRID_NS
+from sim.world.agents.settings import Direct
 from sim.world.kernels.cache import is_compiled
 from sim.world.kernels.compiler import COMPILING_S, Patience
 
@@ -29,9 +30,7 @@ def takes_sources(scenario: Scenario) -> bool:
 
     Earlier runs in this process count too, since many small runs cost as much as a large one.
     """
-    if scenario.agents is None:
-        return False
-    if all(map(is_compiled, _large_kernels(scenario.agents.directory.routing))):
+    if scenario.agents is None or not lacks_kernels(scenario):
         return False
     cells = scenario.duration_ns / GRID_NS
     expected_s = sum(offered(scenario).values()) * _MESSAGE_S
@@ -41,10 +40,15 @@ def takes_sources(scenario: Scenario) -> bool:
     return Patience.spent_s + expected_s <= COMPILING_S
 
 
-def _large_kernels(routing: Routing) -> list[str]:
-    """Return the kernels that take long to compile and that a run with this routing calls."""
-    kernels = ["agents.kernels.stages.deliver"]
-    if not isinstance(routing, OneHop):
+def lacks_kernels(scenario: Scenario) -> bool:
+    """Return whether the scenario needs a kernel that takes long to compile and is not cached."""
+    if scenario.agents is None:
+        return False
+    stages = ["submit", "answer_queries", "carry", "deliver"]
+    if not isinstance(scenario.agents.next_hop, Direct):
+        stages.append("carry_on")
+    kernels = ["agents.kernels.copies.solve", *(f"agents.kernels.stages.{s}" for s in stages)]
+    if not isinstance(routing := scenario.agents.directory.routing, OneHop):
         in_turn = routing.style == "iterative" or routing.disjoint_paths > 1
         kernels.append("routing.kernels.lookups.route_" + ("in_turn" if in_turn else "interleaved"))
-    return kernels
+    return not all(map(is_compiled, kernels))

@@ -8,6 +8,7 @@ agent model's thread only frees the rows later.
 from __future__ import annotations
 
 from collections import deque
+from collections.abc import Iterator
 from typing import Any, NamedTuple
 
 import numpy as np
@@ -31,6 +32,7 @@ from sim.world.agents.traffic_rows import Rows, message_rows
 from sim.world.chance import I64
 from sim.world.kernels.compiler import by_address
 from sim.world.kernels.events import Pending
+from sim.world.kernels.precompile import KernelCall
 
 
 @by_address
@@ -63,6 +65,11 @@ class Commits:
         """How many of the `_rows` committed rows have been freed."""
         self.second = 0
         """The first second that has not been closed."""
+
+    def kernel_calls(self, state: PlaneState) -> Iterator[KernelCall]:
+        """Yield an example of each call of a kernel that counting and freeing make."""
+        yield commit_batches, self._state, state.messages.row, self._totals, state.keys, 0
+        yield free_messages, state, state.keys
 
     def count(self, state: PlaneState, batches: I64, now_ns: int) -> None:
         """Count the transactions of `batches` as committed. Calls must come in time order."""

@@ -5,7 +5,7 @@ A batch occupies a *place*, a row of the tables here, for as long as some valida
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import Any, NamedTuple
 
 import numpy as np
@@ -23,6 +23,7 @@ from sim.world.agents.traffic_rows import Rows, taken
 from sim.world.chance import I64
 from sim.world.kernels.compiler import by_address
 from sim.world.kernels.events import Order, Pending, empty_pending, orders, widened
+from sim.world.kernels.precompile import KernelCall
 from sim.world.kernels.shared import aligned_rows, records
 
 _FIRST_PLACES = 256
@@ -114,6 +115,12 @@ class BatchNetwork:
         self._closed_bytes = np.zeros((regions, regions), np.int64)
         self._carried_bytes = np.zeros((2, nodes), np.int64)
         """What each validator's uplink and downlink have carried in all closed seconds."""
+
+    def kernel_calls(self, plane: PlaneState, closed: I64, places: I32) -> Iterator[KernelCall]:
+        """Yield an example of each call of a kernel that the network may make."""
+        yield copies.solve, plane, self._net, closed, places, 0, 0
+        yield copies.want, self._net, places, 0
+        yield copies.crash, plane, self._net, 0, 0
 
     @property
     def held(self) -> I64:

@@ -17,8 +17,9 @@ from sim.world.agents.dht_nodes import Askers, DhtNodes
 from sim.world.agents.kernels.dht import list_requests, send_questions
 from sim.world.agents.state import ROUTING, PlaneState, bytes_of
 from sim.world.kernels.compiler import is_interpreted
+from sim.world.kernels.precompile import KernelCall
 from sim.world.kernels.shared import records
-from sim.world.routing.kernels.lookups import route_all
+from sim.world.routing.kernels.lookups import route_all, routing_kernel
 from sim.world.routing.nodes import (
     CACHED_NODES,
     LOOKUP,
@@ -93,6 +94,13 @@ class DhtDirectory(DhtNodes):
     @cached_property
     def _router(self) -> Router:
         return Router()
+
+    def kernel_calls(self, state: PlaneState) -> Iterator[KernelCall]:
+        """Yield an example of each call of a kernel that lookups make."""
+        requests, results = np.zeros(0, REQUEST), np.zeros(0, LOOKUP)
+        yield list_requests, state, self.bundle, self.askers, 0, requests
+        yield routing_kernel(self.bundle), self.bundle, requests, results
+        yield send_questions, state, self.bundle, results
 
     def look_up(self, state: PlaneState) -> None:
         """Find the host for each query raised in this interval, and send the query there."""

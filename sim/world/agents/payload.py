@@ -5,6 +5,7 @@ A place is a row of the dissemination tables, which a batch occupies while a val
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from functools import partial
 from itertools import count as counting
 from typing import Any, NamedTuple
@@ -32,6 +33,7 @@ from sim.world.agents.parameters import Dissemination
 from sim.world.agents.state import I32, PlaneState
 from sim.world.chance import I64
 from sim.world.kernels.compiler import by_address
+from sim.world.kernels.precompile import KernelCall
 
 _FIRST_ROWS = 1 << 16
 """The number of rows reserved at first. Unused rows take no memory."""
@@ -113,6 +115,17 @@ class PayloadBook:
         """For each validator, the batch number below which nothing remains to be given to it."""
         self.awaiting = 0
         """The number of transactions in closed batches that are not yet committed."""
+
+    def kernel_calls(self, state: PlaneState) -> Iterator[KernelCall]:
+        """Yield an example of each call of a kernel that the book and its network may make."""
+        book, held, closed, places = self._book, self.network.held, self.closed[0], self._free
+        yield enter_all, book, closed, places, 0, 0
+        yield release_places, book, held, 0, 0, places
+        yield hand_over, book, held, 0, 0, 0, 0, book.before
+        yield lose_open, state, self.open, 0, 0
+        for name in _COLUMNS:
+            yield keep, getattr(book, name)[:1].reshape(1, -1), book.handed[0]
+        yield from self.network.kernel_calls(state, closed, places)
 
     # -- simulation --------------------------------------------------------------------------------
 

@@ -4,6 +4,7 @@ totals."""
 from __future__ import annotations
 
 from collections import deque
+from collections.abc import Iterator
 from typing import Any, TypeAlias
 
 import numpy as np
@@ -32,6 +33,7 @@ from sim.world.agents.state import (
 )
 from sim.world.agents.tables import Counters, Drained
 from sim.world.chance import I64
+from sim.world.kernels.precompile import KernelCall
 
 _REASONS = np.arange(1, len(REASONS) + 1)
 _COLUMNS = ("offered", "delivered", "stored", "released", "retried", "dropped")
@@ -59,6 +61,15 @@ class TrafficRows:
         self._between = np.zeros((2, *state.counts.records.shape[:2]), dtype=np.int64)
         """The result of `_sent_between` for all closed seconds."""
         self._closed: deque[tuple[int, Rows]] = deque()
+
+    def kernel_calls(self, state: PlaneState) -> Iterator[KernelCall]:
+        """Yield an example of each call of a kernel that turns sums into rows."""
+        table, words, places = self._totals, self._lost_writes, np.empty(0, np.int32)
+        yield count_running, state, table, words
+        yield list_entries, table, 0, 0, places
+        yield take_entries, table, 0, places, 0, words, table
+        yield list_octaves, state.counts.latency, places
+        yield take_latencies, state.counts.latency, places, 0, 0, table
 
     def close_second(self, state: PlaneState, second: int) -> None:
         """Turn the running sums into table rows for `second`, and reset them."""

@@ -9,6 +9,7 @@ kernels later discard those of offline agents.
 from __future__ import annotations
 
 import math
+from collections.abc import Iterator
 from functools import lru_cache
 from itertools import pairwise
 from typing import Any, NamedTuple
@@ -30,6 +31,7 @@ from sim.world.agents.kernels.offered import (
     THINNED,
     Crowd,
     Drafts,
+    alias_columns,
     alias_table,
     draw_cell,
     draw_times,
@@ -46,6 +48,7 @@ from sim.world.agents.population import (
 )
 from sim.world.agents.settings import Bursts, ClosedLoop, Community, Diurnal, Uniform
 from sim.world.chance import I64, Chance, mix_array
+from sim.world.kernels.precompile import KernelCall
 from sim.world.kernels.shared import BLOCK, zeros
 
 _NHZ_NS = 1e18
@@ -123,7 +126,9 @@ class WorkloadDraws:
             t.kind: read_load(t.arrivals) for t in self._open if isinstance(t.arrivals, LoadTable)
         }
         exponents = sorted({_exponent_micro(traffic) for traffic in self._open} - {0})
-        self._crowd = _crowd(parameters, keys, chance, exponents)
+        self._crowd = _crowd(parameters, keys, chance, len(exponents))
+        self._unfilled = dict(enumerate(exponents))
+        """The Zipf exponents of the alias tables that the first draw fills, with a kernel."""
         self._plans = {t.kind: _plan(t, self._senders(t)[0], exponents) for t in self._open}
         self._surges: dict[int, Surge] = {}
         self._redraft()
@@ -133,6 +138,16 @@ class WorkloadDraws:
             for place, assault in enumerate(parameters.assaults)
             if isinstance(assault, Flood)
         }
+
+    def kernel_calls(self) -> Iterator[KernelCall]:
+        """Yield an example of each call of a kernel that the draws may make."""
+        key, columns = np.uint64(0), room_for(0)
+        words, agents = columns.time_ns, columns.source
+        yield draw_cell, self._crowd, self._arrays, words, np.empty(0, np.bool_), 0, columns
+        yield draw_times, key, 0, words
+        yield draw_uniform, key, 0, 0, 0, 0, words
+        yield draw_uniform, key, 0, 0, 0, 0, agents
+        yield alias_columns, np.empty(0), words, agents, agents, agents
 
     def surge(self, change: Surge) -> None:
         """Start or stop a surge with the next time step that is drawn."""
@@ -170,6 +185,10 @@ class WorkloadDraws:
 
     def cell(self, number: int) -> Arrivals:
         """Draw the arrivals of time step `number`. Their ids start at number << ID_INDEX_BITS."""
+        while self._unfilled:
+            row, exponent_micro = self._unfilled.popitem()
+            weights = np.arange(1, self._agents + 1, dtype=np.float64) ** -(exponent_micro / PPM)
+            self._crowd.popular[row] = alias_table(weights / weights.sum())
         block, place = divmod(number, _CELLS_AT_A_TIME)
         if block != self._counted:
             self._counted, self._counts = block, self._count(block * _CELLS_AT_A_TIME)
@@ -303,18 +322,14 @@ def _exponent_micro(traffic: Traffic) -> int:
     return to.exponent_micro if addressed and not isinstance(to, Uniform) else 0
 
 
-def _crowd(p: PlaneParameters, keys: dict[str, int], chance: Chance, exponents: list[int]) -> Crowd:
-    popular = zeros((len(exponents), p.agents), np.int64)
-    for row, exponent_micro in enumerate(exponents):
-        weights = np.arange(1, p.agents + 1, dtype=np.float64) ** -(exponent_micro / PPM)
-        popular[row] = alias_table(weights / weights.sum())
+def _crowd(p: PlaneParameters, keys: dict[str, int], chance: Chance, tables: int) -> Crowd:
     digit_bits = (p.agents.bit_length() + 1) // 2
     return Crowd(
         starts=np.concatenate(([0], np.cumsum(p.placement))).astype(np.int64),
         registration=_words(registration_order(p, keys)),
         mates=_words(affine(chance.key("agents/communities"), 0, p.agents)),
         ranks=_words(affine(chance.key("agents/popularity"), 0, p.agents)),
-        popular=popular,
+        popular=zeros((tables, p.agents), np.int64),
         capabilities=p.capabilities,
         digit_bits=digit_bits,
         digits=np.empty(1 << digit_bits, np.int32),

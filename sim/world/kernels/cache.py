@@ -14,40 +14,54 @@ import pickle
 import shutil
 import sys
 import tempfile
-from collections.abc import Callable
-from contextlib import suppress
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 from functools import cache
-from importlib import import_module
+from importlib import import_module, metadata
 from pathlib import Path
 from typing import Any
 
-import numba
-
-from sim.cgroups import cores
 from sim.compiled.cache import PYTHON, SHIPPED, portable_processor, roots
-from sim.world.kernels.helper import Helper
-
-compiler: Any = import_module("numba.core.compiler")
-event: Any = import_module("numba.core.event")
-runtime: Any = import_module("numba.core.runtime")
-binding: Any = import_module("llvmlite.binding")
-serialize: Any = import_module("numba.core.serialize")
 
 log = logging.getLogger("creto-sim")
 
 TUNED_NUMBA = "0.68"
 """The version of Numba whose internals the tuned pipeline and `KernelCache` use."""
-IS_TUNED = (
-    numba.__version__.startswith(f"{TUNED_NUMBA}.")
-    and os.environ.get("CRETO_SIM_PLAIN_NUMBA") != "1"
-)
-"""Whether the tuned pipeline compiles the kernels. Otherwise plain `njit` does."""
-_PLAIN = f"numba-{numba.__version__}-{sys.implementation.cache_tag}"
 _FOLDERS_KEPT = 3
+_LONGEST_TURN_S, _POLL_S = 600.0, 0.1
+"""How long a process waits for another one that compiles, which may have been suspended."""
 _DIGEST_BYTES = hashlib.sha256().digest_size
 _X86_64_V3 = ("avx", "avx2", "bmi", "bmi2", "cx16", "f16c", "fma", "lzcnt", "movbe", "popcnt")
 """The features that x86-64-v3 requires, by LLVM's names; AVX implies the older extensions."""
 _WORLD = Path(__file__).resolve().parents[1]
+
+
+@cache
+def numba_version() -> str:
+    """Return the version of Numba without importing it."""
+    return str(getattr(sys.modules.get("numba"), "__version__", "") or metadata.version("numba"))
+
+
+@cache
+def is_tuned() -> bool:
+    """Return whether the tuned pipeline compiles the kernels. Otherwise plain `njit` does."""
+    is_refused = os.environ.get("CRETO_SIM_PLAIN_NUMBA") == "1"
+    return numba_version().startswith(f"{TUNED_NUMBA}.") and not is_refused
+
+
+def _plain_name() -> str:
+    return f"numba-{numba_version()}-{sys.implementation.cache_tag}"
+
+
+def name_of(kernel: Callable[..., Any]) -> str:
+    """Return the name under which a kernel is cached, such as `agents.kernels.stages.submit`."""
+    return f"{kernel.__module__.removeprefix('sim.world.')}.{kernel.__qualname__}"
+
+
+def packed(compiled: Any) -> bytes:
+    """Return a compilation as the cache stores it."""
+    return bytes(import_module("numba.core.serialize").dumps(compiled._reduce()))
 
 
 def sources_digest() -> str:
@@ -71,7 +85,7 @@ def plain_folder() -> Path | None:
     """Create and return a folder for the cache of plain `njit`; None if none can be written."""
     for root in roots():
         with suppress(OSError):
-            folder = _created_folder(root) / _PLAIN
+            folder = _created_folder(root) / _plain_name()
             folder.mkdir(exist_ok=True)
             tempfile.TemporaryFile(dir=folder).close()
             return folder
@@ -92,37 +106,36 @@ class KernelCache:
     """The machine code of one kernel, with the methods that Numba's dispatchers call."""
 
     def __init__(self, function: Callable[..., Any]) -> None:
-        self._function = function
-        self._name = f"{function.__module__.removeprefix('sim.world.')}.{function.__qualname__}"
-        self._helper: Helper | None = None
+        self._name = name_of(function)
+        self._held: dict[Any, bytes] = {}
+        """The machine code that this process has found or was given, by signature."""
 
     def load_overload(self, signature: Any, target: Any) -> Any:
         """Return the cached compilation for a signature, or None if it has to be compiled."""
-        name = self._file_name(signature, target)
-        data = self._kept(name) or self._shipped(signature, target) or self._helped(name)
-        if data is None:
+        if not self.finds(signature, target):
             target.refresh()
             return None
         # Not `refresh`: it imports all that Numba can compile, for half a second.
-        runtime.rtsys.initialize(target)
-        return compiler.CompileResult._rebuild(target, *pickle.loads(data))
+        import_module("numba.core.runtime").rtsys.initialize(target)
+        compiled = import_module("numba.core.compiler").CompileResult
+        return compiled._rebuild(target, *pickle.loads(self._held[signature]))
 
     def save_overload(self, signature: Any, compiled: Any) -> None:
         """Write the compilation for a signature to the cache."""
-        _write(*self.packed(signature, compiled))
+        self.keep(signature, compiled.target_context, packed(compiled))
 
-    def packed(self, signature: Any, compiled: Any) -> tuple[str, bytes]:
-        """Return the name and the content of the cache file for a compilation."""
-        name = self._file_name(signature, compiled.target_context)
-        return name, serialize.dumps(compiled._reduce())
+    def keep(self, signature: Any, target: Any, data: bytes) -> None:
+        """Write machine code to the cache. This process has it even if no folder takes it."""
+        self._held[signature] = data
+        _write(self._file_name(signature, target), data)
 
-    def prepare(self, signature: Any, target: Any) -> None:
-        """Start compiling for a signature in another process, unless the machine code is there."""
-        there = self._kept(self._file_name(signature, target)) or self._shipped(signature, target)
-        if cores() > 1 and there is None:
-            with suppress(OSError):
-                function = self._function
-                self._helper = Helper(function.__module__, function.__qualname__, signature)
+    def finds(self, signature: Any, target: Any) -> bool:
+        """Return whether the machine code for a signature is there, and hold on to it."""
+        if signature not in self._held:
+            name = self._file_name(signature, target)
+            if data := self._kept(name) or self._shipped(signature, target):
+                self._held[signature] = data
+        return signature in self._held
 
     def _kept(self, name: str) -> bytes | None:
         found = (_read(root / folder_name() / name) for root in roots())
@@ -133,23 +146,12 @@ class KernelCache:
         name = self._file_name(signature, target, portable=True)
         return _read(SHIPPED / folder_name() / name) if _runs_shipped_code() else None
 
-    def _helped(self, name: str) -> bytes | None:
-        """Wait for the compiling process, if there is one; cache and return its machine code."""
-        helper, self._helper = self._helper, None
-        if helper is None:
-            return None
-        with event.trigger_event("numba:compile"):
-            made = helper.result()
-        if made is None or made[0] != name:
-            return None
-        _write(*made)
-        return made[1]
-
     def _file_name(self, signature: Any, target: Any, *, portable: bool = False) -> str:
         system, *processor = target.codegen().magic_tuple()
         if portable:
             processor = [portable_processor(), ""]
-        facts = (str(signature), system, processor, numba.__version__, PYTHON)
+        checks = import_module("numba.core.config").BOUNDSCHECK
+        facts = (str(signature), system, processor, numba_version(), PYTHON, bool(checks))
         return f"{self._name}-{hashlib.sha256(repr(facts).encode()).hexdigest()[:16]}.code"
 
 
@@ -161,18 +163,47 @@ def _runs_shipped_code() -> bool:
     if portable_processor() == "generic":
         return True
     with suppress(RuntimeError):
-        return all(map(binding.get_host_cpu_features().get, _X86_64_V3))
+        return all(map(import_module("llvmlite.binding").get_host_cpu_features().get, _X86_64_V3))
     return False
 
 
 def is_compiled(kernel: str) -> bool:
-    """Return whether a kernel (`agents.kernels.stages.deliver`) is cached for any signature."""
+    """Return whether a kernel (`agents.kernels.stages.submit`) is cached for any signature."""
     folders = [root / folder_name() for root in roots() + (SHIPPED,) * _runs_shipped_code()]
     module_and_name = ".".join(kernel.split(".")[-2:])
-    pattern = f"{kernel}-*.code" if IS_TUNED else f"{_PLAIN}/*/{module_and_name}-*.nbc"
+    pattern = f"{kernel}-*.code" if is_tuned() else f"{_plain_name()}/*/{module_and_name}-*.nbc"
     with suppress(OSError):
         return any(any(folder.glob(pattern)) for folder in folders)
     return False
+
+
+@contextmanager
+def turn_to_compile() -> Iterator[None]:
+    """Wait until no other process compiles for this cache, and keep the others waiting meanwhile.
+
+    The system releases the lock of a process that dies. Without `flock`, nobody waits.
+    """
+    file, end_s = None, time.monotonic() + _LONGEST_TURN_S
+    try:
+        with suppress(ImportError, OSError):
+            fcntl, file = import_module("fcntl"), _lock_file()
+            while time.monotonic() < end_s:
+                with suppress(BlockingIOError):
+                    fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+                    break
+                time.sleep(_POLL_S)
+        yield
+    finally:
+        if file is not None:
+            os.close(file)
+
+
+def _lock_file() -> int:
+    """Open the cache's lock file or, if no folder can be written, the folder of the sources."""
+    for root in roots():
+        with suppress(OSError):
+            return os.open(_created_folder(root) / "lock", os.O_RDWR | os.O_CREAT, 0o666)
+    return os.open(_WORLD, os.O_RDONLY)
 
 
 def _read(path: Path) -> bytes | None:

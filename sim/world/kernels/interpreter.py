@@ -2,18 +2,17 @@
 
 from __future__ import annotations
 
+import os
 import time
 from collections.abc import Iterator
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from contextvars import ContextVar
-from importlib import import_module
-from typing import Any
 
 import numpy as np
 
-config: Any = import_module("numba.core.config")
+_ALWAYS = os.environ.get("NUMBA_DISABLE_JIT", "0") not in ("0", "")
 
-_INTERPRETED: ContextVar[bool] = ContextVar("interpreted", default=bool(config.DISABLE_JIT))
+_INTERPRETED: ContextVar[bool] = ContextVar("interpreted", default=_ALWAYS)
 
 
 @contextmanager
@@ -41,7 +40,7 @@ def is_interpreted() -> bool:
 
 
 COMPILING_S = 20.0
-"""Approximate CPU time needed to compile the agents' kernels."""
+"""The CPU time worth spending in interpreted kernels: about the least that compiling them takes."""
 
 
 class Patience:
@@ -64,4 +63,4 @@ def _counted() -> Iterator[None]:
     yield
     Patience.spent_s += time.thread_time() - began_s
     if Patience.spent_s > COMPILING_S:
-        _INTERPRETED.set(bool(config.DISABLE_JIT))
+        _INTERPRETED.set(_ALWAYS)

@@ -1,10 +1,11 @@
 """The tuned Numba pipeline, which compiles the kernels in less time and to faster code.
 
-A kernel is a Python function that Numba compiles. This pipeline differs from plain `njit` in three
+A kernel is a Python function that Numba compiles. This pipeline differs from plain `njit` in these
 ways:
 
 - A function that only kernels call gets no machine code of its own (`Part`).
-- Array indices are unsigned, so no access checks for a negative index (`UnsignedIndices`).
+- Array indices are unsigned, and an access to an item takes few instructions (`indexing.py`).
+- Passes for features that kernels do not use are left out, and so are Numba's checks of itself.
 - Constants and narrow integers are passed as int64, so each function is compiled once.
 
 This module uses Numba's internals, and is imported only for the version that it was written for.
@@ -18,20 +19,31 @@ from importlib import import_module
 from typing import Any
 
 from sim.world.kernels.cache import KernelCache
-from sim.world.kernels.interpreter import is_interpreted
-from sim.world.kernels.layouts import kernel_arguments, types
+from sim.world.kernels.indexing import ItemLowering, UnsignedIndices
+from sim.world.kernels.pointers import types
 
 dynfunc: Any = import_module("numba._dynfunc")
 codegen: Any = import_module("numba.core.codegen")
 compiler: Any = import_module("numba.core.compiler")
 registry: Any = import_module("numba.core.registry")
-ir: Any = import_module("numba.core.ir")
 machinery: Any = import_module("numba.core.compiler_machinery")
 passes: Any = import_module("numba.core.typed_passes")
+untyped: Any = import_module("numba.core.untyped_passes")
+postproc: Any = import_module("numba.core.postproc")
+
+_UNUSED = (
+    untyped.WithLifting, untyped.InlineClosureLikes, untyped.MakeFunctionToJitFunction,
+    untyped.InlineInlinables, untyped.FindLiterallyCalls, untyped.LiteralUnroll,
+    untyped.LiteralPropagationSubPipelinePass, passes.InlineOverloads, passes.NopythonRewrites,
+    passes.DumpParforDiagnostics,
+)  # fmt: skip
+"""The passes for what no kernel has: `with`, closures, comprehensions and array expressions."""
+_RESHAPING = untyped.ReconstructSSA, untyped.GenericRewrites, untyped.DeadBranchPrune
+"""The passes after whose changes the lifetimes of variables must be computed again."""
 
 
-def kernel(function: Callable[..., Any], options: dict[str, Any], cached: bool) -> Any:
-    """Return a kernel that Python can call; if `cached`, its machine code is kept on disk."""
+def dispatcher(function: Callable[..., Any], options: dict[str, Any], cached: bool) -> Any:
+    """Return what compiles and runs a kernel; if `cached`, its machine code is kept on disk."""
     flags = {"nopython": True, "no_cfunc_wrapper": True, "boundscheck": None, **options}
     made = Kernel(function, {}, flags, WholePipeline)
     if cached:
@@ -39,14 +51,13 @@ def kernel(function: Callable[..., Any], options: dict[str, Any], cached: bool) 
     return made
 
 
-def inner_kernel(
-    function: Callable[..., Any], options: dict[str, Any], attributes: tuple[str, ...]
-) -> Any:
-    """Return a function that is compiled into the kernels that call it."""
-    vars(function)["attributes"] = attributes
+def announce(called: Any, options: dict[str, Any], attributes: tuple[str, ...]) -> None:
+    """Let kernels call a function, which is then compiled into them."""
+    vars(called.py_func)["attributes"] = attributes
     unwrapped = {"no_cpython_wrapper": True, "no_cfunc_wrapper": True}
     flags = {"nopython": True, "boundscheck": None, **unwrapped, **options}
-    return InnerKernel(function, {}, flags, PartPipeline)
+    called.part = Kernel(called.py_func, {}, flags, PartPipeline)  # Its type refers to it weakly.
+    called._numba_type_ = types.Dispatcher(called.part)
 
 
 _ALLOCATIONS = 200_000
@@ -55,20 +66,6 @@ _ALLOCATIONS = 200_000
 
 class Kernel(registry.CPUDispatcher):  # type: ignore[misc]
     """A function that Numba compiles for each signature; `py_func` is the uncompiled function."""
-
-    def __call__(self, *arguments: Any) -> Any:
-        """Call the compiled function, or the plain Python function within `with interpreted()`."""
-        if is_interpreted():
-            return self.py_func(*arguments)
-        return super().__call__(*kernel_arguments(arguments))
-
-    def prepare(self, *arguments: Any) -> None:
-        """Start compiling this kernel for the types of `arguments` in another process.
-
-        The first call waits for the result. Does nothing if the code is cached or not needed.
-        """
-        if not is_interpreted():
-            self._cache.prepare(tuple(map(self.typeof_pyval, arguments)), self.targetctx)
 
     def compile(self, arguments: Any) -> Any:
         """Compile one signature, with the garbage collector set to run rarely.
@@ -87,64 +84,16 @@ class Kernel(registry.CPUDispatcher):  # type: ignore[misc]
         """Return the compiled version for a call from another kernel.
 
         Numba compiles a function anew for every constant that it is called with, and for every
-        width of an integer. Unsigned integers keep their type, because hashes overflow.
+        width of an integer. Unsigned ones of 32 bits or more keep their type, as hashes overflow.
         """
         return super().get_call_template(tuple(map(_widened, arguments)), keywords)
 
 
-class InnerKernel(Kernel):
-    """A function that becomes part of the kernels that call it."""
-
-    def __call__(self, *arguments: Any) -> Any:
-        """Run the function as plain Python.
-
-        It is compiled only as part of other kernels, so it has no compiled entry point of its own.
-        """
-        return self.py_func(*arguments)
-
-
 def _widened(kind: Any) -> Any:
     plain = types.unliteral(kind)
-    if isinstance(plain, types.Integer) and plain.signed:
+    if isinstance(plain, types.Integer) and (plain.signed or plain.bitwidth < 32):
         return types.int64
     return plain
-
-
-@machinery.register_pass(mutates_CFG=False, analysis_only=False)
-class UnsignedIndices(machinery.FunctionPass):  # type: ignore[misc]
-    """A compiler pass that treats the indices of all array reads and writes as unsigned.
-
-    The pass changes the signatures of item accesses, and Numba casts the indices to match. Checking
-    for negative indices takes an eighth of the agent model's time. With NUMBA_BOUNDSCHECK=1, a
-    negative index is an error like an index beyond the end.
-    """
-
-    _name = "unsigned_indices"
-
-    def __init__(self) -> None:
-        super().__init__()
-
-    def run_pass(self, state: Any) -> bool:
-        """Change the types of one function; return whether any changed."""
-        changed = False
-        for block in state.func_ir.blocks.values():
-            reads = (a.value for a in block.find_insts(ir.Assign) if isinstance(a.value, ir.Expr))
-            for item in (*block.find_insts(ir.SetItem), *(r for r in reads if r.op == "getitem")):
-                owner, index, *rest = state.calltypes[item].args
-                if isinstance(owner, types.Array):
-                    arguments = (owner, _unsigned(index), *rest)
-                    # This mapping refuses to overwrite a key, so the key is removed first.
-                    state.calltypes[item] = state.calltypes.pop(item).replace(args=arguments)
-                    changed = True
-        return changed
-
-
-def _unsigned(index: Any) -> Any:
-    if isinstance(index, types.Integer):
-        return types.uintp
-    if isinstance(index, types.BaseTuple):
-        return types.Tuple([_unsigned(part) for part in index.types])
-    return index
 
 
 class Part(codegen.JITCodeLibrary):  # type: ignore[misc]
@@ -198,6 +147,7 @@ class LowerWhole(passes.NativeLowering):  # type: ignore[misc]
 
     _name = "lower_whole"
     library: Any = Whole
+    lowering_class = ItemLowering
 
     def run_pass(self, state: Any) -> bool:
         """Lower one function."""
@@ -251,6 +201,15 @@ class KernelFlags(compiler.Flags):  # type: ignore[misc]
         return bool(super().__eq__(other))
 
 
+class UncheckedPasses(machinery.PassManager):  # type: ignore[misc]
+    """Runs passes without the checks, timers and events that serve Numba's own developers."""
+
+    def _runPass(self, index: int, step: Any, state: Any) -> None:
+        step.analysis = self._analysis
+        if step.run_pass(state) and isinstance(step, _RESHAPING):
+            postproc.PostProcessor(state.func_ir).run()
+
+
 class WholePipeline(compiler.CompilerBase):  # type: ignore[misc]
     """Numba's passes, with `UnsignedIndices` once types are known, and `lowering` at the end."""
 
@@ -262,11 +221,13 @@ class WholePipeline(compiler.CompilerBase):  # type: ignore[misc]
 
     def define_pipelines(self) -> list[Any]:
         """Return the nopython pipeline, which is the only one."""
-        manager = compiler.DefaultPassBuilder.define_nopython_pipeline(self.state)
-        manager.add_pass_after(UnsignedIndices, passes.NopythonRewrites)
+        usual = compiler.DefaultPassBuilder.define_nopython_pipeline(self.state)
+        usual.add_pass_after(UnsignedIndices, passes.NopythonRewrites)
+        manager = UncheckedPasses(usual.pipeline_name)
         manager.passes = [
             (self.lowering if step is passes.NativeLowering else step, why)
-            for step, why in manager.passes
+            for step, why in usual.passes
+            if step not in _UNUSED
         ]
         manager.finalize()
         return [manager]

@@ -7,43 +7,28 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable
-from functools import cache, wraps
+from functools import cache
+from importlib import import_module
 from typing import Any
 
 import numba
 
 from sim.world.kernels.cache import TUNED_NUMBA, plain_folder
-from sim.world.kernels.interpreter import config, is_interpreted
-from sim.world.kernels.layouts import extending, kernel_arguments
+from sim.world.kernels.pointers import extending
+
+config: Any = import_module("numba.core.config")
 
 log = logging.getLogger("creto-sim")
 
 
-def kernel(function: Callable[..., Any], options: dict[str, Any], cached: bool) -> Any:
-    """Return a kernel that Python can call; if `cached`, its machine code is kept on disk."""
-
-    @cache
-    def compiled() -> Any:
-        return _cached_njit(function, options) if cached else numba.njit(**options)(function)
-
-    @wraps(function)
-    def call(*arguments: Any) -> Any:
-        if is_interpreted():
-            return function(*arguments)
-        return compiled()(*kernel_arguments(arguments))
-
-    # Kernels call one another too. `prepare` compiles nothing ahead here.
-    extending.overload(call, jit_options=options, strict=False)(lambda *arguments: function)
-    vars(call).update(py_func=function, prepare=lambda *arguments: None)
-    return call
+def dispatcher(function: Callable[..., Any], options: dict[str, Any], cached: bool) -> Any:
+    """Return what compiles and runs a kernel; if `cached`, its machine code is kept on disk."""
+    return _cached_njit(function, options) if cached else numba.njit(**options)(function)
 
 
-def inner_kernel(
-    function: Callable[..., Any], options: dict[str, Any], attributes: tuple[str, ...]
-) -> Any:
-    """Return a function that kernels can call. LLVM's `attributes` are hints, and are ignored."""
-    vars(function)["py_func"] = function
-    return extending.register_jitable(**options)(function)
+def announce(called: Any, options: dict[str, Any], attributes: tuple[str, ...]) -> None:
+    """Let kernels call a function. LLVM's `attributes` are hints, and are ignored."""
+    extending.overload(called, jit_options=options, strict=False)(lambda *a, **k: called.py_func)
 
 
 def _cached_njit(function: Callable[..., Any], options: dict[str, Any]) -> Any:

@@ -1,7 +1,8 @@
 """Decorators and primitives for all kernels: keyed draws, prefetching and row allocation.
 
 Every function here also runs as plain Python with the same result. For that to hold, unsigned
-arithmetic must stay in uint64 throughout.
+arithmetic must stay in uint64 throughout. `intrinsics.py` has the machine code of the functions
+without a decorator that kernels call.
 """
 
 from __future__ import annotations
@@ -10,16 +11,12 @@ from functools import partial
 from typing import Any
 
 import numpy as np
-from numba.core.typing import templates as _templates
 from numpy.typing import NDArray
 
-from sim.world.kernels.compiler import cgutils, extending, is_interpreted, kept, types
 from sim.world.kernels.compiler import inner as inner_kernel
-from sim.world.kernels.compiler import llvm as ir
+from sim.world.kernels.compiler import is_interpreted, kept
 from sim.world.latency_buckets import leading_zeros as leading_zeros
 from sim.world.pages import fresh_bytes
-
-signature: Any = _templates.signature
 
 _GOLDEN = np.uint64(0x9E3779B97F4A7C15)
 _M1 = np.uint64(0xBF58476D1CE4E5B9)
@@ -136,53 +133,9 @@ def prefetch_near(array: Any, index: Any) -> None:
     """Prefetch `array[index]` into L1, a few iterations ahead. The CPU drops most of a burst."""
 
 
-def _place(context: Any, builder: Any, call: Any, arguments: Any) -> Any:
-    """Return the address of an item, unchecked; the arguments are the array and the index."""
-    kind = call.args[0]
-    view = context.make_array(kind)(context, builder, arguments[0])
-    return cgutils.get_item_pointer(context, builder, kind, view, [arguments[1]], wraparound=False)
-
-
-def _lower_prefetch(locality: int, context: Any, builder: Any, call: Any, arguments: Any) -> Any:
-    place = _place(context, builder, call, arguments)
-    byte, word = ir.IntType(8).as_pointer(), ir.IntType(32)
-    shape = ir.FunctionType(ir.VoidType(), [byte, word, word, word])
-    function = cgutils.get_or_insert_function(builder.module, shape, "llvm.prefetch.p0")
-    # The arguments after the address mean: read access, cache level, data cache.
-    builder.call(function, [builder.bitcast(place, byte), word(0), word(locality), word(1)])
-    return context.get_dummy_value()
-
-
-def _type_prefetch(context: Any) -> Any:
-    return lambda array, index: signature(types.none, array, types.intp)
-
-
-for _hint, _locality in ((prefetch, 2), (prefetch_near, 3)):
-    extending.type_callable(_hint)(_type_prefetch)
-    extending.lower_builtin(_hint, types.Array, types.intp)(partial(_lower_prefetch, _locality))
-
-
 def trailing_zeros(bits: Any) -> int:
     """Return the index of the lowest set bit of a non-zero uint64."""
     return (int(bits) & -int(bits)).bit_length() - 1
-
-
-def _type_zeros(context: Any) -> Any:
-    return lambda value: signature(types.int64, types.uint64)
-
-
-for _zeros in (leading_zeros, trailing_zeros):
-    extending.type_callable(_zeros)(_type_zeros)
-
-
-@extending.lower_builtin(leading_zeros, types.uint64)
-def _lower_leading_zeros(context: Any, builder: Any, call: Any, arguments: Any) -> Any:
-    return builder.ctlz(arguments[0], ir.Constant(ir.IntType(1), 0))
-
-
-@extending.lower_builtin(trailing_zeros, types.uint64)
-def _lower_trailing_zeros(context: Any, builder: Any, call: Any, arguments: Any) -> Any:
-    return builder.cttz(arguments[0], ir.Constant(ir.IntType(1), 1))
 
 
 def peek(array: Any, index: Any) -> int:
@@ -191,16 +144,6 @@ def peek(array: Any, index: Any) -> int:
     The index may lie past the end of a view, as long as it is within the underlying array.
     """
     return 0
-
-
-@extending.type_callable(peek)
-def _type_peek(context: Any) -> Any:
-    return lambda array, index: signature(array.dtype, array, types.intp)
-
-
-@extending.lower_builtin(peek, types.Array, types.intp)
-def _lower_peek(context: Any, builder: Any, call: Any, arguments: Any) -> Any:
-    return builder.load(_place(context, builder, call, arguments))
 
 
 LANES = 8
@@ -215,33 +158,9 @@ def padded(count: int) -> int:
     return count
 
 
-@extending.type_callable(padded)
-def _type_padded(context: Any) -> Any:
-    return lambda count: signature(types.int64, types.int64)
-
-
-@extending.lower_builtin(padded, types.int64)
-def _lower_padded(context: Any, builder: Any, call: Any, arguments: Any) -> Any:
-    count = arguments[0]
-    return builder.and_(builder.add(count, count.type(LANES - 1)), count.type(-LANES))
-
-
 def choose(condition: Any, yes: Any, no: Any) -> Any:
     """Select one of two int64 values without a branch, for conditions that are unpredictable."""
     return yes if condition else no
-
-
-@extending.type_callable(choose)
-def _type_choose(context: Any) -> Any:
-    word = types.int64
-    return lambda condition, yes, no: signature(word, types.boolean, word, word)
-
-
-@extending.lower_builtin(choose, types.boolean, types.int64, types.int64)
-def _lower_choose(context: Any, builder: Any, call: Any, arguments: Any) -> Any:
-    chosen = builder.select(*arguments)
-    chosen.set_metadata("unpredictable", builder.module.add_metadata([]))
-    return chosen
 
 
 NEAR = 8

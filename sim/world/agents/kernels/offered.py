@@ -16,7 +16,7 @@ from numpy.typing import NDArray
 from sim.protocol.units import PPM
 from sim.world.agents.kinds import GRID_NS, LOOKUP_CAPABILITY, LOOKUP_ID, MESSAGE
 from sim.world.chance import I64
-from sim.world.kernels.compiler import by_address, kept
+from sim.world.kernels.compiler import by_address
 from sim.world.kernels.shared import (
     BLOCK,
     choose,
@@ -320,12 +320,13 @@ def mate_of(mates: Any, me: int, bits: Any, members: int, agents: int) -> int:
     return int(back(mates, first + scaled64(bits, min(members, agents - first)), agents))
 
 
-@kept()
-def alias_columns(scaled: Any, threshold: Any, alias: Any) -> None:
-    """Fill Vose's alias table. `scaled` holds the probabilities times n, and is overwritten."""
+@compiled
+def alias_columns(scaled: Any, threshold: Any, alias: Any, small: Any, large: Any) -> None:
+    """Fill Vose's alias table from `scaled`, the probabilities times n, which is overwritten.
+
+    `small` and `large` are scratch space for n numbers each.
+    """
     n = len(scaled)
-    small = np.empty(n, dtype=np.int32)
-    large = np.empty(n, dtype=np.int32)
     smalls = 0
     larges = 0
     for i in range(n):
@@ -363,6 +364,6 @@ def alias_table(probabilities: NDArray[np.float64]) -> I64:
     """
     count = len(probabilities)
     threshold = np.empty(count, dtype=np.int64)
-    alias = np.empty(count, dtype=np.int32)
-    alias_columns(probabilities * count, threshold, alias)
+    alias, small, large = np.empty((3, count), dtype=np.int32)
+    alias_columns(probabilities * count, threshold, alias, small, large)
     return (threshold << 31) | alias

@@ -16,7 +16,6 @@ from sim.world.agents.kernels.requests import lose
 from sim.world.agents.kernels.transit import wire_bytes
 from sim.world.agents.kernels.ways import most_of
 from sim.world.agents.kinds import CRASH, NEVER, TRANSACTION
-from sim.world.kernels.compiler import kept
 from sim.world.kernels.events import SLOT, TIME_SHIFT, order_keys
 from sim.world.kernels.shared import compiled, holds_gil, inlined, inner, prefetch
 
@@ -147,7 +146,7 @@ def release_places(book: Any, held: Any, rows: int, before_ns: int, freed: Any) 
     return count
 
 
-@kept()
+@holds_gil
 def keep(column: Any, stays: Any) -> None:
     """Move the rows that stay to the front of `column`, in their order."""
     kept_rows = 0

@@ -33,8 +33,8 @@ def submit(plane: Any, cell: Any, open_batches: Any, closed: Any, t0: int, t1: i
     """Run the first stages of (t0, t1], and return how many transaction batches closed.
 
     These stages cover what agents send, up to directory queries and transaction batches, which is
-    all that the validators wait for. `deliver` runs the rest. Each half is a single call, because
-    passing the state to a kernel costs as much as simulating 200 messages.
+    all that the validators wait for. The next four kernels run the rest; they are separate so that
+    several processes can compile them at once.
     """
     rewind(plane.messages)
     rewind(plane.queries)
@@ -48,14 +48,28 @@ def submit(plane: Any, cell: Any, open_batches: Any, closed: Any, t0: int, t1: i
 
 
 @compiled
-def deliver(plane: Any, t0: int, t1: int) -> None:
-    """Run the remaining stages: answers, transit, delivery, sessions, retries, registry writes."""
+def answer_queries(plane: Any, t0: int, t1: int) -> None:
+    """Run the stages in which the directory's queries are answered or fail."""
     shard_pass(plane, t0, t1)
     fail_pass(plane, t0, t1)
+
+
+@compiled
+def carry(plane: Any, t0: int, t1: int) -> None:
+    """Run the stages that batch messages and send them to other gateways."""
     locate_pass(plane, t0, t1)
-    if plane.constants[0].relays:
-        entry_pass(plane, t0, t1)
-        relay_pass(plane, t0, t1)
+
+
+@compiled
+def carry_on(plane: Any, t0: int, t1: int) -> None:
+    """Run the stages of relays. Only a model that has relays needs this kernel."""
+    entry_pass(plane, t0, t1)
+    relay_pass(plane, t0, t1)
+
+
+@compiled
+def deliver(plane: Any, t0: int, t1: int) -> None:
+    """Run the last stages: delivery, sessions, retries and registry writes."""
     arrival_pass(plane, t0, t1)
     session_pass(plane, t0, t1)
     settle_pass(plane)

@@ -59,10 +59,13 @@ def route(
 
 def route_all(B: Bundle, requests: Any, out: Any) -> None:
     """Fill a LOOKUP record of `out` for each REQUEST record, exactly as `route` would."""
-    if B.constants["iterative"][0] or B.constants["disjoint_paths"][0] > 1:
-        route_in_turn(B, requests, out)
-    else:
-        route_interleaved(B, requests, out)
+    routing_kernel(B)(B, requests, out)
+
+
+def routing_kernel(B: Bundle) -> Any:
+    """Return the kernel that runs many lookups in this DHT."""
+    in_turn = B.constants["iterative"][0] or B.constants["disjoint_paths"][0] > 1
+    return route_in_turn if in_turn else route_interleaved
 
 
 def route_many(

@@ -1,0 +1,152 @@
+"""Numba's types for the tuples of `layouts.py`, through its extension interface."""
+
+from __future__ import annotations
+
+import hashlib
+from importlib import import_module
+from typing import Any
+
+import numpy as np
+
+from sim.world.kernels.layouts import Addressed
+
+# Numba has no type annotations, and fills some modules at run time.
+extending: Any = import_module("numba.extending")
+llvm: Any = import_module("llvmlite.ir")
+models: Any = import_module("numba.core.datamodel.models")
+types: Any = import_module("numba.core.types")
+typeof: Any = import_module("numba.core.typing.typeof")
+
+typeof.typeof_impl.register(Addressed, lambda value, context: value.laid_out._numba_type_)
+
+
+class ShortlyNamed(types.NamedTuple):  # type: ignore[misc]
+    """The type of a named tuple, with a digest of its members in place of their list.
+
+    Numba prints, hashes and mangles types all the time, and the list has up to 19,000 characters.
+    """
+
+    def __init__(self, members: list[Any], kind: type[Any]) -> None:
+        super().__init__(members, kind)
+        self.name: str = f"{kind.__name__}_{hashlib.sha256(self.name.encode()).hexdigest()[:16]}"
+
+    def __hash__(self) -> int:
+        return hash(self.name)
+
+    @property
+    def mangling_args(self) -> tuple[str, tuple[()]]:
+        """What stands for the type in the names of symbols."""
+        return self.name, ()
+
+
+class Pointed(ShortlyNamed):
+    """The type of a named tuple that kernels know by its address."""
+
+
+class LaidOut:
+    """The memory layout of a tuple as kernels read it, built once because its arrays never move.
+
+    Numba would inspect the type and address of every array at every call, which takes as long as
+    simulating a thousand messages.
+    """
+
+    def __init__(self, value: Any) -> None:
+        self._numba_type_ = Pointed([typeof.typeof(part) for part in value], type(value))
+        self._words = np.array([word for part in value for word in _words(part)], dtype=np.int64)
+        self.address = self._words.ctypes.data
+
+
+def _words(part: Any) -> tuple[int, ...]:
+    """Return a part of a tuple as the machine words in which Numba stores it."""
+    if isinstance(part, np.ndarray):
+        return 0, 0, part.size, part.itemsize, part.ctypes.data, *part.shape, *part.strides
+    if hasattr(part, "laid_out"):
+        return (part.laid_out.address,)
+    if isinstance(part, tuple):
+        return tuple(word for inner_part in part for word in _words(inner_part))
+    return (part,)
+
+
+@extending.register_model(Pointed)
+class _PointedModel(models.PrimitiveModel):  # type: ignore[misc]
+    """Represents the tuple as a pointer to Numba's usual tuple structure."""
+
+    def __init__(self, manager: Any, kind: Any) -> None:
+        self.whole = models.TupleModel(manager, kind).get_value_type()
+        super().__init__(manager, kind, self.whole.as_pointer())
+
+
+_WORD = llvm.IntType(32)
+
+
+@extending.unbox(Pointed)
+def _address(kind: Any, value: Any, c: Any) -> Any:
+    """Unbox a `LaidOut` or a `FirstColumn` to the address that it holds."""
+    assert not c.context.enable_nrt, "a tuple by its address needs _nrt=False"
+    number = c.pyapi.object_getattr_string(value, "address")
+    address = c.pyapi.long_as_voidptr(number)
+    c.pyapi.decref(number)
+    pointer = c.builder.bitcast(address, c.context.get_value_type(kind))
+    return extending.NativeValue(pointer, is_error=c.pyapi.c_api_error())
+
+
+@extending.lower_getattr_generic(Pointed)
+def _read_part(context: Any, builder: Any, kind: Any, value: Any, name: str) -> Any:
+    index = kind.fields.index(name)
+    return _loaded(builder, builder.gep(value, [_WORD(0), _WORD(index)], inbounds=True))
+
+
+def _loaded(builder: Any, place: Any) -> Any:
+    """Load a value member by member, so that LLVM drops unused loads. No member ever changes."""
+    kind = place.type.pointee
+    if isinstance(kind, llvm.LiteralStructType | llvm.ArrayType):
+        value = llvm.Constant(kind, llvm.Undefined)
+        count = kind.count if isinstance(kind, llvm.ArrayType) else len(kind.elements)
+        for i in range(count):
+            part = builder.gep(place, [_WORD(0), _WORD(i)], inbounds=True)
+            value = builder.insert_value(value, _loaded(builder, part), i)
+        return value
+    loaded = builder.load(place)
+    loaded.set_metadata("invariant.load", builder.module.add_metadata([]))
+    return loaded
+
+
+class Abreast(ShortlyNamed):
+    """The type of a named tuple of columns that kernels know by the address of the first."""
+
+
+class FirstColumn:
+    """The address of the first column, which kernels receive in place of the tuple."""
+
+    def __init__(self, value: Any) -> None:
+        self._numba_type_ = Abreast([typeof.typeof(column) for column in value], type(value))
+        self.address = value[0].ctypes.data
+        step = value.length * _COLUMN_ITEM_BYTES
+        for place, column in enumerate(value):
+            assert (column.ctypes.data, column.nbytes) == (self.address + place * step, step)
+
+
+_COLUMN_ITEM_BYTES = 8
+
+
+@extending.register_model(Abreast)
+class _AbreastModel(models.PrimitiveModel):  # type: ignore[misc]
+    def __init__(self, manager: Any, kind: Any) -> None:
+        super().__init__(manager, kind, llvm.IntType(8 * _COLUMN_ITEM_BYTES).as_pointer())
+
+
+extending.unbox(Abreast)(_address)
+
+
+@extending.lower_getattr_generic(Abreast)
+def _read_column(context: Any, builder: Any, kind: Any, value: Any, name: str) -> Any:
+    place, length = kind.fields.index(name), kind.instance_class.length
+    first, size, item = (
+        context.get_constant(types.intp, number)
+        for number in (place * length, length, _COLUMN_ITEM_BYTES)
+    )
+    column = context.make_array(kind[place])(context, builder)
+    data = builder.gep(value, [first], inbounds=True)
+    layout = {"shape": [size], "strides": [item], "itemsize": item}
+    context.populate_array(column, data=data, meminfo=None, **layout)
+    return column._getvalue()

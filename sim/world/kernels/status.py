@@ -1,0 +1,16 @@
+"""Whether kernels are being compiled, for displays. Every command imports this module."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextvars import ContextVar
+
+WATCHER: ContextVar[Callable[[bool], None]] = ContextVar("watcher", default=lambda begins: None)
+"""Is called with True when compiling begins, and with False when it has ended."""
+
+
+class Compilation:
+    """How far this process is with compiling."""
+
+    share: float | None = None
+    """The part of the kernels' bytecode that is done; None unless this process has the turn."""

@@ -107,6 +107,13 @@ def test_kernels_arrive_although_no_folder_takes_them(tmp_path: Path) -> None:
     assert str(script.cache) in complaint
 
 
+def test_plain_numba_compiles_ahead_in_the_script_and_only_once(tmp_path: Path) -> None:
+    script = Script(tmp_path)
+    told = [script.start(CRETO_SIM_PLAIN_NUMBA="1").communicate() for _ in range(2)]
+    assert told == [("8 12 compiled here: 2\n", ""), (ELSEWHERE, "")]
+    assert script.compilers() == []
+
+
 def test_the_kernel_of_a_process_that_dies_is_compiled_here(tmp_path: Path) -> None:
     script = Script(tmp_path)
     process = script.start(HANG_S="100")

@@ -2,7 +2,7 @@
 schema: creto-sim/1
 title: A hoster shuts down a fifth of the validators
 question: >-
-  Two of nine validators lose their hoster. The specified design slows down, and
+  Two of nine validators lose their hoster. The default design slows down, and
   with this seed it raises the quorum to 82 % after 110 s and halts. Does the chain go on with a
   fixed quorum and leader reputation?
 seed: 2

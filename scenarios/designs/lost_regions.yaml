@@ -2,7 +2,7 @@
 schema: creto-sim/1
 title: Both AWS GovCloud regions are lost
 question: >-
-  Forty of 150 validators fail for good, and nobody attacks. Does the chain go on as specified, with
+  Forty of 150 validators fail for good, and nobody attacks. Does the chain go on by default, with
   a fixed quorum, with leader reputation, or with both?
 seed: 2026
 duration: 110 s
@@ -33,6 +33,6 @@ sweep:
   grid:
     quorum.adaptive: [true, false]
     consensus.leader_reputation: [null, {blocks: 5}]
-# The specified design halts, so only safety is expected. Compare `blocks_committed` of the points.
+# The default design halts, so only safety is expected. Compare `blocks_committed` of the points.
 expect:
   - safety: held

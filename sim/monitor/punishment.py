@@ -194,7 +194,8 @@ class Jail(OffenceMonitor):
     """A validator that a committed block convicts has no voting weight in the next epoch.
 
     Exceptions are an offence that was too old or already punished, and an epoch that keeps the
-    previous weights, which the ledger does if too few members would remain.
+    previous weights, which the ledger does if too few members would remain. So is an offence for
+    which the ledger's rules have no jail.
     """
 
     name = "jail"
@@ -211,9 +212,11 @@ class Jail(OffenceMonitor):
         block = self._first_committed(seen.block)
         if block is None:
             return
-        oldest = block.epoch - self._rules.evidence_epochs + 1
+        oldest, ledger = block.epoch - self._rules.evidence_epochs + 1, self._context.ledger
         for evidence in block.evidence:
             key = evidence.key()
+            if ledger is not None and not ledger.parameters.stake.jails(evidence.kind):
+                continue
             if key not in self._punished and oldest <= evidence.epoch <= block.epoch:
                 self._due.setdefault(block.epoch + 1, {}).setdefault(evidence.offender, now_ns)
             remember(self._punished, key, None)
@@ -271,15 +274,15 @@ class Penalty(OffenceMonitor):
             total += sum(max(0, operation.amount) for operation in block.operations)
             guilty = terms.correlation_multiplier * sum(due[1] for due in self._due.values())
             share_ppm = min(PPM, guilty * PPM // max(1, total))
-            self._judge(ledger.state(block.id).books.stake, share_ppm, now_ns)
+            self._judge(ledger.state(block.id).books.stake, share_ppm, block.epoch, now_ns)
 
-    def _judge(self, after: StakeState, share_ppm: int, now_ns: int) -> None:
+    def _judge(self, after: StakeState, share_ppm: int, epoch: int, now_ns: int) -> None:
         for who, (owned, at_stake, slash_ppm, since_ns) in self._due.items():
             owed = at_stake - at_stake * (PPM - slash_ppm) * (PPM - share_ppm) // (PPM * PPM)
             paid = owned - _staked(after, who) - after.free[who]
             # Allow for rounding: both penalties round down once for the bonded stake and once for
             # each epoch's unbonding stake.
-            if paid < owed - 2 * (self._rules.evidence_epochs + 2):
+            if paid < owed - 2 * (min(self._rules.evidence_epochs, epoch) + 2):
                 why = "an offender kept stake that it had at the offence"
                 self._fire(NOBODY, now_ns, since_ns, offender=who, owed=owed, paid=paid, why=why)
         self._due.clear()

@@ -7,6 +7,7 @@ Byzantine and offline validators hold at most 1 - q.
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from dataclasses import dataclass
 from typing import NamedTuple
 
@@ -17,6 +18,27 @@ LEVELS = ((67, 100), (75, 100), (82, 100))
 Thresholds": 67 %, 75 % and 82 %)."""
 
 TOP_LEVEL = len(LEVELS) - 1
+
+_LATENCY_SCORES_PPM = (PPM, 800_000, 500_000)
+_LATENCY_STEPS_NS = (100_000_000, 500_000_000)
+"""The mean latencies from which the next lower score applies (CretoAI's quorum module)."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class StabilityParameters:
+    """The score of stability: the mean of the members' uptime and of a score for `latency_ns`.
+
+    A score below the first value of `below_ppm` calls for level 1, and below the second for level
+    2. The latency is a constant, because the chain holds no times that validators agree on.
+    """
+
+    latency_ns: int = 100_000_000
+    below_ppm: tuple[int, int] = (900_000, 700_000)
+
+    def level(self, uptime_ppm: int) -> int:
+        """Return the level that a mean uptime calls for."""
+        latency_ppm = _LATENCY_SCORES_PPM[bisect_right(_LATENCY_STEPS_NS, self.latency_ns)]
+        return sum([1 for limit in self.below_ppm if uptime_ppm + latency_ppm < 2 * limit])
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -34,6 +56,10 @@ class QuorumParameters:
     passed since the last change. With `liveness_guard`, a level with quorum share q is used only if
     convicted and missing weight together were at most 1 - q - `guard_margin_ppm` in every epoch of
     the window. Without `adaptive`, the level stays at `initial_level`.
+
+    With `distinct_offenders`, the first signal is the share of the members that offended within the
+    window, each counted once. `stability` replaces the other two signals. With `direct_fall`, the
+    level falls to the one called for, and not by one step.
     """
 
     adaptive: bool = True
@@ -45,6 +71,9 @@ class QuorumParameters:
     missed_ppm: tuple[int, int] = (100_000, 200_000)
     liveness_guard: bool = False
     guard_margin_ppm: int = 20_000
+    distinct_offenders: bool = False
+    stability: StabilityParameters | None = None
+    direct_fall: bool = False
 
     def __post_init__(self) -> None:
         if not 0 <= self.initial_level <= TOP_LEVEL:
@@ -84,18 +113,24 @@ def quorum_weight(total: int, level: int) -> int:
 
 
 def next_level(
-    state: LevelState, signals: EpochSignals, parameters: QuorumParameters
+    state: LevelState,
+    signals: EpochSignals,
+    parameters: QuorumParameters,
+    *,
+    offenders_ppm: int = 0,
+    uptime_ppm: int = PPM,
 ) -> tuple[LevelState, str]:
     """Return the quorum level of the next epoch, and the reason for it.
 
     The level rises at once to what the signals call for, and falls by one step per cooldown. The
-    reason is up:byzantine, up:timeouts, up:missed, down:calm, down:guard, hold:cooldown, hold:guard
-    or steady.
+    reason is up:byzantine, up:timeouts, up:missed, up:stability, down:calm, down:guard,
+    hold:cooldown, hold:guard or steady. `offenders_ppm` is the signal of `distinct_offenders`, and
+    `uptime_ppm` the members' mean uptime.
     """
     if not parameters.adaptive:
         return state, "steady"
     window = (*state.window, signals)[-parameters.window_epochs :]
-    called, cause = _called_level(window, parameters)
+    called, cause = _called_level(window, parameters, offenders_ppm, uptime_ppm)
     allowed = called
     if parameters.liveness_guard:
         # A quorum that the remaining validators cannot reach would halt the chain, and a halted
@@ -112,27 +147,28 @@ def next_level(
         # Lowering the level too soon would let it oscillate under an intermittent attack.
         return LevelState(state.level, window, since), "hold:cooldown"
     reason = "down:guard" if called >= state.level else "down:calm"
-    return LevelState(state.level - 1, window, 0), reason
+    return LevelState(allowed if parameters.direct_fall else state.level - 1, window, 0), reason
 
 
 def _called_level(
-    window: tuple[EpochSignals, ...], parameters: QuorumParameters
+    window: tuple[EpochSignals, ...],
+    parameters: QuorumParameters,
+    offenders_ppm: int,
+    uptime_ppm: int,
 ) -> tuple[int, str]:
     proven = sum(_share_ppm(s.proven_weight, s.total_weight) for s in window)
+    if parameters.distinct_offenders:
+        proven = offenders_ppm
     blocks = sum(s.committed_blocks for s in window)
     timeouts = _share_ppm(sum(s.timeouts for s in window), max(1, blocks))
     missed = sum(_share_ppm(s.missed_weight, s.total_weight) for s in window) // len(window)
-    measured = (
-        (proven, parameters.byzantine_ppm, "byzantine"),
-        (timeouts, parameters.timeouts_ppm, "timeouts"),
-        (missed, parameters.missed_ppm, "missed"),
-    )
-    best, cause = 0, ""
-    for value, thresholds, name in measured:
-        level = sum(1 for threshold in thresholds if value >= threshold)
-        if level > best:
-            best, cause = level, name
-    return best, cause
+    called = [(bisect_right(parameters.byzantine_ppm, proven), "byzantine")]
+    if parameters.stability is None:
+        called.append((bisect_right(parameters.timeouts_ppm, timeouts), "timeouts"))
+        called.append((bisect_right(parameters.missed_ppm, missed), "missed"))
+    else:
+        called.append((parameters.stability.level(uptime_ppm), "stability"))
+    return max(called, key=lambda each: each[0])
 
 
 def _guard_allows(

@@ -29,6 +29,7 @@ from sim.protocol.ledger import Ledger
 from sim.protocol.multi_signature import bitmap_weight
 from sim.protocol.state_sync.messages import EpochStart
 from sim.protocol.types import BlockId, EpochParameters, EpochProof, PayloadRef, digest
+from sim.protocol.units import PPM
 
 PENDING_CERTIFICATES = 16
 """Maximum number of certificates kept whose block has not arrived."""
@@ -40,8 +41,11 @@ class Chain:
     """The blocks that a validator holds, and the conclusions that follow from their
     certificates."""
 
-    def __init__(self, ledger: Ledger, *, keep: int, on_safety_violation: str) -> None:
+    def __init__(
+        self, ledger: Ledger, *, keep: int, on_safety_violation: str, margin_ppm: int | None = None
+    ) -> None:
         self.ledger = ledger
+        self._margin_ppm = margin_ppm
         self._on_violation = on_safety_violation
         self._keep = keep
         self._gates: dict[int, Gate] = {}
@@ -181,6 +185,10 @@ class Chain:
             self.conflict = self._branches(finalized.fork)
             if self._on_violation == "halt":
                 self.halted = True
+                return False
+            margin, total = self._margin_ppm, self.epoch.weights.total
+            if margin is not None and self.tree.advantage(block_id) * PPM < margin * total:
+                # The fork stays open, and the next conflicting commit is judged anew.
                 return False
             self._reconcile(block_id, out)
             return self.tree.final.id == block_id

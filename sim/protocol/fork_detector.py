@@ -317,6 +317,18 @@ class BlockTree:
         self._prune()
         return Finalized(tuple(n.block for n in path), orphaned, tail, None)
 
+    def advantage(self, conflicting: BlockId) -> int:
+        """Return how much more vote weight the winner of `reconcile` has than the loser.
+
+        The result is negative if the winner is longer but lighter.
+        """
+        tip, other = self._chain[-1], self._known(conflicting)
+        base = self._common(tip, other)
+        assert base is not None, "a dead block's branch is pruned with its fork point"
+        ours, theirs = self._best(tip, base), self._best(other, base)
+        lead = self._votes(ours, base) - self._votes(theirs, base)
+        return -lead if self._outranks(theirs, ours, base) else lead
+
     def reconcile(self, conflicting: BlockId) -> Reconciliation:
         """Resolve a finality fork by the rule of `fork_choice`, counting votes from the fork.
 

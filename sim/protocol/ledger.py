@@ -21,7 +21,13 @@ from typing import NamedTuple
 from sim.protocol import leader_reputation
 from sim.protocol import reputation_tracker as reputation
 from sim.protocol import stake_manager as stakes
-from sim.protocol.adaptive_quorum import EpochSignals, LevelState, next_level, quorum_weight
+from sim.protocol.adaptive_quorum import (
+    EpochSignals,
+    LevelState,
+    QuorumParameters,
+    next_level,
+    quorum_weight,
+)
 from sim.protocol.effects import Committed, LevelChanged
 from sim.protocol.evidence import check_evidence
 from sim.protocol.ledger_state import (
@@ -410,29 +416,32 @@ def _close(state: LedgerState, root: BlockId, parameters: LedgerParameters) -> L
     """Close the epoch at its last block, and fix the next one's weights, level and members."""
     books, tally, terms = state.books, state.tally, parameters.stake
     weights, expected = books.weights.weights, tally.expected
-    level, reason = next_level(books.level, _signals(state), parameters.quorum)
     stake = books.stake
+    # The keys of this epoch's convictions are the last ones that were added.
+    convicted = books.punished[len(books.punished) - sum(tally.offences) :]
+    offences = [(key[0], key[1]) for key in convicted]
     for who, attended in enumerate(tally.attended):
         if weights[who] and attended * PPM < terms.min_signed_ppm * expected:
             stake = stakes.slash(stake, who, "downtime", state.epoch, state.epoch, terms)
+            offences.append(("downtime", who))
     stake = stakes.end_epoch(stake, state.epoch, terms)
-    scores = reputation.update(books.reputation, _activities(state), parameters.reputation)
-    uptimes = tuple(
-        uptime + (attended * PPM // expected - uptime) * parameters.uptime_gain_ppm // PPM
-        if weight and expected
-        else uptime
-        for uptime, weight, attended in zip(books.uptimes, weights, tally.attended, strict=True)
-    )
+    activities = _activities(state, offences, parameters)
+    scores = reputation.update(books.reputation, activities, parameters.reputation)
+    uptimes = _uptimes(state, parameters)
+    level, reason = _next_level(state, uptimes, parameters.quorum)
     voting = seated(stakes.eligible(stake, terms), weights, parameters.max_seats)
     # If too few validators qualify, keep the old members: a chain must not vote itself away.
-    kept = sum(1 for s in voting if s) < parameters.least_members
+    least_uptime = parameters.weights.min_uptime_ppm
+    able = sum(1 for s, uptime in zip(voting, uptimes, strict=True) if s and uptime >= least_uptime)
+    kept = able < parameters.least_members
     table = books.weights
     if not kept:
         table = weight_table(voting, scores.scores, uptimes, parameters.weights)
         if parameters.max_join_ppm is not None:
             held = stakes.without_unbonded(weights, books.stake, state.epoch, terms)
             table = approach(held, table, parameters.max_join_ppm, parameters.weights.cap_ppm)
-    oldest = state.epoch + 2 - terms.evidence_epochs
+    window = parameters.quorum.window_epochs if parameters.quorum.distinct_offenders else 0
+    oldest = state.epoch + 2 - max(terms.evidence_epochs, window)
     books = LedgerAccounts(
         weights=table,
         level=level,
@@ -458,6 +467,36 @@ def _close(state: LedgerState, root: BlockId, parameters: LedgerParameters) -> L
     )
 
 
+def _uptimes(state: LedgerState, parameters: LedgerParameters) -> tuple[int, ...]:
+    """Return the moving averages of attendance after the epoch that closes."""
+    tally, gain_ppm = state.tally, parameters.uptime_gain_ppm
+    uptimes = list(state.books.uptimes)
+    for who, uptime in enumerate(uptimes):
+        if state.weights.weights[who] and tally.expected:
+            uptimes[who] += (tally.attended[who] * PPM // tally.expected - uptime) * gain_ppm // PPM
+        elif uptime < parameters.weights.min_uptime_ppm:
+            # A validator without a vote cannot show that it is back. It counts as present until it
+            # may vote again, or else it would be shut out for good.
+            uptimes[who] -= (uptime - PPM) * gain_ppm // PPM
+    return tuple(uptimes)
+
+
+def _next_level(
+    state: LedgerState, uptimes: tuple[int, ...], parameters: QuorumParameters
+) -> tuple[LevelState, str]:
+    voters = [uptimes[who] for who, weight in enumerate(state.weights.weights) if weight]
+    before = state.epoch - parameters.window_epochs
+    offenders = {key[1] for key in state.books.punished if key[2] > before}
+    count = max(1, len(voters))
+    return next_level(
+        state.level,
+        _signals(state),
+        parameters,
+        offenders_ppm=len(offenders) * PPM // count,
+        uptime_ppm=sum(voters) // count,
+    )
+
+
 def _signals(state: LedgerState) -> EpochSignals:
     (weights, total), tally = state.weights, state.tally
     proven = sum(w for w, offences in zip(weights, tally.offences, strict=True) if offences)
@@ -466,12 +505,18 @@ def _signals(state: LedgerState) -> EpochSignals:
     return EpochSignals(proven, total, tally.timeouts, state.blocks, missed)
 
 
-def _activities(state: LedgerState) -> list[Activity]:
-    tally = state.tally
+def _activities(
+    state: LedgerState, offences: list[tuple[str, int]], parameters: LedgerParameters
+) -> list[Activity]:
+    """Return what each validator did in the epoch. `offences` are pairs of kind and offender."""
+    tally, amounts = state.tally, dict(parameters.reputation.penalties_ppm)
+    penalties = [0] * len(tally.offences)
+    for kind, who in offences:
+        penalties[who] += amounts.get(kind, 0)
     columns = (state.weights.weights, tally.attended, tally.proposals, tally.offences)
     return [
-        Activity(tally.expected if weight else 0, attended, proposals, offences)
-        for weight, attended, proposals, offences in zip(*columns, strict=True)
+        Activity(tally.expected if weight else 0, attended, proposals, count, penalties[who])
+        for who, (weight, attended, proposals, count) in enumerate(zip(*columns, strict=True))
     ]
 
 

@@ -62,6 +62,8 @@ class ConsensusParameters:
     state_sync: StateSyncParameters = field(default_factory=StateSyncParameters)
     on_safety_violation: str = "halt"
     """The reaction to conflicting commits: halt or reconcile."""
+    fork_margin_ppm: int | None = None
+    """The share of the total weight by which a branch must be heavier to win a reconciliation."""
 
     def __post_init__(self) -> None:
         if self.leader not in ("weighted", "round_robin", "shuffled"):

@@ -25,8 +25,11 @@ class ReputationParameters:
     - `proposal_gain_ppm` is the gain for each committed proposal.
     - `offence_loss_ppm` is the fraction of the score lost for each proven offence.
     - `half_life_epochs` is the time in which an inactive score halves its distance to `prior_ppm`.
+      If scores decay only once in `decay_every_epochs`, it is a number of these periods.
+    - `vote_gain_ppm` is the gain for each vote that counts as attendance.
+    - `penalties_ppm` pairs kinds of offence with the amount that each subtracts from the score.
 
-    All values are assumptions. The Phase 7 design names the rules but gives no numbers.
+    The defaults are assumptions. The Phase 7 design names the rules but gives no numbers.
     """
 
     prior_ppm: int = 500_000
@@ -38,6 +41,9 @@ class ReputationParameters:
     proposal_gain_ppm: int = 1_000
     offence_loss_ppm: int = 500_000
     history_epochs: int = 32
+    vote_gain_ppm: int = 0
+    penalties_ppm: tuple[tuple[str, int], ...] = ()
+    decay_every_epochs: int = 1
 
     def __post_init__(self) -> None:
         if not 0 <= self.floor_ppm <= self.prior_ppm <= self.ceiling_ppm <= PPM:
@@ -59,6 +65,8 @@ class Activity(NamedTuple):
     attended: int
     proposals: int
     offences: int
+    penalty_ppm: int = 0
+    """The sum of the `penalties_ppm` of its offences."""
 
 
 class ReputationState(NamedTuple):
@@ -80,8 +88,9 @@ def update(
     state: ReputationState, activities: Sequence[Activity], parameters: ReputationParameters
 ) -> ReputationState:
     """Return the state for the next epoch. `activities` is indexed by validator."""
+    decays = state.epoch % parameters.decay_every_epochs == 0
     scores = tuple(
-        _moved(score, activity, parameters)
+        _moved(score, activity, parameters, decays=decays)
         for score, activity in zip(state.scores, activities, strict=True)
     )
     past = (*state.past, (state.epoch, state.scores))[-parameters.history_epochs :]
@@ -114,20 +123,23 @@ def top(state: ReputationState, count: int) -> tuple[tuple[ValidatorId, int], ..
     return tuple(ranked[:count])
 
 
-def _moved(score: int, activity: Activity, parameters: ReputationParameters) -> int:
+def _moved(
+    score: int, activity: Activity, parameters: ReputationParameters, *, decays: bool
+) -> int:
     """Return a score after one epoch's activity."""
-    expected, attended, proposals, offences = activity
-    if attended == 0 and proposals == 0:
+    expected, attended, proposals, offences, penalty_ppm = activity
+    if decays and attended == 0 and proposals == 0:
         idle = decayed(score, 1, parameters)
         # A member that stays away must not recover a low score through decay alone.
         score = idle if expected == 0 else min(score, idle)
     if expected:
         gain = parameters.attendance_gain_ppm * attended
         score += (gain - parameters.absence_loss_ppm * (expected - attended)) // expected
-    score += parameters.proposal_gain_ppm * proposals
+    score += parameters.proposal_gain_ppm * proposals + parameters.vote_gain_ppm * attended
     for _ in range(offences):
         score = score * (PPM - parameters.offence_loss_ppm) // PPM
-    return _clamp(score, parameters)
+    # Gains beyond the ceiling must not pay for a penalty.
+    return _clamp(min(score, parameters.ceiling_ppm) - penalty_ppm, parameters)
 
 
 def _clamp(score: int, parameters: ReputationParameters) -> int:

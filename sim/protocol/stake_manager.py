@@ -36,6 +36,9 @@ class StakeParameters:
     - `unbonding_epochs`, `jail_epochs` and `correlation_epochs` are assumptions that suit runs of
       tens of epochs.
     - `min_signed_ppm` is 0, which disables the downtime penalty. The Cosmos SDK default is 500,000.
+
+    With `jail_epochs` 0, only a tombstone jails. `max_stake` limits the bonded stake of one
+    validator, and None means no limit.
     """
 
     min_stake: int
@@ -50,16 +53,17 @@ class StakeParameters:
     correlation_epochs: int = 4
     jail_epochs: int = 2
     tombstone: tuple[str, ...] = ("double_vote", "double_proposal")
+    max_stake: int | None = None
 
     def __post_init__(self) -> None:
         for name in [*(f"{offence}_ppm" for offence in OFFENCES), "min_signed_ppm"]:
             if not 0 <= getattr(self, name) <= PPM:
                 raise ValueError(f"{name} {getattr(self, name)} must be within 0..{PPM}")
-        for name in ("min_stake", "unbonding_epochs", "correlation_epochs", "jail_epochs"):
+        for name in ("min_stake", "unbonding_epochs", "correlation_epochs"):
             if getattr(self, name) < 1:
                 raise ValueError(f"{name} {getattr(self, name)} must be at least 1")
-        if self.correlation_multiplier < 0:
-            raise ValueError("correlation_multiplier must not be negative")
+        if self.correlation_multiplier < 0 or self.jail_epochs < 0:
+            raise ValueError("correlation_multiplier and jail_epochs must not be negative")
         unknown = [o for o in self.tombstone if o not in OFFENCES]
         if unknown:
             raise ValueError(f"tombstone names unknown offences {unknown}")
@@ -72,6 +76,9 @@ class StakeParameters:
         because an offence in the last views of an epoch is proven in the next.
         """
         return max(2, self.unbonding_epochs)
+
+    def jails(self, offence: str) -> bool:
+        return self.jail_epochs > 0 or offence in self.tombstone
 
     def slash_ppm(self, offence: str) -> int:
         fraction: int = getattr(self, f"{offence}_ppm")
@@ -166,6 +173,8 @@ def check_operation(
         return "registered" if bonded else "not_registered"
     if amount > state.free[who]:
         return "not_enough_free"
+    if parameters.max_stake is not None and bonded + amount > parameters.max_stake:
+        return "above_maximum"
     return "below_minimum" if bonded + amount < parameters.min_stake else None
 
 
@@ -204,7 +213,7 @@ def slash(
     ppm = parameters.slash_ppm(offence)
     at_risk, state = _burn(state, validator, ppm, PPM, offence_epoch, parameters)
     until = NEVER if offence in parameters.tombstone else epoch + parameters.jail_epochs
-    until = max(until, state.jailed_until[validator])
+    until = max(until if parameters.jails(offence) else 0, state.jailed_until[validator])
     jailed = _set(state.jailed_until, validator, until)
     if offence not in SAFETY_OFFENCES:
         return state._replace(jailed_until=jailed)

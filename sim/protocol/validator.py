@@ -192,6 +192,7 @@ class Validator:
             self.ledger,
             keep=parameters.store_blocks,
             on_safety_violation=parameters.on_safety_violation,
+            margin_ppm=parameters.fork_margin_ppm,
         )
         self._reset_volatile()
 

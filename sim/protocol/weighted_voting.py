@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from sim.protocol.types import WEIGHT_UNIT, WeightTable
 from sim.protocol.units import PPM
 
-COMBINE = ("additive", "stake_multiplied")
+COMBINE = ("additive", "stake_multiplied", "raw_scores")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -23,6 +23,10 @@ class WeightParameters:
     40 % reputation and 20 % uptime. The default cap is 15 % per validator. `additive` sums a
     validator's shares of the three totals. `stake_multiplied` applies reputation and uptime as
     factors to the stake, so that splitting a stake over several validators gains nothing.
+    `raw_scores` divides only the stake by its total, and adds the two scores as they are.
+
+    A validator whose uptime is below `min_uptime_ppm` has no weight. With `one_vote_each`, all who
+    have any weight get the same, so that a quorum is a number of nodes.
     """
 
     stake_ppm: int = 400_000
@@ -30,6 +34,8 @@ class WeightParameters:
     uptime_ppm: int = 200_000
     cap_ppm: int = 150_000
     combine: str = "additive"
+    min_uptime_ppm: int = 0
+    one_vote_each: bool = False
 
     def __post_init__(self) -> None:
         coefficients = (self.stake_ppm, self.reputation_ppm, self.uptime_ppm)
@@ -72,11 +78,14 @@ def weight_table(
         raise ValueError("reputation and uptime must not be negative")
     if parameters.combine == "additive":
         raw = _additive(columns, parameters)
+    elif parameters.combine == "raw_scores":
+        raw = _raw_scores(columns, parameters)
     else:
         raw = _stake_multiplied(columns, parameters)
     weights = [0] * len(stakes)
     for i, share in zip(members, raw, strict=True):
-        weights[i] = share
+        if uptimes[i] >= parameters.min_uptime_ppm:
+            weights[i] = min(share, 1) if parameters.one_vote_each else share
     return capped_table(weights, parameters.cap_ppm)
 
 
@@ -92,6 +101,13 @@ def _additive(columns: list[list[int]], parameters: WeightParameters) -> list[in
     sums = [sum(column) or 1 for column in columns]
     whole = sums[0] * sums[1] * sums[2]
     s, r, u = (c * (whole // total) for c, total in zip(coefficients, sums, strict=True))
+    return [s * a + r * b + u * c for a, b, c in zip(*columns, strict=True)]
+
+
+def _raw_scores(columns: list[list[int]], parameters: WeightParameters) -> list[int]:
+    """Return the numerators of c_s s/S + c_r r + c_u u over the common denominator S."""
+    total, s = sum(columns[0]), parameters.stake_ppm * PPM
+    r, u = parameters.reputation_ppm * total, parameters.uptime_ppm * total
     return [s * a + r * b + u * c for a, b, c in zip(*columns, strict=True)]
 
 

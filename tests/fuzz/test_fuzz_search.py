@@ -74,6 +74,9 @@ def test_draws_switch_each_design_option_and_long_outages_on_and_off() -> None:
     keys = ("adaptive", "leader_reputation", "max_seats", "max_join", "peer_share", "store_blocks")
     for key in keys:
         assert 10 <= sum(key in text for text in texts) <= 60, key
+    published = ("raw_scores", "min_uptime", "one_vote_each", "stability", "distinct_offenders")
+    for key in (*published, "direct_fall", "max_stake", "penalties", "jail_epochs: 0"):
+        assert 3 <= sum(key in text for text in texts) <= 40, key
 
 
 def test_a_validator_that_cannot_rejoin_is_a_failure() -> None:

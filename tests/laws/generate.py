@@ -13,6 +13,7 @@ from pathlib import Path
 from sim.scenario.rules.protocol import ON_WORDS
 from sim.search.die import Die, Settings, milliseconds, time_text
 from sim.search.fuzz import generate as fuzz
+from sim.search.fuzz.options import add_published_rules
 from sim.settings.document import read_document
 from sim.world.chance import Chance
 from tests.laws.draft import Draft
@@ -77,6 +78,11 @@ def _chain(die: Die, draft: Draft) -> None:
     if die.chance(35):
         amounts = [die.pick((1, 1, 2, 3, 8)) * fuzz.STAKE for _ in range(count)]
         settings["validators"]["stake"] = {"kind": "listed", "amounts": amounts}
+
+
+def _published_rules(die: Die, draft: Draft) -> None:
+    if _is_main(draft) and die.chance(30):
+        add_published_rules(die, draft.settings, fuzz.RANGES["published_rules"])
 
 
 def _places(die: Die, draft: Draft) -> None:
@@ -262,4 +268,4 @@ def _saturation(die: Die, draft: Draft) -> None:
         settings["agents"] |= {"count": 40, "placement": draft.get("validators.placement")}
 
 
-_PARTS = (_chain, _places, _links, _load, _machines, _faults, _attacks)
+_PARTS = (_chain, _published_rules, _places, _links, _load, _machines, _faults, _attacks)

@@ -5,11 +5,11 @@ from __future__ import annotations
 from dataclasses import fields
 from typing import TypeVar
 
-from sim.protocol.adaptive_quorum import QuorumParameters
+from sim.protocol.adaptive_quorum import QuorumParameters, StabilityParameters
 from sim.protocol.ledger import LedgerParameters
 from sim.protocol.pacemaker import ConsensusParameters
 from sim.protocol.reputation_tracker import ReputationParameters
-from sim.protocol.stake_manager import StakeParameters
+from sim.protocol.stake_manager import OFFENCES, StakeParameters
 from sim.protocol.state_sync.messages import PARALLEL_CHUNKS, StateSyncParameters
 from sim.protocol.units import PPM
 from sim.protocol.weighted_voting import WeightParameters
@@ -19,14 +19,17 @@ from sim.scenario.sections.state_sync import StateSyncSettings, application_byte
 from sim.world.network.stations import serialisation_ns
 
 P = TypeVar("P")
+_DECAY_STEPS = 100
+"""A half-life that is stated as a time has at least this many steps of decay, and fewer than twice
+as many. A step in each of a million epochs would be smaller than the 1 ppm in which scores move."""
 
 
 def ledger_parameters(scenario: Scenario) -> LedgerParameters:
     """Return the rules for stake, reputation, weights, quorum levels and epochs."""
-    ledger, quorum = scenario.ledger, scenario.quorum
-    reputation = scenario.consensus.leader_reputation
+    ledger, reputation = scenario.ledger, scenario.consensus.leader_reputation
+    unbonding = _epochs(scenario, ledger.unbonding_ns) or ledger.unbonding_epochs
     return LedgerParameters(
-        stake=_filled(StakeParameters, ledger, ledger.slash),
+        stake=_filled(StakeParameters, ledger, ledger.slash, unbonding_epochs=unbonding),
         epoch_blocks=scenario.consensus.epoch_blocks,
         late_blocks=scenario.consensus.late_vote_leaders,
         uptime_gain_ppm=ledger.uptime_gain_ppm,
@@ -34,9 +37,44 @@ def ledger_parameters(scenario: Scenario) -> LedgerParameters:
         max_join_ppm=ledger.max_join_ppm,
         leader_window=0 if reputation is None else reputation.blocks,
         weights=_filled(WeightParameters, scenario.weights),
-        quorum=_filled(QuorumParameters, quorum, timeouts_ppm=quorum.timeouts_per_block_ppm),
-        reputation=_filled(ReputationParameters, ledger.reputation),
+        quorum=quorum_parameters(scenario),
+        reputation=_reputation_parameters(scenario),
     )
+
+
+def quorum_parameters(scenario: Scenario) -> QuorumParameters:
+    """Return the rules by which the quorum level changes."""
+    quorum = scenario.quorum
+    return _filled(
+        QuorumParameters,
+        quorum,
+        timeouts_ppm=quorum.timeouts_per_block_ppm,
+        window_epochs=_epochs(scenario, quorum.window_ns) or quorum.window_epochs,
+        cooldown_epochs=_epochs(scenario, quorum.cooldown_ns) or quorum.cooldown_epochs,
+        stability=quorum.stability and _filled(StabilityParameters, quorum.stability),
+    )
+
+
+def _reputation_parameters(scenario: Scenario) -> ReputationParameters:
+    rules = scenario.ledger.reputation
+    half_life = _epochs(scenario, rules.half_life_ns)
+    every = max(1, half_life // _DECAY_STEPS)
+    offences = OFFENCES if rules.penalties else ()
+    return _filled(
+        ReputationParameters,
+        rules,
+        half_life_epochs=half_life // every or rules.half_life_epochs,
+        decay_every_epochs=every,
+        penalties_ppm=tuple((kind, getattr(rules.penalties, f"{kind}_ppm")) for kind in offences),
+    )
+
+
+def _epochs(scenario: Scenario, period_ns: int | None) -> int:
+    """Return the number of epochs that cover a period, or 0 if the period is not stated."""
+    block_ns = scenario.ledger.block_time_ns
+    if period_ns is None or block_ns is None:
+        return 0
+    return -(-period_ns // (block_ns * scenario.consensus.epoch_blocks))
 
 
 def consensus_parameters(scenario: Scenario) -> ConsensusParameters:

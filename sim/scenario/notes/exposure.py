@@ -128,10 +128,11 @@ def genesis_stakes(validators: Validators) -> list[int]:
         exponent = rule.exponent_micro / _WHOLE
         return [max(1, int(rule.largest / (rank + 1) ** exponent)) for rank in range(count)]
     normal, sigma = NormalDist(), rule.sigma_micro / _WHOLE
-    return [
+    drawn = (
         max(1, round(rule.median * exp(sigma * normal.inv_cdf((rank + 0.5) / count))))
         for rank in range(count)
-    ]
+    )
+    return [min(stake, rule.maximum or stake) for stake in drawn]
 
 
 def genesis_weights(
@@ -154,6 +155,7 @@ def genesis_weights(
             uptime_ppm=uptime_ppm,
             cap_ppm=weights.cap_ppm,
             combine=weights.combine,
+            one_vote_each=bool(weights.one_vote_each),
         ),
     )
 

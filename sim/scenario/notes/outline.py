@@ -43,6 +43,7 @@ def outline(scenario: Scenario) -> dict[str, list[str]]:
         protocol += (
             ["leader reputation"] if scenario.consensus.leader_reputation is not None else []
         )
+        protocol += ["one vote each"] * bool(scenario.weights.one_vote_each)
         protocol += ["liveness guard on"] * scenario.quorum.liveness_guard
     protocol.append(f"view timer {DURATION.format(scenario.consensus.timer_base_ns)}")
     axes = () if sweep is None else sweep.sobol if isinstance(sweep, Sobol) else sweep.axes

@@ -131,7 +131,9 @@ def _distorted(scenario: Scenario, stakes: Sequence[int]) -> Iterator[str]:
     has = f"the largest validator has {largest} and {_share([max(voting)], voting)} of the weight"
     if min(stakes) == max(stakes):
         return
-    if weights.combine == "additive" and weights.stake_ppm == Weights().stake_ppm:
+    if weights.one_vote_each or weights.combine == "raw_scores":
+        yield f"weights: the number of validators counts for more than their stake, so {has}"
+    elif weights.combine == "additive" and weights.stake_ppm == Weights().stake_ppm:
         flat = SHARE.format(PPM - weights.stake_ppm)
         yield (
             f"weights: {flat} of the voting weight is shared equally, whatever the stake, so "

@@ -243,6 +243,12 @@ def _identities_can_join(
                 f"each would hold {amount:,} stake units, below the minimum stake of {least:,}: "
                 f"give them more stake{f', or use at most {enough:,}' if enough else ''}",
             )
+        elif amount > (ledger.max_stake or amount):
+            yield (
+                (*paths[group], "identities"),
+                f"each would hold {amount:,} stake units, above the maximum stake of "
+                f"{ledger.max_stake:,}: use more identities",
+            )
 
 
 def _group_findings(

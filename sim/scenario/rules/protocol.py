@@ -38,6 +38,7 @@ _CONSENSUS: Mapping[str, str] = {
     "max_block_attendance": "no attendance",
     "mempool_operations": "no validator operations",
     "on_safety_violation": "no reconciliation: a validator that sees two conflicting commits halts",
+    "fork_margin_ppm": "no reconciliation",
 }
 """Settings of the main protocol, each with the feature that the other protocols lack."""
 _BY_THE_CLOCK: Mapping[str, str] = {

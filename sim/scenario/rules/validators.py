@@ -97,6 +97,39 @@ def _thresholds_rise(quorum: sections.Quorum) -> Iterator[Finding]:
         low, high = getattr(quorum, f"{key}_ppm")
         if low > high:
             yield ("quorum", key), "the threshold of level 1 is above that of level 2"
+    if quorum.stability is not None:
+        if quorum.stability.below_ppm[0] < quorum.stability.below_ppm[1]:
+            yield ("quorum", "stability", "below"), "the score of level 1 is below that of level 2"
+        for key in ("timeouts_per_block", "missed"):
+            if getattr(quorum, f"{key}_ppm") != getattr(sections.Quorum(), f"{key}_ppm"):
+                yield ("quorum", key), "has no effect beside `stability`: leave one of them out"
+
+
+@needs("quorum", "ledger")
+def _periods(quorum: sections.Quorum, ledger: LedgerSettings) -> Iterator[Finding]:
+    for path, section in (
+        (("quorum", "window"), quorum),
+        (("quorum", "cooldown"), quorum),
+        (("ledger", "unbonding"), ledger),
+        (("ledger", "reputation", "half_life"), ledger.reputation),
+    ):
+        if getattr(section, f"{path[-1]}_ns") is None:
+            continue
+        in_epochs = f"{path[-1]}_epochs"
+        if ledger.block_time_ns is None:
+            yield path, "needs `ledger.block_time`, since the chain counts blocks and has no clock"
+        if getattr(section, in_epochs) != getattr(type(section)(), in_epochs):
+            yield path, f"`{in_epochs}` states the same period: leave one of them out"
+
+
+@needs("validators", "ledger", "weights")
+def _genesis_within_limits(
+    validators: Validators, ledger: LedgerSettings, weights: sections.Weights
+) -> Iterator[Finding]:
+    if ledger.max_stake and (largest := max(genesis_stakes(validators))) > ledger.max_stake:
+        yield ("ledger", "max_stake"), f"is below the largest stake at genesis, {largest:,}"
+    if validators.initial_uptime_ppm < (weights.min_uptime_ppm or 0):
+        yield ("weights", "min_uptime"), "is above `validators.initial_uptime`: nobody could vote"
 
 
 @needs("consensus", "validators")
@@ -106,6 +139,8 @@ def _consensus_fits(consensus: Consensus, validators: Validators) -> Iterator[Fi
             ("validators", "process"),
             "cannot charge CPU time for the relays of a `mesh`: use `gossip`",
         )
+    if consensus.fork_margin_ppm is not None and consensus.on_safety_violation != "reconcile":
+        yield ("consensus", "fork_margin"), "has no effect without `on_safety_violation: reconcile`"
     if consensus.longest_timer_ns < consensus.timer_base_ns:
         yield ("consensus", "timer_max"), "is below `timer_base`"
     if consensus.min_block_interval_ns >= consensus.timer_base_ns:

@@ -43,6 +43,8 @@ from sim.settings.selection import MAX_VALIDATORS, ValidatorIndex
 
 Epochs: TypeAlias = Annotated[int, Count(1, 100_000)]
 
+Period: TypeAlias = Annotated[int, duration("1 ms", "365 d")]
+
 Offence: TypeAlias = Literal[
     "double_vote", "double_proposal", "stale_timeout", "tc_rule", "downtime"
 ]
@@ -171,7 +173,7 @@ class Consensus:
     turn in a random order that is fixed for an epoch, as sorted public keys would be."""
     leader_reputation: LeaderReputation | None = None
     """Give the turns of members that have stopped voting to others. `{}` selects the defaults.
-    Default: every member leads, as the design specifies."""
+    Default: every member leads, as we read the status document."""
     late_vote_leaders: Annotated[int, Count(0, 100)] = _CORE.late_vote_leaders
     """Number of upcoming leaders to which a late vote is sent, so that it still counts as
     attendance."""
@@ -206,6 +208,10 @@ class Consensus:
     on_safety_violation: Literal["halt", "reconcile"] = "halt"
     """What an honest validator does when it sees two conflicting commits: `halt` stops it, and
     `reconcile` makes it settle on one of the branches."""
+    fork_margin_ppm: Annotated[int, share()] | None = None
+    """With `reconcile`, the share of the total weight by which the certificates of the better
+    branch must outweigh those of the other. Until they do, each validator keeps its own branch.
+    Default: the better branch always wins."""
 
     @property
     def longest_timer_ns(self) -> int:
@@ -227,12 +233,30 @@ class Weights:
     """Share of the weight that depends on uptime."""
     cap_ppm: Annotated[int, share("0.01 %", "100 %")] = 150_000
     """Maximum weight of one validator. The effective cap is at least 1 / n."""
-    combine: Literal["additive", "stake_multiplied"] = "additive"
+    combine: Literal["additive", "stake_multiplied", "raw_scores"] = "additive"
     """`additive` adds the three shares. `stake_multiplied` multiplies stake by reputation and
-    uptime."""
+    uptime. `raw_scores` adds the share of the stake to reputation and uptime as scores from 0 to 1,
+    so the more members there are, the less stake decides."""
+    min_uptime_ppm: Annotated[int, share()] | None = None
+    """Uptime below which a validator has no weight and no vote. It then counts as present until it
+    is back at this limit. Default: no limit."""
+    one_vote_each: Annotated[bool, Flag()] | None = None
+    """Count the quorum in nodes: all validators whose weight is above 0 get the same weight, in
+    certificates and in the draw of leaders. Default: `false`."""
 
 
 Pair: TypeAlias = tuple[Annotated[int, share()], Annotated[int, share()]]
+
+
+@settings
+class Stability:
+    """A score of stability, which is the mean of the members' uptime and of a score for latency."""
+
+    latency_ns: Annotated[int, duration("0 s", "1 h")] = 100_000_000
+    """The mean latency that validators assume, since the chain records none. It scores 100 % below
+    100 ms, 80 % below 500 ms, and otherwise 50 %."""
+    below_ppm: Pair = (900_000, 700_000)
+    """Scores below which the quorum rises to level 1 and to level 2."""
 
 
 @settings
@@ -266,6 +290,19 @@ class Quorum:
     reach the higher quorum."""
     guard_margin_ppm: Annotated[int, share()] = 20_000
     """Share of the weight that the liveness guard requires in addition to the higher quorum."""
+    window_ns: Period | None = None
+    """The window as a time, which `ledger.block_time` converts. Default: `window_epochs`."""
+    cooldown_ns: Period | None = None
+    """The cooldown as a time, which `ledger.block_time` converts. Default: `cooldown_epochs`."""
+    distinct_offenders: Annotated[bool, Flag()] | None = None
+    """Compare `byzantine` with the number of validators convicted of an offence within the window,
+    as a share of the members. Each counts once, whatever its weight. Default: `false`."""
+    stability: Stability | None = None
+    """Judge the network by a score of stability, in place of `timeouts_per_block` and `missed`.
+    `{}` selects the defaults. Default: no score."""
+    direct_fall: Annotated[bool, Flag()] | None = None
+    """After the cooldown, fall to the level that is called for, and not by one step. Default:
+    `false`."""
 
 
 @settings
@@ -284,6 +321,22 @@ class Slash:
     downtime_ppm: Annotated[int, share()] = 10_000
     """Share burned for signing less than `min_signed` of an epoch's blocks. The default is
     `slash_fraction_downtime` of the Cosmos SDK."""
+
+
+@settings
+class Penalties:
+    """Reputation that is subtracted, for each offence."""
+
+    double_vote_ppm: Annotated[int, share()] = 0
+    """Subtracted for two votes in one view."""
+    double_proposal_ppm: Annotated[int, share()] = 0
+    """Subtracted for proposing two blocks in one view."""
+    stale_timeout_ppm: Annotated[int, share()] = 0
+    """Subtracted for a timeout that hides a certificate on which its signer had voted."""
+    tc_rule_ppm: Annotated[int, share()] = 0
+    """Subtracted for a vote that breaks the rule of the timeout certificate."""
+    downtime_ppm: Annotated[int, share()] = 0
+    """Subtracted for signing less than `ledger.min_signed` of an epoch's blocks."""
 
 
 @settings
@@ -309,6 +362,12 @@ class Reputation:
     offence_loss_ppm: Annotated[int, share()] = 500_000
     """Fraction of its reputation that a validator loses for each proven offence. The default is an
     assumption."""
+    vote_gain_ppm: Annotated[int, share()] | None = None
+    """Reputation gained for each vote that counts as attendance. Default: none."""
+    penalties: Penalties | None = None
+    """Amounts that offences subtract from the score, after `offence_loss`. Default: none."""
+    half_life_ns: Period | None = None
+    """The half-life as a time, which `ledger.block_time` converts. Default: `half_life_epochs`."""
 
 
 @settings
@@ -317,17 +376,26 @@ class LedgerSettings:
 
     min_stake: Annotated[int, Count(1, 10**15)] = 100_000
     """Minimum stake of a member, in stake units."""
+    max_stake: Annotated[int, Count(1, 10**15)] | None = None
+    """Maximum stake of a validator. An operation that would exceed it has no effect. Default: no
+    limit."""
+    block_time_ns: Annotated[int, duration("1 ms", "1 h")] | None = None
+    """The time that one block stands for in `unbonding`, `reputation.half_life`, `quorum.window`
+    and `quorum.cooldown`. The chain has no clock, so these are rounded up to whole epochs, and last
+    longer if blocks are slower. Default: none, and no such period may be stated."""
     max_seats: Annotated[int, Count(4, MAX_VALIDATORS)] | None = None
     """Maximum number of members. In each epoch the largest stakes get the seats, and among equal
-    stakes a member keeps its own. Default: no limit, as the design specifies."""
+    stakes a member keeps its own. Default: no limit, as we read the status document."""
     max_join_ppm: Annotated[int, share("0.01 %", "100 %")] | None = None
     """Maximum share of the voting weight that newcomers and other validators may gain in one epoch,
-    all together. A larger change is spread over several epochs. Default: no limit, as the design
-    specifies."""
+    all together. A larger change is spread over several epochs. Default: no limit, as we read the
+    status document."""
     unbonding_epochs: Epochs = 4
     """Number of epochs until unbonded stake is free. Until then it can be slashed."""
-    jail_epochs: Epochs = 2
-    """Number of epochs before a jailed validator may return."""
+    unbonding_ns: Period | None = None
+    """The unbonding period as a time, which `block_time` converts. Default: `unbonding_epochs`."""
+    jail_epochs: Annotated[int, Count(0, 100_000)] = 2
+    """Number of epochs before a jailed validator may return. With 0, only `tombstone` jails."""
     slash: Slash = Slash()
     """Share of the stake that is burned, for each offence."""
     correlation_multiplier: Annotated[int, Count(0, 100)] = 3

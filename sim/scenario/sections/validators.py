@@ -61,6 +61,8 @@ class LognormalStake:
     """Median stake, in stake units."""
     sigma_micro: Annotated[int, decimal("0", "4")]
     """Standard deviation of the stake's logarithm."""
+    maximum: Annotated[int, Count(1, 10**15)] | None = None
+    """Larger stakes are cut to this amount. Default: no limit."""
 
 
 @settings

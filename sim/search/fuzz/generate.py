@@ -21,7 +21,13 @@ from sim.scenario.model import validate
 from sim.scenario.sections.script import SomeNumbers
 from sim.search.die import STEP_MS, Settings, milliseconds, time_text
 from sim.search.die import Die as Die
-from sim.search.fuzz.options import OUTAGE_MS, add_design_options, add_long_outage, draw_options
+from sim.search.fuzz.options import (
+    OUTAGE_MS,
+    add_design_options,
+    add_long_outage,
+    add_published_rules,
+    draw_options,
+)
 from sim.settings.document import read_document
 from sim.settings.quantities import DURATION
 from sim.world.chance import Chance
@@ -156,6 +162,8 @@ def _drawn(die: Die, seed: int, number: int, options: Sequence[str]) -> Settings
         drawn.setdefault("quorum", {"liveness_guard": True})
         add_long_outage(die, drawn, heal_ms, (count - 1) // 3)
     add_design_options(die, drawn, options, members_fixed=bool(absent))
+    if "published_rules" in options and not absent:
+        add_published_rules(die, drawn, RANGES["published_rules"])
     return drawn
 
 

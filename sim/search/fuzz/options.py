@@ -19,6 +19,7 @@ OPTIONS = {
     "max_join": 20,
     "max_seats": 20,
     "peer_share": 10,
+    "published_rules": 20,
 }
 """The percentage of scenarios in which each option is drawn."""
 OUTAGE_MS = 6_000
@@ -56,6 +57,19 @@ def add_design_options(
         drawn.setdefault("ledger", {})["max_seats"] = die.whole(max(4, count - 3), count + 1)
     if "max_join" in options and not members_fixed:
         drawn.setdefault("ledger", {})["max_join"] = die.pick(("1 %", "5 %", "25 %"))
+
+
+def add_published_rules(die: Die, drawn: Settings, ranges: Settings) -> None:
+    """Add each of the rules that `designs/as_coded` uses to a scenario, with a chance of 60 %."""
+    drawn.setdefault("ledger", {})["block_time"] = "100 ms"
+    for section, rules in ranges.items():
+        for key, values in rules.items():
+            if die.chance(60):
+                stated = drawn.setdefault(section, {})
+                stated.pop(f"{key}_epochs", None)
+                stated[key] = die.fill(values)
+    if drawn["consensus"].get("on_safety_violation") == "reconcile" and die.chance(60):
+        drawn["consensus"]["fork_margin"] = die.pick(("0 %", "10 %", "100 %"))
 
 
 def add_long_outage(die: Die, drawn: Settings, heal_ms: int, tolerated: int) -> None:

@@ -20,6 +20,22 @@ sections:  # by the feature that switches them on
   crypto:
     crypto: {costs: pycryptodome}
 
+published_rules:  # by section; each key is drawn on its own
+  weights: {combine: raw_scores, min_uptime: [50 %, 75 %, 95 %], one_vote_each: maybe}
+  quorum:
+    distinct_offenders: maybe
+    direct_fall: maybe
+    stability: {latency: [50 ms, 100 ms, 500 ms]}
+    window: [1 s, 300 s]
+    cooldown: [1 s, 600 s]
+  ledger:
+    max_stake: [1000000, 8000000]
+    unbonding: [4 s, 7 d]
+    jail_epochs: 0
+    tombstone: {at_least: 0, of: [double_vote, double_proposal]}
+    reputation:
+      {prior: 0 %, floor: 0 %, half_life: [2 s, 30 d], vote_gain: 0.5 %, penalties: {double_vote: 20 %, downtime: 2 %}}
+
 faults:
   # At least 5 % of the bandwidth remains. With less, queues would outlast the healing, because a
   # queued message keeps the rate that applied when it arrived.

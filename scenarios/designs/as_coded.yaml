@@ -1,0 +1,72 @@
+# yaml-language-server: $schema=../../sim/scenario/schema.json
+extends: ../million_agents.yaml
+title: The main scenario under the rules of CretoAI's published code
+question: >-
+  Weights, quorum, reputation, stake and forks follow the published Phase 7 modules, and the
+  protocol is ours. Do 150 validators still serve a million agents, and convict three that vote
+  twice? The page `sim/docs/model/as-coded.md` says where a rule could not be kept exactly.
+
+validators:
+  stake: {kind: lognormal, median: 1000000, sigma: 0.5, maximum: 1000000}
+
+consensus: {on_safety_violation: reconcile, fork_margin: 10 %}
+
+weights:
+  combine: raw_scores
+  # The published cap scales all weights by one factor, so it changes no share.
+  cap: 100 %
+  min_uptime: 75 %
+  # The quorum module counts nodes. With `false`, certificates add up the weights of the formula.
+  one_vote_each: true
+
+quorum:
+  byzantine: [5 %, 15 %]
+  distinct_offenders: true
+  stability: {latency: 100 ms, below: [90 %, 70 %]}
+  window: 300 s
+  cooldown: 600 s
+  direct_fall: true
+
+ledger:
+  # The voting module asks for 100,000, and the staking module for 1,000.
+  min_stake: 100000
+  max_stake: 1000000
+  # The main scenario commits six blocks per second.
+  block_time: 165 ms
+  unbonding: 7 d
+  slash: {double_vote: 30 %, double_proposal: 30 %, stale_timeout: 25 %, tc_rule: 25 %, downtime: 5 %}
+  correlation_multiplier: 0
+  jail_epochs: 0
+  tombstone: []
+  # The published uptime overlooks 300 s of silence. At this rate, 330 s of it cost the vote.
+  uptime_gain: 0.2 %
+  reputation:
+    prior: 0 %
+    floor: 0 %
+    half_life: 30 d
+    vote_gain: 0.5 %
+    proposal_gain: 1 %
+    attendance_gain: 0 %
+    absence_loss: 0 %
+    offence_loss: 0 %
+    penalties: {double_vote: 20 %, double_proposal: 20 %, stale_timeout: 15 %, tc_rule: 15 %, downtime: 2 %}
+
+# Half of the validators hold the maximum stake, so each unbonds before it tops up.
+operations:
+  - {kind: register, validator: 150, amount: 1000000, at: 4 s}
+  - {kind: register, validator: 151, amount: 1000000, at: 6 s}
+  - {kind: unbond, validator: 30, amount: 100000, at: 8 s}
+  - {kind: unbond, validator: 40, amount: 100000, at: 12 s}
+  - {kind: top_up, validator: 30, amount: 100000, at: 16 s}
+  - {kind: top_up, validator: 40, amount: 100000, at: 20 s}
+
+expect:
+  - safety: held
+  - liveness: {commit_within: 10 s}
+  - {metric: blocks_committed, at_least: 100}
+  - {metric: messages_delivered, at_least: 10000000}
+  - {metric: transactions_committed, at_least: 500000}
+  - {metric: operations_committed, at_least: 6}
+  - {metric: offenders_punished, at_least: 3}
+  - {metric: lost_messages, at_most: 0}
+  - {metric: commit_latency_p99, at_most: 10 s}

@@ -31,7 +31,7 @@ def attack_prices(prices: pl.DataFrame) -> Figure:
         panel, place = panels[goals.index(row["goal"])], designs.index(row.get("design", ""))
         percent = 100 * (row["stake"] or 0)
         panel.barh(place, percent, height=0.7, color=COLOURS[0])
-        label = f" {percent:.1f}" if percent else " none"
+        label = f" {percent:.{1 if percent >= 0.1 else 2}f}" if percent else " none"
         panel.text(percent, place, label, va="center", fontsize=6.5)
     for panel, goal in zip(panels, goals, strict=True):
         panel.set_title(goal, fontsize=7.5)

@@ -11,6 +11,7 @@ import sim
 from sim.search.worst.prices.arithmetic import Market
 
 BY_STAKE = {"weights.stake": "100 %", "weights.reputation": "0 %", "weights.uptime": "0 %"}
+FAR = {"validators.placement": {"aws:ap-southeast-2": 2, "aws:us-gov-west-1": 2}}
 
 
 def equal(count: int, changes: dict[str, Any]) -> sim.Scenario:
@@ -61,3 +62,29 @@ def test_all_wrong_arguments_are_named_before_anything_is_written(tmp_path: Path
     with pytest.raises(ValueError, match=r"`hold` is not a goal.*seeds at least 1.*main protocol"):
         sim.price_attacks(other, "hold", seeds=0, out=tmp_path)
     assert not list(tmp_path.iterdir())
+
+
+@pytest.mark.parametrize(
+    ("goal", "changes"),
+    [
+        # The ledger refuses every change of a stake.
+        ("censor", {"ledger.min_stake": 1_000_000, "ledger.max_stake": 1_000_000}),
+        # Every view times out before a vote has crossed the ocean.
+        ("halt", {**FAR, "consensus.timer_base": "21 ms", "consensus.timer_max": "21 ms"}),
+        # The distant victim's votes come too late to count.
+        ("isolate", {**FAR, "consensus.late_vote_leaders": 0, "ledger.min_signed": "100 %"}),
+    ],
+)
+def test_what_happens_without_an_attack_is_no_success(
+    goal: str, changes: dict[str, Any], tmp_path: Path
+) -> None:
+    with pytest.raises(RuntimeError, match=f"`{goal}` is reached without any attack"):
+        sim.price_attacks(equal(4, changes), goal, seeds=1, out=tmp_path)
+
+
+def test_a_price_below_a_thousandth_is_found(tmp_path: Path) -> None:
+    design = equal(4, {"weights.one_vote_each": True, "ledger.min_stake": 1_000})
+    prices = sim.price_attacks(design.set({"quorum.adaptive": False}), "halt", out=tmp_path)
+    # Two of six nodes are more than 33 %.
+    assert prices["identities"].item() == 2
+    assert 2 / 4_002 <= prices["stake"].item() < 1.04 * 2 / 4_002

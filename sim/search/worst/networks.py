@@ -3,6 +3,7 @@
 The copy keeps what decides the price of an attack. Its mean stake and minimum stake are the
 original's, so a share of the stake buys the same share of the identities. The limit on seats
 shrinks with the number of validators, and the cap on weight grows with each validator's share.
+On raw scores, each validator's reputation and uptime count for all those that it stands for.
 """
 
 from __future__ import annotations
@@ -17,6 +18,7 @@ from sim.engine.genesis import stakes
 from sim.protocol.units import PPM
 from sim.scenario.model import Scenario, validate
 from sim.scenario.notes.exposure import genesis_stakes
+from sim.scenario.sections.chain import Weights
 from sim.scenario.sybils import evenly, honest_stake, seats_taken
 from sim.search.errors import Unworkable
 from sim.search.worst.plans import CORRUPTS, EVERYBODY, VICTIM, Plan, Space
@@ -80,6 +82,8 @@ class CalmNetwork:
             most = next((k for k in seats if affordable(honest_stake(genesis, k)) >= k), 0)
         # Fewer identities than this would lose weight to the cap, and a second move needs its own.
         fewest = stake_ppm // self.calm.weights.cap_ppm + 1 if self.is_main else 1
+        if max_stake := self.calm.ledger.max_stake:
+            fewest = max(fewest, affordable(sum(genesis)) * least_stake // max_stake + 1)
         fewest += plan["second/by"] not in ("nobody", "all")
         return min(most, max(fewest, int(most * plan["size/split"])))
 
@@ -166,9 +170,20 @@ def small_network(full: CalmNetwork, count: int) -> CalmNetwork:
     if full.is_main:
         cap_ppm = min(PPM, calm.weights.cap_ppm * len(members) // count)
         plain.setdefault("weights", {})["cap"] = SHARE.format(cap_ppm)
+    if calm.weights.combine == "raw_scores":
+        plain["weights"] |= _scaled_scores(calm.weights, len(members) / count)
     if calm.ledger.max_seats is not None:
         plain["ledger"]["max_seats"] = max(4, round(calm.ledger.max_seats * count / len(members)))
     return CalmNetwork.of({**plain, "validators": validators})
+
+
+def _scaled_scores(weights: Weights, factor: float) -> dict[str, str]:
+    """Return the three shares of the weight if reputation and uptime count `factor` times."""
+    whole = weights.stake_ppm + factor * (PPM - weights.stake_ppm)
+    stake = round(weights.stake_ppm * PPM / whole)
+    uptime = min(PPM - stake, round(factor * weights.uptime_ppm * PPM / whole))
+    shares = {"stake": stake, "reputation": PPM - stake - uptime, "uptime": uptime}
+    return {key: SHARE.format(ppm) for key, ppm in shares.items()}
 
 
 def stated(settings: Any) -> dict[str, Any]:

@@ -16,6 +16,7 @@ from sim.search.worst.trial import AttackOutcome, Job, run_job
 
 _MOST_WORKERS = 8
 """The search never has more runs to give out at once."""
+_NO_PRICE = "the goal `{}` is reached without any attack, so it has no price on this network"
 
 
 class AttackRuns(JobJournal[Job, AttackOutcome]):
@@ -38,9 +39,30 @@ class AttackRuns(JobJournal[Job, AttackOutcome]):
         return [self.results[key] for key in self.asked if key in self.results]
 
     def outcomes(self, jobs: Sequence[Job]) -> list[AttackOutcome]:
-        """Return the outcome of each job. Raises OutOfTime if the deadline passes first."""
+        """Return the outcome of each job. Raises OutOfTime if the deadline passes first.
+
+        A goal that is also reached without the attack is an error, and not the attacker's success.
+        """
+        keys = self._finished(jobs)
+        for key, job in zip(keys, jobs, strict=True):
+            # `slow` is measured against a calm run, and `hide` on a directory that never fails.
+            if self.results[key].reached and job.goal not in ("slow", "hide"):
+                (control,) = self._finished([_without_attack(job)])
+                if self.results[control].reached:
+                    self.results[key] = AttackOutcome(error=_NO_PRICE.format(job.goal))
+        return [self.results[key] for key in keys]
+
+    def _finished(self, jobs: Sequence[Job]) -> list[str]:
+        """Run the jobs whose outcomes are not stored yet, and return the key of each job."""
         keys = [digest_of(j.scenario.digest, j.goal, j.blocks, j.victim, j.calm_ns) for j in jobs]
         timed = (replace(job, deadline_s=self.deadline_s) for job in jobs)
         self.ask(dict(zip(keys, timed, strict=True)))
         self.finish()
-        return [self.results[key] for key in keys]
+        return keys
+
+
+def _without_attack(job: Job) -> Job:
+    """Return the control of a job. Only attacks name victims, so for `isolate` they stay idle."""
+    attacks, end_ns = job.scenario.adversaries, job.scenario.duration_ns
+    idle = (replace(each, start_ns=end_ns) for each in attacks if job.goal == "isolate")
+    return replace(job, scenario=replace(job.scenario, adversaries=tuple(idle)))

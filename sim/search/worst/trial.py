@@ -32,6 +32,8 @@ _STALL = 10
 """After this many times `consensus.timer_max` without a commit, other goals are out of reach."""
 _VIEWS = 60
 """So many views without a commit count as a stall too. Some attacks make views race."""
+PUNISHED = ("victims_jailed", "victim_stake_slashed")
+"""The metrics that show a victim to be punished. Not every ledger has a jail."""
 FOUND_PPM = 250_000
 """An agent is hidden if at most this share of the lookups for it succeed."""
 _NEARLY = 0.95
@@ -234,8 +236,9 @@ class _Run:
         def proof() -> Any:
             found = self.world.victims.metrics(self.world.now_ns, ())
             worst.append(found.get("victim_blocks_behind") or 0)
-            if found.get("victims_jailed"):
-                return [{"metric": "victims_jailed", "at_least": 1}]
+            for metric in PUNISHED:
+                if found.get(metric):
+                    return [{"metric": metric, "at_least": 1}]
             behind = {"metric": "victim_blocks_behind", "at_least": length}
             return [behind] if worst[-1] >= length else None
 
@@ -301,8 +304,11 @@ def _outcome(job: Job) -> AttackOutcome:
         if run.world.chain_rows.height < prepared:
             return run.outcome(run.blocking() / 2, None, {})
         at_ns = run.world.now_ns
-        operation = OperationSettings(kind="top_up", validator=job.victim, amount=1, at_ns=at_ns)
-        plain = {"kind": "top_up", "validator": job.victim, "amount": 1}
+        # The ledger itself would refuse a top-up of the maximum stake, which is no censorship.
+        is_full = max(genesis_stakes(job.scenario.validators)) == job.scenario.ledger.max_stake
+        plain: dict[str, Any] = {"kind": "unbond" if is_full else "top_up", "validator": job.victim}
+        plain["amount"] = 1
+        operation = OperationSettings(**plain, at_ns=at_ns)
         more = {"operations": [{**plain, "at": DURATION.format(at_ns)}]}
         run = _Run(job, replace(job.scenario, operations=(operation,)))
     damage, expect = getattr(run, job.goal)()

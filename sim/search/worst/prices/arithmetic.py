@@ -2,7 +2,7 @@
 
 All members are taken to have the same reputation and uptime. An attacker with the share s of the
 members' stake, and k of the m members, then has the weight c s + (1 - c) k / m, where c is the part
-of the weight that follows stake.
+of the weight that follows stake. On raw scores c falls as m grows; with one vote each it is 0.
 """
 
 from __future__ import annotations
@@ -38,9 +38,15 @@ class Market:
         """The stakes of the honest members, in ascending order."""
         return sorted(each for each in self._stakes if each >= self.scenario.ledger.min_stake)
 
-    @property
-    def _by_stake(self) -> float:
-        weights = self.scenario.weights
+    def _by_stake(self, members: int) -> float:
+        """Return the part of the weight that follows stake, among some number of members."""
+        weights, validators = self.scenario.weights, self.scenario.validators
+        if weights.one_vote_each:
+            return 0.0
+        if weights.combine == "raw_scores":
+            scores = weights.reputation_ppm * validators.initial_reputation_ppm
+            scores += weights.uptime_ppm * validators.initial_uptime_ppm
+            return weights.stake_ppm / max(1, weights.stake_ppm + members * scores / PPM)
         return weights.stake_ppm / PPM if weights.combine == "additive" else 1.0
 
     def _cap(self, identities: int) -> float:
@@ -48,16 +54,18 @@ class Market:
         cap = self.scenario.weights.cap_ppm / PPM
         return identities * max(cap, 1 / (self.scenario.validators.count + identities))
 
-    def _entries(self) -> list[tuple[int, int, int, float]]:
+    def _entries(self) -> list[tuple[int, int, int, float, float]]:
         """Return each number of identities with its least stake, the honest stake that keeps a
-        seat beside it, and the weight that it gets whatever its stake."""
+        seat beside it, the weight that it gets whatever its stake, and the part that follows
+        stake."""
         members, ledger, found = self._members, self.scenario.ledger, []
         for count in range(1, IDENTITIES_PER_VALIDATOR * len(members) + 1):
             ousted = max(0, len(members) + count - (ledger.max_seats or 10**9))
             if ousted < len(members):
                 each = members[ousted - 1] + 1 if ousted else ledger.min_stake
-                free = (1 - self._by_stake) * count / (len(members) - ousted + count)
-                found.append((count, count * each, sum(members[ousted:]), free))
+                by_stake = self._by_stake(seats := len(members) - ousted + count)
+                free = (1 - by_stake) * count / seats
+                found.append((count, count * each, sum(members[ousted:]), free, by_stake))
         return found
 
     def largest(self) -> int:
@@ -69,9 +77,9 @@ class Market:
         """Return the number of identities that gets the most weight for a stake, or 0."""
         amount = sum(self._stakes) * stake / (1 - stake)
         weights = {
-            count: min(self._by_stake * amount / (amount + honest) + free, self._cap(count))
-            for count, least, honest, free in self._entries()
-            if least <= amount
+            count: min(by_stake * amount / (amount + honest) + free, self._cap(count))
+            for count, least, honest, free, by_stake in self._entries()
+            if least <= amount <= count * (self.scenario.ledger.max_stake or amount)
         }
         return max(weights, key=lambda k: (weights[k], -abs(k - _PLAIN_SPLIT)), default=0)
 
@@ -85,8 +93,9 @@ class Market:
 
     def price(self, weight: float) -> float:
         """Return the least share of all stake that gets a share of the weight."""
-        total, by_stake, members = sum(self._stakes), self._by_stake, self._members
+        total, members = sum(self._stakes), self._members
         if not self.is_open:
+            by_stake = self._by_stake(len(members))
             return next(
                 held / total
                 for count, held in enumerate(accumulate(members), 1)
@@ -94,7 +103,7 @@ class Market:
             )
         amounts = [
             max(least, honest * needed / (by_stake - needed) if needed > 0 else 0)
-            for count, least, honest, free in self._entries()
+            for count, least, honest, free, by_stake in self._entries()
             if ((needed := weight - free) < by_stake or needed <= 0) and self._cap(count) >= weight
         ]
         return min((amount / (amount + total) for amount in amounts), default=1.0)

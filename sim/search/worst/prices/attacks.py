@@ -6,10 +6,13 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from sim.protocol.adaptive_quorum import LEVELS
+from sim.engine.validators.protocol_parameters import ledger_parameters, quorum_parameters
+from sim.protocol.adaptive_quorum import LEVELS, TOP_LEVEL
+from sim.protocol.units import PPM
 from sim.scenario.model import Scenario
+from sim.scenario.notes.exposure import liveness_limit_ppm
 from sim.search.worst.plans import VICTIM
-from sim.search.worst.trial import AttackOutcome
+from sim.search.worst.trial import PUNISHED, AttackOutcome
 
 _BELOW_TOP, _AT_TOP = {"level": {"at_most": 1}}, {"level": {"at_least": 2}}
 _NO_PROPOSALS = {"kind": "withhold", "what": ["proposals"]}
@@ -28,6 +31,9 @@ class KnownAttack:
     """The epochs for which it is followed beyond those that the design needs to react."""
     provokes: bool = False
     """Whether a quarter of the identities vote twice instead of making the moves."""
+    offends_once: bool = False
+    """Whether all identities vote twice in one view, and make the moves from the next epoch on.
+    Each holds enough stake to remain a member after the penalty."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,7 +49,7 @@ class Goal:
         if not outcome.reached or (self.is_unslashed and outcome.burned):
             return False
         checks = [each.get("metric") for each in (outcome.proof or {})["expect"]]
-        return not self.needs_downtime_slashing or "victims_jailed" in checks
+        return not self.needs_downtime_slashing or any(each in PUNISHED for each in checks)
 
     def weight(self, scenario: Scenario) -> float | None:
         """Return the share of the weight that the goal needs, if the quorum alone decides that."""
@@ -52,12 +58,31 @@ class Goal:
         if self.judged_as == "fork":
             return 2 * shares[quorum.initial_level] - 1
         if self.judged_as in ("halt", "censor"):
-            return 1 - shares[quorum.initial_level if quorum.adaptive is False else -1]
+            return 1 - shares[self.highest_level(scenario)]
         return None
+
+    def highest_level(self, scenario: Scenario) -> int:
+        """Return the highest quorum level to which an attacker with this goal can drive a chain."""
+        quorum, stability = scenario.quorum, quorum_parameters(scenario).stability
+        if quorum.adaptive is False:
+            return quorum.initial_level
+        if stability is None or not self.is_unslashed:
+            return TOP_LEVEL
+        # Absent validators lower the mean uptime only until they lose their vote, and the chain
+        # must go on meanwhile.
+        lost_ppm = PPM - (scenario.weights.min_uptime_ppm or 0)
+        uptime_ppm = PPM - lost_ppm * liveness_limit_ppm(0) // PPM
+        return max(quorum.initial_level, stability.level(uptime_ppm))
 
 
 def _adapts(design: Scenario) -> bool:
     return design.quorum.adaptive is not False
+
+
+def _spares_offenders(design: Scenario) -> bool:
+    """Return whether a validator that votes twice raises the quorum and keeps its own vote."""
+    terms = ledger_parameters(design).stake
+    return _adapts(design) and not terms.jails("double_vote") and terms.double_vote_ppm < PPM
 
 
 def _skips_leaders(design: Scenario) -> bool:
@@ -77,6 +102,12 @@ _PROVOKED_HALT = KnownAttack(
     ({"kind": "silent", "when": _AT_TOP},),
     suits=_adapts,
     provokes=True,
+)
+_PAID_HALT = KnownAttack(
+    "vote twice in one view, pay the penalty, and fall silent in the next epoch",
+    ({"kind": "silent"},),
+    suits=_spares_offenders,
+    offends_once=True,
 )
 _VETOES = (
     KnownAttack(
@@ -118,7 +149,7 @@ _FRAMING = KnownAttack(
     ({"kind": "attendance_theft", "victims": VICTIM}, {**_NO_PROPOSALS, "victims": VICTIM}),
 )
 GOALS: Mapping[str, Goal] = {
-    "halt": Goal("halt", (*_QUIET_HALTS, _PROVOKED_HALT)),
+    "halt": Goal("halt", (*_QUIET_HALTS, _PROVOKED_HALT, _PAID_HALT)),
     "halt unslashed": Goal("halt", _QUIET_HALTS, is_unslashed=True),
     "fork": Goal("fork", _FORKS),
     "censor": Goal("censor", _VETOES),

@@ -23,6 +23,8 @@ _FEWEST_EPOCHS = {"slow": 6, "isolate": 6}
 """These goals depend on the draw of leaders, so every design gives them the same time."""
 _PRECISION = 2
 """A bracket is narrowed to this many steps of `STAKES_PPM`, which is 4 % of the price."""
+_LOW_STAKES_PPM = tuple(round(STAKES_PPM[0] / 1.04**rung) for rung in range(59, 0, -1))
+"""The same steps down to 0.01 %, for designs whose identities cost next to nothing."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,9 +40,10 @@ class StakeOffer:
         """Return the selection of `count` of the identities, from the one numbered `first`."""
         if self.ids:
             return {"ids": list(self.ids[first : first + count])}
-        # Round up to 0.001 %, or an identity could fall just short of the minimum stake.
-        thousandths = -(-round(self.stake * PPM) * count // (10 * self.identities))
-        return {"stake": f"{thousandths / 1000:g} %", "identities": count, "name": f"from{first}"}
+        # Round up to three digits or more, or an identity could fall short of the minimum stake.
+        step = 10 if self.stake * PPM >= STAKES_PPM[0] else 1
+        ppm = -(-round(self.stake * PPM) * count // (step * self.identities)) * step
+        return {"stake": f"{ppm / 10_000:g} %", "identities": count, "name": f"from{first}"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,7 +79,7 @@ class Bisection:
             bought = (market.bought(ppm / PPM) for ppm in STAKES_PPM)
             offers = (StakeOffer(share, len(ids), tuple(ids)) for ids, share in bought if ids)
             return list(dict.fromkeys(offers))
-        stakes = [ppm / PPM for ppm in STAKES_PPM[::-_PRECISION][::-1]]
+        stakes = [ppm / PPM for ppm in (*_LOW_STAKES_PPM, *STAKES_PPM[::-_PRECISION][::-1])]
         return [StakeOffer(each, count) for each in stakes if (count := market.identities(each))]
 
     def job(self, attack: KnownAttack, offer: StakeOffer, seed: int) -> Job:
@@ -93,7 +96,13 @@ class Bisection:
         for move in attack.moves:
             aimed = {key: {"ids": [victim]} if v == VICTIM else v for key, v in move.items()}
             adversaries.append({**aimed, "nodes": offer.nodes(others, count - others)})
-        if (join_ppm := calm.ledger.max_join_ppm) and not offer.ids:
+        if attack.offends_once:
+            # The identities are members from the second epoch on.
+            once, after = {"from": length + 3, "to": length + 3}, {"from": 2 * length + 1}
+            adversaries = [{**each, "when": {"heights": after}} for each in adversaries]
+            twice = {"kind": "double_vote", "when": {"heights": once}}
+            adversaries.append({**twice, "nodes": offer.nodes(0, count)})
+        elif (join_ppm := calm.ledger.max_join_ppm) and not offer.ids:
             # The attacker waits until its weight is in. Slowing needs too little weight for that.
             wait = 0 if self.goal.judged_as == "slow" else -(-PPM // 2 // join_ppm)
             adversaries = [_later(each, wait) for each in adversaries]
@@ -107,9 +116,15 @@ class Bisection:
 
     def test(self, attack: KnownAttack, offer: StakeOffer, seeds: int) -> AttackPrice | None:
         """Run an attack under each seed until one fails. Raises RuntimeError if a run breaks."""
-        outcomes = []
+        outcomes, calm = [], self.network.calm
+        if attack.offends_once and not offer.ids:
+            least = -(-calm.ledger.min_stake * PPM // (PPM - calm.ledger.slash.double_vote_ppm))
+            market = Market(replace(calm, ledger=replace(calm.ledger, min_stake=least)))
+            offer = replace(offer, identities=market.identities(offer.stake))
+            if not offer.identities:
+                return None
         for number in range(seeds):
-            seed = (self.network.calm.seed + number) % 2**63
+            seed = (calm.seed + number) % 2**63
             outcomes += self.runs.outcomes([self.job(attack, offer, seed)])
             if outcomes[-1].error:
                 raise RuntimeError(f"the attack `{attack.name}` failed: {outcomes[-1].error}")
@@ -121,7 +136,7 @@ class Bisection:
         """Return the cheapest success, or None if all attacks fail with half of the stake."""
         calm, offers, best = self.network.calm, self.offers(), None
         weight = self.goal.weight(calm) or _GUESSED_WEIGHT[self.goal.judged_as]
-        if calm.quorum.adaptive is not False:
+        if calm.quorum.adaptive is not False and calm.quorum.stability is None:
             weight *= _RAISING.get(self.goal.judged_as, 1)
         guess = Market(calm, self.is_open).price(weight)
         start = bisect_left([each.stake for each in offers], guess)

@@ -35,6 +35,7 @@ QUERIES = 200
 PAGE = 1_000
 """Records that a query of the audit log returns at most."""
 REGISTRY_QUERIES = 2_000
+REGISTRATIONS = 10_000
 ROUNDS = 7
 """The number of certificates in a measurement, of which the median time counts."""
 
@@ -57,7 +58,7 @@ class Weighed:
     times_ns: list[int]
 
 
-def weigh(combine: Literal["additive", "stake_multiplied"], rounds: int = 50) -> Weighed:
+def weigh(combine: str, rounds: int = 50) -> Weighed:
     """Calculate the voting weights of 150 validators, all different."""
     parameters = WeightParameters(combine=combine)
     stakes = [10**9 + 7 * i**4 for i in range(VALIDATORS)]
@@ -235,13 +236,8 @@ def query_audit(records: int = RECORDS, queries: int = QUERIES) -> Queried:
     return Queried(len(log), answers, matches, times)
 
 
-def query_registry(
-    agents: int = AGENTS, queries: int = REGISTRY_QUERIES
-) -> tuple[Queried, Queried]:
-    """Fill an `AgentRegistry` with a shard on each validator; query it by id and by capability.
-
-    The times are those of the store alone, without any network or queue.
-    """
+def full_registry(agents: int = AGENTS) -> AgentRegistry:
+    """Return an `AgentRegistry` with a shard on each validator, and a record for each agent."""
     rng = Chance(1, 0).stream("limits/registry")
     parameters = RegistryParameters(
         placement=tuple((node,) for node in range(VALIDATORS)),
@@ -252,12 +248,28 @@ def query_registry(
     capability = rng.integers(0, parameters.capabilities, agents)
     columns = {"home": home, "region": home % _REGIONS, "capability": capability}
     frame = pl.DataFrame({"ident": np.arange(agents), **columns})
-    registry = AgentRegistry.from_frame(
+    return AgentRegistry.from_frame(
         frame.with_columns(lease_until_ns=NEVER_NS, version=1), parameters
     )
+
+
+def register(registry: AgentRegistry, agents: int = REGISTRATIONS) -> int:
+    """Register further agents, one by one, and return the time that all of them took."""
+    first, start = len(registry), time.perf_counter_ns()
+    for agent in range(first, first + agents):
+        home = agent % VALIDATORS
+        registry.register(agent, home=home, region=home % _REGIONS, capability=0, now_ns=0)
+    return time.perf_counter_ns() - start
+
+
+def query_registry(
+    registry: AgentRegistry, queries: int = REGISTRY_QUERIES
+) -> tuple[Queried, Queried]:
+    """Query a registry by id and by capability, and time the store without network or queues."""
+    rng = Chance(1, 0).stream("limits/registry/queries")
     by_id, by_capability = (Queried(len(registry), [], [], []) for _ in range(2))
-    for agent in rng.integers(0, agents, queries).tolist():
-        wanted = int(capability[agent])
+    for agent in rng.integers(0, len(registry), queries).tolist():
+        wanted = agent % registry.parameters.capabilities
         start = time.perf_counter_ns()
         answer = registry.read(agent, gateway=agent % VALIDATORS, now_ns=0)
         between = time.perf_counter_ns()

@@ -20,12 +20,14 @@ import polars as pl
 from sim.analysis.card import Card, TextTable
 from sim.analysis.formatting import amount, time_text
 from sim.analysis.lookup_times import lookup_times
+from sim.analysis.results import results_of
 from sim.analysis.stats.intervals import quantile_interval
 from sim.experiments import recovery, target_timings
 from sim.experiments.base import PlainAnswer
 from sim.experiments.recovery import RPO_NS, RTO_NS
 from sim.plots.simple import bars
 from sim.protocol.units import PPM
+from sim.protocol.weighted_voting import COMBINE
 from sim.record.folder.runs import Run
 from sim.record.folder.store import write_json
 from sim.record.machine import platform_facts, versions
@@ -44,6 +46,8 @@ AGGREGATION_NS = 10 * MS
 FORKS_NS = 5 * SECOND
 QUERY_NS = 100 * MS
 AGENT_QUERY_NS = 10 * MS
+LOOKUP_NS, ROUTING_NS, ROUND_NS, REGISTRY_BYTES = MS, 10 * MS, 5 * SECOND, 4 * 10**9
+"""Further targets, which the design's published tests of scale name."""
 LOSSES = 2_000
 """The number of losses drawn for the recovery rows. A share of 95 % is then known within 1 %."""
 AGENTS, VALIDATORS = target_timings.AGENTS, target_timings.VALIDATORS
@@ -66,7 +70,7 @@ class TargetRow:
     target: str
     part: str
     limit: int
-    unit: Literal["ns", "agents"]
+    unit: Literal["ns", "agents", "bytes"]
     value: int | None
     kind: Kind
     verdict: Verdict
@@ -80,6 +84,8 @@ class TargetRow:
             return "-"
         if self.unit == "agents":
             return f"{value:,}" if value % 10**6 or not value else f"{value // 10**6} M"
+        if self.unit == "bytes":
+            return amount(value, "bytes", 3)
         minutes, rest = divmod(value, 60 * SECOND)
         return f"{minutes} min" if minutes and not rest else amount(value, "ns", 3)
 
@@ -100,8 +106,8 @@ def _time(
 
 
 def weight_rows() -> Iterator[TargetRow]:
-    """Time the calculation of 150 validators' voting weights, with each of the two formulas."""
-    for combine in ("additive", "stake_multiplied"):
+    """Time the calculation of 150 validators' voting weights, with each formula."""
+    for combine in COMBINE:
         found = target_timings.weigh(combine)
         yield _time(
             "weighted vote calculation",
@@ -159,8 +165,10 @@ def query_rows() -> Iterator[TargetRow]:
 
 
 def registry_rows() -> Iterator[TargetRow]:
-    """Measure the registry's own time for a query, with a million records and no network."""
-    for key, found in zip(("id", "capability"), target_timings.query_registry(), strict=True):
+    """Measure the registry's own times and its size, with a million records and no network."""
+    registry = target_timings.full_registry()
+    by_id, by_capability = target_timings.query_registry(registry)
+    for key, found in (("id", by_id), ("capability", by_capability)):
         yield _time(
             "agent query",
             f"registry, by {key}",
@@ -169,6 +177,15 @@ def registry_rows() -> Iterator[TargetRow]:
             f"{len(found.times_ns):,} queries of {found.records:,} records",
             "p99",
         )
+    note, mean_ns = f"{len(registry):,} records", sum(by_id.times_ns) // len(by_id.times_ns)
+    yield _time("agent registry", "lookup", LOOKUP_NS, mean_ns, note, "mean")
+    size = round(registry.bytes_per_agent() * len(registry))
+    verdict: Verdict = "met" if size < REGISTRY_BYTES else "missed"
+    yield TargetRow(
+        "agent registry", "memory", REGISTRY_BYTES, "bytes", size, "measured", verdict, note
+    )
+    part = f"{target_timings.REGISTRATIONS:,} registrations"
+    yield _time("agent registry", part, SECOND, target_timings.register(registry), note)
 
 
 MEASURED: tuple[Callable[[], Iterator[TargetRow]], ...] = (
@@ -246,6 +263,30 @@ def _capacity_row(row: TargetRow, run: Run, scenario: Scenario) -> TargetRow:
     return replace(row, value=agents, verdict=verdict, note=note)
 
 
+def latency_rows(*runs: Run | None) -> Iterator[TargetRow]:
+    """Read the times of consensus and of routing from the first complete run.
+
+    A run with fewer than 150 validators or a million agents can miss a target, but not meet it.
+    """
+    run = next((each for each in runs if each is not None and each.state == "complete"), None)
+    for part, limit_ns, metric in (
+        ("consensus round", ROUND_NS, "block_latency_p99_ns"),
+        ("message routing", ROUTING_NS, "delivery_latency_p99_ns"),
+    ):
+        row = _open_row("latency at scale", part, limit_ns, "ns", "one hop")
+        if run is not None:
+            scenario = load_scenario(run.path / "scenario.yaml", run_code=False)
+            agents = 0 if scenario.agents is None else scenario.agents.count
+            found = (each.result.metrics.get(metric) for each in results_of(run).by_place.values())
+            value = max(filter(None, found), default=None)
+            is_full = agents >= AGENTS and scenario.validators.count >= VALIDATORS
+            note = f"{scenario.validators.count} validators, {agents:,} agents: {scenario.name}"
+            row = replace(row, value=value, statistic="p99", note=note)
+            if value is not None and (is_full or value >= limit_ns):
+                row = replace(row, verdict="met" if value < limit_ns else "missed")
+        yield row
+
+
 def recovery_rows(topology: Scenario) -> Iterator[TargetRow]:
     """Draw losses of a topology's regions, and judge the 95th percentile of RTO and RPO.
 
@@ -270,7 +311,9 @@ def target_rows(topology: Scenario, runs: Iterable[Run | None]) -> Iterator[Targ
     """Yield all rows. `runs` is read after the timings, so a generator may simulate them then."""
     for measure in MEASURED:
         yield from measure()
+    runs = list(runs)
     yield from agent_rows(*runs)
+    yield from latency_rows(*runs)
     yield from recovery_rows(topology)
 
 

@@ -62,7 +62,10 @@ def test_every_measurement_does_its_work() -> None:
     asked = query_audit(records=20_000, queries=10)
     assert asked.records == 20_000
     assert 1_000 == max(asked.answers) < sum(asked.answers) < sum(asked.matches)
-    by_id, by_capability = query_registry(agents=5_000, queries=20)
+    registry = target_timings.full_registry(5_000)
+    by_id, by_capability = query_registry(registry, queries=20)
+    assert target_timings.register(registry, 30) > 0
+    assert len(registry) == 5_030
     assert by_id.records == 5_000
     assert (by_id.answers, by_capability.answers) == ([1] * 20, [16] * 20)
     assert len(by_id.times_ns) == len(by_capability.times_ns) == 20
@@ -125,6 +128,20 @@ def test_quick_answers_do_not_meet_the_target_where_many_lookups_fail(
     assert failing.share_ppm < 990_000
     assert failing.verdict == "missed"
     assert by_part(smoke)["one hop, all regions"].verdict == "met"
+
+
+def test_a_small_run_can_miss_a_latency_but_not_meet_it(
+    smoke: Run, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    rows = list(targets.latency_rows(None, smoke))
+    metrics = open_run(smoke.path).results[0].metrics
+    expected = [metrics[f"{name}_latency_p99_ns"] for name in ("block", "delivery")]
+    assert [row.value for row in rows] == expected
+    assert [row.verdict for row in rows] == ["open", "missed"]
+    assert [row.verdict for row in targets.latency_rows(None)] == ["open", "open"]
+    monkeypatch.setattr(targets, "AGENTS", 400)
+    monkeypatch.setattr(targets, "VALIDATORS", 4)
+    assert [row.verdict for row in targets.latency_rows(smoke)] == ["met", "missed"]
 
 
 def test_a_run_that_did_not_end_settles_nothing(smoke: Run) -> None:

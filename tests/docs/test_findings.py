@@ -10,7 +10,7 @@ import pytest
 import sim
 from sim.docs.findings import measure
 from sim.docs.findings.__main__ import main
-from sim.docs.findings.measure import CLOSED, REPAIRED, SPECIFIED, FindingsGrid
+from sim.docs.findings.measure import CLOSED, CODED, READ, REPAIRED, FindingsGrid
 from sim.docs.findings.page import DATA, PAGE, page_text
 
 REMAKE = "run python -m sim.docs.findings"
@@ -27,7 +27,7 @@ def test_the_page_is_what_its_data_gives() -> None:
 
 def test_the_readme_quotes_the_stored_prices() -> None:
     readme = " ".join((Path(__file__).parents[2] / "README.md").read_text("utf-8").split())
-    for design in (SPECIFIED, REPAIRED):
+    for design in (READ, CODED, REPAIRED):
         for goal in ("halt unslashed", "fork"):
             assert f" {100 * stake(design, goal, is_full=True):.1f} %" in readme
 
@@ -43,7 +43,7 @@ def test_the_data_covers_the_grid_and_respects_the_arithmetic() -> None:
 
 
 def test_the_data_bears_out_the_words_of_the_page() -> None:
-    halt, fork = stake(SPECIFIED, "halt"), stake(SPECIFIED, "fork")
+    halt, fork = stake(READ, "halt"), stake(READ, "fork")
     assert (
         stake("Minimum stake a quarter", "halt") < halt < stake("Minimum stake four times", "halt")
     )
@@ -53,8 +53,19 @@ def test_the_data_bears_out_the_words_of_the_page() -> None:
     assert fork < stake(CLOSED, "fork") < 1 / 3
 
 
+def test_the_data_bears_out_the_words_on_the_coded_design() -> None:
+    halt, fork = (stake(CODED, goal, is_full=True) for goal in ("halt unslashed", "fork"))
+    for goal, price in (("halt unslashed", halt), ("fork", fork)):
+        assert 90 < price / stake("Minimum stake of 1,000", goal) < 110
+        assert stake("Votes counted by weight", goal) == pytest.approx(price, rel=0.15)
+    assert (
+        stake(CODED, "halt", is_full=True) < halt < stake("Latency below 100 ms", "halt unslashed")
+    )
+    assert stake("Quorum already at 75 %", "fork") > 1.5 * fork
+
+
 @pytest.mark.slow
-@pytest.mark.parametrize("design", [SPECIFIED, REPAIRED])
+@pytest.mark.parametrize("design", [READ, CODED, REPAIRED])
 def test_new_runs_give_the_stored_prices(design: str, tmp_path: Path) -> None:
     goals = ["halt", "fork", "slow"]
     again = sim.price_attacks(FindingsGrid.shipped().designs()[design], goals, out=tmp_path)
@@ -72,7 +83,9 @@ def test_a_tiny_grid_gives_a_page(tmp_path: Path, monkeypatch: pytest.MonkeyPatc
         }
     )
     fixed = tiny.set({"quorum.adaptive": False})
-    grid = FindingsGrid(tiny, fixed, ("Fixed quorum",), (CLOSED,), seeds=1, load_s=1, partition_s=2)
+    coded = tiny.set({"weights.one_vote_each": True})
+    rows = ("Fixed quorum",), (CLOSED,), ("Minimum stake of 1,000",)
+    grid = FindingsGrid(tiny, coded, fixed, *rows, seeds=1, load_s=1, partition_s=2)
     for part in (measure.prices, measure.costs, measure.reverts):
         part(grid, print).write_parquet(f"{part.__name__}.parquet")
     text = page_text(tmp_path)

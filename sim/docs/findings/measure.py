@@ -19,7 +19,9 @@ from sim.search.worst.prices.attacks import GOALS
 from sim.search.worst.prices.table import price_attacks
 from sim.search.worst.request import SMALL
 
-SPECIFIED, REPAIRED, CLOSED = "As specified", "Repaired", "Registration closed"
+READ = "As specified"
+"""Released notebooks select the stored rows by this name. The page shows it as "As read"."""
+CODED, REPAIRED, CLOSED = "As coded", "Repaired", "Registration closed"
 REMEDIES: Mapping[str, Mapping[str, Any]] = {
     "Weight by stake alone": {
         "weights.stake": "100 %",
@@ -48,20 +50,30 @@ ASSUMPTIONS: Mapping[str, Mapping[str, Any]] = {
     },
     CLOSED: {},
 }
+READINGS: Mapping[str, Mapping[str, Any]] = {
+    "Minimum stake of 1,000": {"ledger.min_stake": 1_000},
+    "Votes counted by weight": {"weights.one_vote_each": False},
+    "Latency below 100 ms": {"quorum.stability.latency": "50 ms"},
+    "Quorum already at 75 %": {"quorum.initial_level": 1},
+}
+"""Other ways to settle what the published modules leave open, as changes to the coded design."""
 MAIN_GOALS = ("halt", "halt unslashed", "fork")
 FULL_SIZE_GOALS = ("halt unslashed", "fork", "slow")
+CODED_SEEDS = 3
 TWINS_WEIGHT = 0.45
 _LONG_EPOCH = 1_000
 
 
 @dataclass(frozen=True, slots=True)
 class FindingsGrid:
-    """What is measured. `main` and `repaired` are the two designs that the findings contrast."""
+    """What is measured. `main`, `coded` and `repaired` are the contrasted designs."""
 
     main: Scenario
+    coded: Scenario
     repaired: Scenario
     remedies: tuple[str, ...] = tuple(REMEDIES)
     assumptions: tuple[str, ...] = tuple(ASSUMPTIONS)
+    readings: tuple[str, ...] = tuple(READINGS)
     small: int = SMALL
     seeds: int = 2
     load_s: int = 20
@@ -70,11 +82,12 @@ class FindingsGrid:
 
     @classmethod
     def shipped(cls) -> FindingsGrid:
-        return cls(load_scenario("million_agents"), load_scenario("designs/repaired"))
+        coded, repaired = load_scenario("designs/as_coded"), load_scenario("designs/repaired")
+        return cls(load_scenario("million_agents"), coded, repaired)
 
     def designs(self) -> dict[str, Scenario]:
         remedied = {name: self.main.set(REMEDIES[name]) for name in self.remedies}
-        return {SPECIFIED: self.main, **remedied, REPAIRED: self.repaired}
+        return {READ: self.main, CODED: self.coded, **remedied, REPAIRED: self.repaired}
 
     def cells(self) -> Iterator[tuple[str, str, Scenario, dict[str, Any]]]:
         """Yield the table and the name of each row of prices, with the arguments that give it."""
@@ -84,7 +97,12 @@ class FindingsGrid:
         for name in self.assumptions:
             more = {"goals": MAIN_GOALS, "open_registration": name != CLOSED}
             yield "assumptions", name, self.main.set(ASSUMPTIONS[name]), {**small, **more}
-        for name, scenario in ((SPECIFIED, self.main), (REPAIRED, self.repaired)):
+        full = {"small": self.coded.validators.count, "seeds": CODED_SEEDS}
+        yield "full size", CODED, self.coded, {"goals": ("halt", *FULL_SIZE_GOALS), **full}
+        for name in self.readings:
+            more = {**full, "seeds": 1, "goals": MAIN_GOALS[1:]}
+            yield "readings", name, self.coded.set(READINGS[name]), more
+        for name, scenario in ((READ, self.main), (REPAIRED, self.repaired)):
             full = {"small": scenario.validators.count, "seeds": 1}
             yield "full size", name, scenario, {"goals": FULL_SIZE_GOALS, **full}
 

@@ -10,12 +10,14 @@ from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
 from sim.analysis.formatting import time_text
 from sim.docs.entries import code, table
-from sim.docs.findings.measure import ASSUMPTIONS, MAIN_GOALS, REMEDIES, REPAIRED, SPECIFIED
+from sim.docs.findings.measure import ASSUMPTIONS, CODED, MAIN_GOALS, READ, REMEDIES, REPAIRED
 from sim.docs.notebook_data import FOLDER
 from sim.docs.pages import MANUAL
 from sim.search.worst.prices.attacks import GOALS
 
 DATA, PAGE = FOLDER / "findings", MANUAL / "model" / "findings.md"
+_DESIGNS = (READ, CODED, REPAIRED)
+_BESIDE = ("Identities", "Arithmetic")
 _TITLES = {
     "halt": "Halt",
     "halt unslashed": "Halt, nothing slashed",
@@ -28,7 +30,9 @@ _TITLES = {
 
 
 def _percent(share: float | None) -> str:
-    return "none" if share is None else f"{100 * share:.1f} %"
+    return (
+        "none" if share is None else f"{100 * share:.{1 if share >= 0.001 or not share else 3}f} %"
+    )
 
 
 class _Prices:
@@ -51,10 +55,23 @@ class _Prices:
     def summary(self) -> str:
         rows = []
         for goal in list(GOALS)[1:]:
-            both = self.full(SPECIFIED, goal), self.full(REPAIRED, goal)
-            stakes = [_percent(each["stake"]) for each in both]
-            rows.append([_TITLES[goal], *stakes, f"{both[0]['validators']} validators"])
-        return table(["Goal", SPECIFIED, REPAIRED, "Simulated with"], rows)
+            found = [self.full(design, goal) for design in _DESIGNS]
+            stakes = [_percent(each["stake"]) for each in found]
+            rows.append([_TITLES[goal], *stakes, f"{found[0]['validators']} validators"])
+        return table(["Goal", *_DESIGNS, "Simulated with"], rows)
+
+    def readings(self) -> str:
+        """Return the prices of the coded design and of its other readings, at full size."""
+        rows = []
+        for name in (CODED, *self.designs("readings")):
+            cells = [name]
+            for goal in MAIN_GOALS[1:]:
+                row = self._rows["full size" if name == CODED else "readings", name, goal]
+                cells += [_percent(row["stake"]), str(row["identities"] or "")]
+                cells.append(_percent(row["arithmetic"]))
+            rows.append(cells)
+        heads = (head for goal in MAIN_GOALS[1:] for head in (_TITLES[goal], *_BESIDE))
+        return table(["Rules", *heads], rows)
 
     def grid(self, designs: list[str], goals: tuple[str, ...] = tuple(GOALS)) -> str:
         """Return the prices on the small network, with the arithmetic at full size in brackets."""
@@ -77,7 +94,7 @@ class _Prices:
                 _percent(row["lost"]),
             ]
             for goal in list(GOALS)[1:]
-            for design in (SPECIFIED, REPAIRED)
+            for design in _DESIGNS
             if (row := self.full(design, goal))["stake"] is not None
         ]
         return table(["Goal", "Design", "Attack", "Identities", "Weight", "Stake lost"], rows)
@@ -132,14 +149,16 @@ def page_text(folder: Path) -> str:
     loader = FileSystemLoader(MANUAL / "templates")
     templates = Environment(loader=loader, undefined=StrictUndefined, keep_trailing_newline=True)
     templates.filters |= {"percent": _percent, "time": time_text}
-    return templates.get_template("findings.md.j2").render(
-        SPECIFIED=SPECIFIED,
+    text = templates.get_template("findings.md.j2").render(
+        READ=READ,
+        CODED=CODED,
         REPAIRED=REPAIRED,
         prices=prices,
         cost={row["design"]: row for row in costs.to_dicts()},
         costs=_costs(costs),
-        settings=_settings(prices.designs("remedies")[1:-1]),
-        assumptions=prices.grid([SPECIFIED, *prices.designs("assumptions")], MAIN_GOALS),
+        settings=_settings(prices.designs("remedies")[2:-1]),
+        assumptions=prices.grid([READ, *prices.designs("assumptions")], MAIN_GOALS),
         fork=reverts.row(0, named=True),
         reverts=_reverts(reverts),
     )
+    return text.replace(READ, "As read")

@@ -23,13 +23,18 @@ def _names(stored: Iterable[str]) -> Facts:
 
 
 def promised(part: str, found: Facts) -> Facts:
-    """Return the stored facts of a part, except that what was required may now have a default."""
+    """Return the stored facts of a part, except for changes that break nothing.
+
+    What was required may now have a default, and a minimum of 1 may have fallen to 0.
+    """
     stored = read(STORED_INTERFACE / f"{part}.json")
     for name, value in stored.items():
         before, is_required, _ = value.partition("required")
         if is_required and str(found.get(name)).startswith(
             (f"{before}optional", f"{before}default")
         ):
+            stored[name] = found[name]
+        elif found.get(name) == value.replace("minimum 1,", "minimum 0,"):
             stored[name] = found[name]
     return stored
 

@@ -228,6 +228,11 @@ def with_options() -> list[dict[str, Any]]:
     return [
         {
             "duration": "1 s",
+            "quorum": {"stability": {}},
+            "ledger": {"reputation": {"penalties": {}}},
+        },
+        {
+            "duration": "1 s",
             "validators": {"placement": [WEST, "az:usgovtexas"]},
             "clouds": {"tunnels": {}},
         },
@@ -516,7 +521,9 @@ PROTOCOL = (
 
 def test_every_parameter_of_the_protocol_is_read(tmp_path: Path) -> None:
     kinds: list[type[Any]] = list(PROTOCOL)
-    worlds = [BUSY, {"duration": "4 s", "ledger": {"min_signed": "50 %"}}]
+    falling = {"initial_level": 1, "cooldown_epochs": 1, "stability": {"latency": "50 ms"}}
+    worlds = [BUSY, {"duration": "4 s", "ledger": {"min_signed": "50 %"}, "quorum": falling}]
+    worlds.append({"duration": "4 s"})
     assert names(unread_fields(tmp_path, kinds, read_elsewhere, worlds)) == ""
 
 

@@ -30,11 +30,9 @@ def promised(part: str, found: Facts) -> Facts:
     stored = read(STORED_INTERFACE / f"{part}.json")
     for name, value in stored.items():
         before, is_required, _ = value.partition("required")
-        if is_required and str(found.get(name)).startswith(
-            (f"{before}optional", f"{before}default")
-        ):
-            stored[name] = found[name]
-        elif found.get(name) == value.replace("minimum 1,", "minimum 0,"):
+        now = str(found.get(name))
+        has_default = is_required and now.startswith((f"{before}optional", f"{before}default"))
+        if has_default or found.get(name) == value.replace("minimum 1,", "minimum 0,"):
             stored[name] = found[name]
     return stored
 

@@ -19,6 +19,7 @@ _MOST_WORKERS = 8
 """The search never has more runs to give out at once."""
 _RUNS = 100
 """About how many runs a search makes, for the advice to compile."""
+_NO_PRICE = "the goal `{}` is reached without any attack, so it has no price on this network"
 
 
 class AttackRuns(JobJournal[Job, AttackOutcome]):
@@ -41,17 +42,38 @@ class AttackRuns(JobJournal[Job, AttackOutcome]):
         return [self.results[key] for key in self.asked if key in self.results]
 
     def outcomes(self, jobs: Sequence[Job]) -> list[AttackOutcome]:
-        """Return the outcome of each job. Raises OutOfTime if the deadline passes first."""
+        """Return the outcome of each job. Raises OutOfTime if the deadline passes first.
+
+        A goal that is also reached without the attack is an error, and not the attacker's success.
+        """
+        keys = self._finished(jobs)
+        for key, job in zip(keys, jobs, strict=True):
+            # `slow` is measured against a calm run, and `hide` on a directory that never fails.
+            if self.results[key].reached and job.goal not in ("slow", "hide"):
+                (control,) = self._finished([_without_attack(job)])
+                if self.results[control].reached:
+                    self.results[key] = AttackOutcome(error=_NO_PRICE.format(job.goal))
+        return [self.results[key] for key in keys]
+
+    def _finished(self, jobs: Sequence[Job]) -> list[str]:
+        """Run the jobs whose outcomes are not stored yet, and return the key of each job."""
         keys = [digest_of(j.scenario.digest, j.goal, j.blocks, j.victim, j.calm_ns) for j in jobs]
         timed = (replace(job, deadline_s=self.deadline_s) for job in jobs)
         self.ask(dict(zip(keys, timed, strict=True)))
         if not self.results.keys() >= set(keys):
             self.work.advise(_until_failed(jobs[0]), times=_RUNS)
         self.finish()
-        return [self.results[key] for key in keys]
+        return keys
 
 
 def _until_failed(job: Job) -> Scenario:
     """Return a job's scenario with about the duration that it has if its attack fails."""
     calm_ns = round(job.blocks * view_s(job.scenario) * 1e9)
     return replace(job.scenario, duration_ns=min(job.scenario.duration_ns, max(1, calm_ns)))
+
+
+def _without_attack(job: Job) -> Job:
+    """Return the control of a job. Only attacks name victims, so for `isolate` they stay idle."""
+    attacks, end_ns = job.scenario.adversaries, job.scenario.duration_ns
+    idle = (replace(each, start_ns=end_ns) for each in attacks if job.goal == "isolate")
+    return replace(job, scenario=replace(job.scenario, adversaries=tuple(idle)))

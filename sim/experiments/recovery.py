@@ -26,7 +26,7 @@ from sim.protocol.units import PPM
 from sim.record.tables.recorder import NullRecorder
 from sim.scenario.loading.load import scenario_of
 from sim.scenario.model import Scenario
-from sim.scenario.notes.exposure import genesis_weights
+from sim.scenario.notes.stake_notes import voting_weights
 from sim.scenario.sections.checks import Safety
 from sim.settings.distributions import Known
 from sim.world.chance import Chance
@@ -191,7 +191,7 @@ def rpo_ns(rows: pl.DataFrame) -> int | None:
 def _weights(scenario: Scenario) -> tuple[tuple[int, ...], int]:
     """Return the voting weights at genesis, and the weight of a quorum."""
     dealt = stakes(scenario.validators, Chance(scenario.seed, 0))
-    weights = genesis_weights(scenario.validators, scenario.weights, dealt).weights
+    weights = tuple(voting_weights(scenario, dealt))
     return weights, quorum_weight(sum(weights), scenario.quorum.initial_level)
 
 

@@ -24,9 +24,10 @@ from sim.faults.kinds import (
 )
 from sim.faults.places import in_place, places_of
 from sim.protocol.adaptive_quorum import LEVELS
+from sim.protocol.membership import seated
 from sim.protocol.types import WeightTable
 from sim.protocol.weighted_voting import WeightParameters, weight_table
-from sim.scenario.sections.chain import Weights
+from sim.scenario.sections.chain import LedgerSettings, Weights
 from sim.scenario.sections.validators import (
     DEALT_STAKES,
     EqualStake,
@@ -68,7 +69,13 @@ def liveness_limit_ppm(level: int) -> int:
     return (denominator - numerator) * _WHOLE // denominator
 
 
-def byzantine_ppm(validators: Validators, weights: Weights, adversaries: Any, faults: Any) -> int:
+def byzantine_ppm(
+    validators: Validators,
+    weights: Weights,
+    adversaries: Any,
+    faults: Any,
+    ledger: LedgerSettings | None = None,
+) -> int:
     """Return a lower bound on the share of weight that may sign conflicting messages.
 
     Validators with amnesia count, since they forget their votes and may vote twice in good faith.
@@ -83,7 +90,7 @@ def byzantine_ppm(validators: Validators, weights: Weights, adversaries: Any, fa
             if members is not None:
                 bad.append(Ids(ids=tuple(members[: item.provokers])))
     bad += [item.nodes for item in faults if isinstance(item, AmnesiaCrash)]
-    return _least_share(validators, weights, bad)
+    return _least_share(validators, weights, bad, ledger)
 
 
 def _for_good(fault: Any) -> bool:
@@ -98,7 +105,13 @@ def _by_version(adversary: Any) -> bool:
     return isinstance(adversary.nodes, RunningVersion)
 
 
-def unavailable_ppm(validators: Validators, weights: Weights, adversaries: Any, faults: Any) -> int:
+def unavailable_ppm(
+    validators: Validators,
+    weights: Weights,
+    adversaries: Any,
+    faults: Any,
+    ledger: LedgerSettings | None = None,
+) -> int:
     """Return a lower bound on the share of weight that stays Byzantine or down until the end."""
     bad = [
         item.nodes
@@ -113,7 +126,7 @@ def unavailable_ppm(validators: Validators, weights: Weights, adversaries: Any, 
             bad.append(fault.nodes)
         elif isinstance(fault, Outage) and not fault.cut_off and _for_good(fault):
             bad += places_of(fault)
-    return _least_share(validators, weights, bad)
+    return _least_share(validators, weights, bad, ledger)
 
 
 def genesis_stakes(validators: Validators) -> list[int]:
@@ -136,17 +149,24 @@ def genesis_stakes(validators: Validators) -> list[int]:
 
 
 def genesis_weights(
-    validators: Validators, weights: Weights, stakes: Sequence[int] | None = None
+    validators: Validators,
+    weights: Weights,
+    stakes: Sequence[int] | None = None,
+    ledger: LedgerSettings | None = None,
 ) -> WeightTable:
     """Return the voting weights at genesis for `stakes`, which default to `genesis_stakes`.
 
     If the three shares of weight do not add up to 100 %, which another rule reports, only stake
-    counts.
+    counts. With a `ledger`, only validators that have its minimum stake and a seat get weight.
     """
+    stakes = genesis_stakes(validators) if stakes is None else stakes
+    if ledger is not None:
+        bonded = [stake if stake >= ledger.min_stake else 0 for stake in stakes]
+        stakes = seated(bonded, [0] * len(bonded), ledger.max_seats)
     parts = (weights.stake_ppm, weights.reputation_ppm, weights.uptime_ppm)
     stake_ppm, reputation_ppm, uptime_ppm = parts if sum(parts) == _WHOLE else (_WHOLE, 0, 0)
     return weight_table(
-        genesis_stakes(validators) if stakes is None else list(stakes),
+        stakes,
         [validators.initial_reputation_ppm] * validators.count,
         [validators.initial_uptime_ppm] * validators.count,
         WeightParameters(
@@ -172,12 +192,14 @@ def named(selection: Any, validators: Validators, weights: Weights) -> list[int]
     return _named(selection, validators, genesis_stakes(validators), table.weights)
 
 
-def _least_share(validators: Validators, weights: Weights, selections: list[Any]) -> int:
+def _least_share(
+    validators: Validators, weights: Weights, selections: list[Any], ledger: LedgerSettings | None
+) -> int:
     """Return the smallest share of weight, in ppm, that the selections can hold together."""
     selections = [each for each in selections if not isinstance(each, Sybils)]
     if not selections or not any(genesis_stakes(validators)):
         return 0
-    stakes, table = genesis_stakes(validators), genesis_weights(validators, weights)
+    stakes, table = genesis_stakes(validators), genesis_weights(validators, weights, ledger=ledger)
     settled: dict[int, None] = {}
     least = 0
     for selection in selections:
@@ -188,7 +210,7 @@ def _least_share(validators: Validators, weights: Weights, selections: list[Any]
         else:
             settled.update(dict.fromkeys(chosen))
     owned = sum(table.weights[index] for index in settled)
-    return max(owned, least) * _WHOLE // table.total
+    return max(owned, least) * _WHOLE // max(1, table.total)
 
 
 def _fewest(

@@ -10,7 +10,6 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from itertools import accumulate
 
-from sim.protocol.membership import seated
 from sim.protocol.units import PPM
 from sim.scenario.files.roster import Roster, RosterPlacement
 from sim.scenario.model import Scenario
@@ -30,10 +29,7 @@ def voting_weights(scenario: Scenario, stakes: Sequence[int]) -> Sequence[int]:
     """Return the weights that the scenario's protocol gives to these stakes at genesis."""
     if not isinstance(scenario.protocol, Creto):
         return stakes
-    ledger = scenario.ledger
-    bonded = [stake if stake >= ledger.min_stake else 0 for stake in stakes]
-    members = seated(bonded, [0] * len(bonded), ledger.max_seats)
-    return genesis_weights(scenario.validators, scenario.weights, members).weights
+    return genesis_weights(scenario.validators, scenario.weights, stakes, scenario.ledger).weights
 
 
 def over_a_third(amounts: Sequence[int]) -> int:

@@ -77,7 +77,11 @@ def _liveness(scenario: Scenario) -> list[str]:
     if not any(isinstance(check, LivenessCheck) for check in scenario.expect):
         return []
     away = unavailable_ppm(
-        scenario.validators, scenario.weights, scenario.adversaries, scenario.faults
+        scenario.validators,
+        scenario.weights,
+        scenario.adversaries,
+        scenario.faults,
+        scenario.ledger,
     )
     limit = liveness_limit_ppm(scenario.quorum.initial_level)
     if away <= limit:

@@ -351,16 +351,18 @@ def _sites_are_elsewhere(clouds: Any, validators: Validators) -> Iterator[Findin
             )
 
 
-@needs("clouds", "validators", "weights", "quorum")
+@needs("clouds", "validators", "weights", "quorum", "ledger", "protocol")
 def _copies_outlast_what_they_are_for(
-    clouds: Any, validators: Validators, weights: Any, quorum: Any
+    clouds: Any, validators: Validators, weights: Any, quorum: Any, ledger: Any, protocol: Any
 ) -> Iterator[Finding]:
     """Refuse a region without a recovery site if losing it, or its provider, leaves no quorum."""
     sites = _sites(clouds)
     if not sites or isinstance(validators.stake, DEALT_STAKES):
         # If stakes are assigned at random, the weight of a region is not known yet.
         return
-    table = genesis_weights(validators, weights)
+    table = genesis_weights(
+        validators, weights, ledger=ledger if protocol.kind == "creto" else None
+    )
     needed = quorum_weight(table.total, quorum.initial_level)
     regions = _regions(validators)
     homes = regions

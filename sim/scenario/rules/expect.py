@@ -157,7 +157,7 @@ def _says_something_once(expect: Any) -> Iterator[Finding]:
         yield ("expect",), "states `safety` more than once"
 
 
-@needs("expect", "adversaries", "faults", "validators", "weights", "quorum", "protocol")
+@needs("expect", "adversaries", "faults", "validators", "weights", "quorum", "protocol", "ledger")
 def _safety_can_hold(
     expect: Any,
     adversaries: Any,
@@ -166,6 +166,7 @@ def _safety_can_hold(
     weights: Any,
     quorum: Any,
     protocol: Any,
+    ledger: Any,
 ) -> Iterator[Finding]:
     """Refuse `safety: held` if two quorums can overlap in Byzantine weight alone."""
     stated = list(each("expect", expect, Safety))
@@ -175,7 +176,8 @@ def _safety_can_hold(
         return
     if protocol.kind != "creto":
         weights = Weights(stake_ppm=10**6, reputation_ppm=0, uptime_ppm=0, cap_ppm=10**6)
-    share = byzantine_ppm(validators, weights, adversaries, faults)
+        ledger = None
+    share = byzantine_ppm(validators, weights, adversaries, faults, ledger)
     limit = safety_limit_ppm(quorum.initial_level)
     if share >= limit and not is_own(protocol.kind):
         yield (

@@ -11,7 +11,8 @@ from sim.faults.places import PLACES, in_place
 from sim.protocol.adaptive_quorum import LEVELS
 from sim.protocol.units import PPM
 from sim.scenario.model import Scenario
-from sim.scenario.notes.exposure import genesis_weights, liveness_limit_ppm, safety_limit_ppm
+from sim.scenario.notes.exposure import genesis_stakes, liveness_limit_ppm, safety_limit_ppm
+from sim.scenario.notes.stake_notes import voting_weights
 from sim.scenario.sections.validators import DEALT_STAKES
 from sim.search.plan.records import Survive
 from sim.world.network.regions import provider_of, spread_over_zones
@@ -34,8 +35,9 @@ def places(scenario: Scenario, survive: Survive) -> dict[str, float]:
     validators, agents = scenario.validators, scenario.agents
     regions = validators.placement.each(validators.count)
     names = {"zone": spread_over_zones(regions), "provider": map(provider_of, regions)}
-    table = genesis_weights(validators, scenario.weights)
-    weights = [weight / table.total for weight in table.weights]
+    voting = voting_weights(scenario, genesis_stakes(validators))
+    total = sum(voting)
+    weights = [weight / total for weight in voting]
     shares = {}
     for name in dict.fromkeys(names.get(survive, regions)):
         members = in_place(PLACES[f"{survive}s"](name), regions)

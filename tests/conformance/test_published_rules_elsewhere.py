@@ -1,0 +1,42 @@
+"""Checks, plans and prices under the settings of `designs/as_coded`, against hand arithmetic."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+import sim
+from sim.scenario.model import Scenario, validate
+from sim.scenario.notes.warnings import warnings_of
+from sim.search.plan import tolerance
+
+NODES = {"one_vote_each": True, "cap": "100 %"}
+FOUR_OF_EIGHT = {"count": 8, "stake": {"kind": "listed", "amounts": [10**6] * 4 + [10] * 4}}
+
+
+def network(count: int, **settings: Any) -> Scenario:
+    plain = {"duration": "1 s", "validators": {"count": count}, "weights": NODES}
+    return sim.load_scenario(plain | settings)
+
+
+@pytest.mark.parametrize("ledger", [{}, {"min_stake": 1, "max_seats": 4}])
+@pytest.mark.parametrize(("ids", "is_too_many"), [([4, 5, 6, 7], False), ([0, 1], True)])
+def test_check_counts_only_members(
+    ids: list[int], is_too_many: bool, ledger: dict[str, int]
+) -> None:
+    plain = {"duration": "5 s", "validators": FOUR_OF_EIGHT, "weights": NODES, "ledger": ledger}
+    twins = {"adversaries": [{"kind": "twins", "nodes": {"ids": ids}}]}
+    _, findings = validate({"name": "x", **plain, **twins, "expect": [{"safety": "held"}]})
+    assert ["hold 50 %" in text for _, text in findings] == [True] * is_too_many
+    crash = {"faults": [{"kind": "crash", "nodes": {"ids": ids}, "at": "1 s"}]}
+    live = sim.load_scenario({**plain, **crash, "expect": [{"liveness": {"commit_within": "3 s"}}]})
+    assert any("hold 50 %" in text for text in warnings_of(live)) == is_too_many
+
+
+def test_a_plan_gives_no_weight_to_a_region_without_members() -> None:
+    placed = {**FOUR_OF_EIGHT, "placement": {"aws:us-east-1": 4, "aws:us-west-2": 4}}
+    messages = {"arrivals": {"kind": "poisson", "rate": "1 /s"}}
+    agents = {"count": 100, "workload": {"messages": messages}}
+    scenario = network(8, validators=placed, agents=agents)
+    assert tolerance.places(scenario, "region") == {"aws:us-east-1": 1, "aws:us-west-2": 0}

@@ -10,6 +10,7 @@ import sim
 from sim.scenario.model import Scenario, validate
 from sim.scenario.notes.warnings import warnings_of
 from sim.search.plan import tolerance
+from sim.search.worst.prices.attacks import GOALS
 
 NODES = {"one_vote_each": True, "cap": "100 %"}
 FOUR_OF_EIGHT = {"count": 8, "stake": {"kind": "listed", "amounts": [10**6] * 4 + [10] * 4}}
@@ -40,3 +41,16 @@ def test_a_plan_gives_no_weight_to_a_region_without_members() -> None:
     agents = {"count": 100, "workload": {"messages": messages}}
     scenario = network(8, validators=placed, agents=agents)
     assert tolerance.places(scenario, "region") == {"aws:us-east-1": 1, "aws:us-west-2": 0}
+
+
+@pytest.mark.parametrize(("gain", "level"), [("25 %", 2), ("0.2 %", 1)])
+def test_uptime_counts_once_below_the_limit_for_a_vote(gain: str, level: int) -> None:
+    # At 25 %, an uptime falls to 75 % and then to 56 %. With 3 of 13 away the mean is 89.9 %.
+    scenario = network(
+        13,
+        weights={**NODES, "min_uptime": "75 %"},
+        quorum={"stability": {"latency": "500 ms"}},
+        ledger={"uptime_gain": gain},
+    )
+    assert ("to 82 %" in tolerance.why_it_halts(scenario, "a region", 3 / 13)) == (level == 2)
+    assert GOALS["halt unslashed"].highest_level(scenario) == level

@@ -55,6 +55,17 @@ def quorum_parameters(scenario: Scenario) -> QuorumParameters:
     )
 
 
+def level_by_stability(scenario: Scenario, absent_ppm: int) -> int:
+    """Return the highest level that the score of stability calls for while a share is absent."""
+    stability = quorum_parameters(scenario).stability
+    if stability is None or scenario.quorum.adaptive is False:
+        return 0
+    # Absent validators count in the mean uptime up to and including the epoch that takes them
+    # below the limit for a vote.
+    lowest_ppm = (scenario.weights.min_uptime_ppm or 0) * (PPM - scenario.ledger.uptime_gain_ppm)
+    return stability.level(PPM - absent_ppm + absent_ppm * lowest_ppm // PPM**2)
+
+
 def _reputation_parameters(scenario: Scenario) -> ReputationParameters:
     rules = scenario.ledger.reputation
     half_life = _epochs(scenario, rules.half_life_ns)

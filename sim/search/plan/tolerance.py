@@ -6,7 +6,7 @@ from collections import Counter
 from math import ceil, sqrt
 from statistics import pstdev
 
-from sim.engine.validators.protocol_parameters import quorum_parameters
+from sim.engine.validators.protocol_parameters import level_by_stability
 from sim.faults.places import PLACES, in_place
 from sim.protocol.adaptive_quorum import LEVELS
 from sim.protocol.units import PPM
@@ -111,9 +111,8 @@ def may_rise(scenario: Scenario) -> bool:
 def _level_after_loss(scenario: Scenario, share: float) -> int:
     if not may_rise(scenario) or share >= 1:
         return 0
-    if (stability := quorum_parameters(scenario).stability) is not None:
-        # The lost validators count in the mean uptime until they lose their vote.
-        return stability.level(PPM - ceil(share * (PPM - (scenario.weights.min_uptime_ppm or 0))))
+    if scenario.quorum.stability is not None:
+        return level_by_stability(scenario, ceil(share * PPM))
     quorum, timeouts = scenario.quorum, _TIMEOUTS_PER_LOST_LEADER * share / (1 - share)
     signals = ((share, quorum.missed_ppm), (timeouts, quorum.timeouts_per_block_ppm))
     return max(sum(value * PPM >= each for each in thresholds) for value, thresholds in signals)

@@ -6,7 +6,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from sim.engine.validators.protocol_parameters import ledger_parameters, quorum_parameters
+from sim.engine.validators.protocol_parameters import ledger_parameters, level_by_stability
 from sim.protocol.adaptive_quorum import LEVELS, TOP_LEVEL
 from sim.protocol.units import PPM
 from sim.scenario.model import Scenario
@@ -63,16 +63,13 @@ class Goal:
 
     def highest_level(self, scenario: Scenario) -> int:
         """Return the highest quorum level to which an attacker with this goal can drive a chain."""
-        quorum, stability = scenario.quorum, quorum_parameters(scenario).stability
+        quorum = scenario.quorum
         if quorum.adaptive is False:
             return quorum.initial_level
-        if stability is None or not self.is_unslashed:
+        if quorum.stability is None or not self.is_unslashed:
             return TOP_LEVEL
-        # Absent validators lower the mean uptime only until they lose their vote, and the chain
-        # must go on meanwhile.
-        lost_ppm = PPM - (scenario.weights.min_uptime_ppm or 0)
-        uptime_ppm = PPM - lost_ppm * liveness_limit_ppm(0) // PPM
-        return max(quorum.initial_level, stability.level(uptime_ppm))
+        # The chain must go on while the absent validators lower the mean uptime.
+        return max(quorum.initial_level, level_by_stability(scenario, liveness_limit_ppm(0)))
 
 
 def _adapts(design: Scenario) -> bool:

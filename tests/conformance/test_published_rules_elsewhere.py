@@ -10,6 +10,7 @@ import sim
 from sim.scenario.model import Scenario, validate
 from sim.scenario.notes.warnings import warnings_of
 from sim.search.plan import tolerance
+from sim.search.worst.prices.arithmetic import Market
 from sim.search.worst.prices.attacks import GOALS
 
 NODES = {"one_vote_each": True, "cap": "100 %"}
@@ -54,3 +55,17 @@ def test_uptime_counts_once_below_the_limit_for_a_vote(gain: str, level: int) ->
     )
     assert ("to 82 %" in tolerance.why_it_halts(scenario, "a region", 3 / 13)) == (level == 2)
     assert GOALS["halt unslashed"].highest_level(scenario) == level
+
+
+def test_newcomers_fork_at_the_level_of_a_calm_chain() -> None:
+    slow = network(10, quorum={"stability": {"latency": "500 ms"}})
+    assert GOALS["fork"].weight(slow) == pytest.approx(0.5)
+    assert GOALS["fork"].weight(slow, is_open=False) == pytest.approx(0.34)
+
+
+@pytest.mark.parametrize(("most", "price"), [(1_000_000, 1), (1_000_001, 3 / 11)])
+def test_a_seat_that_costs_more_than_the_maximum_stake_has_no_price(
+    most: int, price: float
+) -> None:
+    full = network(8, ledger={"max_seats": 8, "max_stake": most})
+    assert Market(full).price(0.34) == pytest.approx(price, rel=1e-5)

@@ -101,9 +101,11 @@ class Market:
                 for count, held in enumerate(accumulate(members), 1)
                 if by_stake * held / sum(members) + (1 - by_stake) * count / len(members) >= weight
             )
-        amounts = [
-            max(least, honest * needed / (by_stake - needed) if needed > 0 else 0)
+        amounts = {
+            count: max(least, honest * needed / (by_stake - needed) if needed > 0 else 0)
             for count, least, honest, free, by_stake in self._entries()
             if ((needed := weight - free) < by_stake or needed <= 0) and self._cap(count) >= weight
-        ]
-        return min((amount / (amount + total) for amount in amounts), default=1.0)
+        }
+        most = self.scenario.ledger.max_stake
+        allowed = (each for count, each in amounts.items() if each <= count * (most or each))
+        return min((amount / (amount + total) for amount in allowed), default=1.0)

@@ -51,12 +51,13 @@ class Goal:
         checks = [each.get("metric") for each in (outcome.proof or {})["expect"]]
         return not self.needs_downtime_slashing or any(each in PUNISHED for each in checks)
 
-    def weight(self, scenario: Scenario) -> float | None:
+    def weight(self, scenario: Scenario, *, is_open: bool = True) -> float | None:
         """Return the share of the weight that the goal needs, if the quorum alone decides that."""
-        quorum = scenario.quorum
         shares = [top / bottom for top, bottom in LEVELS]
         if self.judged_as == "fork":
-            return 2 * shares[quorum.initial_level] - 1
+            # Newcomers vote from the second epoch on, when latency alone may have raised the level.
+            calm = level_by_stability(scenario, 0) if is_open else 0
+            return 2 * shares[max(scenario.quorum.initial_level, calm)] - 1
         if self.judged_as in ("halt", "censor"):
             return 1 - shares[self.highest_level(scenario)]
         return None

@@ -135,7 +135,9 @@ class Bisection:
     def cheapest(self) -> AttackPrice | None:
         """Return the cheapest success, or None if all attacks fail with half of the stake."""
         calm, offers, best = self.network.calm, self.offers(), None
-        weight = self.goal.weight(calm) or _GUESSED_WEIGHT[self.goal.judged_as]
+        weight = (
+            self.goal.weight(calm, is_open=self.is_open) or _GUESSED_WEIGHT[self.goal.judged_as]
+        )
         if calm.quorum.adaptive is not False and calm.quorum.stability is None:
             weight *= _RAISING.get(self.goal.judged_as, 1)
         guess = Market(calm, self.is_open).price(weight)

@@ -106,7 +106,7 @@ def _for_goal(network: CalmNetwork, goal: Goal) -> CalmNetwork:
 
 
 def _row(bisection: Bisection, market: Market) -> dict[str, Any]:
-    weight = bisection.goal.weight(market.scenario)
+    weight = bisection.goal.weight(market.scenario, is_open=market.is_open)
     row: dict[str, Any] = {
         "validators": bisection.network.count,
         "seeds": bisection.seeds,

@@ -487,13 +487,14 @@ def _next_level(
     voters = [uptimes[who] for who, weight in enumerate(state.weights.weights) if weight]
     before = state.epoch - parameters.window_epochs
     offenders = {key[1] for key in state.books.punished if key[2] > before}
-    count = max(1, len(voters))
+    # An offender that has lost its vote stays in the whole, or its removal would raise the share.
+    nodes = len(voters) + sum(1 for who in offenders if not state.weights.weights[who])
     return next_level(
         state.level,
         _signals(state),
         parameters,
-        offenders_ppm=len(offenders) * PPM // count,
-        uptime_ppm=sum(voters) // count,
+        offenders_ppm=len(offenders) * PPM // max(1, nodes),
+        uptime_ppm=sum(voters) // max(1, len(voters)),
     )
 
 

@@ -12,6 +12,7 @@ from sim.scenario.notes.warnings import warnings_of
 from sim.search.plan import tolerance
 from sim.search.worst.prices.arithmetic import Market
 from sim.search.worst.prices.attacks import GOALS
+from tests.conformance.test_published_rules import chain_of, epoch_with
 
 NODES = {"one_vote_each": True, "cap": "100 %"}
 FOUR_OF_EIGHT = {"count": 8, "stake": {"kind": "listed", "amounts": [10**6] * 4 + [10] * 4}}
@@ -69,3 +70,10 @@ def test_a_seat_that_costs_more_than_the_maximum_stake_has_no_price(
 ) -> None:
     full = network(8, ledger={"max_seats": 8, "max_stake": most})
     assert Market(full).price(0.34) == pytest.approx(price, rel=1e-5)
+
+
+def test_jailing_an_offender_does_not_raise_the_share_of_offenders() -> None:
+    # One of 21 is below the threshold of 5 %, and one of the remaining 20 would not be.
+    chain = chain_of(21, {"ledger.tombstone": ["double_vote"]})
+    assert [epoch_with(chain, range(count)) for count in (1, 0, 0)] == [0, 0, 0]
+    assert chain.state.weights.weights[0] == 0

@@ -295,8 +295,9 @@ class Quorum:
     cooldown_ns: Period | None = None
     """The cooldown as a time, which `ledger.block_time` converts. Default: `cooldown_epochs`."""
     distinct_offenders: Annotated[bool, Flag()] | None = None
-    """Compare `byzantine` with the number of validators convicted of an offence within the window,
-    as a share of the members. Each counts once, whatever its weight. Default: `false`."""
+    """Compare `byzantine` with the number of validators convicted by evidence of an offence that
+    lies within the window, as a share of all who are members or such offenders. Each counts once,
+    whatever its weight. Default: `false`."""
     stability: Stability | None = None
     """Judge the network by a score of stability, in place of `timeouts_per_block` and `missed`.
     `{}` selects the defaults. Default: no score."""

@@ -19,6 +19,7 @@ from sim.analysis.card import Card, TextTable, title_of
 from sim.analysis.concentration import AREA, PROVIDER, REGION, VALIDATOR, Group, Grouping, groupings
 from sim.analysis.formatting import rounded, time_text
 from sim.engine.resolved import resolve
+from sim.engine.validators.protocol_parameters import level_by_stability
 from sim.protocol.adaptive_quorum import TOP_LEVEL, quorum_weight
 from sim.protocol.units import SECOND_NS
 from sim.record.folder.runs import ReplicateResult
@@ -156,7 +157,7 @@ class Resilience(Answer):
     def card(self) -> Card:
         """Return the answer, the table of losses, and what to keep in mind about them."""
         limit = f"when more than {self._share(self._spare)} of the voting weight is lost"
-        warnings = stake_warnings(self.scenario)
+        warnings = [*stake_warnings(self.scenario), *self._raised_by_stability()]
         warnings += latency_warnings(self.scenario) if self.measured else []
         return Card(
             title=f"{title_of(self.scenario)}: the fewest losses that halt the chain",
@@ -297,6 +298,17 @@ class Resilience(Answer):
             yield "recovers: the quorum is lost, but a standby site restores it."
         if isinstance(self.scenario.validators.stake, DEALT_STAKES):
             yield "Stakes are dealt at random; the shares are those of the first replicate."
+
+    def _raised_by_stability(self) -> Iterator[str]:
+        """Warn that the score of stability leaves the first quorum without any real loss."""
+        calm, level = (level_by_stability(self.scenario, absent_ppm) for absent_ppm in (0, 1))
+        if level > self.scenario.quorum.initial_level:
+            spare = self.total_weight - quorum_weight(self.total_weight, level)
+            when = "the first epoch" if calm == level else "a single missed vote"
+            yield (
+                f"quorum.stability: the answer is for the quorum at genesis. After {when}, the "
+                f"quorum rises, and a loss of more than {self._share(spare)} halts the chain"
+            )
 
     def _at_two_thirds(self) -> Iterator[str]:
         """Note the answers that would differ with a quorum of two thirds instead of 67 %."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -77,3 +78,15 @@ def test_jailing_an_offender_does_not_raise_the_share_of_offenders() -> None:
     chain = chain_of(21, {"ledger.tombstone": ["double_vote"]})
     assert [epoch_with(chain, range(count)) for count in (1, 0, 0)] == [0, 0, 0]
     assert chain.state.weights.weights[0] == 0
+
+
+@pytest.mark.parametrize(
+    ("latency", "when"), [("99 ms", ""), ("100 ms", "missed vote"), ("500 ms", "first epoch")]
+)
+def test_resilience_says_when_its_quorum_does_not_last(
+    latency: str, when: str, tmp_path: Path
+) -> None:
+    scenario = network(10, quorum={"stability": {"latency": latency}})
+    card = sim.resilience(scenario, by="validator", simulate=False, out=tmp_path).card()
+    said = [when in text and "more than 25.0 %" in text for _, text in card.warnings]
+    assert said == [True] * bool(when)

@@ -239,10 +239,11 @@ class Weights:
     so the more members there are, the less stake decides."""
     min_uptime_ppm: Annotated[int, share()] | None = None
     """Uptime below which a validator has no weight and no vote. It then counts as present until it
-    is back at this limit. Default: no limit."""
+    is back at this limit. If fewer than four could vote, the weights stay. Default: no limit."""
     one_vote_each: Annotated[bool, Flag()] | None = None
     """Count the quorum in nodes: all validators whose weight is above 0 get the same weight, in
-    certificates and in the draw of leaders. Default: `false`."""
+    certificates and in the draw of leaders. Under `ledger.max_join`, a newcomer reaches that weight
+    in steps. Default: `false`."""
 
 
 Pair: TypeAlias = tuple[Annotated[int, share()], Annotated[int, share()]]
@@ -394,7 +395,8 @@ class LedgerSettings:
     unbonding_epochs: Epochs = 4
     """Number of epochs until unbonded stake is free. Until then it can be slashed."""
     unbonding_ns: Period | None = None
-    """The unbonding period as a time, which `block_time` converts. Default: `unbonding_epochs`."""
+    """The unbonding period as a time, which `block_time` converts. It counts from the start of the
+    epoch of the request. Default: `unbonding_epochs`."""
     jail_epochs: Annotated[int, Count(0, 100_000)] = 2
     """Number of epochs before a jailed validator may return. With 0, only `tombstone` jails."""
     slash: Slash = Slash()

@@ -60,7 +60,14 @@ def test_a_correct_protocol_raises_no_alarm(stakes):
 
 
 @pytest.mark.parametrize(
-    ("amounts", "tried"), [([2, 1, 2, 1], [(2, 1, 2, 1)]), ([1] * 4, []), ([2] + [1] * 13, [])]
+    ("amounts", "tried"),
+    [
+        ([2, 1, 2, 1], [(2, 1, 2, 1)]),
+        ([1] * 4, []),
+        ([2] + [1] * 13, []),
+        ([6, 1, 1, 1], [(6, 1, 1, 1)]),  # A quorum needs 7 of 9.
+        ([7, 1, 1, 1], []),  # A quorum needs 7 of 10.
+    ],
 )
 def test_the_stakes_of_a_small_scenario_are_tried(amounts, tried):
     stake = {"kind": "listed", "amounts": [each * 1_000_000 for each in amounts]}

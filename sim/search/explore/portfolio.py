@@ -20,7 +20,7 @@ from sim.search.explore.network import SmallNetwork
 from sim.search.explore.result import Explored
 from sim.search.explore.script_rules import listed
 from sim.search.explore.search import can_copy
-from sim.search.explore.stakes import Weights, lopsided, weights_of
+from sim.search.explore.stakes import Weights, has_sole_quorum, lopsided, weights_of
 from sim.search.explore.workers import (
     EXHAUSTIVE,
     EXHAUSTIVE_VIEWS,
@@ -78,7 +78,7 @@ def explore(
     Args:
         protocol: "creto", a baseline such as "pbft", a class or "FILE.py:Class", a scenario or its
             file, or the values of a scenario's section `protocol`. A scenario's stakes are tried
-            too, if it has at most 13 validators.
+            too, if it has at most 13 validators and none is a quorum by itself.
         minutes: The budget in minutes, if there is no `budget`.
         budget: The wall-clock time to search for, such as "10 min". The default is two minutes,
             except that trying all schedules of up to `faults` faults has no limit.
@@ -175,7 +175,8 @@ def _request(
     # The main protocol caps weights, which makes them all but equal in so small a network.
     if network.has_rules and asked["faults"] is None:
         stakes = [lopsided(sizes[0], resilience)]
-        stakes += [own] if len(own) in SIZES and nodes in (None, len(own)) else []
+        if len(own) in SIZES and nodes in (None, len(own)) and not has_sole_quorum(own, resilience):
+            stakes.append(own)
     request = ExploreRequest(protocol, sizes, **asked, stakes=tuple(stakes))
     if request.is_finite and not can_copy(network):
         raise Unworkable(f"the exhaustive search cannot copy compiled validators: set {SWITCH}=0")

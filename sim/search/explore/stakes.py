@@ -31,6 +31,14 @@ def weights_of(scenario: Scenario) -> Weights:
     return tuple(amount // unit for amount in amounts) if len({*amounts}) > 1 else ()
 
 
+def has_sole_quorum(weights: Weights, resilience: int) -> bool:
+    """Return whether one validator is a quorum by itself.
+
+    Work takes no time in a search, so that validator could commit for ever within one instant.
+    """
+    return max(weights) >= sum(weights) - (sum(weights) - 1) // resilience
+
+
 def may_be_faulty(weights: Sequence[int], resilience: int) -> tuple[int, list[int]]:
     """Return the most validators that may be faulty at once, and those of which any so many may."""
     faults = (sum(weights) - 1) // resilience

@@ -33,6 +33,7 @@ from sim.record.tables.recorder import Recorder
 from sim.scenario.model import Scenario
 from sim.settings.own import forget_used_files
 from sim.settings.own_state import restore, state_of
+from sim.world.kernels.compiler import is_interpreted
 
 log = logging.getLogger("creto-sim")
 
@@ -105,6 +106,15 @@ class CheckpointKeeper:
     def is_due(self) -> bool:
         return time.monotonic() - self._saved_s >= EVERY_S
 
+    @property
+    def needs_compiled_kernels(self) -> bool:
+        """Whether compiled kernels wrote the checkpoint; interpreted ones cannot use its arrays."""
+        with suppress(OSError, ValueError):  # `restore` reports damage.
+            if self._folder is not None:
+                made_by = json.loads((self._folder / "made_by.json").read_bytes())
+                return not made_by.get("interpreted_kernels")
+        return False
+
     def save(self, world: Replicate) -> None:
         """Replace the checkpoint. If that fails, log a warning and let the run continue."""
         early_s = 0.0
@@ -128,7 +138,8 @@ class CheckpointKeeper:
             folder.mkdir(parents=True, exist_ok=True)
         modules = own_modules(world.scenario)
         names = [module.__name__ for module in modules]
-        write_json(folder / "made_by.json", {**self._made_by, "modules": names})
+        made_by = {**self._made_by, "modules": names, "interpreted_kernels": is_interpreted()}
+        write_json(folder / "made_by.json", made_by)
         parts = self._recorder.share_parts(folder)
         own_state = state_of(modules)
         write_image(folder / "world", (world, parts, self.spent, own_state), self._recorder)

@@ -12,6 +12,7 @@ import io
 import itertools
 import pickle
 from dataclasses import fields
+from importlib import import_module
 from operator import attrgetter
 from pathlib import Path
 from typing import Any
@@ -90,6 +91,9 @@ class _Writer(cloudpickle.Pickler):  # type: ignore[misc]
             return memoryview, (value.obj,)
         if not isinstance(value, np.ndarray) or value.dtype.hasobject:
             return super().reducer_override(value)
+        if kind is np.recarray:
+            # NumPy loads this module late, and cloudpickle copies a class that it cannot look up.
+            import_module(kind.__module__)
         root = value
         while isinstance(root.base, np.ndarray):
             root = root.base

@@ -9,9 +9,11 @@ from pathlib import Path
 
 import pytest
 
+import sim
 from sim import load_scenario
 from sim.engine.agents import kernel_choice
 from sim.engine.agents.kernel_choice import takes_sources
+from sim.study.runner import WorkerPool
 from sim.world.agents.plane import AgentPlane
 from sim.world.kernels.compiler import COMPILING_S, Patience, is_interpreted
 from tests.engine.worlds import AGENTS, ran, scenario, scenario_text, written
@@ -69,8 +71,8 @@ def test_only_small_runs_begin_on_the_sources(
     assert takes_sources(small)
 
 
-def imported_by(*arguments: object, cache: Path) -> list[str]:
-    """Return which of Numba and Polars a successful command imports, with an empty cache."""
+def imported_by(*arguments: object, cache: Path, code: int = 0) -> list[str]:
+    """Return which of Numba and Polars a command imports, with an empty cache."""
     done = subprocess.run(
         [sys.executable, "-c", COMMAND, *map(str, arguments)],
         cwd=Path(__file__).parents[2],
@@ -79,7 +81,7 @@ def imported_by(*arguments: object, cache: Path) -> list[str]:
         text=True,
         check=False,
     )
-    assert done.returncode == 0, done.stdout + done.stderr
+    assert done.returncode == code, done.stdout + done.stderr
     return done.stdout.rpartition("imported:")[2].split()
 
 
@@ -96,3 +98,24 @@ def test_check_loads_neither_numba_nor_polars(tmp_path: Path) -> None:
 def test_the_first_run_of_the_tutorial_loads_no_compiler(tmp_path: Path) -> None:
     shorter = "--set", "duration=2 s", "--set", "expect=[{safety: held}]"
     assert imported_by("run", "smoke", *shorter, "--out", tmp_path, cache=tmp_path) == ["polars"]
+
+
+@pytest.mark.parametrize("begins_on_sources", [True, False])
+def test_a_checkpoint_is_resumed_whatever_the_cache_holds_by_then(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, begins_on_sources: bool
+) -> None:
+    path = written(tmp_path, scenario_text(duration="1 s", agents=AGENTS))
+    whole = sim.run(path, tmp_path / "whole", progress=False)
+    out = tmp_path / "paused"
+    pause = "run", path, "--out", out, "--workers", 0, "--time-limit", "1 ms"
+    if begins_on_sources:  # A process without Numba has not loaded all of NumPy either.
+        assert "numba" not in imported_by(*pause, cache=tmp_path, code=3)
+    else:
+        monkeypatch.setattr(kernel_choice, "takes_sources", lambda _: False)
+        pool = WorkerPool(count=0, time_limit_s=0.001)
+        sim.run_study(path, out, workers=pool, progress=False)
+    assert list(out.glob("*/latest/checkpoints/*/world"))
+    monkeypatch.setattr(kernel_choice, "takes_sources", lambda _: True)
+    monkeypatch.setattr(Patience, "spent_s", 0.0)
+    resumed = sim.resume_study(next(out.glob("*/latest")), workers=0, progress=False)
+    assert (resumed.state, resumed.digest) == ("complete", whole.digest)

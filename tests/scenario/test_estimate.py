@@ -70,6 +70,16 @@ def test_runs_that_were_measured_with_compiled_validators(
 
 
 @pytest.mark.parametrize(
+    ("seconds", "rate", "cpu_s"), [(60, 500, 2.7), (60, 50_000, 4), (15, 10**6, 1.5)]
+)
+def test_runs_with_clients_that_were_measured(seconds: int, rate: int, cpu_s: float) -> None:
+    regions = ["aws:us-east-1", "aws:eu-west-1", "aws:ap-northeast-1"]
+    values = {"duration": f"{seconds} s", "protocol": {"kind": "hotstuff"}}
+    asked = {"validators": {"count": 4, "placement": regions}, "clients": {"rate": f"{rate} /s"}}
+    assert 1 / 3 < estimate(load_scenario(values | asked)).compiled_s / cpu_s < 3
+
+
+@pytest.mark.parametrize(
     ("name", "settings", "mib"),
     [
         ("million_agents", [], 690),

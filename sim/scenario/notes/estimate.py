@@ -22,6 +22,7 @@ from sim.scenario.model import Scenario
 from sim.scenario.notes.offered import mean_rate_per_s, offered, online_share
 from sim.scenario.sections import protocols
 from sim.scenario.sections.chain import Star
+from sim.settings.load_tables import NS_NHZ
 from sim.world.agents.directory_settings import AgentNodes, OneHop
 from sim.world.crypto import schemes
 from sim.world.crypto.costs import load_costs
@@ -82,6 +83,8 @@ through certificates."""
 _TIMEOUT_S, _VOTE_S, _DAG_S = 12e-6, 3e-6, 120e-6
 """The same for one pair of validators: in a view that times out, in a round of all-to-all votes,
 and in one round trip of a DAG protocol."""
+_BATCH_S, _BATCHES_PER_S = 50e-6, 1_000
+"""CPU seconds for a batch of clients' transactions, and the most batches that a second has."""
 _CHECKED = 1.8
 """How many times as long a DAG takes if every validator checks each block's transactions."""
 _INTERPRETED, _INTERPRETED_VOTES, _INTERPRETED_DAG = 3.5, 12, 2
@@ -164,6 +167,9 @@ def estimate(scenario: Scenario) -> Estimate:
     if is_dag:
         checked = _CHECKED if scenario.clients and scenario.clients.costs else 1
         pairs_s, slower = views * n * n * _DAG_S * checked, _INTERPRETED_DAG
+    if scenario.clients is not None:
+        transactions = scenario.clients.profile().integral(scenario.duration_ns) / NS_NHZ
+        cpu_s += min(transactions, seconds * _BATCHES_PER_S) * _BATCH_S
     if scenario.crypto.signatures == "real":
         costs = load_costs(scenario.crypto.suite)
         cpu_s += (views + rounds) * n * (costs.sign_ns(1 << 63) + costs.verify_ns) / _NS

@@ -94,8 +94,7 @@ def explore(
         workers: The number of cores, or a `WorkerPool`. The default is all cores. This process is
             one of the workers, so 0 and 1 start no other.
         shorten: Whether to leave the faults that a violation does not need out of its schedule.
-        out: A folder for a counterexample and for the folder of the search. The same request then
-            continues where the last one ended.
+        out: A folder for a counterexample and the search, which the same request then continues.
         progress: False shows no progress. A function is called with one line at each step.
 
     Raises:

@@ -12,11 +12,11 @@ import numpy as np
 from numpy.typing import NDArray
 
 from sim.settings.fields import duration, settings
-from sim.settings.quantities import RATE
+from sim.settings.quantities import DURATION, RATE
 from sim.settings.table_files import CellTable, choose, folded, some
 from sim.settings.table_rows import TOTAL_WORDS, flow_text, is_summary
 from sim.settings.table_times import DatedFile
-from sim.settings.table_units import notation
+from sim.settings.table_units import compound_ns, notation
 
 ROLES = {
     "time": (
@@ -42,6 +42,7 @@ _MEASURES = r"metric|metricname|le|quantile|stat|statistic|measurement|field"
 _NUMBERED = (
     r"(?:node|shard|pod|instance|host|server|worker|replica|port|status|code)(?:id|code)?|id"
 )
+_WINDOW = re.compile(r"(?i)increase\(.*\[(\w+)\]|(?:last|past)[ _]([0-9]+ ?[a-z]+)")
 _TOTAL = re.compile(rf"(?i)(?:.* )?(?:{TOTAL_WORDS})(?:[ :(].*)?|all(?: .*)?|_total|\*")
 
 
@@ -134,11 +135,14 @@ def _check_one_measure(table: CellTable) -> None:
     """Refuse rows of different metrics or statistics, unless `where` lists them."""
     for column in (each for each in table.headers if each not in table.filtered):
         is_label = column == "Label" and is_cloudwatch(table)
+        names = set(table.texts(column)) if folded(column) == "series" else set()
+        is_label |= any(folded(name or "") in ("min", "max", "p50", "p95", "p99") for name in names)
         if is_label or column == "__name__" or re.fullmatch(_MEASURES, folded(column)):
             values = list(dict.fromkeys(filter(None, table.texts(column))))
             plain = [each for each in values if not notation(each, is_header=True).statistic]
             if len(values) > 1 or (values and not plain):
                 usual = [e for e in plain if re.search(r"(?i)req|sum|inf|iterations", e)] or plain
+                usual += [each for each in values if folded(each) in ("avg", "mean")]
                 table.fail(
                     f"`{column}` has {some(values)}, and not each may be a load; choose one, or "
                     "list those to add up, as in "
@@ -183,10 +187,16 @@ def _column_values(
     is_count &= units <= {"Count", "count"}
     unit: str | None = source.unit or ("count" if is_count else None)
     if unit in ("count", "counter"):
-        values = table.floats(column)
+        values, window = table.floats(column), _WINDOW.search(column)
+        window_ns = compound_ns(window[1] or window[2]) if window and unit == "count" else None
+        table.note_override(column, source.unit)
         if len(known := values[values >= 0]):
-            what = "counts per interval" if unit == "count" else "a counter"
+            span = DURATION.format(window_ns) if window_ns else "interval"
+            what = f"counts per {span}" if unit == "count" else "a counter"
             table.describe(column, f"{what}, {known.min():,.12g} to {known.max():,.12g}")
+        if window_ns:
+            # Such windows overlap if the rows are closer, so each count gives a rate.
+            values, unit = values * 1e18 / window_ns, "/s"
     else:
         advice = (
             "add `unit: /s` for rates, or `unit: count` for the arrivals in each interval, or "

@@ -34,6 +34,7 @@ from sim.settings.table_units import (
     Notation,
     compound_ns,
     notation,
+    size_of,
     title_notation,
 )
 from sim.text import CODE_PAGES, TextError
@@ -117,7 +118,8 @@ class CellTable:
         rows, self._lines, width = grid.rows[first:], grid.lines[first:], len(header)
         self._all_lines, self._left_out = self._lines, dict[str, list[str]]()
         self._read: dict[str, str] = {}
-        self._remarks: Sequence[str] = grid.remarks
+        self.remarks = list(grid.remarks)
+        """What the account says of the table as a whole."""
         self.around: Mapping[str, str] = grid.around
         """The values around the rows of a JSON file, by their dotted paths."""
         for row, line in zip(rows, self._lines, strict=True):
@@ -250,12 +252,22 @@ class CellTable:
             if each in roles or each in self._read
         ]
         columns += [f"the cells{self._read['']}"] if "" in self._read else []
-        columns += [*self._remarks, *remarks]
+        for each in self.headers:
+            self.note_override(each, self.stated_unit(each))
+        columns += dict.fromkeys((*self.remarks, *remarks))
         rows += f"; left out: {', '.join(left)}" if left else ""
         return (
             rows,
             f"columns of {self.source.short_name}: {'; '.join(columns)}",
         )
+
+    def note_override(self, text: str, unit: str | None) -> None:
+        """Let the account say so if a stated unit contradicts that in a header or a title."""
+        own, stated = notation(text, is_header=True), notation(unit or "")
+        ratio = size_of(own.of + stated.per) / size_of(own.per + stated.of)
+        is_same = ratio in (1, stated.multiple) and stated.has_unit and own.unclear != "x"
+        if unit and own.has_unit and not is_same:
+            self.remarks.append(f"the stated `{unit}` overrides the unit in `{text.strip('; ')}`")
 
     def unused(self) -> list[str]:
         """Return a remark for the account that names the columns without a role, if any."""
@@ -358,6 +370,9 @@ class CellTable:
 
         column = columns if isinstance(columns, str) else ""
         header, words = self._unit_of(column, unit, default), self._meanings()
+        if dimension is DURATION and not header.of and re.search(r"/ ?[mµμun]?s\W?$", column):
+            # In `RTT / ms`, the quantity divided by its unit is the number.
+            header = replace(header, of=header.per, per=())
         plain, units = self._numbers(columns, lambda said: said.scale(dimension), dimension)
         values, example = _floats(plain), dimension.example.partition(" ")[2]
         example = "GiB" if example == "KiB" else example
@@ -371,15 +386,22 @@ class CellTable:
             with np.errstate(over="ignore"):
                 values[where] *= np.nan if scale is None else float(scale)
             if scale is not None:
-                used[_unit_text(float(scale), dimension)] = None
+                # `_numbers` has turned durations such as `1h 30m` into nanoseconds.
+                used["the cells" if text == "ns" else _unit_text(float(scale), dimension)] = None
             elif text is not None:
                 remedy = said.remedy(f"{flow_text(text[:20])}: {example}")
                 remedy = f"; if it is, say what it means, as in `units: {{{remedy}}}`"
+                # No meaning makes `20 TB/month` a bandwidth, or `500/900` one duration.
+                remedy *= bool(said.unclear) or not notation(text).per
                 self.complain_all(columns, where, f"is not {dimension.phrase}{remedy}")
             else:
                 what = f"the numbers of `{column}`" if column else "the numbers"
-                usual = f"{key}: {example}" if key else f"units: {{{said.remedy(setting)}}}"
+                usual = (
+                    f"{key}: {flow_text(example)}" if key else f"units: {{{said.remedy(setting)}}}"
+                )
                 usual = advice or f"add `{usual}`, or the unit that they have"
+                if said.unclear == "x" and column:
+                    usual = f"add `units: {{{flow_text(column)}: FACTOR {example}}}`"
                 for role in (role for role, it in self._taken.items() if it == column):
                     usual += f", or `columns: {{{role}: none}}`" * said.has_unit
                 lack = f"no unit of {dimension.phrase}" if said != Notation() else "no unit"
@@ -478,6 +500,7 @@ class CellTable:
         """Return the unit of the bare numbers in a column."""
         header = self.heading(column)
         if unit is not None and self.stated_unit(column) is None:
+            self.note_override(column or default or "", unit)
             return replace(notation(unit), multiple=header.multiple * notation(unit).multiple)
         if header.has_unit or header.unclear or default is None:
             return header

@@ -75,7 +75,24 @@ def grid_of(
         refuse("this file has no sheets; remove `sheet`")
     if text is None:
         return _parquet(content)
-    return _ping(text, stem) or _separated(text, known)
+    return _ping(text, stem) or _from_console(_separated(text, known))
+
+
+def _from_console(grid: Grid) -> Grid:
+    """Return an export of CloudWatch's console as rows of `get-metric-data`, or any other as it is.
+
+    The export has a column for each metric, and five rows that describe them.
+    """
+    if [row[0] for row in grid.rows[:5]] != ["Id", "StatusCode", "Messages", "Full label", "Label"]:
+        return grid
+    found = Grid(separator=grid.separator)
+    found.add(1, ("Id", "Value", "StatusCode", "Label", "Timestamp"))
+    for line, row in zip(grid.lines[5:], grid.rows[5:], strict=True):
+        columns = list(zip(*grid.rows[:2], *grid.rows[3:5], row, strict=False))[1:]
+        for name, status, full, label, value in (each for each in columns if each[-1].strip()):
+            statistic = re.findall(r" (?:Average|Minimum|Maximum|p[0-9.]+)\b", full)
+            found.add(line, (name, value, status, label + "".join(statistic), row[0]))
+    return found
 
 
 def _unpacked(content: bytes) -> bytes:

@@ -117,6 +117,12 @@ def _json_rows(value: Any) -> Iterable[Row]:
     for key in ("data", "result", "MetricDataResults", "Datapoints"):
         if key in inner:
             return _json_rows(inner[key])
+    if inner.keys() == {"current", "delinquent"}:
+        # Solana lists its validators in two parts, and the stake of both counts for the quorum.
+        parts = ((each, key == "delinquent") for key in inner for each in inner[key])
+        return _json_rows(
+            [{**it, "delinquent": flag} for it, flag in parts if isinstance(it, dict)]
+        )
     if not inner:
         return [("name", "value"), *((key, _json_cell(item)) for key, item in value.items())]
     if all(isinstance(item, dict) for item in value.values()):

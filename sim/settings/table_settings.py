@@ -5,10 +5,11 @@ from __future__ import annotations
 import re
 from collections.abc import Hashable, Sequence
 
-from sim.settings.table_files import CellTable
+from sim.settings.table_files import CellTable, folded
 from sim.settings.table_rows import flow_text
 from sim.settings.table_units import notation
 
+STATISTIC_COLUMNS = ("statistic", "stat", "percentile", "quantile", "metric")
 _REPETITION = re.compile(
     r"runs?|rep\w*|seeds?|trials?|samples?|attempts?|iter\w*|rounds?|seq\w*|id|index|count|n|no|ttl"
     r"|time|timestamp|ts|date\w*|day|hour|at|probes?|source|file|url|notes?|comments?|remarks?"
@@ -20,6 +21,13 @@ _SETTING = re.compile(
     r"|percentile|quantile|metric|protocol|type|kind"
 )
 """Words in the header of a column that holds a setting."""
+
+
+def statistic_in(cell: str) -> str:
+    """Return the statistic that a cell names. A percentile may be written `99` or `0.99`."""
+    if number := re.fullmatch(r"(0?\.[0-9]+)|([0-9]{1,3}(?:\.[0-9]+)?) ?%?", cell):
+        return f"p{float(number[2] or 100 * float(number[1])):g}"
+    return notation(cell, is_header=True).statistic
 
 
 def check_one_setting(
@@ -42,7 +50,8 @@ def check_one_setting(
         keys = joined if (is_named or is_series) and joined else merged
         pairs = {(key, cell) for key, cell in zip(keys, cells, strict=True) if cell}
         if (is_named or (is_chosen and not is_result)) and len(pairs) > len(dict(pairs)):
-            usual = [each for each in values if notation(each).statistic in ("p50", "mean")]
+            is_statistic = folded(column) in STATISTIC_COLUMNS or table.words(column)
+            usual = [it for it in values if is_statistic and statistic_in(it) in ("p50", "mean")]
             table.complain_of_file(
                 f"rows that would be merged into one {what} differ in `{column}` "
                 f"({', '.join(values[:6])}); choose one value, or list all to merge them, as in "

@@ -51,15 +51,17 @@ _REWRITTEN = (
     *((rf"\b{code[:2]}?\$", f" {code} ") for code in ("CAD", "AUD", "NZD", "HKD", "SGD")),
     (r"\bR\$", " BRL "),
     (r"(?i)(?<![0-9,.])'?000'?s?\b|\b1[,. ]?000'?s\b", " thousand "),
+    (r"\b10\^[-\u2212]([0-9]{1,2})\b", r"1e-\1"),
     (r"\b10\^([0-9]{1,2})\b", r"1e\1"),
     (r"(?i)\b([0-9.]+)(?:th|st|nd)? ?(?:percentile|pctl|%ile)|\b([0-9.]+)th\b", r"p\1\2"),
     (r"(?i)\b(hour|week|month|year)ly\b", r"per \1"),
     (r"(?i)\bdaily\b", "per day"),
-    (r"(?i)\bannual(?:ly)?\b", "per year"),
+    (r"(?i)\b(?:annual(?:ly)?|p\. ?a|per annum)\b", "per year"),
+    (r"(?i)\bpcm\b", "per month"),
     (r"\b([kKM]?)(?i:[trqc]ps|reqps|hz)\b", r"\1 per s"),
     (r"(?i)\b(?:[trqco]pm|reqpm)\b", "per min"),
     (r"(?i)\b(ops?|req|c|reads|writes)/m\b", r"\1/min"),
-    (rf"\b([kKM])((?i:{COUNTED}))\b", r"\1 \2"),
+    (rf"\b([kKMm])((?i:{COUNTED})|c(?=/))\b", r"\1 \2"),
     (
         r"\b([KMGT]?)BPS\b|\b([kKMGTmgt]?)(?i:bits?)\b(?! ?/| per)|\b(?i:(giga)bit)\b",
         r"\1\2\3bit/s",
@@ -69,6 +71,10 @@ _REWRITTEN = (
 """Spellings that stand for several words. They are applied in this order."""
 _TOKEN = re.compile(r"[pP][0-9][0-9.]*|[0-9]+(?:[.,][0-9]+)*(?:e-?[0-9]{1,2})?|[^\W\d]+|[^\w\s]")
 _CAMEL = re.compile(r"(?<=[a-z]{2})(?=[A-Z])|(?<=[A-Z]{3})(?=[A-Z][a-z]\b)")
+_RESCALED = re.compile(
+    r"\b[x\u00d7] ?100?\b|\blog(?:2|10)\b|(?<![0-9])/ ?(?:1[0,.]+|1e[0-9]|60)[)\]]?$"
+)
+"""`rtt x10` and `tps / 1000` do not say whether the numbers were scaled or must be."""
 _DATA = re.compile(r"(?i)(?:([kmgt])(i)?|(kilo|mega|giga|tera))?(b|bits?|bytes?)")
 _CURRENCY = (
     r"[$€£¥₹₩₽]|usd|eur|euros?|gbp|chf|jpy|cny|rmb|inr|cad|aud|nzd|sgd|hkd|krw|brl|sek|pln"
@@ -168,6 +174,9 @@ class Notation:
     def remedy(self, otherwise: str) -> str:
         """Return the entry of `units` that settles an unclear word, or else the given one."""
         word = self.unclear
+        if word == "m" and self.periods:
+            # In `500 mreq/s` it is a thousandth or a million, and no minute.
+            return "m: 'FACTOR'"
         return f"{word}: {_UNCLEAR[word]}" if word in _UNCLEAR else otherwise
 
 
@@ -179,10 +188,12 @@ def size_of(terms: tuple[Term, ...]) -> Fraction:
 @lru_cache(maxsize=1 << 13)
 def notation(text: str, meanings: Meanings = (), *, is_header: bool = False) -> Notation:
     """Return what a text says. In a header, short words and numbers count only in brackets."""
-    text = unicodedata.normalize("NFKC", text[:300]).replace("\u03bc", "u").replace("_", " ")
+    text = re.sub("(?<=10)(?=[⁻¹²³⁴-⁹])", "^", text[:300])
+    # `RTT/2` names a one-way delay, whose numbers are not to be halved again.
+    text = re.sub(r"(?i)(rtt(?: ?\(\w+\))?) ?/ ?2\b", r"\1", text)
+    text = unicodedata.normalize("NFKC", text).replace("\u03bc", "u").replace("_", " ")
     text = _CAMEL.sub(" ", text) if is_header else text
-    # `rtt x10` does not say whether the numbers were multiplied or must be.
-    found = Notation(unclear="x" * bool(is_header and re.search(r"\b[x\u00d7] ?100?\b", text)))
+    found = Notation(unclear="x" * bool(is_header and _RESCALED.search(text)))
     for at, part in enumerate(BRACKETS.split(text)):
         for piece in re.split(r";|,(?![0-9])", part):
             words = list(_tokens(piece, meanings))

@@ -61,6 +61,11 @@ def test_a_row_names_what_failed(header: str, cells: str, kind: str, nodes: Any)
     assert faults(scenario(f"from,until,{header}\n{HOUR},{cells}")) == [(kind, nodes, 0, 1)]
 
 
+def test_where_leaves_out_the_times_in_which_a_node_was_up() -> None:
+    table = f"from,until,node,state\n{HOUR},ann,Down\n{HOUR},bob,Up"
+    assert faults(scenario(table, where={"state": "not Up"})) == [("crash", (0,), 0, 1)]
+
+
 def test_the_run_is_a_window_of_the_calendar() -> None:
     table = """validator,start,end,cause
 ann,2024-11-21 07:00,2024-11-21 08:00,before
@@ -165,6 +170,10 @@ def test_zeros_of_prometheus_up_are_crashes() -> None:
         (f"from,until,node,effect\n{HOUR},ann,fire", {}, "`fire` is not one of"),
         (f"from,until,node\n{HOUR},ann", {"start": "2024-11-20"}, "ends before its first incident"),
         (f"from,until,node\n{HOUR},ann", {"start": "2024-11-22"}, "no incident affects"),
+        (f"from,until,node,state\n{HOUR},ann,Down\n{HOUR},bob,Up", {}, "{state: not Up}"),
+        (f"from,until,node,status\n{HOUR},ann,cancelled", {}, "{status: not cancelled}"),
+        (f"from,until,node,type\n{HOUR},ann,partition", {}, "{effect: type}"),
+        (f"from,TTR,node\n{HOUR[:16]},1 h,ann", {}, "{duration: HEADER}"),
         ("time,node,up\n2024-11-21,ann,7", {}, "`7` is not 0 or 1"),
     ],
 )

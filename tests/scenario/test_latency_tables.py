@@ -82,7 +82,7 @@ def test_neither_the_unit_nor_the_direction_is_guessed() -> None:
         ("rtt (s),x,y\nx,0,700\n", "more than 10 min"),
         ("stake,city\n1,x\n2,y\n", "expected a matrix"),
         ("from,to,rtt_ms,p99\nx,y,10,9\n", "`9` is less than `rtt_ms`"),
-        ("from,to,rtt_ms,loss\nx,y,10,0.1\n", "add `loss_unit: %`"),
+        ("from,to,rtt_ms,loss\nx,y,10,0.1\n", "add `loss_unit: '%'`"),
         ("from,to,rtt_ms\nx,y,10\nz,w,10\n", "no delay between `x` and `z` .and 1 more pair"),
         ("from,to,rtt_ms\nx,y,10\n", "region `z` is not known"),
     ],

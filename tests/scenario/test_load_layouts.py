@@ -48,6 +48,12 @@ def metric_data(**series: dict[int, int]) -> str:
     return json.dumps({"MetricDataResults": results})
 
 
+def console(statistic: str) -> str:
+    head = f"Id,m1|StatusCode,Complete|Messages,|Full label,AWS/ELB Requests {statistic} 60"
+    times = (f"2025/03/03 08:0{at}:00,{count}" for at, count in enumerate((60, 120, "", 60)))
+    return f"{head}|Label,Requests|{'|'.join(times)}"
+
+
 def statistics(**names: list[int]) -> str:
     points = [
         {"Timestamp": stamp(at), "Unit": "Count"} | {name: names[name][at] for name in names}
@@ -120,6 +126,10 @@ def test_single_requests_are_counted(table: str) -> None:
     [
         ("hours,minutes,rps|0,59,1|1,0,2", {}, [0, 60, 120], [1, 2]),
         ("from,to,rps|@,@,1|2025-03-04,2025-03-04,2", {}, [0, 86_400, 172_800], [1, 2]),
+        ("t (s),increase(n[5m])|0,300|60,600", {"unit": "count"}, [0, 60, 120], [1, 2]),
+        ("t (s),sent in last 1h|0,3600|60,7200", {"unit": "count"}, [0, 60, 120], [1, 2]),
+        ("t (s),rps|0,500 mreq/s|1,2 req/s", {"units": {"m": "0.001"}}, [0, 1, 2], [0.5, 2]),
+        ("t (s),tps / 1000|0,1|1,2", {"units": {"value": "1000 /s"}}, [0, 1, 2], [1e3, 2e3]),
         ("duration,rps|30s,1|1m 30s,2", {}, [0, 30, 120], [1, 2]),
         ("start (s),end (s),count|0,10,50|30,32,4", {}, [0, 10, 30, 32], [5, 0, 2]),
         ("t (s),a,b|0,1,2|1,3,", {"unit": "/s", "columns": {"value": "a + b"}}, [0, 1, 2], [3, 3]),
@@ -170,6 +180,8 @@ SPARSE = "t (s),count|0,8|1,4|2,8|6,4"
         ("t (s),duration (ms),rps|0,80,1|1,90,2", {}, "columns: {duration: none}", [1, 2]),
         ("t (s),duration (ms),rps|0,80,1|1,90,2", {}, "columns: {duration: HEADER}", [1, 0, 2]),
         ("start (s),end (s),rps|0,2,1|1,3,2", {}, "repeated: sum", [1, 3, 2]),
+        (console("Sum"), {}, "unit: count", [1, 2, 0, 1]),
+        ("t (s),series,rps|0,avg,2|0,max,5|1,avg,3|1,max,9", {}, "where: {series: avg}", [2, 3]),
         (SPARSE, {}, "gaps: zero", [8, 4, 8, 0, 4]),
         (SPARSE, {}, "gaps: hold", [8, 4, 8, 4]),
         (SPARSE, {}, "gaps: spread", [8, 4, 2, 4]),
@@ -203,6 +215,9 @@ def test_the_advice_leads_to_the_right_rates(
         ("time,rps|" + "|".join(sorted(AUTUMN.split("|"))), {"time_zone": "CET"}, "its offset"),
         ("time,rps|08:00,1|08:01,2", {}, "need a column of dates"),
         ("time,rps|@08:00 IST,1|@08:01 CST,2", {"time_zone": "Asia/Tokyo"}, "with offsets"),
+        (console("Average"), {"unit": "count"}, "not each may be a load"),
+        ("t (s),rps|0,500 mreq/s|1,2 req/s", {}, "m: 'FACTOR'"),
+        ("t (s),tps / 1000|0,1|1,2", {}, "tps / 1000: FACTOR /s"),
         ("t (s),MB/s|0,1|1,2", {"unit": "count"}, "not the number"),
     ],
 )

@@ -81,6 +81,10 @@ def latencies_ms(text: str, **keys: Any) -> list[float]:
         ("x", "1 days 02:00:00", DURATION, "26 h"),
         ("x (100 ms)", "3", DURATION, "300 ms"),
         ("x", "1.20K c/s", RATE, "1200 /s"),
+        ("x", "1.2Kc/s", RATE, "1200 /s"),
+        ("x / ms", "3", DURATION, "3 ms"),
+        ("x [10^-3 s]", "3", DURATION, "3 ms"),
+        ("x (10⁻³ s)", "3", DURATION, "3 ms"),
         ("x (per 5 min)", "600", RATE, "2 /s"),
         ("x (MB/s)", "125", BANDWIDTH, "1 Gbit/s"),
         ("x", "12.5 Gigabit", BANDWIDTH, "12.5 Gbit/s"),
@@ -121,6 +125,17 @@ def test_quantities_are_read_as_typed(header: str, cell: str, dimension: Any, ri
         (rtt_ms, 'from,to,"RTT (p95, ms)",RTT (ms)\na,b,30,20\n', 20),
         (hourly, "type,price (USD/month)\nown,1460\n", 2),
         (hourly, "type,usd\nown,$1.60\n", 1.6),
+        (hourly, "type,price p.a.\nown,17520\n", 2),
+        (hourly, "type,price pcm\nown,1460\n", 2),
+        (rtt_ms, "from,to,RTT (ms) / 2\na,b,10\n", 20),
+        (rtt_ms, "from,to,RTT/2 (ms)\na,b,10\n", 20),
+        (rtt_ms, "to \\ from (RTT in ms),a,b\na,0,30\nb,20,0\n", 20),
+        (rtt_ms, "from,to,rtt_ms,quantile\na,b,20,0.5\n", 20),
+        (stakes, "name,stake (per node)\na,5\nb,7\n", [5, 7]),
+        (stakes, "name,stake,status\na,5,online\nb,7,offline\n", [5, 7]),
+        (stakes, "name,stake,enabled\na,5,true\nb,7,false\n", [5]),
+        (stakes, "name,stake,about,jailed\na,5,Fast,false\nb,7,Inactive,true\n", [5]),
+        (stakes, '{"result": {"current": [{"stake": 5}], "delinquent": [{"stake": 7}]}}', [5, 7]),
         (hourly, "type,price,period\nown,17520,year\nother,1,hourly\n", 2),
         (hourly, "Instance Type,Unit,PricePerUnit,Currency\nown,100 Hours,200,USD\n", 2),
         (cores, "name,vCPUs\nown,8 vCPUs\n", 4),
@@ -168,6 +183,10 @@ def test_what_is_clear_is_read(read: Callable[..., Any], text: str, right: Any) 
         (latencies_ms, "tps,latency_ms,clients\n10,200,1\n10,400,50\n", [200]),
         (latencies_ms, "tps,latency_ms,net\n1,2,LAN\n2,8,WAN\n3,4,LAN\n4,9,WAN\n", [2, 4]),
         (stakes, NAMED + "Total,500\n", STAKES),
+        (stakes, NAMED + "\nInactive validators\nFir,4\n", STAKES),
+        (rtt_ms, "from,to,rtt_ms,percentile\na,b,30,99\n", 30),
+        (rtt_ms, "from,to,rtt_ms,percentile\na,b,30,99\na,b,20,50\n", 20),
+        (latencies_ms, "offered,committed,latency_ms\n10,600,200\n", [200]),
         (stakes, "name,stake\na,10\nb,20\nEurope,30\nc,30\nd,45\nAsia,75\n", STAKES),
         (stakes, "name,stake,epoch\na,1,9\nb,3,9\na,5,10\nb,7,10\n", [5, 7]),
         (stakes, "name,stake\na,5\nb,7\na,5\nb,7\n", [5, 7]),
@@ -222,6 +241,11 @@ def test_a_currency_needs_its_rate() -> None:
         (hourly, "type,price (ARS)\nown,2\n", "for one machine"),
         (hourly, "type,price,hours\nown,1460,730\n", "amounts in `hours`"),
         (rtt_ms, "RTT over 60 seconds\n,a,b\na,0,20\nb,20,0\n", "no unit"),
+        (rtt_ms, "from,to,rtt_ms,loss\na,b,20,1\n", "`loss_unit: '%'`"),
+        (stakes, "stake,bandwidth\n5,20 TB/month\n", "is not a bandwidth$"),
+        (latencies_ms, "tps,latency_ms,percentile\n10,200,95\n", "`95` is not mean"),
+        (latencies_ms, "throughput (blocks/s),latency_ms\n10,200\n", "or blocks"),
+        (latencies_ms, "tps (log10),latency_ms\n1,200\n", "no unit"),
         (rtt_ms, "from,to,rtt x10 (ms)\na,b,200\n", "no unit"),
         (cores, "name,cores,memory (GiB per core)\nown,4,4\n", "memory: none"),
         (stakes, "stake,bandwidth (TB/month)\n5,20\n", "bandwidth: none"),
@@ -234,6 +258,23 @@ def test_a_currency_needs_its_rate() -> None:
 def test_nothing_is_dropped(read: Callable[..., Any], text: str, said: str) -> None:
     with pytest.raises(TableErrors, match=said):
         read(text)
+
+
+@pytest.mark.parametrize(
+    ("text", "keys", "remarks"),
+    [
+        ("from,to,rtt (s)\na,b,20\n", {"unit": "ms"}, 1),
+        ("from,to,rtt (s)\na,b,20\n", {"units": {"delay": "ms"}}, 1),
+        ("RTT (s),a,b\na,0,20\nb,20,0\n", {"unit": "ms"}, 1),
+        ("from,to,rtt (ms)\na,b,20\n", {"units": {"delay": "1000 us"}}, 0),
+        ("from,to,one way (ms)\na,b,20\n", {"measures": "round_trip"}, 1),
+        ("from,to,rtt (ms)\na,b,20\n", {"unit": "ms", "measures": "round_trip"}, 0),
+    ],
+)
+def test_the_account_says_that_a_key_overrides_a_header(text: str, keys: Any, remarks: int) -> None:
+    assert rtt_ms(text, **keys) == 20
+    found = read_latencies(source(LatencyTable, text, {"kind": "table", **keys}))
+    assert found.account[1].count("overrides") == remarks
 
 
 def test_one_page_is_refused_and_seats_are_limited() -> None:

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from decimal import Decimal
 
 from sim.settings.table_files import CellTable, folded
@@ -15,20 +15,23 @@ from sim.settings.table_rows import flow_text
 
 _YES, _NO = ("true", "yes", "y", "t", "1", "x", "✓"), ("false", "no", "n", "f", "0", "✗")
 _OUT = "jailed|tombstoned|inactive|unbond(?:ed|ing)|exited|retired|removed|disabled|deactivated"
-_IN = "active|bonded|elected|activeset|validating"
+_IN = "active|bonded|elected|activeset|validating|enabled"
+_ABSENT = "offline|down|delinquent"
+"""A validator that does not answer still has its seat, and its stake counts for the quorum."""
 _STATUS_OUT = re.compile(
     rf".*(?:{_OUT}).*|not(?:{_IN})|(?:pending|withdraw|candidate|waiting|standby).*"
     r"|bondstatusunspecified"
 )
-_STATUS_IN = re.compile(rf"(?:bondstatus|validatorstatus)?(?:{_IN}|current|online).*")
+_STATUS_IN = re.compile(rf"(?:bondstatus|validatorstatus)?(?:{_IN}|current|online).*|{_ABSENT}")
 _MARKED = "(?:bondstatus)?(?:jailed|tombstoned|inactive|unbond(?:ed|ing))"
 _SNAPSHOT = (
     r"(?:snapshot|asof|block)?(?:epoch|era|height|date|day|month|time|timestamp)?|chain(?:id)?"
 )
 
 
-def inactive_rows(table: CellTable, free: Sequence[str]) -> Iterator[int]:
-    """Yield the rows that a flag or a status in one of the columns `free` puts outside the set."""
+def inactive_rows(table: CellTable, free: Sequence[str]) -> set[int]:
+    """Return the rows that a flag or a status in one of the columns `free` puts outside the set."""
+    found, marked = set[int](), list[tuple[int, str, str]]()
     for column in (each for each in free if each not in table.filtered):
         name, cells = folded(column.rpartition(".")[2]), table.texts(column)
         kinds = Counter(filter(None, cells))
@@ -56,13 +59,27 @@ def inactive_rows(table: CellTable, free: Sequence[str]) -> Iterator[int]:
                     f"active; list those, as in `where: {{{flow_text(column)}: [{usual}]}}`"
                 )
         else:
-            for cell in (cell for cell in kinds if re.fullmatch(_MARKED, folded(cell))):
-                table.complain_of_file(
-                    f"`{column}` marks rows as `{cell}`; leave them out with `where: "
-                    f"{{{flow_text(column)}: not {cell}}}`, or list all its values there"
-                )
+            marks = {cell for cell in kinds if re.fullmatch(_MARKED, folded(cell))}
+            marked += [(row, column, it) for row, it in enumerate(cells) if it and it in marks]
             continue
-        yield from (row for row, cell in enumerate(cells) if cell in out)
+        found.update(row for row, cell in enumerate(cells) if cell in out)
+    for _, column, cell in (each for each in marked if each[0] not in found):
+        table.complain_of_file(
+            f"`{column}` marks rows as `{cell}`; leave them out with `where: "
+            f"{{{flow_text(column)}: not {cell}}}`, or list all its values there"
+        )
+    return found
+
+
+def check_no_heading(table: CellTable, amounts: Sequence[Decimal]) -> None:
+    """Note an error if a row such as `Inactive validators` introduces further rows with stake."""
+    first = table.headers[0]
+    for row, cell in enumerate(table.texts(first)[:-1]):
+        is_heading = re.fullmatch(f"(?:{_OUT}|candidates?)(?:validators|set)?", folded(cell or ""))
+        if row and is_heading and not amounts[row] and amounts[row + 1]:
+            rows = f'"< {table.line(row).split()[1]}"'
+            advice = f"leave them out with `where: {{line: {rows}}}`"
+            table.complain(row, first, f"the rows below `{cell}` are not active; {advice}")
 
 
 def unseated_rows(table: CellTable, stakes: Sequence[Decimal]) -> list[int]:

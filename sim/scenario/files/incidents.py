@@ -24,7 +24,8 @@ from sim.settings.labels import folded as folded_value
 from sim.settings.labels import label_named
 from sim.settings.quantities import DURATION
 from sim.settings.selection import Ids, IdsEnd
-from sim.settings.table_files import CellTable, folded, read_table, remembered
+from sim.settings.table_files import CellTable, choose, folded, read_table, remembered
+from sim.settings.table_rows import flow_text
 from sim.settings.table_times import TimeReader, lengths_ns, time_column
 from sim.world.network.regions import provider_of, spread_over_zones
 
@@ -55,6 +56,7 @@ _EFFECTS = {
     **dict.fromkeys(("slow", "slownode"), "slow"),
 }
 _OUTAGES: dict[str, Any] = {"region": RegionOutage, "zone": ZoneOutage, "provider": ProviderOutage}
+_CALLED_OFF = {"cancelled", "canceled", "falsealarm", "falsepositive"}
 _ONGOING = ("ongoing", "open", "never")
 _PLACES = r"(?:currently)?(?:affected)?(?:location|place|region|zone)s?"
 
@@ -110,9 +112,16 @@ def read_incidents(setting: IncidentSetting) -> IncidentList:
         if text is None:
             table.complain(row, begin, "the cell is empty")
     ends_ns = _ends_ns(table, clock, begins_ns, begin, until)
-    up = None if ends_ns else table.find("up") or table.need("until")
+    up = None if ends_ns else table.find("up")
+    if not ends_ns and up is None:
+        table.fail(
+            f"no column is called `until`, `end`, `duration` or the like; {choose('until')} for "
+            "times, or with `columns: {duration: HEADER}` for lengths"
+        )
     effects = _effects(table)
     targets = _Targets(table, setting, clock.zone_column, is_series=up is not None)
+    for column in (each for each in table.others() if each not in targets.columns and not up):
+        _check_unused(table, column)
     if up is not None:
         series = table.texts("series") if "series" in table.headers else targets.instances()
         clock.settle(begin, begins_ns, series)
@@ -144,6 +153,22 @@ def read_incidents(setting: IncidentSetting) -> IncidentList:
     remarks += [f"{len(spans) - len(known):,} without an end"] * (len(spans) > len(known))
     account = table.account(*remarks)
     return IncidentList(tuple(found), clock.text(start_ns), *counts, tuple(unused), account)
+
+
+def _check_unused(table: CellTable, column: str) -> None:
+    """Note an error if an unused column says that some rows are no incidents, or no crashes."""
+    cells = {folded(cell): cell for cell in table.texts(column) if cell}
+    # A monitor's log has a row for each time that a node was up, too.
+    harmless = _CALLED_OFF | ({"up", "online"} if {"down", "offline"} & cells.keys() else set())
+    if column in table.filtered:
+        return
+    if found := [cell for key, cell in cells.items() if key in harmless]:
+        advice = f"`where: {{{flow_text(column)}: not {found[0]}}}`, or list all its values there"
+        table.complain_of_file(f"`{column}` marks rows as `{found[0]}`; add {advice}")
+    is_effect = {"slow", "cutoff", "partition"} & cells.keys() and cells.keys() <= _EFFECTS.keys()
+    if is_effect and not table.find("effect") and "effect" not in (table.source.columns or ()):
+        advice = f"{choose('effect', column)}, or add `columns: {{effect: none}}`"
+        table.complain_of_file(f"`{column}` may be the effect; {advice}")
 
 
 def _ends_ns(

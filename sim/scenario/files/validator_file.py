@@ -9,7 +9,12 @@ import re
 from collections.abc import Iterator, Sequence
 from decimal import Context, Decimal
 
-from sim.scenario.files.active_set import check_listed_once, inactive_rows, unseated_rows
+from sim.scenario.files.active_set import (
+    check_listed_once,
+    check_no_heading,
+    inactive_rows,
+    unseated_rows,
+)
 from sim.scenario.files.roster import Roster, RosterEntry
 from sim.settings.quantities import BANDWIDTH
 from sim.settings.selection import MAX_VALIDATORS
@@ -125,6 +130,7 @@ def _active_stakes(
     table.leave_out(inactive_rows(table, free), "outside the active set")
     if column and len(table) < count:
         table.leave_out(total_rows(table, column, left(), name), "of totals")
+    check_no_heading(table, left())
     if not any(left()):
         table.fail(f"0 validators have stake; there may be 1 to {MAX_VALIDATORS:,}")
     table.leave_out((row for row, stake in enumerate(left()) if not stake), "without stake")
@@ -153,7 +159,9 @@ def _amounts(table: CellTable, column: str) -> tuple[list[Decimal], str]:
         if not cell or not cell[0]:
             continue
         amount, said = cell
-        if said.unclear or said.per or any(kind != "share" for kind, _ in said.of):
+        # A word after `per` in the header, as in `stake per node`, changes no stake.
+        is_divided = any(term not in header.per or term[1] != 1 for term in said.per)
+        if said.unclear or is_divided or any(kind != "share" for kind, _ in said.of):
             remedy = "m: million" if said.unclear == "m" else "stake: tokens"
             advice = f"write it in full, or say what it means, as in `units: {{{remedy}}}`"
             table.complain(row, column, f"the unit of this stake is not clear; {advice}")

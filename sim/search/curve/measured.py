@@ -23,7 +23,7 @@ from sim.settings.quantities import DURATION, RATE
 from sim.settings.reading import read_fields
 from sim.settings.table_files import CellTable, Roles, TableFile, read_table
 from sim.settings.table_rows import flow_text
-from sim.settings.table_settings import check_one_setting
+from sim.settings.table_settings import check_one_setting, statistic_in
 from sim.settings.table_units import header_unit, notation, title_notation
 
 ROLES: Roles = {
@@ -32,7 +32,7 @@ ROLES: Roles = {
     "latency": ("latency", "mean latency", "end-to-end latency", "median latency", "p50", "p99"),
     "lowest": ("latency_min", "min latency", "latency low"),
     "highest": ("latency_max", "max latency", "latency high"),
-    "statistic": ("statistic",),
+    "statistic": ("statistic", "percentile", "quantile"),
     "validators": ("validators", "nodes", "replicas", "committee size", "n"),
     "crashed": ("crashed", "dead", "faults", "faulty"),
     "system": ("system", "protocol", "series", "name", "label"),
@@ -46,7 +46,7 @@ _DEFAULTS = {
 _SAME_SHARE = 0.005
 """The relative difference up to which the committed share of a load is that of the running
 validators."""
-_DATA_RATE = re.compile(r"(?i)(?<![a-z])(?:[kmg]i?)?(?:b|bits?|bytes?)(?:ps|/s| per s)")
+_DATA_RATE = re.compile(r"(?i)(?<![a-z])(?:[kmg]i?)?(?:b|bits?|bytes?|blocks?)(?:ps|/s| per s)")
 _STATISTICS: dict[str, Statistic] = {"mean": "mean", "p50": "p50", "p99": "p99"}
 
 
@@ -115,6 +115,11 @@ def read_points(source: Any, where: Mapping[str, object] | None = None) -> list[
     if not any(rates.values()):
         table.need("committed")
     offered, committed = (_rates(table, column) for column in rates.values())
+    if (committed > 3 * offered).all() and not table.stated_unit(rates["committed"] or ""):
+        table.fail(
+            "far more is committed than offered; give the units of both, as in "
+            "`units: {offered: per s, committed: per 60 s}`"
+        )
     column = table.need("latency")
     latency = table.amounts(column, DURATION, default=table.title) / 1e6
     unit = table.stated_unit(column) or header_unit(column, DURATION) or table.title
@@ -211,7 +216,7 @@ def _rates(table: CellTable, column: str | None) -> F64:
     if column is None:
         return np.full(len(table), np.nan)
     if _DATA_RATE.search(column) and not table.stated_unit(column):
-        table.fail(f"`{column}` is a rate of bytes or bits; give transactions per second")
+        table.fail(f"`{column}` is a rate of bytes, bits or blocks; give transactions per second")
     above = title_notation(table.title)
     default = table.title if above.periods or above.multiple != 1 else "/s"
     values = table.amounts(column, RATE, default=default) / 1e9
@@ -241,11 +246,9 @@ def _series_keys(table: CellTable, latency: str) -> list[tuple[str, int | None, 
             "one of those, as in `columns: {latency: HEADER}`"
         )
     sizes, crashed = _counts(table, "validators", 1), _counts(table, "crashed", 0)
-    keys, good = [], [s for s in statistics if s and notation(s).statistic in _STATISTICS]
+    keys, good = [], [s for s in statistics if s and statistic_in(s) in _STATISTICS]
     for row, text in enumerate(statistics):
-        statistic = _STATISTICS.get(
-            notation(text, is_header=True).statistic if text else usual or "mean"
-        )
+        statistic = _STATISTICS.get(statistic_in(text) if text else usual or "mean")
         if statistic is None and column:
             advice = f"; add `where: {{{flow_text(column)}: {flow_text(good[0])}}}`" if good else ""
             table.complain(row, column, f"`{text:.60}` is not mean, p50 or p99{advice}")

@@ -19,7 +19,7 @@ from sim.settings.quantities import BANDWIDTH, DURATION, FINE_SHARE, Dimension
 from sim.settings.spellings import NO, YES
 from sim.settings.table_files import CellTable, TableFile, choose, folded, read_table, remembered
 from sim.settings.table_rows import flow_text, is_summary
-from sim.settings.table_settings import check_one_setting
+from sim.settings.table_settings import STATISTIC_COLUMNS, check_one_setting, statistic_in
 from sim.settings.table_units import BRACKETS, header_unit, notation
 from sim.world.network import regions
 from sim.world.network.jitter import (
@@ -239,6 +239,9 @@ def _matrix(table: CellTable, source: LatencyTable) -> Latencies:
     unit = table.stated_unit("delay") or source.unit
     values = _delays_ns(table, columns, unit, above, 1 + (measures == "one_way"))
     p50_ns[np.ix_(rows, ends)] = values.reshape(len(columns), -1).T
+    if re.search(r"(?i)\b(?:to|dst|dest\w*|target) ?[\\/] ?(?:from|src|source)\b", corner):
+        table.remarks.append("the rows are the destinations, as the corner says")
+        p50_ns = p50_ns.T.copy()
     return Latencies(names, measures, p50_ns, usual_p99_ns(p50_ns))
 
 
@@ -256,7 +259,11 @@ def _pairs(table: CellTable, source: LatencyTable) -> Latencies:
         for other in (each for each in table.others() if not table.words(each)):
             table.fail(f"`{delay}` has no numbers; {choose('delay', other)}")
     if "delay" not in (table.source.columns or {}):
-        _check_usual(table, f"{table.title}; {delay}", f"columns: {{delay: {flow_text(delay)}}}")
+        kinds = (each for each in table.others() if folded(each) in STATISTIC_COLUMNS)
+        named = {cell for each in kinds if each not in table.filtered for cell in table.texts(each)}
+        of_all = statistic_in(named.pop() or "") if len(named) == 1 else ""
+        text = f"{table.title}; {delay}; {of_all}"
+        _check_usual(table, text, f"columns: {{delay: {flow_text(delay)}}}")
     measures, trips = _measures_by_row(table, source, delay)
     p50_ns = _delays_ns(table, delay, source.unit, table.title, trips)
     p99_ns = usual_p99_ns(p50_ns)
@@ -328,7 +335,7 @@ def _check_usual(table: CellTable, text: str, remedy: str) -> None:
 def _said(text: str) -> Measures | None:
     """Return what a text calls the delays, or None if it has neither name or both."""
     text = re.sub(r"(?<=[a-z])(?=[A-Z])", " ", text).lower()
-    text = re.sub(r"half[ _-](?:rtt|round.?trip)|rtt ?/ ?2", "one way", text)
+    text = re.sub(r"half[ _-](?:rtt|round.?trip)|rtt(?: ?\(\w+\))? ?/ ?2\b", "one way", text)
     said = [measures for measures, pattern in _SAYS.items() if re.search(pattern, text)]
     return said[0] if len(said) == 1 else None
 
@@ -356,6 +363,8 @@ def _measures_by_row(table: CellTable, source: LatencyTable, delay: str) -> tupl
 def _measures(table: CellTable, source: LatencyTable, header: str) -> Measures:
     """Return whether a table holds round trips or one-way delays. Note an error if in doubt."""
     said = source.measures or _said(f"{header} {table.title} {table.source.short_name}")
+    if _said(f"{header} {table.title}") not in (None, said):
+        table.remarks.append(f"the stated `{said}` overrides what the table calls its delays")
     if said is None:
         table.complain_of_file(
             "the table does not say whether it holds round trips or one-way delays, which differ "

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from matplotlib.figure import Figure
 
 
-class Bill(Answer, bills.Bill):
+class Bill(Answer, bills.MonthlyCosts):
     """What a deployment costs per month, in US dollars. It displays as a card.
 
     `total_usd`, `per_million_transactions_usd`, `by_item()` and `by_region()` give the sums, and
@@ -42,14 +42,14 @@ class Bill(Answer, bills.Bill):
 
     def frames(self) -> dict[str, pl.DataFrame]:
         """Return the lines of the bill, and the prices that it uses."""
-        return {"bill": bills.Bill.frame(self), "prices": self.price_frame()}
+        return {"bill": bills.MonthlyCosts.frame(self), "prices": self.price_frame()}
 
     def plot(self) -> Figure:
         """Draw the bill by item and by region."""
         return plots.bill(self)
 
 
-class BillDifference(difference.BillDifference, Answer):  # type: ignore[misc]
+class BillDifference(difference.CostDifference, Answer):  # type: ignore[misc]
     """The bills `a` and `b` of two runs. `usd` is B - A, and `frame()` has it for each item."""
 
     kind, path = "cost", None

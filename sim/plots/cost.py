@@ -5,8 +5,8 @@ from __future__ import annotations
 from textwrap import shorten
 from typing import TYPE_CHECKING
 
-from sim.analysis.cost.bill import Bill, amount_text, priced_usd
-from sim.analysis.cost.difference import BillDifference
+from sim.analysis.cost.bill import MonthlyCosts, amount_text, priced_usd
+from sim.analysis.cost.difference import CostDifference
 from sim.analysis.cost.lines import ITEMS
 from sim.analysis.formatting import compact
 from sim.plots.style import COLOURS, literal, new_figure, style
@@ -22,7 +22,7 @@ _COLOUR = dict(zip(ITEMS, (*COLOURS, "#6B4C9A"), strict=True))
 
 
 @style()
-def bill(found: Bill) -> Figure:
+def bill(found: MonthlyCosts) -> Figure:
     """Draw a bill by item, and by region with the same colours. Assumed prices are hatched."""
     by_item, by_region = found.grouped("item"), list(found.grouped("region").items())
     if len(by_region) > _MOST_REGIONS:
@@ -51,7 +51,7 @@ def bill(found: Bill) -> Figure:
 
 
 @style()
-def difference(found: BillDifference) -> Figure:
+def difference(found: CostDifference) -> Figure:
     """Draw the items of two bills as pairs of bars, below the settings that differ."""
     sides = {"A": found.a, "B": found.b}
     grouped = [each.grouped() for each in sides.values()]

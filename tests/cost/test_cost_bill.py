@@ -16,7 +16,7 @@ import pytest
 from typer.testing import CliRunner
 
 import sim
-from sim.analysis.cost.bill import Bill, priced
+from sim.analysis.cost.bill import MonthlyCosts, priced
 from sim.analysis.cost.prices import candidates, mean_usd, price_table
 from sim.analysis.cost.usage import Usage
 from sim.cli.main import app
@@ -53,7 +53,9 @@ def call(*words: object) -> Any:
     return CliRunner().invoke(app, [str(word) for word in words], env={"COLUMNS": "110"})
 
 
-def bill_of(flows: Any = None, prices: Any = None, growth: Any = (10, 0, 0), **more: Any) -> Bill:
+def bill_of(
+    flows: Any = None, prices: Any = None, growth: Any = (10, 0, 0), **more: Any
+) -> MonthlyCosts:
     usage = Usage(flows or {}, 100.0, Growth(*growth), more.pop("signatures", {}))
     return priced(sim.load_scenario(TINY | more), usage, prices)
 

@@ -52,7 +52,7 @@ def amount_text(lines: Sequence[BillLine]) -> str:
 
 
 @dataclass(frozen=True, slots=True, repr=False)
-class Bill(Displayed):
+class MonthlyCosts(Displayed):
     """What a deployment costs in US dollars in a month of 730 hours at a run's mean load.
 
     `warnings` say why the figures may mislead, and `notes` what they rest on.
@@ -225,7 +225,7 @@ def _quantity(lines: Sequence[BillLine]) -> str:
     return f"{rounded(total / 1024, 3)} TiB" if total >= 1024 else f"{rounded(total, 3)} GiB"
 
 
-def priced(scenario: Scenario, usage: Usage, prices: PriceSource = None) -> Bill:
+def priced(scenario: Scenario, usage: Usage, prices: PriceSource = None) -> MonthlyCosts:
     """Return the bill of a scenario at some usage, which need not come from a run of it."""
     table, groups = price_table(prices), sizing.fleet(scenario)
     lines = [
@@ -250,7 +250,8 @@ def priced(scenario: Scenario, usage: Usage, prices: PriceSource = None) -> Bill
             "are estimated from what was committed and delivered; directory and service traffic "
             "is left out. Run the scenario again for recorded figures."
         )
-    return Bill(scenario, usage, tuple(groups), tuple(lines), disk, tuple(warnings), table.account)
+    found = scenario, usage, tuple(groups), tuple(lines), disk, tuple(warnings)
+    return MonthlyCosts(*found, table.account)
 
 
 def _missing(lines: Sequence[BillLine]) -> Iterator[str]:
@@ -303,7 +304,7 @@ def too_few_cores(
 
 def bill(
     run: Run, prices: PriceSource = None, point: int | None = None, replicate: int | None = None
-) -> Bill:
+) -> MonthlyCosts:
     """Return the monthly bill of a replicate, or of the mean of a point's complete replicates.
 
     Raises RunError if the run has no such result, or is a sweep and no point is named.

@@ -9,7 +9,7 @@ import polars as pl
 
 from sim.analysis.card import Card, Displayed, TextTable
 from sim.analysis.compare import changed_settings
-from sim.analysis.cost.bill import Bill, amount_text, dollars, priced_usd
+from sim.analysis.cost.bill import MonthlyCosts, amount_text, dollars, priced_usd
 from sim.analysis.cost.lines import ITEMS, BillLine
 from sim.scenario.loading.inputs import input_files
 
@@ -30,11 +30,11 @@ def _change(before: float | None, after: float | None) -> tuple[str, str]:
 
 
 @dataclass(frozen=True, slots=True, repr=False)
-class BillDifference(Displayed):
+class CostDifference(Displayed):
     """Two bills side by side. A difference is unknown where either lacks a price."""
 
-    a: Bill
-    b: Bill
+    a: MonthlyCosts
+    b: MonthlyCosts
 
     @property
     def usd(self) -> float | None:

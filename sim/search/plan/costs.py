@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from dataclasses import replace
 
-from sim.analysis.cost.bill import Bill
+from sim.analysis.cost.bill import MonthlyCosts
 from sim.analysis.cost.usage import Usage
 from sim.scenario.model import Scenario
 from sim.search.plan.records import Cost
@@ -43,12 +43,12 @@ def without_relays(usage: Usage, scenario: Scenario) -> Usage:
     return replace(usage, bytes_per_s=flows)
 
 
-def without_machines_usd(bill: Bill) -> float:
+def without_machines_usd(bill: MonthlyCosts) -> float:
     """Return the part of a bill that does not depend on the type of machine."""
     return bill.total_usd - bill.by_item().get("machines", 0.0)
 
 
-def cost_of(bill: Bill) -> Cost:
+def cost_of(bill: MonthlyCosts) -> Cost:
     """Return what a plan keeps of a bill."""
     return Cost(
         usd=bill.total_usd,
@@ -59,7 +59,7 @@ def cost_of(bill: Bill) -> Cost:
     )
 
 
-def fleet_of(bill: Bill) -> dict[str, int]:
+def fleet_of(bill: MonthlyCosts) -> dict[str, int]:
     """Return the number of machines of each type in a bill."""
     counts = Counter[str]()
     for group in bill.machines:

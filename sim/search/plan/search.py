@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 
-from sim.analysis.cost.bill import Bill, bill, priced
+from sim.analysis.cost.bill import MonthlyCosts, bill, priced
 from sim.analysis.cost.prices import Prices
 from sim.analysis.cost.usage import measured
 from sim.analysis.formatting import time_text
@@ -271,7 +271,9 @@ class _Search:
         return not option.reason
 
 
-def _option(deployment: Deployment, billed: Bill, evidence: tuple[TestedLoad, ...]) -> Option:
+def _option(
+    deployment: Deployment, billed: MonthlyCosts, evidence: tuple[TestedLoad, ...]
+) -> Option:
     fleet, cost = costs.fleet_of(billed), costs.cost_of(billed)
     return Option(deployment=deployment, fleet=fleet, cost=cost, evidence=evidence)
 

@@ -13,6 +13,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 
 from sim.protocol.units import SECOND_NS
+from sim.scenario.demand import at_mean, busiest_times
 from sim.scenario.hardware import Hardware, hardware_of
 from sim.scenario.model import Scenario
 from sim.scenario.notes.estimate import view_s
@@ -73,11 +74,12 @@ class MachineGroup:
     count: int
 
 
-def expected_growth(scenario: Scenario) -> Growth:
-    """Return the growth of the chain at the scenario's mean load, without a run.
+def expected_growth(scenario: Scenario, *, at_peak: bool = False) -> Growth:
+    """Return the growth of the chain at the scenario's mean or highest load, without a run.
 
     Every validator is taken to sign every block, which overstates the size of certificates.
     """
+    scenario = busiest_times(scenario)[0].scenario if at_peak else at_mean(scenario)
     blocks_per_s = 1 / view_s(scenario)
     costs = load_costs(scenario.crypto.costs, scenario.crypto.suite)
     sizes = schemes.applied(scenario.signatures, costs)[0]
@@ -115,12 +117,19 @@ def kept_bytes(scenario: Scenario, growth: Growth) -> float:
     return state_bytes(scenario) + new_bytes(scenario, growth)
 
 
+def _expected_bytes(scenario: Scenario) -> float:
+    """Return the most that a disk will hold. A history of less than a day may be all peak."""
+    retention_ns = (scenario.validators.disk or Disk()).retention_ns or 0
+    growth = expected_growth(scenario, at_peak=retention_ns < DAY_S * SECOND_NS)
+    return kept_bytes(scenario, growth)
+
+
 def volume_gib(scenario: Scenario) -> int:
     """Return the size of each validator's volume: the stated one, or one that is large enough."""
     stated = (scenario.validators.disk or Disk()).size_bytes
     if stated is not None:
         return -(-stated // GIB)
-    needed = VOLUME_MARGIN * kept_bytes(scenario, expected_growth(scenario)) / GIB
+    needed = VOLUME_MARGIN * _expected_bytes(scenario) / GIB
     return max(1, math.ceil(needed / VOLUME_STEP_GIB)) * VOLUME_STEP_GIB
 
 
@@ -140,10 +149,11 @@ def memory_bytes(scenario: Scenario) -> int:
     """Return the memory that a validator needs if agents are spread evenly over all validators.
 
     It holds its shares of the directory and of the messages for offline agents, and the transaction
-    batches that arrive during the longest view.
+    batches that arrive during the longest view, both at the busiest time.
     """
+    scenario = busiest_times(scenario)[0].scenario
     waiting_s = scenario.consensus.longest_timer_ns / SECOND_NS
-    needed = expected_growth(scenario).payload_bytes_per_s * waiting_s
+    needed = expected_growth(scenario, at_peak=True).payload_bytes_per_s * waiting_s
     if (agents := scenario.agents) is not None:
         records = agents.count * agents.directory.replicas
         needed += records * agents.directory.record_bytes / scenario.validators.count
@@ -259,7 +269,7 @@ def machine_warnings(scenario: Scenario) -> list[str]:
             )
     found = [f"validators.machine: {text}" for text in found + (named and shortfalls(scenario))]
     if groups:
-        size, kept = disk_bytes(scenario, groups), kept_bytes(scenario, expected_growth(scenario))
+        size, kept = disk_bytes(scenario, groups), _expected_bytes(scenario)
         if kept > size:
             found.append(
                 f"validators.disk: a validator keeps about {kept / GIB:,.0f} GiB, but its disk has "

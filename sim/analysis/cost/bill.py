@@ -20,7 +20,7 @@ from sim.analysis.formatting import plural, rounded
 from sim.analysis.frames import check_place
 from sim.analysis.results import results_of, stored_scenario
 from sim.record.folder.runs import Run, RunError
-from sim.scenario import sizing
+from sim.scenario import demand, sizing
 from sim.scenario.model import Scenario
 from sim.scenario.sizing import MachineGroup
 
@@ -53,7 +53,7 @@ def amount_text(lines: Sequence[BillLine]) -> str:
 
 @dataclass(frozen=True, slots=True, repr=False)
 class MonthlyCosts(Displayed):
-    """What a deployment costs in US dollars in a month of 730 hours at a run's mean load.
+    """What a deployment costs in US dollars in a month of 730 hours at its scenario's mean load.
 
     `warnings` say why the figures may mislead, and `notes` what they rest on.
     """
@@ -154,6 +154,11 @@ class MonthlyCosts(Displayed):
         notes = (
             [sizing.ASSUMED] if any(g.is_assumed and bool(g.machine) for g in self.machines) else []
         )
+        if peak := next(demand.peak_words(self.scenario), ""):
+            notes.append(
+                "The load changes with time, and the bill is for its mean. The machines must carry "
+                f"the peak of {peak}."
+            )
         if self.disk.growth_bytes_per_day:
             kept = f"The disks keep only {self.disk.retention} of the chain."
             notes.append(f"{kept} {self.disk.price_of_a_day}".strip())
@@ -243,6 +248,11 @@ def priced(scenario: Scenario, usage: Usage, prices: PriceSource = None) -> Mont
         *too_few_cores(scenario, groups, usage.busy_cores),
         *disk.warnings(),
     ]
+    if usage.is_too_quiet:
+        warnings.append(
+            "The run had next to none of the mean load in some region, so its traffic cannot be "
+            "scaled to a month, and the bill may be far too low. Run a busier time of the profile."
+        )
     if usage.estimated:
         warnings.append(
             "An earlier release stored this run without the bytes that gateways send each other. "
@@ -319,13 +329,18 @@ def bill(
     results = results_of(run).of_point(point)
     numbers = complete_replicates(run, point) if replicate is None else [replicate]
     verdicts = [results[n].verdict for n in numbers if n in results and results[n].verdict != "met"]
-    limits = (RunLimits.of(run, scenario, results[n]) for n in numbers if n in results)
-    overloads = [f"This deployment is overloaded: {e.overload}." for e in limits if e.overload]
-    doubts = []
+    limits = [RunLimits.of(run, scenario, results[n]) for n in numbers if n in results]
+    doubts = [f"This deployment is overloaded: {e.overload}." for e in limits if e.overload][:1]
+    full = [each.limit for each in limits if each.limit and each.limit.follows_load]
+    if full and not doubts:
+        doubts.append(
+            f"This deployment is saturated at the {full[0].description}. The bill lacks the "
+            "traffic that it could not carry."
+        )
+    if scenario.faults:
+        doubts.append("The run has faults. The month is billed as if they recurred all the time.")
     if verdicts:
         doubts.append(
             f"The run's verdict is `{verdicts[0]}`, so this deployment may not carry the load."
         )
-    if scenario.faults:
-        doubts.append("The run has faults. The month is billed as if they recurred all the time.")
-    return replace(found, warnings=(*overloads[:1], *found.warnings, *doubts))
+    return replace(found, warnings=(*doubts, *found.warnings))

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
 from sim.analysis.cost.prices import HOURS_PER_MONTH, UNITS, Prices, Tiers, mean_usd
 from sim.analysis.cost.usage import TO_AGENTS, Usage
 from sim.protocol.units import SECOND_NS
-from sim.scenario import sizing
+from sim.scenario import demand, sizing
 from sim.scenario.model import Scenario
 from sim.scenario.sizing import MachineGroup
 from sim.world.cloud.custody import custody_of
@@ -149,13 +149,12 @@ def transfer_lines(scenario: Scenario, usage: Usage, prices: Prices) -> Iterator
 
     Bytes to another provider or to agents cross the internet. Both count toward the same tiers.
     """
-    validators = Counter(scenario.validators.regions())
+    validators, serving = Counter(scenario.validators.regions()), demand.serving(scenario)
     amounts = defaultdict[tuple[str, str, str, str], float](float)
     for (lane, source, target), rate in usage.bytes_per_s.items():
         detail, amount = TRAFFIC.get(lane, lane), rate * MONTH_S / GIB
         if lane == TO_AGENTS:
-            for region, share in _gateways(target, validators).items():
-                amounts[AGENTS, region, detail, ""] += amount * share
+            amounts[AGENTS, serving.get(target, target), detail, ""] += amount
         elif source == target:
             amounts[ZONES, source, detail, ""] += amount * _crossing(source, validators[source])
         elif _provider(source) == _provider(target):
@@ -176,13 +175,6 @@ def transfer_lines(scenario: Scenario, usage: Usage, prices: Prices) -> Iterator
 def _provider(region: str) -> str:
     """Return a region's provider. A place outside the clouds is a provider of its own."""
     return region.partition(":")[0]
-
-
-def _gateways(region: str, validators: Mapping[str, int]) -> dict[str, float]:
-    """Return which regions pay for the deliveries to a region's agents, and their shares."""
-    if region in validators:
-        return {region: 1.0}
-    return {name: count / sum(validators.values()) for name, count in validators.items()}
 
 
 def _crossing(region: str, validators: int) -> float:

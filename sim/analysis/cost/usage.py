@@ -1,4 +1,4 @@
-"""What a run uses per second after its warm-up: bytes between regions, disk, cores and keys."""
+"""What a run uses per second at its mean load: bytes between regions, disk, cores and keys."""
 
 from __future__ import annotations
 
@@ -9,11 +9,13 @@ from typing import Any, TypeAlias, TypeVar
 
 import polars as pl
 
+from sim.analysis.cost.mean_load import MeanLoad
 from sim.analysis.replicate import RunData
 from sim.analysis.results import results_of
 from sim.engine.machine_use import MachineAccount
 from sim.protocol.units import PPM, SECOND_NS
 from sim.record.folder.runs import Run, RunError
+from sim.scenario.model import Scenario
 from sim.scenario.sizing import Growth
 
 K = TypeVar("K")
@@ -25,7 +27,10 @@ TO_AGENTS = "agents"
 
 @dataclass(frozen=True, slots=True)
 class Usage:
-    """The mean rates of a run. `estimated` names the lanes that it did not record."""
+    """The rates of a run after its warm-up, scaled to the mean of a load that changes with time.
+
+    `estimated` names the lanes that the run did not record.
+    """
 
     bytes_per_s: Flows
     transactions_per_s: float
@@ -35,6 +40,8 @@ class Usage:
     busy_cores: Mapping[int, float] = field(default_factory=dict)
     """The cores that consensus and the gateway's servers keep busy, by validator."""
     estimated: tuple[str, ...] = ()
+    is_too_quiet: bool = False
+    """Whether the run had too little of its mean load to be scaled to it."""
 
 
 def measured(run: Run, point: int = 0, replicate: int | None = None) -> Usage:
@@ -57,6 +64,7 @@ def measured(run: Run, point: int = 0, replicate: int | None = None) -> Usage:
         _mean([usage.signatures_per_s for usage in each]),
         _mean([usage.busy_cores for usage in each]),
         tuple(dict.fromkeys(lane for usage in each for lane in usage.estimated)),
+        any(usage.is_too_quiet for usage in each),
     )
 
 
@@ -84,31 +92,64 @@ def _sums(rows: pl.LazyFrame, column: str, seconds: float, *keys: str) -> dict[A
 
 def _of_replicate(data: RunData) -> Usage:
     account = MachineAccount(data.scenario, data.table)
-    first = account.first
+    # Until the first batches close nothing is sent, which would take 6 % off a run of 4 s.
+    can_spare = data.scenario.duration_ns >= 2 * SECOND_NS and account.step_s == 1
+    first = max(account.first, int(can_spare))
     seconds = data.scenario.duration_ns / SECOND_NS - first
     settled = pl.col("second") >= first
     traffic = data.table("traffic").filter(settled)
-    sent = traffic.filter(pl.col("lane") != TO_AGENTS, outcome="offered")
-    flows = _sums(sent, "bytes", seconds, "lane", "source_region", "destination_region")
-    messages = traffic.filter(lane=TO_AGENTS, kind="message", outcome="delivered")
-    for region, rate in _sums(messages, "bytes", seconds, "destination_region").items():
-        flows[TO_AGENTS, region, region] = rate
+    load = MeanLoad(data.scenario, _offered(data.scenario, traffic, first))
     count, size, payload, transactions = _committed(data, first * SECOND_NS)
+    lacking = _unrecorded(data, traffic, payload, seconds)
+    flows, more = _flows(data.scenario, traffic, seconds, load), load.factor("batches")
+    for (lane, source, target), rate in lacking.items():
+        flows[lane, source, target] = rate * load.factor(lane if lane == "batches" else "message")
     clients = data.scenario.clients
     if clients is not None and clients.batches is None:
         size -= payload  # The proposals carry these transactions themselves.
-    lacking = _unrecorded(data, traffic, payload, seconds)
+        chain = {flow: rate for flow, rate in flows.items() if flow[0] == "consensus"}
+        carried = payload * (data.scenario.validators.count - 1) / (sum(chain.values()) or 1)
+        flows |= {flow: rate * (1 + (more - 1) * min(1, carried)) for flow, rate in chain.items()}
     signatures = {}
     if data.has("signatures"):
         signatures = _sums(data.table("signatures").filter(settled), "asked", seconds, "region")
     return Usage(
-        flows | lacking,
-        transactions,
-        Growth(count, size, payload),
+        flows,
+        transactions * more,
+        Growth(count, size, payload * more),
         signatures,
         {node: use.cores for node, use in account.machines().items()},
         tuple(dict.fromkeys(lane for lane, _, _ in lacking)),
+        load.is_too_quiet,
     )
+
+
+def _offered(scenario: Scenario, traffic: pl.LazyFrame, first: int) -> dict[tuple[str, str], float]:
+    """Return the requests per second from the second `first` on, by kind and region."""
+    if scenario.agents is None and scenario.clients is not None:
+        rate_nhz = scenario.clients.profile().mean_nhz(first * SECOND_NS, scenario.duration_ns)
+        return {("transaction", ""): rate_nhz / 1e9}
+    asked = traffic.filter(lane=TO_AGENTS, outcome="offered")
+    seconds = scenario.duration_ns / SECOND_NS - first
+    return _sums(asked, "messages", seconds, "kind", "source_region")
+
+
+def _flows(
+    scenario: Scenario, traffic: pl.LazyFrame, seconds: float, load: MeanLoad
+) -> dict[tuple[str, str, str], float]:
+    """Return the recorded bytes per second, scaled to the mean load of their senders."""
+    to_agents, outcome = pl.col("lane") == TO_AGENTS, pl.col("outcome")
+    delivered = to_agents & (pl.col("kind") == "message") & (outcome == "delivered")
+    rows = traffic.filter(delivered | (~to_agents & (outcome == "offered")))
+    sums = _sums(rows, "bytes", seconds, "lane", "kind", "source_region", "destination_region")
+    has_relays = scenario.agents is not None and scenario.agents.transaction_relays is not None
+    flows = defaultdict[tuple[str, str, str], float](float)
+    for (lane, kind, source, target), rate in sums.items():
+        # Within a region, relays forward the batches of all regions.
+        origin = None if lane == "batches" and has_relays and source == target else source
+        factor = load.factor(lane if lane == "batches" else kind, origin)
+        flows[lane, target if lane == TO_AGENTS else source, target] += rate * factor
+    return dict(flows)
 
 
 def _committed(data: RunData, first_ns: int) -> list[float]:

@@ -15,9 +15,10 @@ import polars as pl
 from sim.analysis.card import Card, TextTable, title_of
 from sim.analysis.diagnosis.limits import lane_remark, unlimited_link
 from sim.analysis.formatting import amount, in_words, plural, time_text
+from sim.scenario import demand
 from sim.search.answer import FAILED, INCONCLUSIVE, MET, Answer
 from sim.search.capacity.plot import draw
-from sim.search.capacity.resources import WHOLE, amount_text, grows, turned
+from sim.search.capacity.resources import WHOLE, amount_text, grows, peaks_text, turned
 from sim.search.capacity.result import Relieved, SearchResult
 from sim.search.capacity.tables import SIMULATOR, forecast_table, trial_table, utilisation_table
 from sim.search.capacity.trials import MOST_MISSED, predicted_limit
@@ -106,6 +107,8 @@ class Capacity(SearchResult, Answer):
             more, own = "at least " if edge.failed is None else "", amount_text(of, self.own)
             share = f"{self.headroom * 100:+.0f} %"
             facts.append(("headroom", f"{more}{share} of the scenario's {own}"))
+        if demand.varying(self.scenario):
+            facts.append(("busiest time", peaks_text(self.peaks)))
         if (failed := self.trial(edge.failed)) is not None:
             facts.append(("fails by", "; ".join(failed.missed[:MOST_MISSED])))
         facts += [*self._bottleneck_facts(), *self._unlimited()]

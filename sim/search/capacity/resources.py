@@ -21,6 +21,7 @@ from sim.analysis.utilisation import MEMPOOL
 from sim.engine.validators.servers import LEADER, Servers
 from sim.engine.validators.servers import WHOLE as ALL_LANES
 from sim.protocol.units import PPM
+from sim.scenario import demand
 from sim.scenario.hardware import lane_bits_per_s
 from sim.scenario.model import Scenario, validate
 from sim.scenario.sections.checks import UTILISATIONS, Check, CountCheck, Level, ShareCheck
@@ -148,6 +149,25 @@ def trial_scenario(
         expect=held_to.checks,
     )
     return checked(made, amount_text(of, amount))
+
+
+def at_peaks(scenario: Scenario) -> list[Scenario]:
+    """Return the scenario with its load held at each busiest time, that of the network first."""
+    return [with_load_of(scenario, each.scenario) for each in demand.busiest_times(scenario)]
+
+
+def peaks_text(peaks: tuple[str, ...]) -> str:
+    """Name the busiest times that a search has tested a changing load at."""
+    return "; ".join(peaks) or "not tested: an earlier release simulated only the start of the load"
+
+
+def with_load_of(scenario: Scenario, held: Scenario) -> Scenario:
+    """Return `held`, a scenario at another load, with the expected traffic in proportion."""
+    if held is scenario:
+        return scenario
+    before, after = demand.rates(scenario), demand.rates(held)
+    ratio = min((after[kind] / rate for kind, rate in before.items() if rate), default=1.0)
+    return replace(held, expect=expectations(scenario, ratio, scenario.duration_ns).checks)
 
 
 def checked(scenario: Scenario, what: str) -> Scenario:

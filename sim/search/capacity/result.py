@@ -89,6 +89,8 @@ class SearchResult:
     reliefs: tuple[Relieved, ...] = ()
     """One test for each resource that was doubled, the busiest first. The list ends with the first
     doubling that moved the limit."""
+    peaks: tuple[str, ...] = ()
+    """The busiest times at which the trials held a load that changes with time, in words."""
 
     @property
     def own(self) -> int:

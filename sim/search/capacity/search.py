@@ -4,7 +4,8 @@ Each trial runs the scenario with one amount, and is stored like any other run. 
 expectations are met and no backlog grows. The first trial is the pilot: its utilisations predict
 the most load or agents, and two trials around the prediction confirm it. After it has bracketed the
 limit, the search doubles the busiest resources in turn to confirm the bottleneck. It assumes that a
-scenario that holds at some amount also holds at every easier one.
+scenario that holds at some amount also holds at every easier one. A load that changes with time is
+held at each of its busiest times in turn.
 """
 
 from __future__ import annotations
@@ -12,6 +13,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
+from math import inf
 from pathlib import Path
 
 from sim.analysis.card import title_of
@@ -24,6 +26,7 @@ from sim.monitor.verdict import NOT_TESTED
 from sim.protocol.units import PPM, SECOND_NS
 from sim.record.folder.runs import Run
 from sim.record.machine import source_digest
+from sim.scenario.demand import peak_words
 from sim.scenario.loading.load import scenario_of
 from sim.scenario.model import Scenario, validate
 from sim.scenario.notes.estimate import memory_shortage
@@ -160,8 +163,9 @@ def _measured(scenario: Scenario, plan: CapacityRequest, out: str | Path, work: 
         raise Unworkable("a capacity search varies one resource itself: remove `sweep` and `until`")
     own = resources.own_amount(scenario, plan.of)
     # Refuse a scenario that cannot be tried at all before anything is written.
+    peaks = resources.at_peaks(scenario)
     first = resources.trial_scenario(
-        scenario, plan.of, own, duration_ns=plan.duration_ns, replicates=plan.replicates
+        peaks[0], plan.of, own, duration_ns=plan.duration_ns, replicates=plan.replicates
     )
     if untested := foreseen(first):
         raise Unworkable(f"no trial would test what is expected: {'; '.join(untested)}")
@@ -174,7 +178,7 @@ def _measured(scenario: Scenario, plan: CapacityRequest, out: str | Path, work: 
         precision=plan.precision_ppm / 10_000,
     )  # fmt: skip
     write_request(work.path, plan)
-    search = _Search(scenario, plan, work)
+    search = _Search(scenario, peaks, plan, work)
     bracket = find_edge(
         own,
         search.holds,
@@ -186,7 +190,7 @@ def _measured(scenario: Scenario, plan: CapacityRequest, out: str | Path, work: 
     reliefs = tuple(search.reliefs(bracket))
     if grows(plan.of) and bracket.held is not None:
         search.add_points(bracket)
-    found = replace(search.found(bracket), reliefs=reliefs)
+    found = replace(search.found(bracket), reliefs=reliefs, peaks=tuple(peak_words(scenario)))
     write_capacity(found)
     return work.finish(found)
 
@@ -196,6 +200,7 @@ class _Search:
     """The trials of one search, each run once."""
 
     scenario: Scenario
+    peaks: list[Scenario]
     plan: CapacityRequest
     work: Work
     trials: list[Trial] = field(default_factory=list)
@@ -220,23 +225,18 @@ class _Search:
         A trial `is_aside` if it does not decide the limit, so that a short run may pass it.
         Raises Unworkable if that amount cannot be tried.
         """
-        plan = self.plan
-        asked, setting = self._asked(amount, relieve, plan.duration_ns)
+        plan, found = self.plan, []
+        setting = self._asked(self.peaks[0], amount, relieve, plan.duration_ns)[1]
         for trial in self.trials:
             if (trial.amount, trial.setting) == (amount, setting):
                 return trial
-        shortage = memory_shortage(asked, machine_memory_bytes())
-        if shortage is not None:
-            raise Unworkable(shortage)
-        words = resources.amount_text(plan.of, amount)
-        self.work.status(words if not setting else f"{words}, {setting} doubled")
-        if (short := self._short(amount, relieve, is_aside=is_aside)) is not None:
-            trial = short
-        else:
-            run = self.work.study(asked, "trials")
-            trial = trial_of(run, asked, amount, setting, self.work.path)
-            if trial.verdict in ("met", NOT_TESTED):
-                trial = self._sustained(trial, run, asked)
+        for peak in self.peaks:
+            found.append(self._run(peak, amount, relieve, is_aside=is_aside))
+            if not found[-1].held:
+                break
+        trial = min(
+            found, key=lambda each: (each.held, predicted_limit(each, self.scenario) or inf)
+        )
         self.trials.append(trial)
         if isinstance(self.work.callbacks, SearchCallbacks):
             self.work.callbacks.tried(trial)
@@ -244,13 +244,28 @@ class _Search:
             self.work.say(trial.describe(plan.of))
         return trial
 
+    def _run(
+        self, peak: Scenario, amount: int, relieve: ClassLoad | None, *, is_aside: bool
+    ) -> Trial:
+        """Run the trial of an amount at one busiest time."""
+        asked, setting = self._asked(peak, amount, relieve, self.plan.duration_ns)
+        if (shortage := memory_shortage(asked, machine_memory_bytes())) is not None:
+            raise Unworkable(shortage)
+        words = resources.amount_text(self.plan.of, amount)
+        self.work.status(words if not setting else f"{words}, {setting} doubled")
+        if (short := self._short(peak, amount, relieve, is_aside=is_aside)) is not None:
+            return short
+        run = self.work.study(asked, "trials")
+        trial = trial_of(run, asked, amount, setting, self.work.path)
+        return self._sustained(trial, run, asked) if trial.verdict in ("met", NOT_TESTED) else trial
+
     def _asked(
-        self, amount: int, relieve: ClassLoad | None, duration_ns: int
+        self, peak: Scenario, amount: int, relieve: ClassLoad | None, duration_ns: int
     ) -> tuple[Scenario, str]:
         """Return the scenario of a trial, and the name of the setting that it doubles, if any."""
         plan = self.plan
         asked = resources.trial_scenario(
-            self.scenario, plan.of, amount, duration_ns=duration_ns, replicates=plan.replicates
+            peak, plan.of, amount, duration_ns=duration_ns, replicates=plan.replicates
         )
         if relieve is None:
             return asked, ""
@@ -260,7 +275,9 @@ class _Search:
             relief.scenario, f"{relief.setting} {relief.after}"
         ), relief.setting
 
-    def _short(self, amount: int, relieve: ClassLoad | None, *, is_aside: bool) -> Trial | None:
+    def _short(
+        self, peak: Scenario, amount: int, relieve: ClassLoad | None, *, is_aside: bool
+    ) -> Trial | None:
         """Return the result of a short run if it decides a trial, or else None.
 
         It fails a trial if it shows a growing backlog, or a predicted overload as a resource that
@@ -269,7 +286,7 @@ class _Search:
         if not grows(self.plan.of) or self.scenario.faults or self.plan.duration_ns < 2 * _SHORT_NS:
             return None
         try:
-            short, setting = self._asked(amount, relieve, _SHORT_NS)
+            short, setting = self._asked(peak, amount, relieve, _SHORT_NS)
         except Unworkable:
             return None
         held = [trial for trial in self.trials if trial.held and trial.setting == setting]

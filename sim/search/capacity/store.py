@@ -84,7 +84,11 @@ def _read(where: Path) -> Capacity:
     if rows is None:
         # Older searches relieved only the busiest resource.
         rows = [summary["bottleneck"] | summary["relief"]] if summary["relief"] else []
-    return replace(found, reliefs=tuple(_relieved_of(row, found) for row in rows))
+    return replace(
+        found,
+        reliefs=tuple(_relieved_of(row, found) for row in rows),
+        peaks=tuple(summary.get("peaks", ())),
+    )
 
 
 def _relieved_of(row: dict[str, Any], found: Capacity) -> Relieved:
@@ -150,6 +154,7 @@ def write_capacity(capacity: Capacity) -> None:
             "confirmed": capacity.confirmed,
             "relief": capacity.relieved and _relief_row(capacity.relieved),
             "reliefs": [_relief_row(each) for each in capacity.reliefs],
+            "peaks": list(capacity.peaks),
             "set_aside": list(capacity.set_aside),
             "odd": [trial.folder for trial in capacity.odd],
         },

@@ -45,14 +45,14 @@ class Shape(NamedTuple):
 
 @dataclass(slots=True)
 class Catalogue:
-    """The candidates for `design`, the scenario at the demand plus its headroom.
+    """The candidates for `design`, the scenario at the peak of the demand plus its headroom.
 
-    Costs are those of `load` times the traffic of `design`. Every pilot loses the heaviest place,
+    Costs are those of `usual`, the scenario at the demand. Every pilot loses the heaviest place,
     and the `suspects` that a candidate has not survived.
     """
 
     design: Scenario
-    load: float
+    usual: Scenario
     sizes: Sequence[int]
     suspects: Sequence[str]
     prices: Prices
@@ -122,7 +122,7 @@ class Catalogue:
         """Run a shape on ample hardware, and add its candidates or the reason why it has none."""
         scenario = ample(self.design, shape.validators, relays=shape.relays)
         tests = self.bench.test(scenario, "pilot", str(shape))
-        usage = costs.at_demand(measured(tests[0].run), self.load, tests[0].scale)
+        usage = costs.at_demand(measured(tests[0].run), self.design, self.usual, tests[0].scale)
         self._bound(shape, scenario, usage)
         view_s, places = 1 / (usage.growth.blocks_per_s or 1e-9), self.losses(scenario)
         if not tests[0].evidence.missed and places:
@@ -145,7 +145,8 @@ class Catalogue:
                 self._floors = {s: usd for s, usd in self._floors.items() if s[0] <= shape[0]}
             return
         plain = shaped(self.design, shape.validators, relays=shape.relays)
-        needs = MachineNeeds(plain, (each.work for each in tests), view_s, has_losses=bool(places))
+        works = (work for each in tests for work in each.works)
+        needs = MachineNeeds(plain, works, view_s, has_losses=bool(places))
         types = offers(plain, self.prices, needs.memory_bytes)
         if why := _lacking_memory(types):
             self.rejected.append(Rejection(*shape, "arithmetic", why))

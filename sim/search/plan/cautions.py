@@ -120,7 +120,7 @@ def _unlimited(made: Scenario, best: Option) -> Iterator[str]:
     connected = most("connections", share * agents.count * online_share(agents))
     if connected >= _MANY_CONNECTIONS and not validators.max_connections:
         needs.append(f"the busiest gateway serves {float(f'{connected:.2g}'):,.0f} agents at once")
-    written = most("written_bytes_per_s", expected_growth(made).bytes_per_s)
+    written = most("written_bytes_per_s", expected_growth(made, at_peak=True).bytes_per_s)
     if written >= _FAST_WRITES_PER_S and not (validators.disk or Disk()).write_per_second_bytes:
         needs.append(f"each validator writes {float(f'{written / 1e6:.2g}'):,.0f} MB per second")
     if needs:

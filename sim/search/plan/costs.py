@@ -7,13 +7,18 @@ from dataclasses import replace
 
 from sim.analysis.cost.bill import MonthlyCosts
 from sim.analysis.cost.usage import Usage
+from sim.scenario import demand
 from sim.scenario.model import Scenario
 from sim.search.plan.records import Cost
 
 
-def at_demand(usage: Usage, load: float, scale: float) -> Usage:
-    """Return the usage at `load` times that of a run, which was thinned by the factor `scale`."""
-    factors = {"batches": load, "gateways": load * scale, "agents": load * scale}
+def at_demand(usage: Usage, design: Scenario, usual: Scenario, scale: float) -> Usage:
+    """Return the mean usage of `usual` from a run of `design` that was thinned by `scale`."""
+    before, after = (demand.rates(demand.at_mean(each)) for each in (design, usual))
+    ratios = {kind: after[kind] / rate for kind, rate in before.items() if rate}
+    load = ratios.pop("transaction", 1.0)
+    others = scale * next(iter(ratios.values()), load)  # Messages come first, if there are any.
+    factors = {"batches": load, "gateways": others, "agents": others}
     flows = {flow: rate * factors.get(flow[0], 1.0) for flow, rate in usage.bytes_per_s.items()}
     growth = replace(usage.growth, payload_bytes_per_s=usage.growth.payload_bytes_per_s * load)
     transactions = usage.transactions_per_s * load

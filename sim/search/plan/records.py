@@ -159,6 +159,8 @@ class DemandPlan:
     """The number of zones, regions or providers whose loss the best deployment has survived."""
     is_exhaustive: bool = True
     """False if the search gave up before it had considered every cheaper candidate."""
+    peaks: tuple[str, ...] = ()
+    """The busiest times at which a load that changes with time was tested, in words."""
 
     @property
     def next_cheaper(self) -> Option | None:

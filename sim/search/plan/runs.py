@@ -20,7 +20,7 @@ from sim.record.metrics.outcomes import GROUPS, Outcomes, Tables
 from sim.record.metrics.summary import Metrics
 from sim.scenario.model import Point, Scenario
 from sim.scenario.sections.checks import Check, MetricCheck
-from sim.search.capacity.resources import checked
+from sim.search.capacity.resources import at_peaks, checked
 from sim.search.capacity.trend import growth
 from sim.search.plan.loads import (
     MachineWork,
@@ -54,10 +54,13 @@ PlanCallbacks = Callbacks
 
 
 class TestedPoint(NamedTuple):
-    """The evidence from one point of a study, with the work of its first replicate."""
+    """The evidence from one point of a study, at all busiest times.
+
+    `works` has the work of the first replicate at each, and `run` is that of the network's peak.
+    """
 
     evidence: TestedLoad
-    work: list[MachineWork]
+    works: list[list[MachineWork]]
     run: Run
     scale: float
     """The factor by which the run's population was thinned."""
@@ -80,6 +83,19 @@ class Bench:
 
         Every stage but the full run thins the scenario. Raises Unworkable if it is not valid.
         """
+        found: list[TestedPoint] = []
+        peaks = at_peaks(scenario)
+        for number, peak in enumerate(peaks, 1):
+            words = f"{label}, busiest time {number} of {len(peaks)}" if peaks[1:] else label
+            tests = self._test(peak, stage, words, places)
+            found = list(map(_merged, found, tests)) if found else tests
+            if any(each.evidence.missed for each in tests):
+                break
+        return found
+
+    def _test(
+        self, scenario: Scenario, stage: Stage, label: str, places: Sequence[str]
+    ) -> list[TestedPoint]:
         record = replace(scenario.record, detail="rounds", window=None, step_ns=None)
         asked = replace(scenario, record=record)
         asked = asked if stage == "full run" else thinned(asked)
@@ -150,7 +166,20 @@ class Bench:
             gateway_share=max(map(gateway_share, works)),
             folder=run.path.relative_to(self.work.path).as_posix(),
         )
-        return TestedPoint(evidence, works[0], run, scale)
+        return TestedPoint(evidence, works[:1], run, scale)
+
+
+def _merged(earlier: TestedPoint, later: TestedPoint) -> TestedPoint:
+    """Add the evidence of a further busiest time to that of the earlier ones, which have held."""
+    old, new = earlier.evidence, later.evidence
+    evidence = replace(
+        new if new.missed else old,
+        runs=old.runs + new.runs,
+        limits=busiest([*old.limits, *new.limits]),
+        metrics=old.metrics | {k: max(v, old.metrics.get(k, 0)) for k, v in new.metrics.items()},
+        gateway_share=max(old.gateway_share, new.gateway_share),
+    )
+    return earlier._replace(evidence=evidence, works=earlier.works + later.works)
 
 
 def _measured_from(first: int, tables: Tables, checks: Sequence[Check]) -> Metrics:

@@ -15,7 +15,9 @@ from sim.analysis.cost.bill import MonthlyCosts, bill, priced
 from sim.analysis.cost.prices import Prices
 from sim.analysis.cost.usage import measured
 from sim.analysis.formatting import time_text
+from sim.scenario.demand import peak_words
 from sim.scenario.model import Scenario
+from sim.search.capacity.resources import at_peaks
 from sim.search.plan import costs, tolerance
 from sim.search.plan.candidates import Catalogue, Shape
 from sim.search.plan.records import (
@@ -29,7 +31,7 @@ from sim.search.plan.records import (
 from sim.search.plan.request import with_headroom
 from sim.search.plan.runs import Bench
 from sim.search.plan.sizing import Candidate
-from sim.search.plan.variants import agents_of, at_demand, changes, deployed, prepared
+from sim.search.plan.variants import agents_of, at_demand, at_mean_load, changes, deployed, prepared
 
 MOST_REHEARSALS = 60
 MOST_CONFIRMATIONS = 4
@@ -38,9 +40,10 @@ _OTHERS = 2
 
 
 def scenarios_for(scenario: Scenario, request: PlanRequest, name: str) -> tuple[Scenario, Scenario]:
-    """Return the scenario at a demand and at that demand plus the headroom, with equal settings."""
+    """Return the scenario at a demand, and at its peak plus the headroom, with equal settings."""
     agents = request.demands[name]
-    design = prepared(at_demand(scenario, with_headroom(request, agents)), request.survive)
+    design = at_peaks(at_demand(scenario, with_headroom(request, agents)))[0]
+    design = prepared(design, request.survive)
     usual = prepared(at_demand(scenario, agents), request.survive)
     return replace(usual, consensus=design.consensus), design
 
@@ -66,6 +69,7 @@ def plan_demand(
         rejected=tuple(sorted(search.catalogue.rejected, key=lambda each: each.validators)),
         changes=tuple(changes(scenario, deployed(usual, best.deployment))) if best else (),
         places_tested=len(places),
+        peaks=tuple(peak_words(scenario)),
         is_exhaustive=best is not None or not search.is_spent,
     )
 
@@ -103,10 +107,9 @@ class _Search:
 
     def _start(self, suspects: Sequence[str], skipping_from: int | None) -> None:
         """Make the candidates anew, sized also for the loss of the `suspects`."""
-        load = agents_of(self.usual).count / agents_of(self.design).count
         sizes = self.request.validators
         self.catalogue = Catalogue(
-            self.design, load, sizes, suspects, self.prices, self.bench, skipping_from
+            self.design, self.usual, sizes, suspects, self.prices, self.bench, skipping_from
         )
 
     @property
@@ -224,7 +227,7 @@ class _Search:
         # A run that fails carries less traffic, and would look cheaper than the deployment is.
         usage = self.catalogue.usages[Shape.of(deployment), deployment.block_interval_ns]
         if not first.evidence.missed:
-            usage = costs.at_demand(measured(first.run), self.catalogue.load, first.scale)
+            usage = costs.at_demand(measured(first.run), self.design, self.usual, first.scale)
         predicted = priced(deployed(self.usual, deployment), usage, self.prices)
         self.options[deployment] = _option(deployment, predicted, ())
         return self._record(found, [each.evidence for each in tests])
@@ -254,7 +257,7 @@ class _Search:
             if not self._record(found, [test.evidence]):
                 return False
         name = f"bill-{agents_of(self.usual).count}"
-        usual = replace(deployed(self.usual, deployment), name=name)
+        usual = replace(at_mean_load(deployed(self.usual, deployment)), name=name)
         billed = bill(self.bench.run(usual, "a run at the demand, for the bill"), self.prices)
         self.options[deployment] = _option(deployment, billed, self.options[deployment].evidence)
         return True

@@ -10,6 +10,7 @@ from typing import Any
 from sim.attacks.base import ValidatorAttack
 from sim.faults.kinds import ProviderOutage, RegionOutage, ZoneOutage
 from sim.protocol.units import PPM, SECOND_NS
+from sim.scenario.demand import at_mean
 from sim.scenario.model import Scenario
 from sim.scenario.notes.offered import offered, online_share
 from sim.scenario.sections.chain import LeaderReputation
@@ -25,13 +26,15 @@ from sim.scenario.sections.checks import (
 )
 from sim.scenario.sections.sweep import Zip
 from sim.scenario.sections.validators import Workers
+from sim.scenario.sizing import volume_gib
 from sim.search.capacity import resources
 from sim.search.capacity.resize import resized
 from sim.search.errors import Unworkable
 from sim.search.plan.records import Deployment, Survive
 from sim.settings.fields import to_plain
 from sim.world.agents.directory_settings import OneHop
-from sim.world.agents.settings import Agents, ClosedLoop, Failover, Poisson, TransactionRelays
+from sim.world.agents.settings import Agents, ClosedLoop, Failover, TransactionRelays
+from sim.world.cloud.machines import GIB, Disk
 
 THIN_AGENTS = 100_000
 """The population of a pilot or a rehearsal."""
@@ -65,6 +68,15 @@ def at_demand(scenario: Scenario, agents: int) -> Scenario:
         scenario, "agents", agents, duration_ns=scenario.duration_ns, replicates=1
     )
     return replace(made, name=scenario.name)
+
+
+def at_mean_load(scenario: Scenario) -> Scenario:
+    """Return the scenario with its load held at the mean, on the volumes that its peak needs."""
+    made = resources.with_load_of(scenario, at_mean(scenario))
+    if (gib := volume_gib(scenario)) == volume_gib(made):
+        return made
+    disk = replace(scenario.validators.disk or Disk(), size_bytes=gib * GIB)
+    return replace(made, validators=replace(made.validators, disk=disk))
 
 
 def prepared(scenario: Scenario, survive: Survive) -> Scenario:
@@ -214,24 +226,15 @@ def with_losses(scenario: Scenario, survive: Survive, places: Sequence[str]) -> 
 
 
 def _seconds_with_a_loss(scenario: Scenario) -> int:
-    """Return how long a run must be for agents to fail over and to retry before its last third.
-
-    A load that changes with time is simulated for at least the scenario's whole duration.
-    """
+    """Return how long a run must be for agents to fail over and to retry before its last third."""
     agents = agents_of(scenario)
-    failover, retries, load = agents.failover or Failover(), agents.retries, agents.workload
+    failover, retries = agents.failover or Failover(), agents.retries
     moved_ns = failover.detection_ns + failover.jitter_ns + failover.timeout_ns
     waits = (retries.timeout_ns * (retries.backoff_micro / 1e6) ** n for n in range(retries.limit))
     retried_ns = sum(min(wait_ns, retries.max_ns) + retries.jitter_ns for wait_ns in waits)
-    flows = (load.messages, load.transactions, load.registrations, load.renewals)
-    is_steady = all(
-        flow is None or isinstance(flow.arrivals, Poisson)
-        for flow in (*flows, load.lookups.by_id, load.lookups.by_capability)
-    )
     least_ns = max(
         (moved_ns + retried_ns) / (SETTLED_AT - LOSS_AT),
         _LEAST_TIMERS * scenario.consensus.timer_base_ns,
-        0 if is_steady else scenario.duration_ns,
     )
     return ceil(least_ns / SECOND_NS)
 

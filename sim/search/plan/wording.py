@@ -8,8 +8,10 @@ from dataclasses import dataclass
 
 from sim.analysis.card import TextTable
 from sim.analysis.formatting import join, plural, time_text
+from sim.scenario import demand
 from sim.scenario.model import Scenario
 from sim.search.capacity.resize import resized
+from sim.search.capacity.resources import peaks_text
 from sim.search.plan import tolerance
 from sim.search.plan.cautions import cautions
 from sim.search.plan.records import Cost, DemandPlan, Limit, Option, PlanRequest, TestedLoad
@@ -96,6 +98,7 @@ class Wording:
             f"{plan.agents:,} agents need {machines} machines{fewer}, "
             f"and cost {money(best.cost)} per month.",
             f"In simulation, this deployment carried {self.design_agents:,} agents{spare}"
+            + (" at their busiest time" if plan.peaks else "")
             + (f", also after losing {anyone}" if survive != "none" else "")
             + ".",
         ]
@@ -141,6 +144,8 @@ class Wording:
             ("largest costs", ", ".join(f"{name} {rough(usd)}" for name, usd in items[:3])),
             ("binds first", self.binds()),
         ]
+        if demand.varying(self.scenario):
+            facts.append(("busiest time", peaks_text(self.plan.peaks)))
         facts += [(self._case(test), self._outcome(test)) for test in self._full_runs(best)]
         if (cheaper := self.plan.next_cheaper) is not None:
             facts.append(("next cheaper", _why_not(cheaper)))

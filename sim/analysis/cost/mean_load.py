@@ -1,0 +1,60 @@
+"""Scale the traffic of a run, which saw one stretch of a changing load, to the mean of a month."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Mapping
+
+from sim.protocol.units import PPM
+from sim.scenario import demand
+from sim.scenario.model import Scenario
+
+_CAUSES = {
+    "batches": ("transaction",),
+    "message": ("message",),
+    "message_batch": ("message",),
+    "directory_lookup": ("message", "lookup_id", "lookup_capability"),
+    "directory_record": ("registration", "renewal"),
+}
+"""The kinds of request with which a lane or a kind of traffic grows."""
+_TOO_QUIET = 0.05
+"""Below this share of the mean load, a run's traffic is no sound sample of it (assumption)."""
+
+
+class MeanLoad:
+    """The factors from a run's load to the mean load. All are 1 if the load is steady.
+
+    `offered` has the requests per second in the run, by kind and by the senders' region.
+    """
+
+    def __init__(self, scenario: Scenario, offered: Mapping[tuple[str, str], float]) -> None:
+        self._serving, self._changing = demand.serving(scenario), demand.varying(scenario)
+        self._seen = defaultdict[tuple[str, str], float](float)
+        for (kind, region), rate in offered.items():
+            self._seen[kind, self._serving.get(region, region)] += rate
+        self._mean = {key: r for key, r in self._seen.items() if key[0] not in self._changing}
+        means, shares = demand.rates(demand.at_mean(scenario)), {"": PPM}
+        if (agents := scenario.agents) is not None:
+            shares = dict(zip(agents.placement.regions, agents.placement.counts(PPM), strict=True))
+        for kind in self._changing:
+            for region, share_ppm in shares.items():
+                key = kind, self._serving.get(region, region)
+                self._mean[key] = self._mean.get(key, 0) + means[kind] * share_ppm / PPM
+
+    def factor(self, traffic: str, region: str | None = None) -> float:
+        """Return the factor for a lane or kind of traffic that starts in a region, or anywhere."""
+        kinds, region = _CAUSES.get(traffic, ()), region and self._serving.get(region, region)
+        keys = [key for key in self._mean if key[0] in kinds and region in (None, key[1])]
+        if region is not None and not keys:
+            return self.factor(traffic)
+        seen = sum(self._seen[key] for key in keys)
+        return sum(self._mean[key] for key in keys) / seen if seen else 1.0
+
+    @property
+    def is_too_quiet(self) -> bool:
+        """Whether a region sent too few messages or transactions to scale them."""
+        return any(
+            self._seen[key] < _TOO_QUIET * mean
+            for key, mean in self._mean.items()
+            if key[0] in ("message", "transaction")
+        )

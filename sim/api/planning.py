@@ -33,6 +33,9 @@ def plan(
     high: int | str | None = None,
     keep_validators: bool = False,
     min_validators: int | None = None,
+    min_per_region: int = 1,
+    keep_government: bool = False,
+    ranges: dict[str, str] | None = None,
     prices: PriceSource = None,
     replicates: int = 3,
     out: str | Path = "results",
@@ -56,6 +59,10 @@ def plan(
         high: A higher demand, which gets a plan of its own.
         keep_validators: Whether to keep the scenario's number of validators.
         min_validators: The fewest validators to consider. The default is one per region.
+        min_per_region: The fewest validators, and so gateways, in each of the scenario's regions.
+        keep_government: Whether agents of government regions must stay in these after a loss.
+        ranges: Uncertain assumptions, which give the bill a range: scenario keys or
+            "assumed_prices", each with a text such as "2 kB..8 kB".
         prices: A table of prices that replace or add to the built-in ones: a path, a data
             frame, or a dict with the keys of a table file.
         replicates: The number of full runs that must hold, both with and without the outage.
@@ -76,6 +83,9 @@ def plan(
         "survive": survive,
         "keep_validators": keep_validators,
         "min_validators": min_validators,
+        "min_per_region": min_per_region,
+        "keep_government": keep_government,
+        "ranges": ranges,
         "replicates": replicates,
     }
     request = request_of(loaded, {"low": low, "expected": agents, "high": high}, **asked)

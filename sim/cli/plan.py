@@ -42,6 +42,14 @@ _Keep = Annotated[
 _Least = Annotated[
     int | None, typer.Option(min=4, help="Fewest validators to consider. Default: one per region.")
 ]
+_PerRegion = Annotated[int, typer.Option(min=1, help="Fewest validators in each region.")]
+_Government = Annotated[
+    bool, typer.Option("--keep-government", help="Keep government agents in government regions.")
+]
+_Ranges = Annotated[
+    list[str] | None,
+    typer.Option("--range", metavar="KEY=LOW..HIGH", help="An assumption that is uncertain."),
+]
 _Prices = Annotated[
     Path | None,
     typer.Option(
@@ -66,6 +74,9 @@ def plan(
     survive: _Survive = "region",
     keep_validators: _Keep = False,
     min_validators: _Least = None,
+    min_per_region: _PerRegion = 1,
+    keep_government: _Government = False,
+    range_: _Ranges = None,
     prices: _Prices = None,
     keys: TableKeys = None,
     set_: options.Overrides = None,
@@ -88,10 +99,12 @@ def plan(
     command to continue an interrupted plan. It exits with 1 if a demand has no deployment.
     """
     pool = options.workers_of(workers, scheduler)
+    ranges = dict(text.partition("=")[::2] for text in range_ or ())
     with advice_as_options():
         return answer(
             sim.plan, load(scenario, set_, seed), agents, headroom=headroom, survive=survive,
             low=low, high=high, keep_validators=keep_validators, min_validators=min_validators,
             prices=table_keys(prices, keys) if keys else prices, replicates=replicates, out=out,
-            workers=pool, budget=budget, names=[scenario], csv=csv, json=json,
+            workers=pool, budget=budget, names=[scenario], csv=csv, json=json, ranges=ranges,
+            min_per_region=min_per_region, keep_government=keep_government,
         )  # fmt: skip

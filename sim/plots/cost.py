@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 _MOST_REGIONS = 15
 _ROW_INCHES = 0.17
 _LONGEST_CHANGE = 100
-_COLOUR = dict(zip(ITEMS, (*COLOURS, "#6B4C9A"), strict=True))
+_COLOUR = dict(zip(ITEMS, (*COLOURS, "#6B4C9A", "#8C564B", "#B5BD61"), strict=True))
 
 
 @style()

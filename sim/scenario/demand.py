@@ -82,6 +82,32 @@ def rates(scenario: Scenario) -> dict[str, float]:
     }
 
 
+def mean_flows(scenario: Scenario) -> dict[str, tuple[float, float]]:
+    """Return the mean rate and size of the agents' messages and transactions, if they send any."""
+    flows, means = _flows(scenario.agents) if scenario.agents else {}, rates(at_mean(scenario))
+    sent = {kind: flows[kind] for kind in ("message", "transaction") if kind in flows}
+    return {
+        kind: (means[kind], flow.size_bytes + flow.size_spread_bytes / 2)
+        for kind, flow in sent.items()
+        if means[kind]
+    }
+
+
+def peak_factor(busy: Scenario, usual: Scenario) -> float:
+    """Return by how much a region's traffic at the peak of `busy` exceeds the mean of `usual`."""
+    highest, mean = rates(_held(busy, _highest_nhz)), rates(at_mean(usual))
+    kinds = ("message", "transaction")
+    return max((highest[kind] / mean[kind] for kind in kinds if mean.get(kind)), default=1.0)
+
+
+def _highest_nhz(arrivals: Varying) -> float:
+    if isinstance(arrivals, LoadTable):
+        return max(read_load(arrivals).rates_nhz)
+    if isinstance(arrivals, Bursts):
+        return arrivals.burst_rate_nhz
+    return arrivals.rate_nhz * (PPM + arrivals.amplitude_ppm) // PPM
+
+
 def _held(scenario: Scenario, hold: Callable[[Varying], float | Diurnal]) -> Scenario:
     """Replace all varying arrivals. `hold` gives nanohertz, of all senders for a table."""
     if not (changing := varying(scenario)):
@@ -165,12 +191,8 @@ def _peak_angles(scenario: Scenario, agents: Agents, amplitude: float) -> dict[f
 
 def _at_peak(scenario: Scenario, angle: float) -> Scenario:
     def peak(arrivals: Varying) -> float | Diurnal:
-        if isinstance(arrivals, LoadTable):
-            return max(read_load(arrivals).rates_nhz)
-        if isinstance(arrivals, Bursts):
-            return arrivals.burst_rate_nhz
-        if arrivals.clock is None:
-            return arrivals.rate_nhz * (PPM + arrivals.amplitude_ppm) // PPM
+        if not isinstance(arrivals, Diurnal) or arrivals.clock is None:
+            return _highest_nhz(arrivals)
         # Regions differ in their rates, which only a cycle on local time can state.
         peak_ns = round(angle / math.tau * _SLOWEST_CYCLE_NS / SECOND_NS) * SECOND_NS
         return replace(arrivals, period_ns=_SLOWEST_CYCLE_NS, peak_ns=peak_ns % _SLOWEST_CYCLE_NS)

@@ -18,9 +18,18 @@ from sim.scenario.hardware import Hardware, hardware_of
 from sim.scenario.model import Scenario
 from sim.scenario.notes.estimate import view_s
 from sim.scenario.notes.offered import offered, online_share
+from sim.scenario.sections.chain import Crypto
 from sim.scenario.sections.state_sync import application_bytes
 from sim.settings.quantities import plural
 from sim.world.agents.settings import Messages, Transactions
+from sim.world.cloud.limits import (
+    RegionRates,
+    Volumes,
+    gateway_bits_per_s,
+    most_volumes,
+    provider_limit,
+    volumes_for,
+)
 from sim.world.cloud.machines import GIB, Disk, Machine, machine_types
 from sim.world.crypto import schemes
 from sim.world.crypto.costs import load_costs
@@ -32,7 +41,7 @@ SYSTEM_DISK_GIB = 200
 VOLUME_STEP_GIB = 100
 """Volumes are sized in multiples of this."""
 VOLUME_MARGIN = 1.25
-"""A volume is this much larger than what it is expected to hold (assumption)."""
+"""Volumes and tunnels are this much larger and faster than they must be (assumption)."""
 BASE_MEMORY_BYTES = 4 * GIB
 """Memory for the operating system and a validator without load (assumption)."""
 ASSUMED = (
@@ -133,6 +142,45 @@ def volume_gib(scenario: Scenario) -> int:
     return max(1, math.ceil(needed / VOLUME_STEP_GIB)) * VOLUME_STEP_GIB
 
 
+def write_bytes_per_s(scenario: Scenario) -> int:
+    """Return the speed of each validator's disk: the stated one, or one that takes the peak."""
+    needed = VOLUME_MARGIN * expected_growth(scenario, at_peak=True).bytes_per_s
+    stated = (scenario.validators.disk or Disk()).write_per_second_bytes
+    return stated or math.ceil(needed / 1e6) * 10**6
+
+
+def volumes(scenario: Scenario) -> dict[str, Volumes]:
+    """Return the volumes of one validator at each provider, those of standbys included."""
+    gib, speed = volume_gib(scenario), write_bytes_per_s(scenario)
+    sites = scenario.clouds.recovery.sites.values() if scenario.clouds else ()
+    providers = (region.partition(":")[0] for region in (*scenario.validators.regions(), *sites))
+    return {name: volumes_for(name, gib, speed) for name in dict.fromkeys(providers)}
+
+
+def volume_shortage(bought: Volumes, most: float, machine: str) -> str:
+    """Say that a machine cannot attach so many volumes, or return "" if it can."""
+    return (
+        f"{machine} attaches at most {most:g} volumes, but the size and speed of the disk need "
+        f"{bought.number:,} of {bought.gib:,} GiB ({bought.kind})"
+    ) * (bought.number > most)
+
+
+def provider_uses(
+    scenario: Scenario, connections: Mapping[str, float], rates: RegionRates
+) -> Iterator[tuple[str, str, float]]:
+    """Yield each limit of a provider in words, with a region and the share of it that is used.
+
+    A limit that the scenario states takes the place of the provider's.
+    """
+    for region, count in ({} if scenario.validators.max_connections else connections).items():
+        if (most := provider_limit(region, "connections")) < math.inf:
+            yield f"limit of {most:,.0f} connections per machine", region, count / most
+    has_own_link = scenario.clouds is not None and scenario.clouds.tunnels is not None
+    for region, rate in gateway_bits_per_s({} if has_own_link else rates).items():
+        if (most := provider_limit(region, "gateway_bits_per_s")) < math.inf:
+            yield f"limit of {most / 1e9:g} Gbit/s per VPN gateway", region, rate / most
+
+
 def local_disk_bytes(scenario: Scenario, machine: Machine | None) -> int:
     """Return the size of the machine's local disk if it takes the place of a volume, else 0."""
     is_stated = (scenario.validators.disk or Disk()).size_bytes is not None
@@ -209,7 +257,7 @@ def _assumed(
     enough = [machine for machine in there if not any(_lacks(machine, simulated, memory))]
     if not enough:
         return max(there, key=lambda m: (m.bandwidth_bits_per_s or 0, m.cores), default=None)
-    return min(enough, key=lambda m: (not _is_usual(m), m.cores, m.memory_bytes or 0))
+    return min(enough, key=lambda m: (not _is_usual(m), m.is_arm, m.cores, m.memory_bytes or 0))
 
 
 def _is_usual(machine: Machine) -> bool:
@@ -246,7 +294,12 @@ def shortfalls(scenario: Scenario) -> list[str]:
         if group.machine is not None
         for lack in _lacks(group.machine, group.simulated, memory)
     ]
-    return list(dict.fromkeys(found))
+    bought = volumes(scenario)
+    for group in groups:
+        if (machine := group.machine) and not local_disk_bytes(scenario, machine):
+            own = bought[group.region.partition(":")[0]]
+            found.append(volume_shortage(own, most_volumes(machine), machine.name))
+    return list(dict.fromkeys(filter(None, found)))
 
 
 def machine_warnings(scenario: Scenario) -> list[str]:
@@ -263,11 +316,18 @@ def machine_warnings(scenario: Scenario) -> list[str]:
                 f"{machine.name} has {plural(machine.cores, 'physical core')}, fewer than the "
                 f"{asked} `validators.workers`; its cores are divided among them"
             )
+        if machine.is_arm and scenario.crypto.costs == Crypto().costs:
+            found.append(
+                f"{machine.name} has Arm cores, but the costs of signatures were measured on x86; "
+                "give its own in `crypto.costs`"
+            )
         if machine.bandwidth_bits_per_s is None:
             found.append(
                 f"the table has no bandwidth for {machine.name}; `network.bandwidth` applies"
             )
-    found = [f"validators.machine: {text}" for text in found + (named and shortfalls(scenario))]
+    found = [
+        f"validators.machine: {text}" for text in found + (shortfalls(scenario) if named else [])
+    ]
     if groups:
         size, kept = disk_bytes(scenario, groups), _expected_bytes(scenario)
         if kept > size:

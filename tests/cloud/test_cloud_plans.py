@@ -17,13 +17,13 @@ from sim.export.deploy import render as deployer
 from sim.export.deploy.checks import CHECKS, inspect
 from sim.export.deploy.dashboards import dashboards, prometheus_rules
 from sim.export.deploy.plans import PlanRefused, deployment, write
-from sim.export.deploy.zones import zone_ids
 from sim.monitor.alerts import exported_name, promql
 from sim.scenario.loading.load import load_scenario
 from sim.scenario.model import Scenario
 from sim.settings.alerting import METRICS
 from sim.world.cloud.deployment import CloudDeployment
 from sim.world.cloud.machines import machine_types
+from sim.world.cloud.zones import zone_ids
 from sim.world.network.regions import known_regions
 from tests.cloud.aws_double import carry_out, read_back
 from tests.support.programs import PATIENCE_S, program

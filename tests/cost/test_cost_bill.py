@@ -28,6 +28,8 @@ GOV, OHIO, AZURE = "aws:us-gov-west-1", "aws:us-east-2", "az:eastus"
 GIB, MONTH_S = 2**30, 730 * 3600
 PER_MONTH = MONTH_S / GIB
 """Turns bytes per second into GiB per month."""
+AZURE_DISKS_GIB = 2 * (256 + 128) * 1.1665
+"""The disks of two small machines, as GiB at the price of a disk of 1,024 GiB."""
 SMALL: dict[str, Any] = {
     "duration": "5 s",
     "validators": {"count": 6, "placement": {GOV: 3, OHIO: 1, AZURE: 2}},
@@ -79,7 +81,13 @@ def test_a_small_bill_agrees_with_hand_arithmetic(tmp_path: Path) -> None:
         + tiered(0.25 * copy * 2, 0.09, 0.085)
         + tiered(0.25 * copy * 4, 0.087, 0.083),
         "egress to agents": messages * (0.5 * 0.125 + 0.25 * 0.0876 + 0.25 * 0.084),
-        "disks": 300 * (3 * 0.1 + 1 * 0.08 + 2 * 0.075),
+        # Azure sells disks of 256 and 128 GiB, at $0.154 per GiB.
+        "disks": 300 * (3 * 0.1 + 1 * 0.08) + 2 * 384 * 0.154,
+        # Each of 840 hourly backups on AWS holds the last 1,024 blocks, which take 210 ms each.
+        "backups": 840 * 215 * 800 * 20_000 / GIB * (3 * 0.0625 + 1 * 0.05),
+        # Each region of AWS has a tunnel to each other region, and Azure has one gateway.
+        "tunnels": 730 * (4 * 0.05 + 0.49),
+        "clusters": 2 * (730 * (0.1 + 5 * 3 * 0.01) + 1) + 730 * 0.025 + 5,
     }
     assert found.by_item() == pytest.approx(by_hand, rel=0.05)
     millions = 800 * MONTH_S / 1e6
@@ -127,12 +135,12 @@ def test_a_missing_price_is_never_zero() -> None:
     assert not found.is_complete
     assert google not in found.by_region()
     assert "egress between clouds" not in found.by_item()
-    assert found.frame().filter(region=google)["usd"].to_list() == [None] * 3
+    assert found.frame().filter(region=google)["usd"].to_list() == [None] * 4
     assert found.headline.startswith("at least $")
     amounts = {row[0]: row[2] for row in found.table().rows}
     assert amounts["egress between clouds"] == "no price"
     assert amounts["machines"] == "> $2,827"
-    assert "lacks 3 lines without a price" in found.warnings[0]
+    assert "lacks 4 lines without a price" in found.warnings[0]
     assert found.price_frame().filter(item="internet")["usd"].to_list() == [None]
 
 
@@ -175,6 +183,7 @@ def test_keys_backups_and_standbys_follow_the_section_clouds() -> None:
             "disks": 8 * 250 * 0.1,
             "backups": 4 * (20 + 6 * 10) * 0.0625,
             "key services": 4 * 1 + 40 * MONTH_S / 10_000 * 0.15,
+            "clusters": 730 * (0.1 + 6 * 3 * 0.01) + 1,
         },
         rel=1e-4,
     )
@@ -214,8 +223,10 @@ def test_any_row_of_a_users_table_wins_over_the_built_in_ones(tmp_path: Path) ->
         "Item;Type;From;USD;Source\nMachine;M6i.8xlarge;aws;1,5;Our contract\ndisk;;;0,01;\n"
     )
     found = bill_of(prices=file)
-    assert found.by_item() == pytest.approx({"machines": 730 * 2 * (1.5 + 0.768), "disks": 12})
-    assert found.assumed_usd == pytest.approx(12)
+    assert found.by_item()["machines"] == pytest.approx(730 * 2 * (1.5 + 0.768))
+    disks = found.frame().filter(item="disks")
+    assert disks["usd"].sum() == pytest.approx(0.01 * (600 + AZURE_DISKS_GIB))
+    assert disks["is_assumed"].all()
 
 
 def test_a_list_of_transfer_prices_needs_no_items(tmp_path: Path) -> None:
@@ -262,7 +273,7 @@ def test_a_misspelt_row_is_reported_although_other_rows_apply(tmp_path: Path) ->
     rows += ["zone,,aws:us-gov-west1,0", "zone,,eu-south-9,0"]
     file.write_text("\n".join(["item,type,from,usd", *rows]))
     found = bill_of(prices=file)
-    assert found.by_item()["disks"] == pytest.approx(600 * 0.1 + 600 * 0.01)
+    assert found.by_item()["disks"] == pytest.approx(600 * 0.1 + AZURE_DISKS_GIB * 0.01)
     (warning,) = found.warnings
     assert warning.endswith(
         "known: `m6i.8xlarg` (did you mean `m6i.8xlarge`?), "
@@ -271,10 +282,10 @@ def test_a_misspelt_row_is_reported_although_other_rows_apply(tmp_path: Path) ->
 
 
 def test_the_notes_say_how_little_history_the_bill_pays_for() -> None:
-    # Four disks at $0.10 or $0.075 per GiB each grow by 864 GiB per day, and have a quarter spare.
+    # Four disks at $0.10 or $0.154 per GiB each grow by 864 GiB per day, and have a quarter spare.
     assert (
         "The disks keep only the last 1,024 blocks (3.4 minutes) of the chain. "
-        "Each further day of history adds $378 per month."
+        "Each further day of history adds $549 per month in volumes."
     ) in bill_of(growth=(5, 0.01 * GIB, 0)).notes
 
 

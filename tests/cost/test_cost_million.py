@@ -17,16 +17,16 @@ ZONES = 0.30 * 13.65 + 0.08 * 8.2 + 0.06 * 7.4 + 0.08 * 3.2
 REGIONS = (
     0.30 * 55.5 * 0.03
     + 0.22 * 68 * 0.02
-    + 0.35 * (49 * 0.025 + 10 * 0.0625)
-    + 0.09 * (58.5 * 0.02 + 10 * 0.05)
-    + 0.04 * (5 * 0.02 + 66 * 0.05)
+    + 0.35 * (33.4 * 0.088 + 15 * 0.025 + 10 * 0.0625)
+    + 0.09 * (17.4 * 0.07 + 51 * 0.02)
+    + 0.04 * (20 * 0.07 + 51 * 0.05)
 )
 RELAYED_REGIONS = (
     0.30 * 6 * 0.03
     + 0.22 * 6 * 0.02
-    + 0.35 * (4 * 0.025 + 2 * 0.0625)
-    + 0.09 * (4 * 0.02 + 2 * 0.05)
-    + 0.04 * (1 * 0.02 + 5 * 0.05)
+    + 0.35 * (2 * 0.088 + 2 * 0.025 + 2 * 0.0625)
+    + 0.09 * (3 * 0.07 + 3 * 0.02)
+    + 0.04 * (3 * 0.07 + 3 * 0.05)
 )
 SENDERS = {
     (0.155, 0.115, 0.09, 0.065): (0.15, 0.15),
@@ -52,12 +52,12 @@ def internet(gib: float) -> float:
 def by_hand(*, relayed: bool) -> dict[str, float]:
     to_clouds = (7 if relayed else 76) * T + 76 * P
     return {
-        "machines": 730 * (41 * 1.936 + 51 * 1.92 + 50 * 1.536 + 5 * 1.776 + 5 * 1.84),
+        "machines": 730 * (41 * 1.936 + 51 * 1.92 + 35 * 1.536 + 5 * 1.712 + 10 * (1.776 + 1.84)),
         "egress between zones": (T * (52.5 if relayed else ZONES) + P * ZONES + LOCAL) * 0.02,
         "egress between regions": T * (RELAYED_REGIONS if relayed else REGIONS) + P * REGIONS,
         "egress between clouds": to_clouds * internet(to_clouds + M),
         "egress to agents": M * internet(to_clouds + M),
-        "disks": 300 * (41 * 0.1 + 51 * 0.09375 + 35 * 0.08 + 25 * 0.075),
+        "disks": 300 * (41 * 0.1 + 35 * 0.08) + 384 * (51 * 0.1925 + 25 * 0.154),
     }
 
 
@@ -66,4 +66,5 @@ def by_hand(*, relayed: bool) -> dict[str, float]:
 def test_every_item_is_within_five_per_cent(relayed: bool, tmp_path: Path) -> None:
     scenario = sim.load_scenario("million_agents", ["agents.transaction_relays={}"] * relayed)
     bill = sim.cost(sim.run(scenario, out=tmp_path))
-    assert bill.by_item() == pytest.approx(by_hand(relayed=relayed), rel=0.05)
+    expected = by_hand(relayed=relayed)
+    assert {item: bill.by_item()[item] for item in expected} == pytest.approx(expected, rel=0.05)

@@ -105,14 +105,14 @@ def test_moving_the_peak_changes_no_bill(clock: Any, tmp_path: Path) -> None:
     """The mean is 1,000 transactions of 5,120 B per second. Each goes to two of the other cloud."""
     regions = ["aws:ap-northeast-1", "az:eastus"]
     bills = [
-        bill_of(network(daily(peak, **clock), regions, agents=200), tmp_path)
+        bill_of(network(daily(peak, **clock), regions, agents=200, duration="8 s"), tmp_path)
         for peak in ("0 s", "12 h")
     ]
     for bill in bills:
         crossing = bill.frame().filter(item="egress between clouds", detail="transaction batches")
         by_hand = 500 * 5_120 * 2 * PER_MONTH
-        # At night, a batch takes 250 ms to close, which is 8 % of the three seconds that count.
-        assert crossing["quantity"].to_list() == pytest.approx([by_hand] * 2, rel=0.08)
+        # The batches that are open at either end of the run are up to 250 ms of its last 7 s.
+        assert crossing["quantity"].to_list() == pytest.approx([by_hand] * 2, rel=0.04)
         assert bill.usage.transactions_per_s == pytest.approx(1_000, rel=0.05)
         assert not bill.warnings
         assert any("the bill is for its mean" in note for note in bill.notes)

@@ -30,7 +30,7 @@ GROUPINGS: dict[str, Callable[[BillLine], str]] = {
     "traffic": lambda line: line.detail if line.item.startswith("egress") else "all other items",
 }
 """The ways to add up the lines of a bill."""
-_LEFT_OUT = "load balancers, NAT and VPN services, Kubernetes, logs, support, taxes and discounts"
+_LEFT_OUT = "load balancers for agents, NAT, logs, audit trails, support, taxes and discounts"
 
 
 def dollars(usd: float) -> str:
@@ -168,10 +168,7 @@ class MonthlyCosts(Displayed):
         if self.assumed_usd:
             share = self.assumed_usd / self.total_usd
             notes.append(f"Assumed prices, which have no source, make up {share:.0%} of the total.")
-        backups = "backups, key services, " if self.scenario.clouds is None else ""
-        return [note.replace("%", " %") for note in notes] + [
-            f"Not included: {backups}{_LEFT_OUT}."
-        ]
+        return [note.replace("%", " %") for note in notes] + [f"Not included: {_LEFT_OUT}."]
 
     @property
     def fleet_lines(self) -> list[str]:
@@ -222,10 +219,11 @@ class MonthlyCosts(Displayed):
 
 def _quantity(lines: Sequence[BillLine]) -> str:
     """Return the summed quantity of lines in words, or nothing if their units differ."""
-    if any(line.unit != lines[0].unit for line in lines):
+    lines = [line for line in lines if line.priced_as not in ("peering", "throughput")]
+    if not lines or any(line.unit != lines[0].unit for line in lines):
         return ""
     total = sum(line.quantity for line in lines)
-    if lines[0].item == items.MACHINES:
+    if lines[0].unit == "hour":
         return f"{total / HOURS_PER_MONTH:,.0f}"
     return f"{rounded(total / 1024, 3)} TiB" if total >= 1024 else f"{rounded(total, 3)} GiB"
 
@@ -238,6 +236,8 @@ def priced(scenario: Scenario, usage: Usage, prices: PriceSource = None) -> Mont
         *items.transfer_lines(scenario, usage, table),
         *items.storage_lines(scenario, groups, usage, table),
         *items.key_lines(scenario, usage, table),
+        *items.tunnel_lines(usage, table),
+        *items.cluster_lines(scenario, groups, table),
     ]
     lines.sort(key=lambda line: ITEMS.index(line.item))
     disk = disk_use(scenario, groups, usage.growth, table)
@@ -246,6 +246,7 @@ def priced(scenario: Scenario, usage: Usage, prices: PriceSource = None) -> Mont
         *_unused(table, scenario, lines),
         *(f"{text}." for text in sizing.shortfalls(scenario)),
         *too_few_cores(scenario, groups, usage.busy_cores),
+        *_beyond_limits(scenario, usage),
         *disk.warnings(),
     ]
     if usage.is_too_quiet:
@@ -291,6 +292,16 @@ def _unused(prices: Prices, scenario: Scenario, lines: Sequence[BillLine]) -> It
     own = {tiers[0] for table in prices.tables[:-1] for tiers in table.values()}
     if len(prices.tables) > 1 and not any(line.tiers[0] in own for line in lines if line.tiers):
         yield "The bill uses no row of your price table. Check its places and machine types."
+
+
+def _beyond_limits(scenario: Scenario, usage: Usage) -> list[str]:
+    """Report the busiest region that exceeds each of its provider's limits."""
+    uses = sizing.provider_uses(scenario, usage.connections, usage.peak_rates())
+    over = {name: (at, used) for name, at, used in sorted(uses, key=lambda e: e[2]) if used > 1}
+    return [
+        f"This deployment cannot be bought: {region} needs {used * 100:.0f} % of the {name}."
+        for name, (region, used) in over.items()
+    ]
 
 
 def too_few_cores(

@@ -47,6 +47,8 @@ class DiskUse:
     """When the disk is full under the scenario's retention, or None if it never is."""
     usd_per_retained_day: float | None
     """What the volumes of all validators cost per month to hold one day of the chain."""
+    split: tuple[str, ...] = ()
+    """A sentence for each provider at which one volume is too small or too slow."""
 
     @property
     def full_unpruned_after_s(self) -> float | None:
@@ -63,6 +65,7 @@ class DiskUse:
             f"a validator's {size_text(self.size_bytes)} are full after "
             f"{span_text(self.full_unpruned_after_s)}.",
             f"The state and {self.retention} take {size_text(self.kept_bytes)}.",
+            *self.split,
         ]
 
     @property
@@ -70,7 +73,7 @@ class DiskUse:
         """A sentence with the price of a longer retention, or nothing if it is not known."""
         if not (usd := self.usd_per_retained_day):
             return ""
-        return f"Each further day of history adds ${usd:,.{2 * (usd < 100)}f} per month."
+        return f"Each further day of history adds ${usd:,.{2 * (usd < 100)}f} per month in volumes."
 
     def warnings(self) -> Iterator[str]:
         """Yield a sentence if the disk is too small for the retention."""
@@ -105,8 +108,18 @@ def disk_use(
         full_after_s = 0.0
         if free > 0:
             full_after_s = max(free / growth.bytes_per_s, (free - recent) / retained)
-    each = [(mean_usd(prices.find("disk", group.region), 1), group.count) for group in groups]
-    per_gib = sum((usd or 0) * count for usd, count in each)
-    is_priced = all(usd is not None for usd, _ in each)
+    bought = sizing.volumes(scenario)
+    each = [
+        (mean_usd(prices.find("disk", g.region), 1), g.count, bought[g.region.partition(":")[0]])
+        for g in groups
+    ]
+    per_gib = sum((usd or 0) * count * own.price_factor for usd, count, own in each)
+    is_priced = all(usd is not None for usd, _, _ in each)
     per_day = per_gib * sizing.VOLUME_MARGIN * retained * DAY_S / GIB if is_priced else None
-    return DiskUse(size, state, growth.bytes_per_s * DAY_S, kept, retention, full_after_s, per_day)
+    split = [
+        f"At {name}, that takes {own.number} volumes of {size_text(own.gib * GIB)} ({own.kind})."
+        for name, own in bought.items()
+        if own.number > 1
+    ]
+    daily = growth.bytes_per_s * DAY_S
+    return DiskUse(size, state, daily, kept, retention, full_after_s, per_day, tuple(split))

@@ -1,10 +1,10 @@
-"""The line items of a month: machines, transfer, storage and key services, by region."""
+"""The line items of a month: machines, transfer, storage and services, by region."""
 
 from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from sim.analysis.cost.prices import HOURS_PER_MONTH, UNITS, Prices, Tiers, mean_usd
 from sim.analysis.cost.usage import TO_AGENTS, Usage
@@ -13,7 +13,11 @@ from sim.scenario import demand, sizing
 from sim.scenario.model import Scenario
 from sim.scenario.sizing import MachineGroup
 from sim.world.cloud.custody import custody_of
+from sim.world.cloud.deployment import PROVIDERS, endpoints, partition_of
+from sim.world.cloud.limits import Volumes, tunnel_units, volumes_for
 from sim.world.cloud.machines import GIB
+from sim.world.cloud.settings import Clouds
+from sim.world.cloud.zones import zone_count
 from sim.world.network.regions import spread_over_zones
 
 MONTH_S = HOURS_PER_MONTH * 3_600
@@ -26,9 +30,11 @@ ITEMS = (
     "disks",
     "backups",
     "key services",
+    "tunnels",
+    "clusters",
 )
 """The kinds of lines, in the order of a bill."""
-MACHINES, ZONES, REGIONS, CLOUDS, AGENTS, DISKS, BACKUPS, KEYS = ITEMS
+MACHINES, ZONES, REGIONS, CLOUDS, AGENTS, DISKS, BACKUPS, KEYS, TUNNELS, CLUSTERS = ITEMS
 TRAFFIC = {
     "batches": "transaction batches",
     "consensus": "consensus",
@@ -88,6 +94,12 @@ def _line(
     return BillLine(item, region, detail, amount, mean_usd(tiers, amount), kind, tiers)
 
 
+def _volume_line(region: str, role: str, count: int, bought: Volumes, prices: Prices) -> BillLine:
+    detail, gib = f"{role}: {bought.number} x {bought.kind}", count * bought.number * bought.gib
+    line = _line(DISKS, region, detail, gib, "disk", prices)
+    return replace(line, usd_per_unit=line.usd_per_unit and line.usd_per_unit * bought.price_factor)
+
+
 def _with_standbys(
     scenario: Scenario, groups: Sequence[MachineGroup]
 ) -> Iterator[tuple[str, MachineGroup, bool]]:
@@ -116,19 +128,22 @@ def machine_lines(
 def storage_lines(
     scenario: Scenario, groups: Sequence[MachineGroup], usage: Usage, prices: Prices
 ) -> Iterator[BillLine]:
-    """Yield the disks, and their backups if the scenario has the section `clouds`.
+    """Yield the disks, and their backups on AWS, or anywhere if the scenario has `clouds`.
 
     Backups are incremental: the first holds all that a disk keeps, and each later one what was
     written since the one before and is still there.
     """
-    volume, kept = sizing.volume_gib(scenario), sizing.kept_bytes(scenario, usage.growth)
+    chains, kept = sizing.volumes(scenario), sizing.kept_bytes(scenario, usage.growth)
     for region, group, is_standby in _with_standbys(scenario, groups):
-        is_local = sizing.local_disk_bytes(scenario, group.machine) > 0
-        size = sizing.SYSTEM_DISK_GIB + (0 if is_local else volume)
-        detail = "standby" if is_standby else "system and chain"
-        yield _line(DISKS, region, detail, group.count * size, "disk", prices)
-        if scenario.clouds is not None and not is_standby:
-            backups = scenario.clouds.backups
+        whose, system = "standby " * is_standby, volumes_for(region, sizing.SYSTEM_DISK_GIB)
+        yield _volume_line(region, f"{whose}system", group.count, system, prices)
+        if not sizing.local_disk_bytes(scenario, group.machine):
+            chain = chains[_provider(region)]
+            yield _volume_line(region, f"{whose}chain", group.count, chain, prices)
+            if extra := group.count * chain.number * chain.extra_mib_per_s:
+                yield _line(DISKS, region, f"{whose}throughput", extra, "throughput", prices)
+        if (scenario.clouds is not None or _provider(region) == "aws") and not is_standby:
+            backups = (scenario.clouds or Clouds()).backups
             later = max(0, backups.keep_ns // backups.every_ns - 1)
             each = sizing.new_bytes(scenario, usage.growth, backups.every_ns / SECOND_NS)
             stored = group.count * (kept + later * each) / GIB
@@ -144,10 +159,33 @@ def key_lines(scenario: Scenario, usage: Usage, prices: Prices) -> Iterator[Bill
             yield _line(KEYS, region, "signatures", signatures, "signature", prices)
 
 
+def cluster_lines(
+    scenario: Scenario, groups: Sequence[MachineGroup], prices: Prices
+) -> Iterator[BillLine]:
+    """Yield what the exported template of each region has besides machines and disks."""
+    for region, machine in {group.region: group.machine for group in groups}.items():
+        if machine is not None and _provider(region) in PROVIDERS:
+            yield _line(CLUSTERS, region, "Kubernetes", HOURS_PER_MONTH, "cluster", prices)
+            yield _line(CLUSTERS, region, "key of the disks", 1, "key", prices)
+        if machine is not None and _provider(region) == "aws":
+            services = endpoints(custody_of(scenario.clouds, region))
+            hours = len(services) * zone_count(region, machine.type) * HOURS_PER_MONTH
+            yield _line(CLUSTERS, region, "endpoints", hours, "endpoint", prices)
+
+
+def tunnel_lines(usage: Usage, prices: Prices) -> Iterator[BillLine]:
+    """Yield the tunnels between regions that cannot be peered, sized for the peak."""
+    rates = {pair: sizing.VOLUME_MARGIN * rate for pair, rate in usage.peak_rates().items()}
+    for region, units in tunnel_units(rates).items():
+        detail = f"{units} x 1.25 Gbit/s"
+        yield _line(TUNNELS, region, detail, units * HOURS_PER_MONTH, "tunnel", prices)
+
+
 def transfer_lines(scenario: Scenario, usage: Usage, prices: Prices) -> Iterator[BillLine]:
     """Yield the bytes that leave a zone, by the region that sends them.
 
     Bytes to another provider or to agents cross the internet. Both count toward the same tiers.
+    On Azure, the receiver pays too for what comes through a peering.
     """
     validators, serving = Counter(scenario.validators.regions()), demand.serving(scenario)
     amounts = defaultdict[tuple[str, str, str, str], float](float)
@@ -170,6 +208,8 @@ def transfer_lines(scenario: Scenario, usage: Usage, prices: Prices) -> Iterator
             whole = internet[region] if kind == "internet" else amount
             tiers = tuple(t for t in prices.find(kind, region, to) if t.above_gib < whole)
             yield BillLine(item, region, detail, amount, mean_usd(tiers, whole), kind, tiers, to)
+            if _provider(to) == "az" and partition_of(to) == partition_of(region):
+                yield _line(item, to, detail, amount, "peering", prices)
 
 
 def _provider(region: str) -> str:

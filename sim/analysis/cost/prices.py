@@ -39,6 +39,11 @@ UNITS = {
     "zone": "GiB",
     "region": "GiB",
     "internet": "GiB",
+    "peering": "GiB",
+    "tunnel": "hour",
+    "cluster": "hour",
+    "endpoint": "hour",
+    "throughput": "MiB/s-month",
     "disk": "GiB-month",
     "backup": "GiB-month",
     "key": "key-month",
@@ -51,6 +56,7 @@ _AS_BILLED = (("GB", "GiB"), ("gb", "GiB"), ("TB", "TiB"), ("MB", "MiB"))
 _MOST_NAMED = 5
 _BUILT_IN = Path(__file__).with_name("prices.csv")
 _CONTINENTS = {"US": "north-america", "CA": "north-america", "EU": "europe"}
+_CONTINENTS |= {"AP": "asia-pacific", "SA": "south-america"}
 _ROLES = {
     "item": ("item",),
     "type": ("type", "machine", "instance_type", "name"),

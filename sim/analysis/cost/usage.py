@@ -15,8 +15,10 @@ from sim.analysis.results import results_of
 from sim.engine.machine_use import MachineAccount
 from sim.protocol.units import PPM, SECOND_NS
 from sim.record.folder.runs import Run, RunError
+from sim.scenario.demand import peak_factor
 from sim.scenario.model import Scenario
 from sim.scenario.sizing import Growth
+from sim.world.cloud.limits import RegionRates
 
 K = TypeVar("K")
 Flows: TypeAlias = Mapping[tuple[str, str, str], float]
@@ -42,6 +44,18 @@ class Usage:
     estimated: tuple[str, ...] = ()
     is_too_quiet: bool = False
     """Whether the run had too little of its mean load to be scaled to it."""
+    peak_factor: float = 1.0
+    """The traffic that tunnels must carry, as a multiple of the mean. Consensus does not grow."""
+    connections: Mapping[str, int] = field(default_factory=dict)
+    """The most connections that one validator of each region held."""
+
+    def peak_rates(self) -> RegionRates:
+        """Return the traffic between validators at its peak."""
+        rates = defaultdict[tuple[str, str], float](float)
+        for (lane, source, target), rate in self.bytes_per_s.items():
+            if lane != TO_AGENTS:
+                rates[source, target] += 8 * rate * (1 if lane == "consensus" else self.peak_factor)
+        return rates
 
 
 def measured(run: Run, point: int = 0, replicate: int | None = None) -> Usage:
@@ -65,6 +79,8 @@ def measured(run: Run, point: int = 0, replicate: int | None = None) -> Usage:
         _mean([usage.busy_cores for usage in each]),
         tuple(dict.fromkeys(lane for usage in each for lane in usage.estimated)),
         any(usage.is_too_quiet for usage in each),
+        each[0].peak_factor,
+        {at: max(usage.connections[at] for usage in each) for at in each[0].connections},
     )
 
 
@@ -110,7 +126,8 @@ def _of_replicate(data: RunData) -> Usage:
         chain = {flow: rate for flow, rate in flows.items() if flow[0] == "consensus"}
         carried = payload * (data.scenario.validators.count - 1) / (sum(chain.values()) or 1)
         flows |= {flow: rate * (1 + (more - 1) * min(1, carried)) for flow, rate in chain.items()}
-    signatures = {}
+    signatures, machines = {}, account.machines()
+    by_connections = sorted(machines, key=lambda node: machines[node].connections)
     if data.has("signatures"):
         signatures = _sums(data.table("signatures").filter(settled), "asked", seconds, "region")
     return Usage(
@@ -118,9 +135,11 @@ def _of_replicate(data: RunData) -> Usage:
         transactions * more,
         Growth(count, size, payload * more),
         signatures,
-        {node: use.cores for node, use in account.machines().items()},
+        {node: use.cores for node, use in machines.items()},
         tuple(dict.fromkeys(lane for lane, _, _ in lacking)),
         load.is_too_quiet,
+        peak_factor(data.scenario, data.scenario),
+        {account.regions[node]: machines[node].connections for node in by_connections},
     )
 
 

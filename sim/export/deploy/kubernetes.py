@@ -28,8 +28,10 @@ from sim.live.deployed import deployable
 from sim.live.plan import LiveError
 from sim.scenario.loading.inputs import input_files
 from sim.scenario.model import Scenario
+from sim.scenario.sizing import volumes
 from sim.settings.own import COPIES
 from sim.world.cloud.deployment import CloudDeployment, Site
+from sim.world.cloud.limits import Volumes
 from sim.world.cloud.machines import machine_types
 
 _VERSION = version("creto-sim")
@@ -62,6 +64,12 @@ def _remote_hosts(scenario: Scenario) -> list[str]:
     return hosts
 
 
+def _parameters(site: Site, bought: Mapping[str, Volumes]) -> dict[str, str]:
+    """Return the parameters of a site's storage class. A gp3 volume includes 125 MiB/s."""
+    extra = bought[site.provider].extra_mib_per_s
+    return _STORAGE[site.provider][1] | ({"throughput": str(125 + extra)} if extra else {})
+
+
 def _values(scenario: Scenario, whole: CloudDeployment, site: Site | None) -> str:
     """Return the values for the cluster of `site`, or for one cluster with all validators."""
     here = site or whole.sites[0]
@@ -72,9 +80,9 @@ def _values(scenario: Scenario, whole: CloudDeployment, site: Site | None) -> st
     )
     memory_mib = whole.memory_gib << 10
     hosts = enumerate(_remote_hosts(scenario) if site else ())
-    provisioner, parameters = _STORAGE[here.provider]
+    bought = volumes(scenario)
     # Helm merges maps, so a region of another provider must unset the default parameters.
-    unset = dict.fromkeys(_STORAGE[whole.sites[0].provider][1])
+    unset = dict.fromkeys(_parameters(whole.sites[0], bought))
     title = f"The validators of {site.region}." if site else "All validators in one cluster."
     text = TEMPLATES.get_template("values.yaml.j2").render(
         image=IMAGE,
@@ -84,9 +92,9 @@ def _values(scenario: Scenario, whole: CloudDeployment, site: Site | None) -> st
         machine=machine.type,
         millicores=min(1000 * here.workers, 500 * machine.vcpus),
         memory_mib=min(memory_mib, (machine.memory_bytes or 0) >> 21 or memory_mib),
-        volume_gib=whole.volume_gib,
-        provisioner=provisioner,
-        parameters=unset | parameters,
+        volumes=bought[here.provider],
+        provisioner=_STORAGE[here.provider][0],
+        parameters=unset | _parameters(here, bought),
         sources=[each.block for each in whole.peers(site) if each != site] if site else [],
         targets=[each.block for each in whole.reached(site) if each != site] if site else [],
         monitors=whole.networks("metrics"),
@@ -127,12 +135,22 @@ def _definitions(
     data = {keys[path]: base64.b64encode(content).decode() for path, content in files.items()}
     both = json.dumps(peers) + json.dumps(data, sort_keys=True, separators=(",", ":"))
     paths = [{"key": key, "path": path.removeprefix("files/")} for path, key in keys.items()]
+    storage, storage_class = values["storage"], f"{namespace}-validators"
+    chains = [f"chain-{number}".removesuffix("-0") for number in range(storage["volumes"])]
+    claim = {"accessModes": ["ReadWriteOnce"], "storageClassName": storage_class}
+    size = {"resources": {"requests": {"storage": storage["size"]}}}
     return {
+        "claims": [{"metadata": {"name": name}, "spec": claim | size} for name in chains],
+        "mounts": [
+            {"name": "settings", "mountPath": "/etc/validator", "readOnly": True},
+            *({"name": n, "mountPath": n.replace("chain", "/var/lib/validator")} for n in chains),
+            {"name": "temporary", "mountPath": "/tmp"},
+        ],
         "replicas": count - len(remote),
         "peers": peers,
         "files": data,
         "paths": [{"key": "peers", "path": "peers"}, *paths],
-        "storageClass": f"{namespace}-validators",
+        "storageClass": storage_class,
         "checksum": hashlib.sha256(both.encode()).hexdigest(),
     }
 

@@ -18,7 +18,6 @@ from sim.export.deploy.checks import CHECKS, inspect
 from sim.export.deploy.files import PlanFile
 from sim.export.deploy.kubernetes import IMAGE, kubernetes_plans
 from sim.export.deploy.monitoring import monitoring, namespace_of
-from sim.export.deploy.zones import zone_ids
 from sim.live.deployed import only_simulated
 from sim.scenario import sizing
 from sim.scenario.model import Scenario
@@ -33,7 +32,7 @@ from sim.world.cloud.deployment import (
 )
 from sim.world.cloud.machines import GIB, Machine
 from sim.world.cloud.settings import Clouds
-from sim.world.network.regions import zones_of
+from sim.world.cloud.zones import zone_count, zone_ids
 
 _DAY_NS, _HOUR_NS = 86_400 * 10**9, 3_600 * 10**9
 
@@ -69,13 +68,14 @@ def deployment(scenario: Scenario) -> CloudDeployment:
         site = Site(
             region=region,
             block=blocks[region],
-            zones=len(zone_ids(region, machine.type) or zones_of(region)),
+            zones=len(zone_ids(region, machine.type)) or zone_count(region, machine.type),
             validators=count,
             replica=copies[region],
             custody=custody,
             machine=machine.type,
             workers=workers,
             vcpus=machine.vcpus,
+            is_arm=machine.is_arm,
         )
         sites.append(site)
     return CloudDeployment(
@@ -87,7 +87,6 @@ def deployment(scenario: Scenario) -> CloudDeployment:
         backup_hours=clouds.backups.every_ns // _HOUR_NS,
         backup_keep_days=-(-clouds.backups.keep_ns // _DAY_NS),
         memory_gib=-(-sizing.memory_bytes(scenario) // GIB),
-        volume_gib=sizing.volume_gib(scenario),
     )
 
 
@@ -122,6 +121,8 @@ def sizes(scenario: Scenario) -> dict[str, list[str]]:
     # The plans always claim a volume, also on machines that have a local disk.
     disk = disk_use(scenario, [replace(g, machine=None) for g in groups], growth, price_table())
     small = [f"{text}." for text in sizing.shortfalls(scenario)]
+    if any(sizing.local_disk_bytes(scenario, group.machine) for group in groups):
+        small.append("The plans claim volumes, which are billed only with `validators.disk.size`.")
     return {
         "machines": machines,
         "disk": [*disk.sentences(), "These figures are estimates from the scenario's mean load."],
@@ -160,6 +161,7 @@ def _read_me(scenario: Scenario, whole: CloudDeployment, made: Sequence[PlanFile
         scenario=scenario,
         sites=whole.sites,
         partitions=sorted({site.partition for site in whole.sites}),
+        tunnelled={site.region: whole.tunnelled(site) for site in whole.sites},
         signatures=scenario.signatures.kind if scenario.signatures else "ml-dsa-87",
         namespace=namespace_of(scenario),
         image=IMAGE,

@@ -15,9 +15,9 @@ from ruamel.yaml import YAML
 from ruamel.yaml.constructor import SafeConstructor
 from ruamel.yaml.nodes import Node, ScalarNode
 
-from sim.export.deploy.zones import zone_ids
 from sim.scenario.sizing import SYSTEM_DISK_GIB
-from sim.world.cloud.deployment import CloudDeployment, Site
+from sim.world.cloud.deployment import CloudDeployment, Site, endpoints
+from sim.world.cloud.zones import zone_ids
 
 Template: TypeAlias = dict[str, Any]
 MOST_RESOURCES = 500
@@ -56,6 +56,7 @@ def fill(name: str, deployment: CloudDeployment, site: Site) -> Template:
     text = TEMPLATES.get_template(f"{name}.yaml.j2").render(
         deployment=deployment,
         site=site,
+        services=endpoints(site.custody),
         disk_gib=SYSTEM_DISK_GIB,
         zone_ids=zone_ids(site.region, site.machine),
         services_block=deployment.services_block(),

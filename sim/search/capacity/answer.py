@@ -14,7 +14,7 @@ import polars as pl
 
 from sim.analysis.card import Card, TextTable, title_of
 from sim.analysis.diagnosis.limits import lane_remark, unlimited_link
-from sim.analysis.formatting import amount, in_words, plural, time_text
+from sim.analysis.formatting import amount, in_words, plural, rounded, time_text
 from sim.scenario import demand
 from sim.search.answer import FAILED, INCONCLUSIVE, MET, Answer
 from sim.search.capacity.plot import draw
@@ -73,6 +73,7 @@ class Capacity(SearchResult, Answer):
                 limit += f", a headroom of {headroom * 100:.0f} % over the scenario's {own}"
             else:
                 limit += f", so it does not hold at the scenario's {own}"
+            limit += self._in_requests(edge.held)
         failure = cause = ""
         if (failed := self.trial(edge.failed)) is not None and failed.missed:
             failure = f"At {amount_text(of, failed.amount)} it fails: {in_words(failed.missed[0])}"
@@ -84,6 +85,17 @@ class Capacity(SearchResult, Answer):
             busiest = self.bottleneck.description
             cause = f"No bottleneck was confirmed; the busiest resource is the {busiest}"
         return [f"{text}." for text in (limit, failure, cause) if text]
+
+    def _in_requests(self, held: int) -> str:
+        """Give a load or a population that held as agents and as mean requests per second."""
+        of, agents = self.plan.of, self.scenario.agents
+        rate = sum(demand.rates(demand.at_mean(turned(self.scenario, of, held))).values())
+        if of not in ("load", "agents") or not rate:
+            return ""
+        words = f". That is a mean demand of {rounded(rate, 3)} requests per second"
+        if of == "load" and agents is not None:
+            words += f", or the load of {rounded(agents.count * held / WHOLE, 3)} agents"
+        return words
 
     def _lane_remark(self) -> str:
         assert self.bottleneck is not None

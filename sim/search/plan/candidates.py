@@ -16,6 +16,7 @@ from sim.analysis.cost.bill import priced
 from sim.analysis.cost.prices import Prices
 from sim.analysis.cost.usage import Usage, measured
 from sim.scenario.model import Scenario
+from sim.scenario.sizing import volume_shortage, volumes
 from sim.search.capacity.resources import checked
 from sim.search.errors import Unworkable
 from sim.search.plan import costs, pauses, tolerance
@@ -23,6 +24,7 @@ from sim.search.plan.records import Deployment, Rejection
 from sim.search.plan.runs import Bench, TestedPoint
 from sim.search.plan.sizing import Candidate, MachineNeeds, ample, offers, short_timer_ns
 from sim.search.plan.variants import agents_of, shaped, skipping_lost_leaders
+from sim.world.cloud.limits import provider_limit
 
 _WORTH_SLOWING = 0.01
 """Slower blocks are considered only if they save this share of the cost without machines."""
@@ -90,7 +92,15 @@ class Catalogue:
         for place, share in tolerance.places(scenario, self.bench.survive).items():
             if why := tolerance.why_it_halts(scenario, place, share):
                 return why
+        for name, own in volumes(scenario).items():
+            most = provider_limit(name, "volumes")
+            if why := volume_shortage(own, most, f"a machine of {name}"):
+                return f"{why}; shorten `validators.disk.retention`, or set its `payload: false`"
         return _lacking_memory(offers(scenario, self.prices))
+
+    def allows(self, validators: int) -> bool:
+        """Return whether a number of validators was asked for, and passes the arithmetic."""
+        return validators in self._machines_usd
 
     def losses(self, scenario: Scenario) -> list[str]:
         """Return the places whose loss every candidate with these validators is tested against."""

@@ -4,21 +4,23 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from sim.analysis.diagnosis.limits import unlimited_link
 from sim.analysis.formatting import time_text
 from sim.scenario.model import Scenario
-from sim.scenario.notes.offered import online_share
-from sim.scenario.sizing import expected_growth
 from sim.search.plan import pauses, tolerance
 from sim.search.plan.records import DemandPlan, Option, PlanRequest, TestedLoad
 from sim.search.plan.search import scenarios_for
-from sim.search.plan.variants import STAGES, agents_of, deployed, unreachable_share
-from sim.world.cloud.machines import Disk
-from sim.world.network.regions import known_regions
+from sim.search.plan.variants import (
+    STAGES,
+    agents_of,
+    deployed,
+    government_regions,
+    unreachable_share,
+)
 
 _FEATURES = {
     "agents.transaction_relays": "transactions are sent once per region and relayed inside it",
     "agents.failover": "agents move to another region when their gateways are down",
+    "agents.failover.regions": "all agents fail over only to government regions",
     "agents.directory.replicas": "the directory has replicas in other regions",
     "agents.admission.rate": "gateways admit more requests per second",
     **{f"agents.{name}.servers": "gateways use more cores" for name in STAGES.values()},
@@ -27,8 +29,8 @@ _FEATURES = {
     "consensus.max_block_refs": "blocks hold more transactions",
 }
 """The changed settings that need more than renting machines, in words."""
-_MANY_CONNECTIONS, _FAST_WRITES_PER_S = 100_000, 100e6
-"""From these sizes on, a reader is told of the agents per gateway, and of the bytes to a disk."""
+_MANY_CONNECTIONS = 100_000
+"""From this number on, a reader is told of the agents per gateway."""
 
 
 def cautions(scenario: Scenario, request: PlanRequest, plan: DemandPlan) -> Iterator[str]:
@@ -84,8 +86,8 @@ def _of_agents(made: Scenario, losses: list[TestedLoad]) -> Iterator[str]:
         )
     if _may_leave_government(made):
         yield (
-            "After a loss, agents of government regions may be served by commercial ones. To rule "
-            "that out, keep two validators in each region and set `agents.failover.regions`."
+            "After a loss, agents of government regions may be served by commercial ones. "
+            "`--keep-government` rules that out."
         )
 
 
@@ -96,7 +98,7 @@ def _may_leave_government(scenario: Scenario) -> bool:
     """
     agents, validators = agents_of(scenario), scenario.validators
     regions = validators.placement.each(validators.count)
-    government = {name for name, region in known_regions().items() if region.government}
+    government = government_regions()
     homes = government & set(agents.placement.regions)
     targets = agents.failover and agents.failover.regions
     if not targets or any(regions.count(home) < 2 for home in homes):
@@ -105,26 +107,15 @@ def _may_leave_government(scenario: Scenario) -> bool:
 
 
 def _unlimited(made: Scenario, best: Option) -> Iterator[str]:
-    """Name the needs that grow with the agents, and that neither a run limits nor the bill covers.
-
-    The plans of earlier releases did not measure them, and get estimates.
-    """
-    agents, validators, needs = agents_of(made), made.validators, []
-    share = max(test.gateway_share for test in best.evidence)
-
-    def most(name: str, estimate: float) -> float:
-        return max(test.metrics.get(name, estimate) for test in best.evidence)
-
-    if rate := most("between_clouds_bits_per_s", 0):
-        yield unlimited_link(made, rate)
-    connected = most("connections", share * agents.count * online_share(agents))
-    if connected >= _MANY_CONNECTIONS and not validators.max_connections:
-        needs.append(f"the busiest gateway serves {float(f'{connected:.2g}'):,.0f} agents at once")
-    written = most("written_bytes_per_s", expected_growth(made, at_peak=True).bytes_per_s)
-    if written >= _FAST_WRITES_PER_S and not (validators.disk or Disk()).write_per_second_bytes:
-        needs.append(f"each validator writes {float(f'{written / 1e6:.2g}'):,.0f} MB per second")
-    if needs:
+    """Name the needs that grow with the agents, and that the plan has not checked."""
+    if not best.cost.history:
         yield (
-            f"With the headroom, {' and '.join(needs)}. The scenario does not limit that, and the "
-            "bill does not cover it, so test it on a real machine."
+            "An earlier release made this plan, without the providers' limits on connections, "
+            "disks and tunnels, and billed less than `export` builds. Make it again."
+        )
+    connected = max(test.metrics.get("connections", 0) for test in best.evidence)
+    if connected >= _MANY_CONNECTIONS and not made.validators.max_connections:
+        yield (
+            f"With the headroom, the busiest gateway serves {float(f'{connected:.2g}'):,.0f} "
+            "agents at once. Only Azure documents a limit for that, so test it on a real machine."
         )

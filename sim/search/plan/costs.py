@@ -8,6 +8,7 @@ from dataclasses import replace
 from sim.analysis.cost.bill import MonthlyCosts
 from sim.analysis.cost.usage import Usage
 from sim.scenario import demand
+from sim.scenario.demand import peak_factor
 from sim.scenario.model import Scenario
 from sim.search.plan.records import Cost
 
@@ -18,13 +19,16 @@ def at_demand(usage: Usage, design: Scenario, usual: Scenario, scale: float) -> 
     ratios = {kind: after[kind] / rate for kind, rate in before.items() if rate}
     load = ratios.pop("transaction", 1.0)
     others = scale * next(iter(ratios.values()), load)  # Messages come first, if there are any.
-    factors = {"batches": load, "gateways": others, "agents": others}
+    return replace(scaled(usage, load, others), peak_factor=peak_factor(design, usual))
+
+
+def scaled(usage: Usage, transactions: float, messages: float) -> Usage:
+    """Return a usage with so many times the transactions, and so many times the other requests."""
+    factors = {"batches": transactions, "gateways": messages, "agents": messages}
     flows = {flow: rate * factors.get(flow[0], 1.0) for flow, rate in usage.bytes_per_s.items()}
-    growth = replace(usage.growth, payload_bytes_per_s=usage.growth.payload_bytes_per_s * load)
-    transactions = usage.transactions_per_s * load
-    return replace(
-        usage, bytes_per_s=flows, transactions_per_s=transactions, growth=growth, busy_cores={}
-    )
+    payload = usage.growth.payload_bytes_per_s * transactions
+    growth = replace(usage.growth, payload_bytes_per_s=payload)
+    return Usage(flows, usage.transactions_per_s * transactions, growth, usage.signatures_per_s)
 
 
 def at_pace(usage: Usage, factor: float) -> Usage:
@@ -61,6 +65,8 @@ def cost_of(bill: MonthlyCosts) -> Cost:
         is_complete=bill.is_complete,
         per_million_transactions_usd=bill.per_million_transactions_usd,
         remarks=(*bill.warnings, *bill.notes, *(f"Prices: {each}." for each in bill.account)),
+        history=bill.disk.retention,
+        usd_per_further_day=bill.disk.usd_per_retained_day,
     )
 
 

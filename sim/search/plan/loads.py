@@ -18,10 +18,10 @@ from sim.engine.validators.servers import LEADER, WHOLE
 from sim.protocol.units import PPM
 from sim.record.metrics.outcomes import Tables
 from sim.scenario.model import Scenario
-from sim.scenario.sizing import BASE_MEMORY_BYTES, memory_bytes
+from sim.scenario.sizing import BASE_MEMORY_BYTES, memory_bytes, provider_uses, volumes
 from sim.search.capacity.resources import ceiling_ppm
 from sim.search.plan.records import Limit
-from sim.search.plan.variants import agents_of
+from sim.search.plan.variants import STAGES, agents_of
 
 LINKS = ("uplink", "downlink", "relay_uplink", "relay_downlink")
 MEMORY = "memory (estimated)"
@@ -117,21 +117,31 @@ def limits_of(account: MachineAccount, first: int) -> Iterator[Limit]:
         if use.lane != LEADER:
             used = use.used_ppm / PPM / _ceiling(scenario, use.station, region)
             kind = _RELIEVED_BY.get(use.station, "fixed")
-            yield Limit(resource_name(use.station, use.lane), region, used, kind)
+            is_share = use.station in LINKS and use.lane != WHOLE
+            is_bought = not is_share and use.station not in ("admission", *STAGES)
+            yield Limit(resource_name(use.station, use.lane), region, used, kind, is_bought)
         if use.station == "ingress" and machine and machine.memory_bytes is not None:
             needed = memory_needed(scenario, use.jobs_per_s / (requests or 1.0))
             spare = max(1, machine.memory_bytes - BASE_MEMORY_BYTES)
             yield Limit(MEMORY, region, (needed - BASE_MEMORY_BYTES) / spare, "memory")
 
 
-def needs_of(account: MachineAccount, first: int) -> dict[str, int]:
-    """Return the most that a deployment asks of things that its scenario may leave unlimited."""
-    machines = account.machines(first).values()
-    return {
-        "between_clouds_bits_per_s": round(account.between_clouds_bits_per_s(first)),
-        "connections": max(use.connections for use in machines),
-        "written_bytes_per_s": round(max(use.written_bytes_per_s for use in machines)),
-    }
+def provider_limits(account: MachineAccount, first: int) -> Iterator[Limit]:
+    """Yield the use of what the providers limit although runs do not: see `world.cloud.limits`."""
+    scenario, machines = account.scenario, account.machines(first)
+    by_connections = sorted(machines, key=lambda node: machines[node].connections)
+    connections = {account.regions[node]: machines[node].connections for node in by_connections}
+    inside, span_ns = account.seconds(first)
+    sent = account.tables("traffic").filter(inside, pl.col("lane") != "agents", outcome="offered")
+    sums = sent.group_by("source_region", "destination_region").agg(pl.sum("bytes")).collect()
+    rates = {(source, to): 8e9 * size / span_ns for source, to, size in sums.iter_rows()}
+    for name, region, used in provider_uses(scenario, connections, rates):
+        yield Limit(name, region, used, "fixed")
+    written, bought = machines[0].written_bytes_per_s, volumes(scenario)
+    for region in connections:
+        own = bought[region.partition(":")[0]]
+        used = written / (own.number * own.most_bytes_per_s)
+        yield Limit("write rate of the volumes", region, used, "fixed")
 
 
 def busiest(limits: list[Limit]) -> tuple[Limit, ...]:

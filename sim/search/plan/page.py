@@ -7,11 +7,11 @@ from typing import Any
 
 from sim.analysis.card import TextTable
 from sim.analysis.cost.bill import dollars
-from sim.analysis.formatting import time_text
+from sim.analysis.formatting import join, time_text
 from sim.export.report.page import filled
 from sim.search.plan import tolerance
 from sim.search.plan.records import Option, scenario_name
-from sim.search.plan.wording import Wording, fleet_text, limits_of, money, rough
+from sim.search.plan.wording import Wording, binding, fleet_text, limits_of, money, rough
 
 _LIMITS = 6
 """The page shows this many resources, the busiest first."""
@@ -34,10 +34,14 @@ def plan_page(title: str, demands: Mapping[str, Wording], by_demand: TextTable) 
     if best is not None:
         items = sorted(best.cost.items.items(), key=lambda item: -item[1])
         values["costs"] = [(name, usd / best.cost.usd, rough(usd)) for name, usd in items if usd]
-        limits = [limit for limit, _ in limits_of(best)[:_LIMITS]]
+        limits = [limit for limit, _ in limits_of(best) if limit.is_bought][:_LIMITS]
         values["limits"] = [
             (each.resource, each.used, f"{each.used * 100:.0f} %") for each in limits
         ]
+        rows = best.cost.ranges[1:] + best.cost.ranges[:1] * (len(best.cost.ranges) > 2)
+        top = max([best.cost.usd, *(high for _, _, high in rows)])
+        values["expected"] = best.cost.usd / top, rough(best.cost.usd)
+        values["ranges"] = [(k, a / top, b / top, f"{rough(a)} to {rough(b)}") for k, a, b in rows]
     return filled("plan.html.j2", values)
 
 
@@ -47,12 +51,15 @@ def _tiles(words: Wording, best: Option) -> list[tuple[str, str, str]]:
     survives = "no outage" if request.survive == "none" else f"a lost {request.survive}"
     live = f"stays live with {down} of {best.deployment.validators} validators down"
     carried = f"tested with {words.design_agents:,} agents"
+    per_million = f"{dollars(each)} per million transactions" if each else ""
+    spread, (limit, _) = words.price_range(), binding(best)
+    usd = best.cost.usd_per_further_day
+    further = f"each further day adds at least {rough(usd)} per month" if usd else ""
+    kept = best.cost.history.rpartition("(")[2].rstrip(")")
     return [
-        (
-            "per month",
-            money(best.cost),
-            f"{dollars(each)} per million transactions" if each else "",
-        ),
+        ("per month", money(best.cost), join(spread and f"range {spread}", per_million, by="; ")),
+        ("history kept", kept or "not stated", further),
+        ("first limit", f"{limit.used * 100:.0f} % in use", f"{limit.resource}, with the headroom"),
         ("machines", f"{sum(best.fleet.values()):,}", fleet_text(best)),
         ("headroom", f"at least {request.headroom_ppm / 1e4:g} %", carried),
         (

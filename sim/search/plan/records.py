@@ -23,6 +23,10 @@ class PlanRequest:
     validators: tuple[int, ...]
     """The numbers of validators that are considered, ascending."""
     replicates: int
+    keep_government: bool = False
+    """Whether the agents of government regions must stay in such regions after a loss."""
+    ranges: tuple[tuple[str, ...], ...] = ()
+    """The uncertain assumptions, each with its low and its high value."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -56,6 +60,8 @@ class Limit:
     used: float
     kind: Literal["cores", "bandwidth", "memory", "fixed"]
     """What a larger machine must have more of to relieve it. No machine relieves a fixed one."""
+    is_bought: bool = True
+    """False if the plan has set the limit itself, and could raise it at no cost."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -105,6 +111,11 @@ class Cost:
     is_complete: bool
     per_million_transactions_usd: float | None
     remarks: tuple[str, ...]
+    history: str = ""
+    """How much of the chain the disks keep. The plans of earlier releases do not say."""
+    usd_per_further_day: float | None = None
+    ranges: tuple[tuple[str, float, float], ...] = ()
+    """The lowest and highest bill with all assumptions varied, and then with each of them."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

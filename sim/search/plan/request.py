@@ -3,16 +3,20 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping
 from decimal import Decimal
 from typing import get_args
 
 from sim.protocol.units import PPM
 from sim.scenario.model import Scenario
+from sim.scenario.rules.clouds import placed_regions
 from sim.scenario.rules.validators import LEAST_VALIDATORS
-from sim.search.capacity.resize import why_fixed
+from sim.search.capacity.resize import resized, why_fixed
 from sim.search.capacity.resources import has_own_hardware
 from sim.search.errors import Unworkable
+from sim.search.plan.ranges import USUAL_RANGES, range_errors
 from sim.search.plan.records import PlanRequest, Survive
+from sim.search.plan.variants import government_regions
 from sim.settings.selection import MAX_VALIDATORS
 
 MOST_AGENTS = 100_000_000
@@ -30,6 +34,9 @@ def request_of(
     keep_validators: bool,
     min_validators: int | None,
     replicates: int,
+    min_per_region: int = 1,
+    keep_government: bool = False,
+    ranges: Mapping[str, str] | None = None,
 ) -> PlanRequest:
     """Return the request for a scenario. Raises Unworkable with everything that is wrong."""
     errors = _unsuitable(scenario)
@@ -61,6 +68,10 @@ def request_of(
     if not sizes:
         limit = why_fixed(scenario) or f"the limit is {MAX_VALIDATORS:,}"
         errors.append(f"cannot have {min_validators} validators: {limit}")
+    if sizes and (min_per_region > 1 or keep_government):
+        sizes = _placed(scenario, sizes, min_per_region, errors, keep_government=keep_government)
+    ranges = USUAL_RANGES | dict(ranges or {})
+    errors += range_errors(scenario, ranges)
     if errors or headroom_ppm is None or outage is None:
         raise Unworkable("; ".join(errors))
     return PlanRequest(
@@ -69,6 +80,8 @@ def request_of(
         survive=outage,
         validators=sizes,
         replicates=replicates,
+        keep_government=keep_government,
+        ranges=tuple((key, *map(str.strip, text.split(".."))) for key, text in ranges.items()),
     )
 
 
@@ -108,6 +121,36 @@ def _headroom_ppm(value: str | float) -> int | None:
     found = re.fullmatch(r"(\d{1,4}(?:\.\d{1,4})?) ?%|0(?:\.0)?", str(value).strip())
     ppm = None if found is None else int(Decimal(found[1] or 0) * 10_000)
     return ppm if ppm is not None and ppm <= 10 * PPM else None
+
+
+def _placed(
+    scenario: Scenario,
+    sizes: tuple[int, ...],
+    least: int,
+    errors: list[str],
+    *,
+    keep_government: bool,
+) -> tuple[int, ...]:
+    """Return the numbers of validators that keep the rules of placement, or add an error.
+
+    The agents of a government region need two gateways there, or their second one is elsewhere.
+    """
+    wanted = dict.fromkeys(placed_regions(scenario.validators), least)
+    if keep_government and scenario.agents is not None:
+        homes = sorted(government_regions() & set(scenario.agents.placement.regions))
+        wanted |= dict.fromkeys(homes, max(2, least))
+        if len(homes) < 2:
+            errors.append("to keep agents in government regions, they must be in two of these")
+
+    def lacking(count: int) -> list[str]:
+        placed = placed_regions(resized(scenario, count).validators)
+        return [f"{n} in {region}" for region, n in wanted.items() if placed.get(region, 0) < n]
+
+    fewest = next((n for n in range(sizes[0], sizes[-1] + 1) if not lacking(n)), None)
+    if fewest is None:
+        errors.append(f"{sizes[-1]} validators do not give {' and '.join(lacking(sizes[-1]))}")
+        return ()
+    return fewest, *(size for size in sizes if size > fewest and not lacking(size))
 
 
 def _sizes(scenario: Scenario, keep: bool, least: int) -> tuple[int, ...]:

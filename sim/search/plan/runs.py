@@ -27,7 +27,7 @@ from sim.search.plan.loads import (
     busiest,
     gateway_share,
     limits_of,
-    needs_of,
+    provider_limits,
     scaled_up,
     work_of,
 )
@@ -139,7 +139,7 @@ class Bench:
             tables = partial(run.table, point=point.index, replicate=number)
             account = MachineAccount(unthinned, scaled_up(tables, scale), scenario.duration_ns)
             works.append(work_of(account, first))
-            limits += limits_of(account, first)
+            limits += [*limits_of(account, first), *provider_limits(account, first)]
             lines, values = list(results.by_place[point.index, number].lines), result.metrics
             if blank.lost:
                 values = {**values, **_measured_from(first, tables, settled)}
@@ -151,7 +151,8 @@ class Bench:
             passing = ("met", NOT_TESTED) if blank.lost else ("met",)
             missed += [f"{words}: {found}" for words, how, found in lines if how not in passing]
             missed += _unserved(tables, unreachable_share(scenario, blank.lost))
-            kept = {name: values.get(name) for name in SHOWN} | needs_of(account, first)
+            kept = {name: values.get(name) for name in SHOWN}
+            kept["connections"] = max(use.connections for use in account.machines(first).values())
             for name, value in kept.items():
                 if value is not None:
                     metrics[name] = max(int(value), metrics.get(name, 0))

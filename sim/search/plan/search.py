@@ -10,16 +10,19 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
+from math import inf
 
 from sim.analysis.cost.bill import MonthlyCosts, bill, priced
 from sim.analysis.cost.prices import Prices
-from sim.analysis.cost.usage import measured
+from sim.analysis.cost.usage import Usage, measured
 from sim.analysis.formatting import time_text
-from sim.scenario.demand import peak_words
+from sim.scenario.demand import peak_factor, peak_words
 from sim.scenario.model import Scenario
+from sim.scenario.sizing import shortfalls
 from sim.search.capacity.resources import at_peaks
 from sim.search.plan import costs, tolerance
 from sim.search.plan.candidates import Catalogue, Shape
+from sim.search.plan.ranges import bill_ranges
 from sim.search.plan.records import (
     DemandPlan,
     Deployment,
@@ -30,8 +33,18 @@ from sim.search.plan.records import (
 )
 from sim.search.plan.request import with_headroom
 from sim.search.plan.runs import Bench
-from sim.search.plan.sizing import Candidate
-from sim.search.plan.variants import agents_of, at_demand, at_mean_load, changes, deployed, prepared
+from sim.search.plan.sizing import Candidate, as_stated
+from sim.search.plan.variants import (
+    agents_of,
+    at_demand,
+    at_mean_load,
+    changes,
+    deployed,
+    prepared,
+    with_disk_size_of,
+    with_disk_speed_of,
+    within_government,
+)
 
 MOST_REHEARSALS = 60
 MOST_CONFIRMATIONS = 4
@@ -42,10 +55,11 @@ _OTHERS = 2
 def scenarios_for(scenario: Scenario, request: PlanRequest, name: str) -> tuple[Scenario, Scenario]:
     """Return the scenario at a demand, and at its peak plus the headroom, with equal settings."""
     agents = request.demands[name]
-    design = at_peaks(at_demand(scenario, with_headroom(request, agents)))[0]
-    design = prepared(design, request.survive)
+    scenario = within_government(scenario) if request.keep_government else scenario
+    fuller = at_demand(scenario, with_headroom(request, agents))
+    design = prepared(with_disk_size_of(at_peaks(fuller)[0], fuller), request.survive)
     usual = prepared(at_demand(scenario, agents), request.survive)
-    return replace(usual, consensus=design.consensus), design
+    return with_disk_speed_of(replace(usual, consensus=design.consensus), design), design
 
 
 def plan_demand(
@@ -56,8 +70,17 @@ def plan_demand(
     search = _Search(usual, design, request, prices, bench)
     best = search.best()
     others = () if best is None else search.others(best)
+    best = best or search.as_stated()
     if best is not None:
         search.check_next_cheaper(best)
+    if best is not None and search.usage is not None:
+        chosen = best.deployment
+
+        def deploy(variant: Scenario) -> Scenario:
+            return deployed(scenarios_for(variant, request, name)[0], chosen)
+
+        ranges = bill_ranges(scenario, request, deploy, search.usage, prices)
+        best = replace(best, cost=replace(best.cost, ranges=ranges))
     failed = [option for option in search.options.values() if option.reason]
     places = {each.lost for each in best.evidence if each.lost} if best else set()
     return DemandPlan(
@@ -99,6 +122,8 @@ class _Search:
     bench: Bench
     options: dict[Deployment, Option] = field(default_factory=dict)
     catalogue: Catalogue = field(init=False)
+    usage: Usage | None = None
+    """The usage at the demand of the deployment that was confirmed."""
     _failures: list[Candidate] = field(default_factory=list)
     _confirmations: int = 0
 
@@ -128,6 +153,16 @@ class _Search:
             if self._lose_each_place(found) and self._confirm(found):
                 return self.options[found.deployment]
         return None
+
+    def as_stated(self) -> Option | None:
+        """Return the scenario's own deployment if it passes all tests. This is the last resort."""
+        own = Candidate(as_stated(self.design), inf, 0, 0, 0, "")
+        if own.deployment in self.options or not self.catalogue.allows(own.deployment.validators):
+            return None
+        if shortfalls(deployed(self.design, own.deployment)):
+            return None
+        holds = self._rehearse(own) and self._lose_each_place(own) and self._confirm(own)
+        return self.options[own.deployment] if holds else None
 
     def others(self, best: Option) -> tuple[Option, ...]:
         """Return the next best deployments that differ in kind from the best.
@@ -189,8 +224,10 @@ class _Search:
             pace_ns = failed.deployment.block_interval_ns
             if failed.shortage and own != failed.deployment:
                 continue
-            # Another machine would only draw other lost leaders, and might pass by luck.
-            if own == failed.deployment or any(t.blames_leaders for t in tests):
+            # Another machine would only draw other lost leaders, and might pass by luck. Faster
+            # blocks do help, because the view timer shrinks with them.
+            is_unlucky = any(t.blames_leaders for t in tests) and own.block_interval_ns >= pace_ns
+            if own == failed.deployment or is_unlucky:
                 return False
             if "fixed" in full and own.servers == failed.deployment.servers:
                 return False
@@ -225,8 +262,8 @@ class _Search:
         if not first.evidence.missed and (places := self.catalogue.losses(scenario)):
             tests += self.bench.test(scenario, "rehearsal", label(deployment), places)
         # A run that fails carries less traffic, and would look cheaper than the deployment is.
-        usage = self.catalogue.usages[Shape.of(deployment), deployment.block_interval_ns]
-        if not first.evidence.missed:
+        usage = self.catalogue.usages.get((Shape.of(deployment), deployment.block_interval_ns))
+        if usage is None or not first.evidence.missed:
             usage = costs.at_demand(measured(first.run), self.design, self.usual, first.scale)
         predicted = priced(deployed(self.usual, deployment), usage, self.prices)
         self.options[deployment] = _option(deployment, predicted, ())
@@ -259,7 +296,11 @@ class _Search:
         name = f"bill-{agents_of(self.usual).count}"
         usual = replace(at_mean_load(deployed(self.usual, deployment)), name=name)
         billed = bill(self.bench.run(usual, "a run at the demand, for the bill"), self.prices)
-        self.options[deployment] = _option(deployment, billed, self.options[deployment].evidence)
+        # That run has neither the peak nor the headroom, which the tunnels must carry.
+        usage = replace(billed.usage, peak_factor=peak_factor(self.design, self.usual))
+        billed = replace(priced(usual, usage, self.prices), warnings=billed.warnings)
+        option = _option(deployment, billed, self.options[deployment].evidence)
+        self.options[deployment], self.usage = option, usage
         return True
 
     def _record(self, found: Candidate, evidence: Sequence[TestedLoad]) -> bool:

@@ -20,11 +20,13 @@ from sim.scenario.model import Scenario
 from sim.scenario.notes.estimate import view_s
 from sim.scenario.notes.offered import offered
 from sim.scenario.sections.checks import CountCheck
-from sim.scenario.sizing import memory_bytes
+from sim.scenario.sizing import fleet, memory_bytes, volumes
 from sim.search.plan.loads import LINKS, MachineWork, gateway_share, memory_needed
 from sim.search.plan.records import FULL, Deployment
 from sim.search.plan.variants import STAGES, agents_of, deployed, round_up, servers_of
+from sim.world.cloud.limits import most_volumes, provider_limit
 from sim.world.cloud.machines import Machine
+from sim.world.cloud.zones import is_offered
 from sim.world.crypto.costs import load_costs
 
 _AMPLE_BITS_PER_S = 600 * 10**9
@@ -44,12 +46,11 @@ _PACES_MS = (100, 250, 500, 1_000, 2_000, 5_000)
 
 def ample(scenario: Scenario, validators: int, *, relays: bool) -> Scenario:
     """Return the scenario of a pilot, whose hardware and rate limits hold nothing back."""
-    deployment = Deployment(
+    deployment = replace(
+        as_stated(scenario),
         validators=validators,
         relays=relays,
         machines=(),
-        block_interval_ns=scenario.consensus.min_block_interval_ns,
-        timer_ns=scenario.consensus.timer_base_ns,
         consensus_share_ppm=PPM // 2,
         dissemination_share_ppm=PPM // 2,
         consensus_workers=16,
@@ -60,6 +61,24 @@ def ample(scenario: Scenario, validators: int, *, relays: bool) -> Scenario:
     made = deployed(scenario, deployment)
     network = replace(made.network, bandwidth_bits_per_s=_AMPLE_BITS_PER_S, lanes="isolated")
     return replace(made, network=network)
+
+
+def as_stated(scenario: Scenario) -> Deployment:
+    """Return the deployment that a scenario has itself, on its named or assumed machines."""
+    agents, groups = agents_of(scenario), fleet(scenario)
+    machines = {provider_of(each.region): each.machine.name for each in groups if each.machine}
+    return Deployment(
+        validators=scenario.validators.count,
+        relays=agents.transaction_relays is not None,
+        machines=tuple(machines.items()),
+        block_interval_ns=scenario.consensus.min_block_interval_ns,
+        timer_ns=scenario.consensus.timer_base_ns,
+        consensus_share_ppm=scenario.network.consensus_share_ppm,
+        dissemination_share_ppm=scenario.network.dissemination_share_ppm,
+        consensus_workers=scenario.validators.workers.consensus,
+        agent_workers=scenario.validators.workers.agents,
+        admitted_per_s=-(-agents.admission.rate_nhz // SECOND_NS),
+    )
 
 
 def short_timer_ns(scenario: Scenario, view_s: float, pace_ns: int) -> int:
@@ -81,18 +100,23 @@ def offers(scenario: Scenario, prices: Prices, memory: int = 0) -> dict[str, dic
 
     A type needs a price in all regions of its provider, a known bandwidth, enough memory, and a
     core each for consensus and for transactions. It is left out if a cheaper one is as large.
+    It must attach the volumes. Arm types count only if the scenario names one, because the costs
+    of signatures depend on the processor.
     `memory` is the bytes that the busiest validator needs, if a pilot has shown that.
     """
-    memory = max(memory, memory_bytes(scenario))
+    memory, bought = max(memory, memory_bytes(scenario)), volumes(scenario)
+    may_be_arm = any(group.machine and group.machine.is_arm for group in fleet(scenario))
     by_provider = defaultdict[str, dict[str, int]](dict)
     for region, count in Counter(scenario.validators.regions()).items():
         by_provider[provider_of(region)][region] = count
     found: dict[str, dict[Machine, float]] = {}
     for provider, counts in by_provider.items():
-        usd = {}
+        usd, attached = {}, min(bought[provider].number, provider_limit(provider, "volumes"))
         for machine in candidates(scenario, next(iter(counts)), prices):
             hourly = [(prices.machine_hour(machine.name, at), n) for at, n in counts.items()]
             fits = machine.cores >= 2 and (machine.memory_bytes or memory) >= memory
+            fits &= most_volumes(machine) >= attached and (may_be_arm or not machine.is_arm)
+            fits &= all(is_offered(region, machine.type) for region in counts)
             if fits and machine.bandwidth_bits_per_s and all(price for price, _ in hourly):
                 usd[machine] = HOURS_PER_MONTH * sum(price.usd * n for price, n in hourly if price)
         kept = found[provider] = {}

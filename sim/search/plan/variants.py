@@ -13,6 +13,7 @@ from sim.protocol.units import PPM, SECOND_NS
 from sim.scenario.demand import at_mean
 from sim.scenario.model import Scenario
 from sim.scenario.notes.offered import offered, online_share
+from sim.scenario.rules.clouds import placed_regions
 from sim.scenario.sections.chain import LeaderReputation
 from sim.scenario.sections.checks import (
     UTILISATIONS,
@@ -26,7 +27,7 @@ from sim.scenario.sections.checks import (
 )
 from sim.scenario.sections.sweep import Zip
 from sim.scenario.sections.validators import Workers
-from sim.scenario.sizing import volume_gib
+from sim.scenario.sizing import volume_gib, volumes, write_bytes_per_s
 from sim.search.capacity import resources
 from sim.search.capacity.resize import resized
 from sim.search.errors import Unworkable
@@ -35,6 +36,7 @@ from sim.settings.fields import to_plain
 from sim.world.agents.directory_settings import OneHop
 from sim.world.agents.settings import Agents, ClosedLoop, Failover, TransactionRelays
 from sim.world.cloud.machines import GIB, Disk
+from sim.world.network.regions import known_regions
 
 THIN_AGENTS = 100_000
 """The population of a pilot or a rehearsal."""
@@ -72,11 +74,37 @@ def at_demand(scenario: Scenario, agents: int) -> Scenario:
 
 def at_mean_load(scenario: Scenario) -> Scenario:
     """Return the scenario with its load held at the mean, on the volumes that its peak needs."""
-    made = resources.with_load_of(scenario, at_mean(scenario))
+    made = with_disk_speed_of(resources.with_load_of(scenario, at_mean(scenario)), scenario)
+    return with_disk_size_of(made, scenario)
+
+
+def with_disk_size_of(made: Scenario, scenario: Scenario) -> Scenario:
+    """Return a variant that holds the load at one moment, on disks of its scenario's size."""
     if (gib := volume_gib(scenario)) == volume_gib(made):
         return made
     disk = replace(scenario.validators.disk or Disk(), size_bytes=gib * GIB)
     return replace(made, validators=replace(made.validators, disk=disk))
+
+
+def with_disk_speed_of(scenario: Scenario, busier: Scenario) -> Scenario:
+    """Return the scenario with disks that are fast enough for a busier one."""
+    disk = scenario.validators.disk or Disk()
+    disk = replace(disk, write_per_second_bytes=write_bytes_per_s(busier))
+    made = replace(scenario, validators=replace(scenario.validators, disk=disk))
+    return scenario if volumes(made) == volumes(scenario) else made
+
+
+def government_regions() -> set[str]:
+    """Return the names of all government regions."""
+    return {name for name, region in known_regions().items() if region.government}
+
+
+def within_government(scenario: Scenario) -> Scenario:
+    """Return the scenario in which agents fail over only to its government regions."""
+    agents, placed = agents_of(scenario), placed_regions(scenario.validators)
+    failover, government = agents.failover or Failover(), government_regions()
+    regions = tuple(each for each in failover.regions or placed if each in government)
+    return replace(scenario, agents=replace(agents, failover=replace(failover, regions=regions)))
 
 
 def prepared(scenario: Scenario, survive: Survive) -> Scenario:
@@ -281,14 +309,15 @@ def changes(before: Scenario, after: Scenario) -> Iterator[tuple[str, str, str]]
         for value in (old, new):
             found: Any = value
             for step in key.split("."):
-                found = found.get(step)
+                found = found and found.get(step)
             values.append(found)
-        if values[0] != values[1]:
-            yield key, _text(key, values[0]), _text(key, values[1])
+        if (texts := [_text(key, value) for value in values])[0] != texts[1]:
+            yield key, texts[0], texts[1]
 
 
 _CHOSEN = (
     *("validators.count", "validators.placement", "validators.machine", "validators.workers"),
+    "validators.disk.write_per_second",
     *("network.consensus_share", "network.dissemination_share"),
     *(
         "consensus.min_block_interval",
@@ -300,7 +329,7 @@ _CHOSEN = (
     ),
     *("agents.transaction_relays", "agents.transaction_fanout", "agents.admission.rate"),
     *(f"agents.{name}.servers" for name in STAGES.values()),
-    *("agents.failover", "agents.directory.replicas"),
+    *("agents.failover", "agents.failover.regions", "agents.directory.replicas"),
 )
 
 

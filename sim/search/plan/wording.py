@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from sim.analysis.card import TextTable
-from sim.analysis.formatting import join, plural, time_text
+from sim.analysis.formatting import join, plural, rounded, time_text
 from sim.scenario import demand
 from sim.scenario.model import Scenario
 from sim.search.capacity.resize import resized
@@ -18,9 +18,10 @@ from sim.search.plan.records import Cost, DemandPlan, Limit, Option, PlanRequest
 from sim.search.plan.request import with_headroom
 from sim.search.plan.search import label, short_name
 from sim.search.plan.sizing import provider_of
+from sim.search.plan.variants import agents_of
 
 RANKS = ("best", "second", "third")
-_WORTH_EXTRAPOLATING = 0.25
+_WORTH_EXTRAPOLATING = 0.15
 """Below this utilisation, fixed costs hide how a resource grows with the number of agents."""
 
 
@@ -49,8 +50,8 @@ def limits_of(option: Option) -> list[tuple[Limit, str]]:
 
 
 def binding(option: Option) -> tuple[Limit, str]:
-    """Return the busiest of the resources whose use grows with the number of agents."""
-    found = limits_of(option)
+    """Return the busiest of the bought resources whose use grows with the number of agents."""
+    found = [pair for pair in limits_of(option) if pair[0].is_bought]
     return next((pair for pair in found if "consensus" not in pair[0].resource), found[0])
 
 
@@ -102,6 +103,7 @@ class Wording:
             + (f", also after losing {anyone}" if survive != "none" else "")
             + ".",
         ]
+        sentences.append(f"The plan assumes that {self.workload()}.")
         if self._needs_reputation(best):
             sentences.append(
                 "It adds leader reputation, which changes the protocol, and a view timer that "
@@ -115,6 +117,21 @@ class Wording:
                 f"{were_down}, and {bad} may be dishonest instead of {were_bad}."
             )
         return sentences
+
+    def workload(self) -> str:
+        """Say what each agent sends on average, and how far the peak is above that."""
+        count, factor = agents_of(self.scenario).count, demand.peak_factor(*[self.scenario] * 2)
+        sent = [
+            f"{rounded(rate / count * 3600, 3)} {kind}s of {rounded(size / 1000, 3)} kB"
+            for kind, (rate, size) in demand.mean_flows(self.scenario).items()
+        ]
+        peak = f", and {factor:.2g} times that at its peak" if factor > 1 else ", at all hours"
+        return f"an agent sends {' and '.join(sent) or 'no messages'} per hour on average{peak}"
+
+    def price_range(self) -> str:
+        """Give the lowest and the highest bill, or "" for a plan of an earlier release."""
+        ranges = self.plan.best.cost.ranges if self.plan.best else ()
+        return " to ".join(dict.fromkeys(map(rough, ranges[0][1:]))) if ranges else ""
 
     def _needs_reputation(self, option: Option) -> bool:
         return option.deployment.leader_reputation and not self.scenario.consensus.leader_reputation
@@ -144,6 +161,8 @@ class Wording:
             ("largest costs", ", ".join(f"{name} {rough(usd)}" for name, usd in items[:3])),
             ("binds first", self.binds()),
         ]
+        if ranges := best.cost.ranges:
+            facts.insert(0, ("range", f"{self.price_range()}, moved most by {ranges[1][0]}"))
         if demand.varying(self.scenario):
             facts.append(("busiest time", peaks_text(self.plan.peaks)))
         facts += [(self._case(test), self._outcome(test)) for test in self._full_runs(best)]

@@ -49,6 +49,7 @@ class Site:
     machine: str = ""
     workers: int = 0
     vcpus: int = 0
+    is_arm: bool = False
 
     @property
     def provider(self) -> str:
@@ -88,8 +89,6 @@ class CloudDeployment:
     backup_keep_days: int
     memory_gib: int
     """The memory that a validator requests."""
-    volume_gib: int
-    """The size of the volume on which a validator keeps its chain."""
 
     def peers(self, site: Site) -> tuple[Site, ...]:
         """Return the sites whose validators may send to those of `site`, its own first."""
@@ -132,6 +131,11 @@ class CloudDeployment:
         near = (other for other in self.sites if other.partition == site.partition)
         return [other for other in near if other.region in talks - {site.region}]
 
+    def tunnelled(self, site: Site) -> list[str]:
+        """Return the regions of other partitions that exchange messages with `site`."""
+        talks = (*self.peers(site), *self.reached(site))
+        return sorted({other.region for other in talks if other.partition != site.partition})
+
     def services_block(self) -> ipaddress.IPv4Network:
         """Return addresses for the services inside a cluster, apart from every site's network."""
         taken = [ipaddress.IPv4Network(site.block) for site in self.sites]
@@ -146,6 +150,11 @@ def partition_of(region: str) -> str:
     if provider == "aws":
         return "aws-us-gov" if name.startswith("us-gov-") else "aws"
     return "AzureUSGovernment" if name.startswith("usgov") else "AzureCloud"
+
+
+def endpoints(custody: Custody | None) -> list[str]:
+    """Return the services of AWS that a private cluster reaches through interface endpoints."""
+    return ["ec2", "ecr.api", "ecr.dkr", "eks-auth", "sts"] + ["kms"] * (custody is not None)
 
 
 def default_blocks(regions: Iterable[str]) -> dict[str, str]:

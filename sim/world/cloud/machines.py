@@ -74,6 +74,11 @@ class Machine:
         return self.name.rpartition(":")[2]
 
     @property
+    def is_arm(self) -> bool:
+        """Whether it has Graviton processors, which AWS marks with a `g` after the generation."""
+        return re.match(r"aws:[a-z]+\d+g", self.name) is not None
+
+    @property
     def description(self) -> str:
         """The cores, memory and bandwidth in words."""
         parts = [f"{self.cores} physical core{'s' if self.cores != 1 else ''}"]

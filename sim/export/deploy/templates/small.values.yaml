@@ -4,4 +4,4 @@ nodeSelector: null
 whenUnevenlySpread: ScheduleAnyway
 resources:
   requests: {cpu: 100m, memory: 256Mi}
-storage: {size: 2Gi, className: null, provisioner: null}
+storage: {volumes: 1, size: 2Gi, className: null, provisioner: null}

@@ -51,3 +51,26 @@
   {{- toJson .Values.storage.className -}}
 {{- end -}}
 {{- end -}}
+
+{{- /* A validator has several volumes if one would be too small or too slow. */ -}}
+{{- define "creto.claims" -}}
+{{- $class := include "creto.storageClass" . -}}
+{{- $claims := list -}}
+{{- range $number := until (int (.Values.storage.volumes | default 1)) -}}
+  {{- $spec := printf "{\"storageClassName\": %s}" $class | fromJson -}}
+  {{- $_ := set $spec "accessModes" (list "ReadWriteOnce") -}}
+  {{- $_ := set $spec "resources" (dict "requests" (dict "storage" $.Values.storage.size)) -}}
+  {{- $name := printf "chain-%d" $number | trimSuffix "-0" -}}
+  {{- $claims = append $claims (dict "metadata" (dict "name" $name) "spec" $spec) -}}
+{{- end -}}
+{{- toJson $claims -}}
+{{- end -}}
+
+{{- define "creto.mounts" -}}
+{{- $mounts := list (dict "name" "settings" "mountPath" "/etc/validator" "readOnly" true) -}}
+{{- range $claim := include "creto.claims" . | fromJsonArray -}}
+  {{- $path := replace "chain" "/var/lib/validator" $claim.metadata.name -}}
+  {{- $mounts = append $mounts (dict "name" $claim.metadata.name "mountPath" $path) -}}
+{{- end -}}
+{{- append $mounts (dict "name" "temporary" "mountPath" "/tmp") | toJson -}}
+{{- end -}}

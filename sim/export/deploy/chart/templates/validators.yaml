@@ -100,24 +100,14 @@ spec:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: {drop: [ALL]}
-          volumeMounts:
-            - {name: settings, mountPath: /etc/validator, readOnly: true}
-            - {name: chain, mountPath: /var/lib/validator}
-            - {name: temporary, mountPath: /tmp}
+          volumeMounts: {{ include "creto.mounts" . }}
       volumes:
         - name: settings
           configMap:
             name: settings
             items: {{ include "creto.paths" . }}
         - {name: temporary, emptyDir: {}}
-  volumeClaimTemplates:
-    - metadata: {name: chain}
-      spec:
-        accessModes: [ReadWriteOnce]
-        storageClassName: {{ include "creto.storageClass" . }}
-        resources:
-          requests:
-            storage: {{ toJson .Values.storage.size }}
+  volumeClaimTemplates: {{ include "creto.claims" . }}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget

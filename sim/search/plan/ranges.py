@@ -1,0 +1,82 @@
+"""The range of a deployment's bill if its assumptions are lower or higher than expected.
+
+The traffic of the confirmed deployment is scaled by arithmetic, and disks and tunnels follow it.
+The machines stay the same, and nothing is run.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import replace
+
+from sim.analysis.cost.bill import priced
+from sim.analysis.cost.prices import Prices
+from sim.analysis.cost.usage import Usage
+from sim.scenario.demand import mean_flows
+from sim.scenario.loading.load import from_values
+from sim.scenario.model import Scenario
+from sim.search.plan.costs import scaled
+from sim.search.plan.records import PlanRequest
+from sim.settings.fields import to_plain
+
+PRICES, TOGETHER = "assumed_prices", "all together"
+USUAL_RANGES = {PRICES: "75%..125%"}
+"""How far the prices without a source may be off (assumption)."""
+_KEYS = (
+    r"agents\.workload\.(messages|transactions)\.(arrivals\.rate|size)|validators\.disk\.retention"
+)
+
+
+def _varied(scenario: Scenario, values: Mapping[str, str]) -> Scenario:
+    keys = {key: value.strip() for key, value in values.items() if key != PRICES}
+    return from_values(to_plain(scenario), keys) if keys else scenario
+
+
+def range_errors(scenario: Scenario, ranges: Mapping[str, str]) -> Iterator[str]:
+    """Yield what is wrong with ranges, each of which is a key with `LOW..HIGH`."""
+    for key, text in ranges.items():
+        if len(ends := str(text).split("..")) != 2:
+            yield f"range of {key}: expected KEY=LOW..HIGH, such as {PRICES}=75%..125%"
+        elif key == PRICES:
+            if not all(re.fullmatch(r"\d{1,4}(\.\d+)? ?%", end.strip()) for end in ends):
+                yield f"range of {key}: expected two shares of the prices, such as 75%..125%"
+        elif not re.fullmatch(_KEYS, key):
+            yield (
+                f"range of {key}: expected {PRICES}, validators.disk.retention, or the `size` or "
+                "`arrivals.rate` under agents.workload.messages or agents.workload.transactions"
+            )
+        else:
+            try:
+                for end in ends:
+                    if mean_flows(_varied(scenario, {key: end})).keys() - mean_flows(scenario):
+                        raise ValueError("the scenario has no such traffic")
+            except ValueError as error:
+                yield f"range of {key}: {error}"
+
+
+def bill_ranges(
+    scenario: Scenario,
+    request: PlanRequest,
+    deploy: Callable[[Scenario], Scenario],
+    usage: Usage,
+    prices: Prices,
+) -> tuple[tuple[str, float, float], ...]:
+    """Return the lowest and the highest bill of all ranges together, and then of each one.
+
+    `deploy` puts a variant of the scenario on the deployment whose usage is given.
+    """
+
+    def usd(values: Mapping[str, str]) -> float:
+        made = _varied(scenario, values)
+        after = {kind: rate * size for kind, (rate, size) in mean_flows(made).items()}
+        ratios = {k: after[k] / (r * size) for k, (r, size) in mean_flows(scenario).items()}
+        own = scaled(usage, ratios.get("transaction", 1), ratios.get("message", 1))
+        bill = priced(deploy(made), replace(own, peak_factor=usage.peak_factor), prices)
+        share = float(values.get(PRICES, "100").rstrip("%")) / 100
+        return bill.total_usd + (share - 1) * bill.assumed_usd
+
+    ends = {key: sorted((usd({key: e}), e) for e in both) for key, *both in request.ranges}
+    lowest, highest = (usd({key: both[n][1] for key, both in ends.items()}) for n in (0, 1))
+    each = [(f"{key}: {a[1]} to {b[1]}", a[0], b[0]) for key, (a, b) in ends.items()]
+    return (TOGETHER, lowest, highest), *sorted(each, key=lambda row: row[1] - row[2])

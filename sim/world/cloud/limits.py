@@ -1,0 +1,96 @@
+"""What providers sell and allow: classes of volumes, tunnels, and the limits of a machine.
+
+The figures are in `data/limits.csv` and `data/volumes.csv`, with their sources. Runs do not apply
+them. Plans keep to them, and the bill and the exported plans buy by them.
+"""
+
+from __future__ import annotations
+
+import csv
+from collections import defaultdict
+from collections.abc import Mapping
+from functools import cache
+from math import ceil, inf, log2
+from pathlib import Path
+from typing import NamedTuple, TypeAlias
+
+from sim.world.cloud.deployment import PROVIDERS, partition_of
+from sim.world.cloud.machines import Machine
+from sim.world.cloud.settings import TUNNEL_BITS_PER_S
+
+RegionRates: TypeAlias = Mapping[tuple[str, str], float]
+"""Bits per second, by the region that sends and the region that receives."""
+MIB = 2**20
+
+
+class Volumes(NamedTuple):
+    """The equal volumes on which a validator keeps its chain. Sizes and speeds are those of one."""
+
+    kind: str
+    number: int
+    gib: int
+    extra_mib_per_s: int = 0
+    """The throughput that is bought beyond what the class includes."""
+    most_bytes_per_s: float = inf
+    price_factor: float = 1.0
+    """The price of one GiB, relative to the item `disk` of the price table."""
+
+
+@cache
+def _rows(table: str, provider: str) -> list[dict[str, str]]:
+    with (Path(__file__).with_name("data") / table).open(encoding="utf-8", newline="") as file:
+        return [row for row in csv.DictReader(file) if row["provider"] == provider]
+
+
+def provider_limit(place: str, name: str) -> float:
+    """Return a limit of a provider or of one of its regions, or infinity if none is known."""
+    rows = _rows("limits.csv", place.partition(":")[0])
+    return next((float(row["value"]) for row in rows if row["limit"] == name), inf)
+
+
+def most_volumes(machine: Machine) -> float:
+    """Return how many volumes a machine can attach besides its system disk."""
+    per_vcpu = provider_limit(machine.provider, "volumes_per_vcpu")
+    return min(provider_limit(machine.provider, "volumes"), per_vcpu * machine.vcpus)
+
+
+def volumes_for(place: str, gib: int, bytes_per_s: float = 0) -> Volumes:
+    """Return the fewest volumes that together have a size and a speed, of the smallest class."""
+    found = []
+    for row in _rows("volumes.csv", place.partition(":")[0]):
+        fastest = int(row["most_bytes_per_s"])
+        number = ceil(max(gib / int(row["most_gib"]), bytes_per_s / fastest))
+        size = max(int(row["least_gib"]), ceil(gib / number))
+        extra = max(0, ceil((bytes_per_s / number - int(row["included_bytes_per_s"])) / MIB))
+        found.append(Volumes(row["kind"], number, size, extra, fastest, float(row["price_factor"])))
+    return min(found, key=lambda each: each.number, default=Volumes("volume", 1, gib))
+
+
+def _tunnelled(rates: RegionRates) -> dict[str, list[tuple[float, float]]]:
+    """Return what each region sends to and receives from each region that it cannot peer with."""
+    found = defaultdict[str, list[tuple[float, float]]](list)
+    for here, there in sorted({*rates, *(pair[::-1] for pair in rates)}):
+        are_known = all(region.partition(":")[0] in PROVIDERS for region in (here, there))
+        if are_known and partition_of(here) != partition_of(there):
+            found[here].append((rates.get((here, there), 0), rates.get((there, here), 0)))
+    return found
+
+
+def gateway_bits_per_s(rates: RegionRates) -> dict[str, float]:
+    """Return what all tunnels of each region carry together, in the busier direction."""
+    return {at: max(map(sum, zip(*ends, strict=True))) for at, ends in _tunnelled(rates).items()}
+
+
+def tunnel_units(rates: RegionRates) -> dict[str, int]:
+    """Return the multiples of 1.25 Gbit/s that each region rents for its tunnels.
+
+    AWS sells each tunnel. Azure sells one gateway for all tunnels, in sizes that double.
+    """
+    units = {
+        region: sum(max(1, ceil(max(end) / TUNNEL_BITS_PER_S)) for end in ends)
+        for region, ends in _tunnelled(rates).items()
+    }
+    for region, rate in gateway_bits_per_s(rates).items():
+        if provider_limit(region, "gateway_bits_per_s") < inf:
+            units[region] = 2 ** ceil(log2(max(1, rate / TUNNEL_BITS_PER_S)))
+    return units

@@ -1,0 +1,188 @@
+"""The bill and the exported plans are of one deployment, which keeps to the providers' limits."""
+
+from __future__ import annotations
+
+import json
+import re
+from itertools import product
+from pathlib import Path
+from typing import Any
+
+import polars as pl
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+from ruamel.yaml import YAML
+
+import sim
+from sim.analysis.cost.bill import priced
+from sim.analysis.cost.prices import price_table
+from sim.analysis.cost.usage import Usage
+from sim.export.deploy.plans import write
+from sim.scenario import sizing
+from sim.search.plan.sizing import offers
+from sim.world.cloud.limits import MIB, tunnel_units, volumes_for
+from tests.support.programs import output_of, program
+
+PER_MONTH = 730 * 3600 / 2**30
+VIRGINIA, TEXAS, OHIO, EAST = "az:usgovvirginia", "az:usgovtexas", "aws:us-east-2", "az:eastus"
+
+
+def network(regions: list[str], rate: str = "10 /s", clouds: Any = None, **validators: Any) -> Any:
+    """Return a network of 3,000 agents. At 10 per second each, they write 153.6 MB per second."""
+    workload = {"transactions": {"arrivals": {"kind": "poisson", "rate": rate}}}
+    settings = {
+        "validators": {"count": 2 * max(2, len(regions)), "placement": regions} | validators,
+        "consensus": {"timer_base": "1 s", "min_block_interval": "100 ms"},
+        "agents": {"count": 3_000, "placement": regions, "workload": workload},
+    }
+    return sim.load_scenario(settings | ({"clouds": clouds} if clouds else {}))
+
+
+def bill_of(scenario: Any, flows: Any = None, **more: Any) -> Any:
+    return priced(scenario, Usage(flows or {}, 0, sizing.expected_growth(scenario), **more))
+
+
+def test_both_sides_pay_for_a_peering_on_azure() -> None:
+    flows = {("batches", VIRGINIA, TEXAS): 1_000 / PER_MONTH}
+    lines = bill_of(network([VIRGINIA, TEXAS]), flows).frame().filter(item="egress between regions")
+    assert dict(lines.select("region", "usd").rows()) == pytest.approx({VIRGINIA: 44, TEXAS: 44})
+
+
+@pytest.mark.parametrize(
+    ("item", "region", "usd"),
+    [
+        ("internet", "az:brazilsouth", 0.181),
+        ("region", "az:brazilsouth", 0.16),
+        *(("internet", f"az:{at}", 0.12) for at in ("japaneast", "uaenorth", "southafricanorth")),
+        ("internet", "az:uksouth", 0.087),
+    ],
+)
+def test_azure_has_its_own_prices_on_each_continent(item: str, region: str, usd: float) -> None:
+    assert price_table().find(item, region, EAST * (item == "region"))[0].usd == usd
+
+
+def test_machines_of_aws_cost_more_in_sao_paulo() -> None:
+    price = price_table().machine_hour("m6i.large", "aws:sa-east-1")
+    assert (price.usd, price.is_assumed) == (0.153, False)
+
+
+@given(st.sampled_from(["aws", "az"]), st.integers(1, 3 * 10**6), st.integers(0, 10**10))
+def test_volumes_suffice_and_exist(provider: str, gib: int, bytes_per_s: int) -> None:
+    bought = volumes_for(provider, gib, bytes_per_s)
+    speed = (125 + bought.extra_mib_per_s) * MIB if provider == "aws" else bought.most_bytes_per_s
+    assert bought.number * bought.gib >= gib
+    assert bought.number * speed >= bytes_per_s
+    assert bought.gib <= {"aws": 65_536, "az": 32_767}[provider]
+    assert speed <= {"aws": 750 * MIB, "az": 900e6}[provider]
+
+
+def test_a_fast_chain_buys_throughput_or_a_larger_class() -> None:
+    """With the margin, the disks take 193 MB/s: 60 MiB/s more than gp3 includes, or a P30."""
+    lines = bill_of(network([OHIO, EAST])).frame().filter(item="disks")
+    usd = {(region, detail): usd for region, detail, usd in lines["region", "detail", "usd"].rows()}
+    assert usd[OHIO, "throughput"] == pytest.approx(2 * 60 * 0.04)
+    assert usd[EAST, "chain: 1 x Premium SSD P30"] == pytest.approx(2 * 135.17, rel=1e-4)
+
+
+def test_a_long_history_takes_several_volumes_and_a_machine_that_attaches_them() -> None:
+    """In 30 days that is 453 TiB with the margin: 8 volumes on AWS and 15 on Azure."""
+    scenario = network([OHIO, EAST], disk={"retention": "30 d"})
+    bill = bill_of(scenario)
+    assert "At az, that takes 15 volumes of 32 TiB (Premium SSD P80)." in bill.disk.sentences()
+    assert not bill.warnings
+    assert min(each.vcpus for each in offers(scenario, price_table())["az"]) == 8
+    (warning,) = bill_of(scenario.set({"validators.disk.retention": "90 d"})).warnings
+    assert "attaches at most 32 volumes, but the size and speed of the disk need 43" in warning
+
+
+def test_aws_sells_each_tunnel_and_azure_one_gateway() -> None:
+    rates = {(OHIO, EAST): 3e9, (EAST, OHIO): 1e9, (OHIO, TEXAS): 1e6, (TEXAS, VIRGINIA): 9e9}
+    assert tunnel_units(rates) == {OHIO: 3 + 1, EAST: 4, TEXAS: 1}
+
+
+def test_a_bill_names_the_limits_that_it_exceeds_unless_the_scenario_has_its_own() -> None:
+    """A mean of 6 Gbit/s fits a gateway, but a peak of twice that does not."""
+    flows, more = {("batches", OHIO, EAST): 6e9 / 8}, {"connections": {EAST: 790_000}}
+    assert not bill_of(network([OHIO, EAST]), flows).warnings
+    first, second = bill_of(network([OHIO, EAST]), flows, peak_factor=2, **more).warnings
+    assert "az:eastus needs 120 % of the limit of 10 Gbit/s per VPN gateway" in first
+    assert "az:eastus needs 158 % of the limit of 500,000 connections" in second
+    link = {"tunnels": {"bandwidth": "100 Gbit/s"}}
+    own = network([OHIO, EAST], clouds=link, max_connections=10**6)
+    assert not bill_of(own, flows, peak_factor=2, **more).warnings
+
+
+def test_graviton_is_planned_only_if_named_and_gets_an_image_for_arm(tmp_path: Path) -> None:
+    plain, named = network([OHIO]), network([OHIO], machine="aws:c7g.4xlarge")
+    assert not any(each.is_arm for each in offers(plain, price_table())["aws"])
+    assert any(each.is_arm for each in offers(named, price_table())["aws"])
+    assert any("measured on x86" in text for text in sizing.machine_warnings(named))
+    write(named, tmp_path)
+    assert "AL2023_ARM_64_STANDARD" in (tmp_path / "aws/us-east-2.template.json").read_text()
+
+
+@pytest.fixture(scope="module", params=[{}, {"retention": "30 d"}], ids=["recent", "a month"])
+def deployed(request: Any, tmp_path_factory: pytest.TempPathFactory) -> tuple[Any, Path]:
+    """The bill and the plans of two peered regions in each cloud."""
+    regions, folder = [OHIO, "aws:us-east-1", VIRGINIA, TEXAS], tmp_path_factory.mktemp("plans")
+    scenario = network(
+        regions, clouds={"custody": {"aws": {"kind": "service"}}}, disk=request.param
+    )
+    scenario = scenario if request.param else scenario.set(clouds=None)
+    write(scenario, folder)
+    pairs = product(("batches", "agents"), regions, regions)
+    return bill_of(scenario, dict.fromkeys(pairs, 1e6)), folder
+
+
+def resources(file: Path) -> list[dict[str, Any]]:
+    listed = json.loads(file.read_text())
+    return listed.get("resources") or list(listed["Resources"].values())
+
+
+def test_every_exported_resource_is_billed_or_listed_and_every_billed_one_exported(deployed):
+    bill, folder = deployed
+    guide = (folder / "README.md").read_text()
+    table = guide.partition("| resources | on the bill |\n|---|---|\n")[2].partition("\n\n")[0]
+    rows = [row.strip("| ").split(" | ") for row in table.splitlines()]
+    files = folder.glob("a*/*.template.json")
+    exported = {each.get("Type") or each["type"] for file in files for each in resources(file)}
+    assert exported <= set(re.findall("`(.*?)`", table))
+    exported |= {"StatefulSet", "Tunnels"}
+    there = [items for names, items in rows if any(name in names for name in exported)]
+    priced_items = (items for items in there if not items.startswith(("free", "left out")))
+    assert {item for items in priced_items for item in items.split(", ")} == set(bill.by_item())
+    tunnelled = bill.frame().filter(item="tunnels")["region"]
+    assert set(re.findall(r"- From (\S+) to", guide)) == set(tunnelled)
+
+
+def test_the_exported_volumes_and_endpoints_are_those_of_the_bill(deployed) -> None:
+    bill, folder = deployed
+    for region in bill.by_region():
+        lines = bill.frame().filter(pl.col("item") != "backups", region=region)
+        billed = {detail.partition(":")[0]: n for detail, n in lines["detail", "quantity"].rows()}
+        listed = YAML(typ="safe").load(folder / f"kubernetes/{region.replace(':', '-')}.yaml")
+        objects = {each["kind"]: each for each in listed["items"]}
+        pods, parameters = objects["StatefulSet"]["spec"], objects["StorageClass"]["parameters"]
+        claims = [each["spec"]["resources"]["requests"] for each in pods["volumeClaimTemplates"]]
+        gib = sum(int(each["storage"].removesuffix("Gi")) for each in claims)
+        assert billed["chain"] == pods["replicas"] * gib
+        extra = int(parameters.get("throughput", 125)) - 125
+        assert billed.get("throughput", 0) == pods["replicas"] * len(claims) * extra
+        if region.startswith("aws:"):
+            own = resources(folder / f"aws/{region[4:]}.template.json")
+            endpoints = [each["Properties"] for each in own if each["Type"].endswith("VPCEndpoint")]
+            assert billed["endpoints"] == 730 * sum(len(e.get("SubnetIds", ())) for e in endpoints)
+
+
+def test_helm_claims_the_same_volumes_as_the_manifests(deployed) -> None:
+    _, folder = deployed
+    values, read = folder / "helm/az-usgovtexas.values.yaml", YAML(typ="safe")
+    plain = read.load(folder / "kubernetes/az-usgovtexas.yaml")["items"]
+    options = ("--values", values, "--namespace", plain[0]["metadata"]["name"])
+    text = output_of(program("helm"), "template", folder / "helm/chart", *options, env={})
+    ours, theirs = (
+        next(each["spec"] for each in items if each["kind"] == "StatefulSet")
+        for items in (plain, read.load_all(text))
+    )
+    assert ours == theirs

@@ -1,0 +1,147 @@
+"""A plan can be bought: it keeps to limits and rules of placement, and has a range of prices."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Any
+
+import pytest
+
+import sim
+from sim.scenario import sizing
+from sim.search.plan import search
+from sim.search.plan.candidates import Catalogue
+from sim.search.plan.request import request_of
+from sim.search.plan.search import scenarios_for
+from sim.search.plan.variants import at_mean_load
+
+QUICK = {"headroom": "0", "survive": "none", "keep_validators": True, "replicates": 1}
+RATE = "agents.workload.transactions.arrivals.rate"
+
+
+def network(regions: list[str], agents: int, rate: str, kind: str = "transactions") -> Any:
+    workload = {kind: {"arrivals": {"kind": "poisson", "rate": rate}}}
+    settings = {
+        "duration": "3 s",
+        "validators": {"count": 4, "placement": regions},
+        "consensus": {"timer_base": "1 s", "min_block_interval": "250 ms"},
+        "agents": {"count": agents, "placement": regions, "workload": workload},
+        "expect": [{"safety": "held"}],
+    }
+    return sim.load_scenario(settings)
+
+
+def planned(scenario: Any, folder: Any, **options: Any) -> Any:
+    plan = sim.plan(scenario, out=folder, workers=0, progress=False, **(QUICK | options))
+    for option in filter(None, (plan.best, *plan.demands["expected"].others)):
+        assert max(limit.used for test in option.evidence for limit in test.limits) < 1
+        assert not sizing.shortfalls(plan.best_scenario())
+    return plan
+
+
+def asked(scenario: Any, **options: Any) -> Any:
+    usual = QUICK | {"survive": "region", "keep_validators": False, "min_validators": None}
+    return request_of(scenario, {"expected": None}, **(usual | options))
+
+
+def test_rules_of_placement_raise_the_fewest_validators() -> None:
+    """The smallest regions have 5 of 150 validators, and those of the government 15 or 20."""
+    job = sim.load_scenario("million_agents")
+    fewest = asked(job, min_per_region=3).validators[0]
+    assert 75 < fewest <= 90
+    request = asked(job, keep_government=True)
+    assert 19 <= request.validators[0] <= 30
+    for scenario in scenarios_for(job, request, "expected"):
+        assert len(regions := scenario.agents.failover.regions) == 5
+        assert all("gov" in region for region in regions)
+    with pytest.raises(ValueError, match="150 validators do not give 6 in aws:ca-central-1 and"):
+        asked(job, min_per_region=6, keep_validators=True)
+    with pytest.raises(ValueError, match="they must be in two of these"):
+        asked(network(["az:eastus"], 10, "1 /s"), keep_government=True)
+
+
+def test_all_mistakes_of_ranges_are_named_at_once() -> None:
+    ranges = {"seed": "1..2", "assumed_prices": "1..2", RATE: "1 /s..fast", "size": "2 kB"}
+    ranges["agents.workload.messages.size"] = "1 kB..2 kB"
+    with pytest.raises(ValueError, match="range of") as raised:
+        asked(network(["az:eastus"], 10, "1 /s"), ranges=ranges)
+    assert all(f"range of {key}: " in str(raised.value) for key in ranges)
+
+
+def test_disks_are_as_large_as_the_mean_needs_and_as_fast_as_the_peak_with_its_headroom() -> None:
+    """The mean is 102 MB/s, which is 10,300 GiB per day with the margin. The peak is twice that."""
+    daily = {"kind": "diurnal", "rate": "10 /s", "amplitude": "100 %"}
+    changes = {"agents.workload.transactions.arrivals": daily, "validators.disk.retention": "1 d"}
+    scenario = network(["aws:us-east-1"], 2_000, "1 /s").set(changes)
+    usual, design = scenarios_for(scenario, asked(scenario, headroom="50%"), "expected")
+    assert sizing.volume_gib(design) == pytest.approx(1.5 * 10_300, rel=0.01)
+    assert sizing.write_bytes_per_s(usual) == pytest.approx(1.25 * 1.5 * 2 * 102.4e6, rel=0.01)
+    assert sizing.volumes(at_mean_load(usual)) == sizing.volumes(usual)
+
+
+def test_a_history_that_no_machine_can_attach_has_no_plan(tmp_path) -> None:
+    scenario = network(["az:eastus"], 3_000, "10 /s").set({"validators.disk.retention": "90 d"})
+    plan = planned(scenario, tmp_path)
+    assert "a machine of az attaches at most 32 volumes" in plan.answer()[1]
+    assert not (plan.path / "runs").exists()
+
+
+@pytest.mark.slow
+def test_four_machines_of_azure_cannot_hold_three_million_connections(tmp_path) -> None:
+    plan = planned(network(["az:eastus"], 3_000_000, "0.0005 /s"), tmp_path)
+    assert plan.best is None
+    assert "limit of 500,000 connections per machine in az:eastus: 150 %" in plan.answer()[1]
+
+
+@pytest.mark.slow
+def test_what_binds_first_must_be_bought(tmp_path) -> None:
+    plan = planned(network(["aws:us-east-1"], 2_000, "25 /s", "messages"), tmp_path)
+    assert plan.wording().binds().startswith("CPU (all cores together) in aws:us-east-1: 20 %")
+    assert plan.wording().binds().endswith("so full at about 10,000")
+
+
+@pytest.mark.slow
+def test_the_ends_of_a_range_are_the_bills_of_runs_and_the_page_opens_with_them(tmp_path) -> None:
+    scenario = network(["aws:us-east-1", "az:westus2"], 200, "5 /s").set(duration="6 s")
+    plan = planned(scenario, tmp_path, ranges={RATE: "10 /s..2 /s"})
+    together, rate, prices = plan.best.cost.ranges
+    assert rate[0] == f"{RATE}: 2 /s to 10 /s"
+    for value, usd in zip(("2 /s", "10 /s"), rate[1:], strict=True):
+        run = sim.run(plan.best_scenario().set({RATE: value}), tmp_path, progress=False)
+        assert usd == pytest.approx(sim.cost(run).total_usd, rel=0.05)
+    assumed = sim.cost(plan.path / "runs/bill-200/latest").assumed_usd
+    assert prices[2] - prices[1] == pytest.approx(assumed / 2)
+    assert together[1] < rate[1] < plan.best.cost.usd < rate[2] < together[2]
+    opening = (plan.path / "report.html").read_text(encoding="utf-8").partition("<h2>The choice")[0]
+    for words in ("18,000 transactions of 5.12 kB per hour", "history kept", "first limit"):
+        assert words in opening
+    assert f"range {plan.wording().price_range()}" in opening
+
+
+@pytest.mark.slow
+def test_a_plan_without_candidates_tries_the_scenario_as_it_is(tmp_path, monkeypatch) -> None:
+    monkeypatch.setattr(Catalogue, "cheapest", lambda *_: None)
+    plan = planned(network(["aws:us-east-1"], 20, "1 /s"), tmp_path)
+    assert plan.best.fleet == {"aws:m6i.8xlarge": 4}
+    assert [key for key, _, _ in plan.demands["expected"].changes] == ["validators.machine"]
+
+
+@pytest.mark.slow
+def test_slow_blocks_that_pause_too_long_do_not_rule_out_faster_ones(tmp_path, monkeypatch) -> None:
+    """Blocks of 1 s are the cheapest, and their rehearsal is made to fail as after a long pause."""
+    record = search._Search._record
+
+    def pausing(self: Any, found: Any, evidence: Any) -> bool:
+        if found.deployment.block_interval_ns == 10**9:
+            evidence = [replace(each, lost="it", missed=("a pause",)) for each in evidence]
+        return record(self, found, evidence)
+
+    monkeypatch.setattr(search._Search, "_record", pausing)
+    scenario = network(["aws:us-east-1", "az:eastus"], 20, "1 /s", "messages")
+    changes = {"consensus.timer_base": "2 s", "validators.count": 16, "duration": "6 s"}
+    plan = planned(scenario.set(changes), tmp_path)
+    assert {each.deployment.block_interval_ns for each in plan.demands["expected"].failed} == {
+        10**9
+    }
+    assert plan.best.deployment.block_interval_ns < 10**9
+    assert plan.best.fleet["aws:c6i.xlarge"] == 8

@@ -95,7 +95,12 @@ def test_four_machines_of_azure_cannot_hold_three_million_connections(tmp_path) 
 
 @pytest.mark.slow
 def test_what_binds_first_must_be_bought(tmp_path) -> None:
-    plan = planned(network(["aws:us-east-1"], 2_000, "25 /s", "messages"), tmp_path)
+    sizes = {"agents.workload.messages.size": "128 B..2 kB"}
+    plan = planned(network(["aws:us-east-1"], 2_000, "25 /s", "messages"), tmp_path, ranges=sizes)
+    # Only the larger messages reach a tier of the internet that has an assumed price.
+    together, size, prices = plan.best.cost.ranges
+    assert prices[1] == prices[2]
+    assert together[1] == size[1] < size[2] < together[2]
     assert plan.wording().binds().startswith("CPU (all cores together) in aws:us-east-1: 20 %")
     assert plan.wording().binds().endswith("so full at about 10,000")
 
@@ -105,7 +110,7 @@ def test_the_ends_of_a_range_are_the_bills_of_runs_and_the_page_opens_with_them(
     scenario = network(["aws:us-east-1", "az:westus2"], 200, "5 /s").set(duration="6 s")
     plan = planned(scenario, tmp_path, ranges={RATE: "10 /s..2 /s"})
     together, rate, prices = plan.best.cost.ranges
-    assert rate[0] == f"{RATE}: 2 /s to 10 /s"
+    assert rate[0] == f"{RATE}: 10 /s to 2 /s"
     for value, usd in zip(("2 /s", "10 /s"), rate[1:], strict=True):
         run = sim.run(plan.best_scenario().set({RATE: value}), tmp_path, progress=False)
         assert usd == pytest.approx(sim.cost(run).total_usd, rel=0.05)
@@ -145,3 +150,12 @@ def test_slow_blocks_that_pause_too_long_do_not_rule_out_faster_ones(tmp_path, m
     }
     assert plan.best.deployment.block_interval_ns < 10**9
     assert plan.best.fleet["aws:c6i.xlarge"] == 8
+
+
+@pytest.mark.slow
+def test_the_design_as_specified_pauses_too_long_after_a_lost_region(tmp_path) -> None:
+    changes = {"seed": 900, "duration": "120 s", "adversaries": [], "operations": []}
+    changes |= {"agents.count": 3_000, "expect": [{"liveness": {"commit_within": "10 s"}}]}
+    changes["faults"] = [{"kind": "region_outage", "regions": ["aws:us-gov-west-1"], "at": "10 s"}]
+    run = sim.run(sim.load_scenario("million_agents", changes), tmp_path, progress=False)
+    assert run.verdict == "violated"

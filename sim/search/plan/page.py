@@ -10,6 +10,7 @@ from sim.analysis.cost.bill import dollars
 from sim.analysis.formatting import join, time_text
 from sim.export.report.page import filled
 from sim.search.plan import tolerance
+from sim.search.plan.ranges import range_words
 from sim.search.plan.records import Option, scenario_name
 from sim.search.plan.wording import Wording, binding, fleet_text, limits_of, money, rough
 
@@ -41,7 +42,9 @@ def plan_page(title: str, demands: Mapping[str, Wording], by_demand: TextTable) 
         rows = best.cost.ranges[1:] + best.cost.ranges[:1] * (len(best.cost.ranges) > 2)
         top = max([best.cost.usd, *(high for _, _, high in rows)])
         values["expected"] = best.cost.usd / top, rough(best.cost.usd)
-        values["ranges"] = [(k, a / top, b / top, f"{rough(a)} to {rough(b)}") for k, a, b in rows]
+        values["ranges"] = [
+            (range_words(k), a / top, b / top, f"{rough(a)} to {rough(b)}") for k, a, b in rows
+        ]
     return filled("plan.html.j2", values)
 
 
@@ -54,7 +57,7 @@ def _tiles(words: Wording, best: Option) -> list[tuple[str, str, str]]:
     per_million = f"{dollars(each)} per million transactions" if each else ""
     spread, (limit, _) = words.price_range(), binding(best)
     usd = best.cost.usd_per_further_day
-    further = f"each further day adds at least {rough(usd)} per month" if usd else ""
+    further = f"each further day adds {rough(usd)} per month, plus backups" if usd else ""
     kept = best.cost.history.rpartition("(")[2].rstrip(")")
     return [
         ("per month", money(best.cost), join(spread and f"range {spread}", per_million, by="; ")),

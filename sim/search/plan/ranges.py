@@ -9,6 +9,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace
+from itertools import product
 
 from sim.analysis.cost.bill import priced
 from sim.analysis.cost.prices import Prices
@@ -23,9 +24,15 @@ from sim.settings.fields import to_plain
 PRICES, TOGETHER = "assumed_prices", "all together"
 USUAL_RANGES = {PRICES: "75%..125%"}
 """How far the prices without a source may be off (assumption)."""
-_KEYS = (
-    r"agents\.workload\.(messages|transactions)\.(arrivals\.rate|size)|validators\.disk\.retention"
-)
+_WORDS = {
+    PRICES: "prices without a source",
+    "agents.workload.messages.arrivals.rate": "messages per agent",
+    "agents.workload.messages.size": "size of a message",
+    "agents.workload.transactions.arrivals.rate": "transactions per agent",
+    "agents.workload.transactions.size": "size of a transaction",
+    "validators.disk.retention": "history kept",
+}
+"""The keys that can have a range, with their names for people."""
 
 
 def _varied(scenario: Scenario, values: Mapping[str, str]) -> Scenario:
@@ -41,11 +48,8 @@ def range_errors(scenario: Scenario, ranges: Mapping[str, str]) -> Iterator[str]
         elif key == PRICES:
             if not all(re.fullmatch(r"\d{1,4}(\.\d+)? ?%", end.strip()) for end in ends):
                 yield f"range of {key}: expected two shares of the prices, such as 75%..125%"
-        elif not re.fullmatch(_KEYS, key):
-            yield (
-                f"range of {key}: expected {PRICES}, validators.disk.retention, or the `size` or "
-                "`arrivals.rate` under agents.workload.messages or agents.workload.transactions"
-            )
+        elif key not in _WORDS:
+            yield f"range of {key}: expected one of {', '.join(_WORDS)}"
         else:
             try:
                 for end in ends:
@@ -76,7 +80,16 @@ def bill_ranges(
         share = float(values.get(PRICES, "100").rstrip("%")) / 100
         return bill.total_usd + (share - 1) * bill.assumed_usd
 
-    ends = {key: sorted((usd({key: e}), e) for e in both) for key, *both in request.ranges}
-    lowest, highest = (usd({key: both[n][1] for key, both in ends.items()}) for n in (0, 1))
-    each = [(f"{key}: {a[1]} to {b[1]}", a[0], b[0]) for key, (a, b) in ends.items()]
-    return (TOGETHER, lowest, highest), *sorted(each, key=lambda row: row[1] - row[2])
+    ends = {key: both for key, *both in request.ranges}
+    corners = [usd(dict(zip(ends, values, strict=True))) for values in product(*ends.values())]
+    each = []
+    for key, both in ends.items():
+        low, high = sorted(usd({key: end}) for end in both)
+        each.append((f"{key}: {' to '.join(both)}", low, high))
+    return (TOGETHER, min(corners), max(corners)), *sorted(each, key=lambda row: row[1] - row[2])
+
+
+def range_words(name: str) -> str:
+    """Return the name of a range with plain words in place of its key."""
+    key, colon, ends = name.partition(":")
+    return f"{_WORDS.get(key, key)}{colon}{ends}"

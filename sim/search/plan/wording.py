@@ -14,6 +14,7 @@ from sim.search.capacity.resize import resized
 from sim.search.capacity.resources import peaks_text
 from sim.search.plan import tolerance
 from sim.search.plan.cautions import cautions
+from sim.search.plan.ranges import range_words
 from sim.search.plan.records import Cost, DemandPlan, Limit, Option, PlanRequest, TestedLoad
 from sim.search.plan.request import with_headroom
 from sim.search.plan.search import label, short_name
@@ -162,7 +163,8 @@ class Wording:
             ("binds first", self.binds()),
         ]
         if ranges := best.cost.ranges:
-            facts.insert(0, ("range", f"{self.price_range()}, moved most by {ranges[1][0]}"))
+            most = range_words(ranges[1][0])
+            facts.insert(0, ("range", f"{self.price_range()}; the widest is that of the {most}"))
         if demand.varying(self.scenario):
             facts.append(("busiest time", peaks_text(self.plan.peaks)))
         facts += [(self._case(test), self._outcome(test)) for test in self._full_runs(best)]

@@ -42,7 +42,24 @@ ONE = WorkerPool(count=1)
 SEED = 1
 PHASE_VALIDATORS = 13
 """With 13 validators, rounding a quorum up to whole validators moves no cell across a limit."""
-CAPACITY, PLAN = "capacity", "plan"
+CAPACITY, PLAN = "capacity", "daily_plan"
+"""The folder `plan` is never remade, because the checks of a released notebook read it."""
+DAILY = [
+    "name=daily",
+    "title=Agents with a daily cycle on 150 validators",
+    "validators.disk.retention=30 d",
+    *(
+        f"agents.workload.{kind}.arrivals="
+        f"{{kind: diurnal, rate: {rate}, amplitude: 50 %, peak: 18 h}}"
+        for kind, rate in (("messages", "0.22 /s"), ("transactions", "0.011 /s"))
+    ),
+]
+"""The settings in which the stored plan's scenario differs from `million_agents`."""
+_RANGES = {
+    "agents.workload.transactions.arrivals.rate": "0.005 /s..0.016 /s",
+    "agents.workload.messages.size": "128 B..2 kB",
+    "validators.disk.retention": "7 d..40 d",
+}
 _ALWAYS = ("result.json",)
 _WHOLE = ("manifest.json", "scenario.yaml", "runs.parquet", "summary.json", "DONE")
 
@@ -125,10 +142,11 @@ def keep_capacity(folder: Path) -> None:
 
 
 def keep_plan(folder: Path) -> None:
-    """Plan `million_agents` for 1, 3 and 10 million agents. It takes half a CPU-hour."""
+    """Plan `million_agents` for 3 and 10 million agents. It takes 11 CPU-minutes."""
     with tempfile.TemporaryDirectory() as out:
-        job = shipped() / "million_agents.yaml"
-        found = plan(job, "3M", low="1M", high="10M", replicates=2, out=out)
+        job = load_scenario(shipped() / "million_agents.yaml", DAILY)
+        asked: dict[str, Any] = {"keep_validators": True, "ranges": _RANGES, "replicates": 1}
+        found = plan(job, "3M", high="10M", out=out, **asked)
         (folder / PLAN).mkdir(exist_ok=True)
         for name in (REQUEST, "scenario.yaml"):
             shutil.copy(found.path / name, folder / PLAN / name)

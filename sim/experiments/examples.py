@@ -15,8 +15,8 @@ def example(name: str) -> Path:
     """Return the path of a stored result that the shipped notebooks read.
 
     Args:
-        name: A run such as "first_run", the search "capacity" or "plan", or a Parquet file such
-            as "phase.parquet". The runs keep only the tables that the notebooks need.
+        name: A run such as "first_run", the search "capacity" or "daily_plan", or a Parquet file
+            such as "phase.parquet". The runs keep only the tables that the notebooks need.
 
     Raises:
         ValueError: There is no such example. The message lists the names.

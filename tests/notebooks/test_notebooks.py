@@ -15,7 +15,17 @@ import pytest
 
 import sim
 from sim import load_scenario, open_run
-from sim.docs.notebook_data import CAPACITY, FOLDER, FRAMES, PLAN, RUNS, execute, main, simulate
+from sim.docs.notebook_data import (
+    CAPACITY,
+    DAILY,
+    FOLDER,
+    FRAMES,
+    PLAN,
+    RUNS,
+    execute,
+    main,
+    simulate,
+)
 from sim.docs.starters import notebook_text, notebooks
 from sim.experiments.validation import suite
 from sim.record.folder.runs import Run
@@ -24,7 +34,7 @@ from sim.study.runner import WorkerPool
 ROOT = Path(__file__).resolve().parent.parent.parent
 NOTEBOOKS = sorted((ROOT / "notebooks").glob("*.ipynb"))
 QUICK = ("first_run",)
-MOST_BYTES = 620_000
+MOST_BYTES = 740_000
 """The limit on all stored results together, which ship in the wheel."""
 
 
@@ -187,7 +197,11 @@ def test_reference_data_is_small_and_has_a_maker() -> None:
     files = [path for path in FOLDER.rglob("*") if path.is_file()]
     assert sum(path.stat().st_size for path in files) < MOST_BYTES
     made = {*RUNS, CAPACITY, PLAN, *(f"{name}.parquet" for name in FRAMES)}
-    assert {path.name for path in FOLDER.iterdir()} == made | {"sensitivity.yaml", "findings"}
+    assert {path.name for path in FOLDER.iterdir()} == made | {
+        "sensitivity.yaml",
+        "findings",
+        "plan",
+    }
 
 
 def _digests(name: str, tmp_path: Path) -> tuple[dict[Any, str], dict[Any, str]]:
@@ -234,7 +248,7 @@ def test_every_table_is_what_its_study_gives(name: str) -> None:
 @pytest.mark.parametrize("name", [CAPACITY, PLAN])
 def test_a_stored_search_is_of_the_main_job_as_it_is(name: str) -> None:
     stored = load_scenario(FOLDER / name / "scenario.yaml")
-    shipped = load_scenario(ROOT / "scenarios" / "million_agents.yaml")
+    shipped = load_scenario(ROOT / "scenarios" / "million_agents.yaml", DAILY * (name == PLAN))
     worded = stored.set(title=shipped.title, question=shipped.question)
     assert worded == shipped, _remedy(name)
 

@@ -159,3 +159,11 @@ def test_the_design_as_specified_pauses_too_long_after_a_lost_region(tmp_path) -
     changes["faults"] = [{"kind": "region_outage", "regions": ["aws:us-gov-west-1"], "at": "10 s"}]
     run = sim.run(sim.load_scenario("million_agents", changes), tmp_path, progress=False)
     assert run.verdict == "violated"
+
+
+@pytest.mark.slow
+def test_the_number_of_volumes_can_bind_first(tmp_path) -> None:
+    """5.12 MB per second for 400 days are 201 TiB with the margin: 7 of the 8 disks of a D4."""
+    scenario = network(["az:eastus"], 200, "5 /s").set({"validators.disk.retention": "400 d"})
+    binds = planned(scenario, tmp_path).wording().binds()
+    assert binds.startswith("number of volumes in az:eastus: 88 %")

@@ -20,8 +20,9 @@ from sim.record.metrics.outcomes import Tables
 from sim.scenario.model import Scenario
 from sim.scenario.sizing import BASE_MEMORY_BYTES, memory_bytes, provider_uses, volumes
 from sim.search.capacity.resources import ceiling_ppm
-from sim.search.plan.records import Limit
+from sim.search.plan.records import FULL, Limit
 from sim.search.plan.variants import STAGES, agents_of
+from sim.world.cloud.limits import most_volumes
 
 LINKS = ("uplink", "downlink", "relay_uplink", "relay_downlink")
 MEMORY = "memory (estimated)"
@@ -142,6 +143,11 @@ def provider_limits(account: MachineAccount, first: int) -> Iterator[Limit]:
         own = bought[region.partition(":")[0]]
         used = written / (own.number * own.most_bytes_per_s)
         yield Limit("write rate of the volumes", region, used, "fixed")
+    for node, each in enumerate(account.servers.hardware):
+        if each.machine and (number := bought[account.regions[node].partition(":")[0]].number) > 1:
+            # A machine may attach all that it can, so this limit never fails a run.
+            used = min(FULL, number / most_volumes(each.machine))
+            yield Limit("number of volumes", account.regions[node], used, "fixed")
 
 
 def busiest(limits: list[Limit]) -> tuple[Limit, ...]:

@@ -64,7 +64,7 @@ def _tiles(words: Wording, best: Option) -> list[tuple[str, str, str]]:
         ("history kept", kept or "not stated", further),
         ("first limit", f"{limit.used * 100:.0f} % in use", f"{limit.resource}, with the headroom"),
         ("machines", f"{sum(best.fleet.values()):,}", fleet_text(best)),
-        ("headroom", f"at least {request.headroom_ppm / 1e4:g} %", carried),
+        ("headroom", f"≥ {request.headroom_ppm / 1e4:g} %", carried),
         (
             "planned for",
             survives,

@@ -13,13 +13,23 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 
 from sim.protocol.units import SECOND_NS
+from sim.scenario.demand import at_mean, busiest_times
 from sim.scenario.hardware import Hardware, hardware_of
 from sim.scenario.model import Scenario
 from sim.scenario.notes.estimate import view_s
 from sim.scenario.notes.offered import offered, online_share
+from sim.scenario.sections.chain import Crypto
 from sim.scenario.sections.state_sync import application_bytes
 from sim.settings.quantities import plural
 from sim.world.agents.settings import Messages, Transactions
+from sim.world.cloud.limits import (
+    RegionRates,
+    Volumes,
+    gateway_bits_per_s,
+    most_volumes,
+    provider_limit,
+    volumes_for,
+)
 from sim.world.cloud.machines import GIB, Disk, Machine, machine_types
 from sim.world.crypto import schemes
 from sim.world.crypto.costs import load_costs
@@ -31,7 +41,7 @@ SYSTEM_DISK_GIB = 200
 VOLUME_STEP_GIB = 100
 """Volumes are sized in multiples of this."""
 VOLUME_MARGIN = 1.25
-"""A volume is this much larger than what it is expected to hold (assumption)."""
+"""Volumes and tunnels are this much larger and faster than they must be (assumption)."""
 BASE_MEMORY_BYTES = 4 * GIB
 """Memory for the operating system and a validator without load (assumption)."""
 ASSUMED = (
@@ -73,11 +83,12 @@ class MachineGroup:
     count: int
 
 
-def expected_growth(scenario: Scenario) -> Growth:
-    """Return the growth of the chain at the scenario's mean load, without a run.
+def expected_growth(scenario: Scenario, *, at_peak: bool = False) -> Growth:
+    """Return the growth of the chain at the scenario's mean or highest load, without a run.
 
     Every validator is taken to sign every block, which overstates the size of certificates.
     """
+    scenario = busiest_times(scenario)[0].scenario if at_peak else at_mean(scenario)
     blocks_per_s = 1 / view_s(scenario)
     costs = load_costs(scenario.crypto.costs, scenario.crypto.suite)
     sizes = schemes.applied(scenario.signatures, costs)[0]
@@ -115,13 +126,59 @@ def kept_bytes(scenario: Scenario, growth: Growth) -> float:
     return state_bytes(scenario) + new_bytes(scenario, growth)
 
 
+def _expected_bytes(scenario: Scenario) -> float:
+    """Return the most that a disk will hold. A history of less than a day may be all peak."""
+    retention_ns = (scenario.validators.disk or Disk()).retention_ns or 0
+    growth = expected_growth(scenario, at_peak=retention_ns < DAY_S * SECOND_NS)
+    return kept_bytes(scenario, growth)
+
+
 def volume_gib(scenario: Scenario) -> int:
     """Return the size of each validator's volume: the stated one, or one that is large enough."""
     stated = (scenario.validators.disk or Disk()).size_bytes
     if stated is not None:
         return -(-stated // GIB)
-    needed = VOLUME_MARGIN * kept_bytes(scenario, expected_growth(scenario)) / GIB
+    needed = VOLUME_MARGIN * _expected_bytes(scenario) / GIB
     return max(1, math.ceil(needed / VOLUME_STEP_GIB)) * VOLUME_STEP_GIB
+
+
+def write_bytes_per_s(scenario: Scenario) -> int:
+    """Return the speed of each validator's disk: the stated one, or one that takes the peak."""
+    needed = VOLUME_MARGIN * expected_growth(scenario, at_peak=True).bytes_per_s
+    stated = (scenario.validators.disk or Disk()).write_per_second_bytes
+    return stated or math.ceil(needed / 1e6) * 10**6
+
+
+def volumes(scenario: Scenario) -> dict[str, Volumes]:
+    """Return the volumes of one validator at each provider, those of standbys included."""
+    gib, speed = volume_gib(scenario), write_bytes_per_s(scenario)
+    sites = scenario.clouds.recovery.sites.values() if scenario.clouds else ()
+    providers = (region.partition(":")[0] for region in (*scenario.validators.regions(), *sites))
+    return {name: volumes_for(name, gib, speed) for name in dict.fromkeys(providers)}
+
+
+def volume_shortage(bought: Volumes, most: float, machine: str) -> str:
+    """Say that a machine cannot attach so many volumes, or return "" if it can."""
+    return (
+        f"{machine} attaches at most {most:g} volumes, but the size and speed of the disk need "
+        f"{bought.number:,} of {bought.gib:,} GiB ({bought.kind})"
+    ) * (bought.number > most)
+
+
+def provider_uses(
+    scenario: Scenario, connections: Mapping[str, float], rates: RegionRates
+) -> Iterator[tuple[str, str, float]]:
+    """Yield each limit of a provider in words, with a region and the share of it that is used.
+
+    A limit that the scenario states takes the place of the provider's.
+    """
+    for region, count in ({} if scenario.validators.max_connections else connections).items():
+        if (most := provider_limit(region, "connections")) < math.inf:
+            yield f"limit of {most:,.0f} connections per machine", region, count / most
+    has_own_link = scenario.clouds is not None and scenario.clouds.tunnels is not None
+    for region, rate in gateway_bits_per_s({} if has_own_link else rates).items():
+        if (most := provider_limit(region, "gateway_bits_per_s")) < math.inf:
+            yield f"limit of {most / 1e9:g} Gbit/s per VPN gateway", region, rate / most
 
 
 def local_disk_bytes(scenario: Scenario, machine: Machine | None) -> int:
@@ -140,10 +197,11 @@ def memory_bytes(scenario: Scenario) -> int:
     """Return the memory that a validator needs if agents are spread evenly over all validators.
 
     It holds its shares of the directory and of the messages for offline agents, and the transaction
-    batches that arrive during the longest view.
+    batches that arrive during the longest view, both at the busiest time.
     """
+    scenario = busiest_times(scenario)[0].scenario
     waiting_s = scenario.consensus.longest_timer_ns / SECOND_NS
-    needed = expected_growth(scenario).payload_bytes_per_s * waiting_s
+    needed = expected_growth(scenario, at_peak=True).payload_bytes_per_s * waiting_s
     if (agents := scenario.agents) is not None:
         records = agents.count * agents.directory.replicas
         needed += records * agents.directory.record_bytes / scenario.validators.count
@@ -199,7 +257,7 @@ def _assumed(
     enough = [machine for machine in there if not any(_lacks(machine, simulated, memory))]
     if not enough:
         return max(there, key=lambda m: (m.bandwidth_bits_per_s or 0, m.cores), default=None)
-    return min(enough, key=lambda m: (not _is_usual(m), m.cores, m.memory_bytes or 0))
+    return min(enough, key=lambda m: (not _is_usual(m), m.is_arm, m.cores, m.memory_bytes or 0))
 
 
 def _is_usual(machine: Machine) -> bool:
@@ -236,7 +294,12 @@ def shortfalls(scenario: Scenario) -> list[str]:
         if group.machine is not None
         for lack in _lacks(group.machine, group.simulated, memory)
     ]
-    return list(dict.fromkeys(found))
+    bought = volumes(scenario)
+    for group in groups:
+        if (machine := group.machine) and not local_disk_bytes(scenario, machine):
+            own = bought[group.region.partition(":")[0]]
+            found.append(volume_shortage(own, most_volumes(machine), machine.name))
+    return list(dict.fromkeys(filter(None, found)))
 
 
 def machine_warnings(scenario: Scenario) -> list[str]:
@@ -253,13 +316,20 @@ def machine_warnings(scenario: Scenario) -> list[str]:
                 f"{machine.name} has {plural(machine.cores, 'physical core')}, fewer than the "
                 f"{asked} `validators.workers`; its cores are divided among them"
             )
+        if machine.is_arm and scenario.crypto.costs == Crypto().costs:
+            found.append(
+                f"{machine.name} has Arm cores, but the costs of signatures were measured on x86; "
+                "give its own in `crypto.costs`"
+            )
         if machine.bandwidth_bits_per_s is None:
             found.append(
                 f"the table has no bandwidth for {machine.name}; `network.bandwidth` applies"
             )
-    found = [f"validators.machine: {text}" for text in found + (named and shortfalls(scenario))]
+    found = [
+        f"validators.machine: {text}" for text in found + (shortfalls(scenario) if named else [])
+    ]
     if groups:
-        size, kept = disk_bytes(scenario, groups), kept_bytes(scenario, expected_growth(scenario))
+        size, kept = disk_bytes(scenario, groups), _expected_bytes(scenario)
         if kept > size:
             found.append(
                 f"validators.disk: a validator keeps about {kept / GIB:,.0f} GiB, but its disk has "

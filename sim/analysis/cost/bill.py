@@ -20,7 +20,7 @@ from sim.analysis.formatting import plural, rounded
 from sim.analysis.frames import check_place
 from sim.analysis.results import results_of, stored_scenario
 from sim.record.folder.runs import Run, RunError
-from sim.scenario import sizing
+from sim.scenario import demand, sizing
 from sim.scenario.model import Scenario
 from sim.scenario.sizing import MachineGroup
 
@@ -30,7 +30,7 @@ GROUPINGS: dict[str, Callable[[BillLine], str]] = {
     "traffic": lambda line: line.detail if line.item.startswith("egress") else "all other items",
 }
 """The ways to add up the lines of a bill."""
-_LEFT_OUT = "load balancers, NAT and VPN services, Kubernetes, logs, support, taxes and discounts"
+_LEFT_OUT = "load balancers for agents, NAT, logs, audit trails, support, taxes and discounts"
 
 
 def dollars(usd: float) -> str:
@@ -52,8 +52,8 @@ def amount_text(lines: Sequence[BillLine]) -> str:
 
 
 @dataclass(frozen=True, slots=True, repr=False)
-class Bill(Displayed):
-    """What a deployment costs in US dollars in a month of 730 hours at a run's mean load.
+class MonthlyCosts(Displayed):
+    """What a deployment costs in US dollars in a month of 730 hours at its scenario's mean load.
 
     `warnings` say why the figures may mislead, and `notes` what they rest on.
     """
@@ -154,6 +154,11 @@ class Bill(Displayed):
         notes = (
             [sizing.ASSUMED] if any(g.is_assumed and bool(g.machine) for g in self.machines) else []
         )
+        if peak := next(demand.peak_words(self.scenario), ""):
+            notes.append(
+                "The load changes with time, and the bill is for its mean. The machines must carry "
+                f"the peak of {peak}."
+            )
         if self.disk.growth_bytes_per_day:
             kept = f"The disks keep only {self.disk.retention} of the chain."
             notes.append(f"{kept} {self.disk.price_of_a_day}".strip())
@@ -163,10 +168,7 @@ class Bill(Displayed):
         if self.assumed_usd:
             share = self.assumed_usd / self.total_usd
             notes.append(f"Assumed prices, which have no source, make up {share:.0%} of the total.")
-        backups = "backups, key services, " if self.scenario.clouds is None else ""
-        return [note.replace("%", " %") for note in notes] + [
-            f"Not included: {backups}{_LEFT_OUT}."
-        ]
+        return [note.replace("%", " %") for note in notes] + [f"Not included: {_LEFT_OUT}."]
 
     @property
     def fleet_lines(self) -> list[str]:
@@ -217,15 +219,16 @@ class Bill(Displayed):
 
 def _quantity(lines: Sequence[BillLine]) -> str:
     """Return the summed quantity of lines in words, or nothing if their units differ."""
-    if any(line.unit != lines[0].unit for line in lines):
+    lines = [line for line in lines if line.priced_as not in ("peering", "throughput")]
+    if not lines or any(line.unit != lines[0].unit for line in lines):
         return ""
     total = sum(line.quantity for line in lines)
-    if lines[0].item == items.MACHINES:
+    if lines[0].unit == "hour":
         return f"{total / HOURS_PER_MONTH:,.0f}"
     return f"{rounded(total / 1024, 3)} TiB" if total >= 1024 else f"{rounded(total, 3)} GiB"
 
 
-def priced(scenario: Scenario, usage: Usage, prices: PriceSource = None) -> Bill:
+def priced(scenario: Scenario, usage: Usage, prices: PriceSource = None) -> MonthlyCosts:
     """Return the bill of a scenario at some usage, which need not come from a run of it."""
     table, groups = price_table(prices), sizing.fleet(scenario)
     lines = [
@@ -233,6 +236,8 @@ def priced(scenario: Scenario, usage: Usage, prices: PriceSource = None) -> Bill
         *items.transfer_lines(scenario, usage, table),
         *items.storage_lines(scenario, groups, usage, table),
         *items.key_lines(scenario, usage, table),
+        *items.tunnel_lines(usage, table),
+        *items.cluster_lines(scenario, groups, table),
     ]
     lines.sort(key=lambda line: ITEMS.index(line.item))
     disk = disk_use(scenario, groups, usage.growth, table)
@@ -241,8 +246,14 @@ def priced(scenario: Scenario, usage: Usage, prices: PriceSource = None) -> Bill
         *_unused(table, scenario, lines),
         *(f"{text}." for text in sizing.shortfalls(scenario)),
         *too_few_cores(scenario, groups, usage.busy_cores),
+        *_beyond_limits(scenario, usage),
         *disk.warnings(),
     ]
+    if usage.is_too_quiet:
+        warnings.append(
+            "The run had next to none of the mean load in some region, so its traffic cannot be "
+            "scaled to a month, and the bill may be far too low. Run a busier time of the profile."
+        )
     if usage.estimated:
         warnings.append(
             "An earlier release stored this run without the bytes that gateways send each other. "
@@ -250,7 +261,8 @@ def priced(scenario: Scenario, usage: Usage, prices: PriceSource = None) -> Bill
             "are estimated from what was committed and delivered; directory and service traffic "
             "is left out. Run the scenario again for recorded figures."
         )
-    return Bill(scenario, usage, tuple(groups), tuple(lines), disk, tuple(warnings), table.account)
+    found = scenario, usage, tuple(groups), tuple(lines), disk, tuple(warnings)
+    return MonthlyCosts(*found, table.account)
 
 
 def _missing(lines: Sequence[BillLine]) -> Iterator[str]:
@@ -282,6 +294,16 @@ def _unused(prices: Prices, scenario: Scenario, lines: Sequence[BillLine]) -> It
         yield "The bill uses no row of your price table. Check its places and machine types."
 
 
+def _beyond_limits(scenario: Scenario, usage: Usage) -> list[str]:
+    """Report the busiest region that exceeds each of its provider's limits."""
+    uses = sizing.provider_uses(scenario, usage.connections, usage.peak_rates())
+    over = {name: (at, used) for name, at, used in sorted(uses, key=lambda e: e[2]) if used > 1}
+    return [
+        f"This deployment cannot be bought: {region} needs {used * 100:.0f} % of the {name}."
+        for name, (region, used) in over.items()
+    ]
+
+
 def too_few_cores(
     scenario: Scenario, groups: Sequence[MachineGroup], busy_cores: Mapping[int, float]
 ) -> list[str]:
@@ -303,7 +325,7 @@ def too_few_cores(
 
 def bill(
     run: Run, prices: PriceSource = None, point: int | None = None, replicate: int | None = None
-) -> Bill:
+) -> MonthlyCosts:
     """Return the monthly bill of a replicate, or of the mean of a point's complete replicates.
 
     Raises RunError if the run has no such result, or is a sweep and no point is named.
@@ -318,13 +340,18 @@ def bill(
     results = results_of(run).of_point(point)
     numbers = complete_replicates(run, point) if replicate is None else [replicate]
     verdicts = [results[n].verdict for n in numbers if n in results and results[n].verdict != "met"]
-    limits = (RunLimits.of(run, scenario, results[n]) for n in numbers if n in results)
-    overloads = [f"This deployment is overloaded: {e.overload}." for e in limits if e.overload]
-    doubts = []
+    limits = [RunLimits.of(run, scenario, results[n]) for n in numbers if n in results]
+    doubts = [f"This deployment is overloaded: {e.overload}." for e in limits if e.overload][:1]
+    full = [each.limit for each in limits if each.limit and each.limit.follows_load]
+    if full and not doubts:
+        doubts.append(
+            f"This deployment is saturated at the {full[0].description}. The bill lacks the "
+            "traffic that it could not carry."
+        )
+    if scenario.faults:
+        doubts.append("The run has faults. The month is billed as if they recurred all the time.")
     if verdicts:
         doubts.append(
             f"The run's verdict is `{verdicts[0]}`, so this deployment may not carry the load."
         )
-    if scenario.faults:
-        doubts.append("The run has faults. The month is billed as if they recurred all the time.")
-    return replace(found, warnings=(*overloads[:1], *found.warnings, *doubts))
+    return replace(found, warnings=(*doubts, *found.warnings))

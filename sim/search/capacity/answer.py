@@ -14,10 +14,11 @@ import polars as pl
 
 from sim.analysis.card import Card, TextTable, title_of
 from sim.analysis.diagnosis.limits import lane_remark, unlimited_link
-from sim.analysis.formatting import amount, in_words, plural, time_text
+from sim.analysis.formatting import amount, in_words, plural, rounded, time_text
+from sim.scenario import demand
 from sim.search.answer import FAILED, INCONCLUSIVE, MET, Answer
 from sim.search.capacity.plot import draw
-from sim.search.capacity.resources import WHOLE, amount_text, grows, turned
+from sim.search.capacity.resources import WHOLE, amount_text, grows, peaks_text, turned
 from sim.search.capacity.result import Relieved, SearchResult
 from sim.search.capacity.tables import SIMULATOR, forecast_table, trial_table, utilisation_table
 from sim.search.capacity.trials import MOST_MISSED, predicted_limit
@@ -72,6 +73,7 @@ class Capacity(SearchResult, Answer):
                 limit += f", a headroom of {headroom * 100:.0f} % over the scenario's {own}"
             else:
                 limit += f", so it does not hold at the scenario's {own}"
+            limit += self._in_requests(edge.held)
         failure = cause = ""
         if (failed := self.trial(edge.failed)) is not None and failed.missed:
             failure = f"At {amount_text(of, failed.amount)} it fails: {in_words(failed.missed[0])}"
@@ -83,6 +85,17 @@ class Capacity(SearchResult, Answer):
             busiest = self.bottleneck.description
             cause = f"No bottleneck was confirmed; the busiest resource is the {busiest}"
         return [f"{text}." for text in (limit, failure, cause) if text]
+
+    def _in_requests(self, held: int) -> str:
+        """Give a load or a population that held as agents and as mean requests per second."""
+        of, agents = self.plan.of, self.scenario.agents
+        rate = sum(demand.rates(demand.at_mean(turned(self.scenario, of, held))).values())
+        if of not in ("load", "agents") or not rate:
+            return ""
+        words = f". That is a mean demand of {rounded(rate, 3)} requests per second"
+        if of == "load" and agents is not None:
+            words += f", or the load of {rounded(agents.count * held / WHOLE, 3)} agents"
+        return words
 
     def _lane_remark(self) -> str:
         assert self.bottleneck is not None
@@ -106,6 +119,8 @@ class Capacity(SearchResult, Answer):
             more, own = "at least " if edge.failed is None else "", amount_text(of, self.own)
             share = f"{self.headroom * 100:+.0f} %"
             facts.append(("headroom", f"{more}{share} of the scenario's {own}"))
+        if demand.varying(self.scenario):
+            facts.append(("busiest time", peaks_text(self.peaks)))
         if (failed := self.trial(edge.failed)) is not None:
             facts.append(("fails by", "; ".join(failed.missed[:MOST_MISSED])))
         facts += [*self._bottleneck_facts(), *self._unlimited()]

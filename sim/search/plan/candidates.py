@@ -16,6 +16,7 @@ from sim.analysis.cost.bill import priced
 from sim.analysis.cost.prices import Prices
 from sim.analysis.cost.usage import Usage, measured
 from sim.scenario.model import Scenario
+from sim.scenario.sizing import volume_shortage, volumes
 from sim.search.capacity.resources import checked
 from sim.search.errors import Unworkable
 from sim.search.plan import costs, pauses, tolerance
@@ -23,6 +24,7 @@ from sim.search.plan.records import Deployment, Rejection
 from sim.search.plan.runs import Bench, TestedPoint
 from sim.search.plan.sizing import Candidate, MachineNeeds, ample, offers, short_timer_ns
 from sim.search.plan.variants import agents_of, shaped, skipping_lost_leaders
+from sim.world.cloud.limits import provider_limit
 
 _WORTH_SLOWING = 0.01
 """Slower blocks are considered only if they save this share of the cost without machines."""
@@ -45,14 +47,14 @@ class Shape(NamedTuple):
 
 @dataclass(slots=True)
 class Catalogue:
-    """The candidates for `design`, the scenario at the demand plus its headroom.
+    """The candidates for `design`, the scenario at the peak of the demand plus its headroom.
 
-    Costs are those of `load` times the traffic of `design`. Every pilot loses the heaviest place,
+    Costs are those of `usual`, the scenario at the demand. Every pilot loses the heaviest place,
     and the `suspects` that a candidate has not survived.
     """
 
     design: Scenario
-    load: float
+    usual: Scenario
     sizes: Sequence[int]
     suspects: Sequence[str]
     prices: Prices
@@ -90,7 +92,15 @@ class Catalogue:
         for place, share in tolerance.places(scenario, self.bench.survive).items():
             if why := tolerance.why_it_halts(scenario, place, share):
                 return why
+        for name, own in volumes(scenario).items():
+            most = provider_limit(name, "volumes")
+            if why := volume_shortage(own, most, f"a machine of {name}"):
+                return f"{why}; shorten `validators.disk.retention`, or set its `payload: false`"
         return _lacking_memory(offers(scenario, self.prices))
+
+    def allows(self, validators: int) -> bool:
+        """Return whether a number of validators was asked for, and passes the arithmetic."""
+        return validators in self._machines_usd
 
     def losses(self, scenario: Scenario) -> list[str]:
         """Return the places whose loss every candidate with these validators is tested against."""
@@ -122,7 +132,7 @@ class Catalogue:
         """Run a shape on ample hardware, and add its candidates or the reason why it has none."""
         scenario = ample(self.design, shape.validators, relays=shape.relays)
         tests = self.bench.test(scenario, "pilot", str(shape))
-        usage = costs.at_demand(measured(tests[0].run), self.load, tests[0].scale)
+        usage = costs.at_demand(measured(tests[0].run), self.design, self.usual, tests[0].scale)
         self._bound(shape, scenario, usage)
         view_s, places = 1 / (usage.growth.blocks_per_s or 1e-9), self.losses(scenario)
         if not tests[0].evidence.missed and places:
@@ -145,7 +155,8 @@ class Catalogue:
                 self._floors = {s: usd for s, usd in self._floors.items() if s[0] <= shape[0]}
             return
         plain = shaped(self.design, shape.validators, relays=shape.relays)
-        needs = MachineNeeds(plain, (each.work for each in tests), view_s, has_losses=bool(places))
+        works = (work for each in tests for work in each.works)
+        needs = MachineNeeds(plain, works, view_s, has_losses=bool(places))
         types = offers(plain, self.prices, needs.memory_bytes)
         if why := _lacking_memory(types):
             self.rejected.append(Rejection(*shape, "arithmetic", why))

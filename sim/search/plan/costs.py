@@ -5,21 +5,30 @@ from __future__ import annotations
 from collections import Counter
 from dataclasses import replace
 
-from sim.analysis.cost.bill import Bill
+from sim.analysis.cost.bill import MonthlyCosts
 from sim.analysis.cost.usage import Usage
+from sim.scenario import demand
+from sim.scenario.demand import peak_factor
 from sim.scenario.model import Scenario
 from sim.search.plan.records import Cost
 
 
-def at_demand(usage: Usage, load: float, scale: float) -> Usage:
-    """Return the usage at `load` times that of a run, which was thinned by the factor `scale`."""
-    factors = {"batches": load, "gateways": load * scale, "agents": load * scale}
+def at_demand(usage: Usage, design: Scenario, usual: Scenario, scale: float) -> Usage:
+    """Return the mean usage of `usual` from a run of `design` that was thinned by `scale`."""
+    before, after = (demand.rates(demand.at_mean(each)) for each in (design, usual))
+    ratios = {kind: after[kind] / rate for kind, rate in before.items() if rate}
+    load = ratios.pop("transaction", 1.0)
+    others = scale * next(iter(ratios.values()), load)  # Messages come first, if there are any.
+    return replace(scaled(usage, load, others), peak_factor=peak_factor(design, usual))
+
+
+def scaled(usage: Usage, transactions: float, messages: float) -> Usage:
+    """Return a usage with so many times the transactions, and so many times the other requests."""
+    factors = {"batches": transactions, "gateways": messages, "agents": messages}
     flows = {flow: rate * factors.get(flow[0], 1.0) for flow, rate in usage.bytes_per_s.items()}
-    growth = replace(usage.growth, payload_bytes_per_s=usage.growth.payload_bytes_per_s * load)
-    transactions = usage.transactions_per_s * load
-    return replace(
-        usage, bytes_per_s=flows, transactions_per_s=transactions, growth=growth, busy_cores={}
-    )
+    payload = usage.growth.payload_bytes_per_s * transactions
+    growth = replace(usage.growth, payload_bytes_per_s=payload)
+    return Usage(flows, usage.transactions_per_s * transactions, growth, usage.signatures_per_s)
 
 
 def at_pace(usage: Usage, factor: float) -> Usage:
@@ -43,12 +52,12 @@ def without_relays(usage: Usage, scenario: Scenario) -> Usage:
     return replace(usage, bytes_per_s=flows)
 
 
-def without_machines_usd(bill: Bill) -> float:
+def without_machines_usd(bill: MonthlyCosts) -> float:
     """Return the part of a bill that does not depend on the type of machine."""
     return bill.total_usd - bill.by_item().get("machines", 0.0)
 
 
-def cost_of(bill: Bill) -> Cost:
+def cost_of(bill: MonthlyCosts) -> Cost:
     """Return what a plan keeps of a bill."""
     return Cost(
         usd=bill.total_usd,
@@ -56,10 +65,12 @@ def cost_of(bill: Bill) -> Cost:
         is_complete=bill.is_complete,
         per_million_transactions_usd=bill.per_million_transactions_usd,
         remarks=(*bill.warnings, *bill.notes, *(f"Prices: {each}." for each in bill.account)),
+        history=bill.disk.retention,
+        usd_per_further_day=bill.disk.usd_per_retained_day,
     )
 
 
-def fleet_of(bill: Bill) -> dict[str, int]:
+def fleet_of(bill: MonthlyCosts) -> dict[str, int]:
     """Return the number of machines of each type in a bill."""
     counts = Counter[str]()
     for group in bill.machines:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Sequence
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from numpy.random import Generator
@@ -11,6 +12,7 @@ from numpy.random import Generator
 from sim.engine.validators.protocol_parameters import ledger_parameters
 from sim.faults.places import in_place
 from sim.protocol.ledger import GenesisAccount, Ledger
+from sim.protocol.units import PPM
 from sim.scenario.hardware import hardware_of
 from sim.scenario.model import Scenario
 from sim.scenario.notes.exposure import genesis_stakes
@@ -119,6 +121,13 @@ def census_of(scenario: Scenario, chance: Chance) -> Census:
     dealt = stakes(validators, chance)
     weights = voting_weights(scenario, dealt)
     return Census(validators.regions(), dealt, weights, chance, validators.labels)
+
+
+def held_by_cap(scenario: Scenario, stakes: Sequence[int]) -> dict[int, int]:
+    """Return the genesis validators that lose weight to the cap, each with its share in ppm."""
+    uncapped = replace(scenario, weights=replace(scenario.weights, cap_ppm=PPM))
+    weights, free = voting_weights(scenario, stakes), voting_weights(uncapped, stakes)
+    return {who: each * PPM // sum(weights) for who, each in enumerate(weights) if each < free[who]}
 
 
 def record_roster(scenario: Scenario, recorder: Sink) -> None:

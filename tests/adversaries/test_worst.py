@@ -13,8 +13,10 @@ import sim
 from sim.cli.main import app
 from sim.engine.probe import Probe
 from sim.scenario.notes.exposure import genesis_stakes
+from sim.search.worst.listed import ListedAttacks
 from sim.search.worst.networks import CalmNetwork, full_network, small_network
 from sim.search.worst.plans import EVERYBODY, VICTIM, Space, alone, space_of
+from sim.search.worst.prices.arithmetic import Market
 from sim.search.worst.request import WorstRequest
 from sim.search.worst.trial import Job, run_job
 from sim.search.worst.words import how_it_works
@@ -137,6 +139,58 @@ def test_every_kind_is_tried_alone_before_any_is_tried_twice(tmp_path: Path) -> 
     assert not found.errors
 
 
+def test_the_search_starts_from_the_attack_that_the_scenario_lists(tmp_path: Path) -> None:
+    flood = {"kind": "invalid_signature_flood", "every": "10 ms", "signatures": 4}
+    flood |= {"nodes": {"stake": "0.8 %", "identities": 3}, "victims": {"ids": [0, 1]}}
+    scenario = {
+        **TEXTBOOK,
+        "validators": {"count": 4, "placement": [WEST], "workers": {"consensus": 1}},
+        "signatures": {"kind": "custom", "size": "1 KiB", "sign": "100 us", "verify": "10 ms"},
+        "ledger": {"min_stake": 10_700},
+        "adversaries": [{**flood, "start": "1 min"}],
+        "duration": "2 min",
+    }
+    found = search(scenario, tmp_path, "slow", trials=1, seeds=1)
+    assert (found.stake, found.best.identities) == (0.008, 3)
+    assert (
+        "The first was the scenario's own, with 0.8 % of the stake." in dict(found.scope)["tried"]
+    )
+    assert shows("slow", found.scenario_file)
+
+
+def test_listed_attacks_keep_their_stake_but_use_only_the_granted_powers() -> None:
+    twins = {"kind": "twins", "nodes": {"ids": [1, 2]}, "start": "2 s", "end": "3 s"}
+    scenario = sim.load_scenario({**TEXTBOOK, "adversaries": [twins]})
+    for powers in ((), ("partition", "seats")):
+        listed = ListedAttacks.of(scenario, powers)
+        (attack,) = listed.attacks
+        assert (listed.stake_ppm, attack.nodes.identities) == (333_333, 2)
+        assert (attack.start_ns, attack.end_ns) == (0, 10**9)
+        assert attack.cut == bool(attack.nodes.seated) == bool(powers)
+    assert listed.with_stake(100_000)[0]["nodes"]["stake"] == "10 %"
+
+
+def test_the_weight_cap_lowers_the_price_of_a_fork_and_is_named(tmp_path: Path) -> None:
+    amounts = [100_000 * each for each in (90, 70, 50, 6, 5, 4, 4, 3, 3, 2, 2, 1)]
+    stake = {"kind": "listed", "amounts": amounts}
+    twins = {"kind": "twins", "nodes": {"stake": "18 %", "identities": 4}, "balanced": True}
+    scenario = {
+        **TEXTBOOK,
+        "validators": {"count": 12, "placement": [WEST], "stake": stake},
+        "weights": {"stake": "100 %", "reputation": "0 %", "uptime": "0 %"},
+        "ledger": {},
+    }
+    # Three validators keep 45 %. The attacker needs 34 of the other 55 %, against a stake of 3 M.
+    needed = 3 * 34 / 21
+    price = Market(sim.load_scenario(scenario)).price(0.34)
+    assert price == pytest.approx(needed / (24 + needed), rel=1e-4)
+    attacked = {**scenario, "adversaries": [twins], "duration": "3 s"}
+    assert shows("fork", attacked)
+    found = search(scenario, tmp_path, "fork", budget="0 s")
+    cause = dict(found.scope)["weight cap"]
+    assert "3 validators with 87.5 % of the stake only 45 % of the weight" in cause
+
+
 def test_corruption_needs_no_stake_unless_it_is_slow(tmp_path: Path) -> None:
     found = search(TINY, tmp_path, grant="corruption", seeds=1)
     assert (found.stake, found.best.powers, found.is_complete) == (0, ("corruption",), True)
@@ -250,6 +304,7 @@ def test_the_command_says_what_was_tried_and_never_that_a_design_is_safe(tmp_pat
     assert result.exit_code == 0, said
     most = sim.open(next(tmp_path.glob("*/worst-*/"))).frame("tried")["stake_percent"].max()
     assert f"No attack was found to fork the chain with up to {most:.3g} % of the stake" in said
+    assert "of them with that much" in said
     assert "cutting the network in two: not granted" in said
     assert "attacks on 6 validators" in said
     assert "safe" not in said.replace(str(tmp_path), "")

@@ -16,8 +16,9 @@ from sim.attacks.sybils import Newcomers, Sybils
 from sim.attacks.triggers import ByEpochs, Range
 from sim.attacks.twins import Twins
 from sim.engine.faults.resolve import members_of
-from sim.engine.genesis import census_of, stakes
+from sim.engine.genesis import Census, census_of, held_by_cap, stakes
 from sim.scenario.model import Scenario
+from sim.scenario.notes.stake_notes import voting_weights
 from sim.scenario.sections.chain import OperationSettings
 from sim.scenario.sections.validators import ListedStake
 from sim.scenario.sybils import evenly, groups_of, seats_taken, stakes_of, with_newcomers
@@ -37,11 +38,27 @@ def with_numbered_attackers(scenario: Scenario, chance: Chance) -> Scenario:
             census = census_of(scenario, chance)
             owned = members_of(scenario, census, index)
             weights = [*census.weights, *[0] * (len(census.regions) - len(census.weights))]
-            first, second = balanced([i for i in range(len(weights)) if i not in owned], weights)
+            if is_capped := bool(held_by_cap(scenario, census.stakes)):
+                weights = _weights_after_joining(scenario, census)
+            honest = [i for i in range(len(weights)) if i not in owned]
+            first, second = balanced(honest, weights, equal_numbers=not is_capped)
             attacks = list(scenario.adversaries)
             attacks[index] = replace(attack, sides=(IdsEnd(ids=first), IdsEnd(ids=second)))
             scenario = replace(scenario, adversaries=tuple(attacks))
     return scenario
+
+
+def _weights_after_joining(scenario: Scenario, census: Census) -> list[int]:
+    """Return the weights once those who register at the start are members.
+
+    Newcomers take their weight from the validators below the cap, and none from those at it.
+    """
+    amounts = [*census.stakes, *[0] * (len(census.regions) - len(census.stakes))]
+    for operation in scenario.operations:
+        if operation.kind == "register" and not operation.at_ns:
+            amounts[operation.validator] = operation.amount
+    joined = replace(scenario, validators=replace(scenario.validators, count=len(amounts)))
+    return list(voting_weights(joined, amounts))
 
 
 def _with_identities(scenario: Scenario, groups: list[Sybils], chance: Chance) -> Scenario:
@@ -81,15 +98,19 @@ def _with_identities(scenario: Scenario, groups: list[Sybils], chance: Chance) -
 
 
 def balanced(
-    validators: Sequence[int], weights: Sequence[int]
+    validators: Sequence[int], weights: Sequence[int], *, equal_numbers: bool = True
 ) -> tuple[tuple[int, ...], tuple[int, ...]]:
     """Split validators into two halves of nearly equal weight.
 
-    They are dealt out in turn by weight. Then the pair that evens the sides most changes sides, a
-    few times.
+    They are dealt out by weight: in turn, or without `equal_numbers` each to the lighter side. Then
+    the pair that evens the sides most changes sides, a few times.
     """
     ranked = sorted(validators, key=lambda who: -weights[who])
     first, second = ranked[::2], ranked[1::2]
+    if not equal_numbers:
+        first, second = [], []
+        for who in ranked:
+            min(first, second, key=lambda side: sum(weights[each] for each in side)).append(who)
     for _ in range(_SWAPS if second else 0):
         gap = sum(weights[who] for who in first) - sum(weights[who] for who in second)
         left, a, b = min(

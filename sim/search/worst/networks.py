@@ -21,6 +21,7 @@ from sim.scenario.notes.exposure import genesis_stakes
 from sim.scenario.sections.chain import Weights
 from sim.scenario.sybils import evenly, honest_stake, seats_taken
 from sim.search.errors import Unworkable
+from sim.search.worst.listed import LISTED
 from sim.search.worst.plans import CORRUPTS, EVERYBODY, VICTIM, Plan, Space
 from sim.settings.errors import Finding
 from sim.settings.fields import is_settings, to_plain, yaml_key
@@ -89,8 +90,10 @@ class CalmNetwork:
 
     def attacked(self, space: Space, plan: Plan, stake_ppm: int, seed: int) -> Attacked | None:
         """Return the network under a plan, or None if the plan is impossible with this stake."""
-        count = self.identities(plan, stake_ppm)
         genesis = stakes(self.calm.validators, Chance(seed, 0))
+        if plan == LISTED:
+            return self.under(space.listed.with_stake(stake_ppm), seed, genesis.index(max(genesis)))
+        count = self.identities(plan, stake_ppm)
         taken = seats_taken(genesis, count) if plan["size/place"] == "seats" else []
         victim = max((i for i in range(self.count) if i not in taken), key=genesis.__getitem__)
         regions = list(dict.fromkeys(self.calm.validators.regions()))

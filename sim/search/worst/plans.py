@@ -8,13 +8,14 @@ by name through a function, so that an optimiser or a random draw can make it.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, TypeAlias
 
 from sim.attacks.base import OwnAttack, ValidatorAttack
 from sim.attacks.kinds import Attack
 from sim.scenario.model import Scenario
 from sim.scenario.rules.protocol import ON_WORDS
+from sim.search.worst.listed import LISTED, ListedAttacks
 from sim.search.worst.request import WorstRequest
 from sim.settings.fields import kinds_of, to_plain
 from sim.settings.quantities import DURATION
@@ -52,6 +53,8 @@ class Space:
     """Where the identities sit: `spread` like the validators, in one region, or on `seats`."""
     corruption: Mapping[str, Any] | None = None
     """The attack that corrupts honest validators; None if that power is not granted."""
+    listed: ListedAttacks = field(default_factory=ListedAttacks)
+    """The scenario's own attacks. They are the plan `LISTED`, which has no choices."""
 
     def draw(self, choose: Choose) -> dict[str, Any]:
         """Return a plan. Choices that an earlier one makes pointless are not asked for."""
@@ -110,6 +113,8 @@ class Space:
 
     def neighbours(self, plan: Plan) -> list[dict[str, Any]]:
         """Return the changes of one choice each that keep the kinds of attack of a plan."""
+        if plan == LISTED:
+            return []
         roles = [role for role in ("main", "second") if role in plan]
         options: dict[str, Iterable[Any]] = {
             **{f"{role}/{plan[role]}": range(len(self.moves[plan[role]])) for role in roles},
@@ -137,6 +142,8 @@ def alone(kind: str, variant: int) -> dict[str, Any]:
 
 def simpler(plan: Plan) -> list[dict[str, Any]]:
     """Return changes that would each make a plan easier to understand."""
+    if plan == LISTED:
+        return []
     spread = [] if plan["size/place"] in ("spread", "seats") else [{"size/place": "spread"}]
     single: list[dict[str, Any]] = [{"second/by": "nobody"}]
     if kind := plan.get("second"):
@@ -177,7 +184,8 @@ def space_of(scenario: Scenario, request: WorstRequest, epochs: int) -> Space:
         delay = {"delay": DURATION.format(request.corruption_ns)} if request.corruption_ns else {}
         corruption = {"kind": "adaptive_corruption", "nodes": {"share": "100 %"}, "budget": 1}
         corruption |= delay
-    return Space(moves, turns, tuple(places), corruption)
+    listed = ListedAttacks.of(scenario, request.powers)
+    return Space(moves, turns, tuple(places), corruption, listed)
 
 
 def _regions(scenario: Scenario) -> list[str]:

@@ -13,9 +13,14 @@ import polars as pl
 
 from sim.analysis.card import Card, TextTable
 from sim.analysis.formatting import clock, plural, rounded, time_text
+from sim.engine.genesis import held_by_cap
 from sim.protocol.units import PPM
+from sim.scenario.model import Scenario
+from sim.scenario.notes.exposure import genesis_stakes
+from sim.scenario.sybils import groups_of
 from sim.search.answer import FAILED, INCONCLUSIVE, MET, Answer
 from sim.search.text import flow
+from sim.search.worst.listed import LISTED
 from sim.search.worst.networks import IDENTITIES_PER_VALIDATOR
 from sim.search.worst.request import GOALS, POWERS, WorstRequest
 from sim.search.worst.strategy import Strategy, TestedAttack, epochs_followed
@@ -60,7 +65,8 @@ class Attempt:
         plan, network, stake_ppm = tested.plan, tested.network, tested.stake_ppm
         attacked = network.attacked(strategy.space, plan, stake_ppm, strategy.seeds(network)[0])
         assert attacked is not None
-        identities, attacks = network.identities(plan, stake_ppm), attacked.plain["adversaries"]
+        identities = sum(group.identities for group in groups_of(attacked.scenario.adversaries))
+        attacks = attacked.plain["adversaries"]
         return cls(Share(stake_ppm / PPM), identities, network.count, attacks, tested.outcomes)
 
     @property
@@ -184,10 +190,11 @@ class Worst(Answer):
         if best is None and not self.tried:
             return "There is no answer, because no attack has been tried to its end."
         if best is None:
-            most = share_text(max(each.stake for each in self.tried))
+            stakes = [each.stake for each in self.tried]
             return (
-                f"No attack was found to {goal} with up to {most} of the stake, among "
-                f"{len(self.tried):,} that were tried. This does not show that there is none."
+                f"No attack was found to {goal} with up to {share_text(max(stakes))} of the stake, "
+                f"among {len(stakes):,} that were tried, {stakes.count(max(stakes)):,} of them "
+                "with that much. This does not show that there is none."
             )
         stake, runs = f"{share_text(best.stake)} of the stake", len(best.outcomes)
         if not best.stake:
@@ -318,6 +325,22 @@ def _unstaked_text(tried: Sequence[Attempt]) -> str:
     return " ".join(parts)
 
 
+def _cap_lines(scenario: Scenario) -> list[tuple[str, str]]:
+    """Return what the cap on weight does to the price, if it holds the largest validators down."""
+    stakes = genesis_stakes(scenario.validators)
+    capped = held_by_cap(scenario, stakes)
+    if not capped:
+        return []
+    stake = share_text(sum(stakes[who] for who in capped) / sum(stakes))
+    weight = share_text(sum(capped.values()) / PPM)
+    text = (
+        f"`weights.cap` leaves {plural(len(capped), 'validator')} with {stake} of the stake only "
+        f"{weight} of the weight. The rest goes to the others, so an attacker's identities weigh "
+        "more than their stake, which lowers the price."
+    )
+    return [("weight cap", text)]
+
+
 def scope_of(
     strategy: Strategy, unstaked: Sequence[Attempt], left_out: list[str]
 ) -> tuple[tuple[str, str], ...]:
@@ -334,6 +357,11 @@ def scope_of(
         f"{blocks} blocks; {plural(len(used), 'run')} and {clock(sum(o.cpu_s for o in used))} of "
         f"CPU time in all. Kinds: {kinds or 'none'}."
     )
+    if any(each.plan == LISTED for each in strategy.tried):
+        stake = share_text((strategy.request.stake_ppm or space.listed.stake_ppm) / PPM)
+        tried += f" The first was the scenario's own, with {stake} of the stake."
+    elif space.listed.attacks:
+        tried += " The scenario's own attacks were not run as it states them."
     if undrawn := [kind for kind in space.moves if not moves[kind]]:
         tried += f" More trials would also try {', '.join(undrawn)}."
     on_agents = "attacks on agents and the DHT"
@@ -350,5 +378,5 @@ def scope_of(
         f"Anybody can join the {calm.validators.count} validators with {calm.ledger.min_stake:,} "
         "stake units for each identity (`ledger.min_stake`)."
     )
-    assumed = [("assumes", rule)] if small.is_main else []
+    assumed = [*_cap_lines(calm), ("assumes", rule)] if small.is_main else []
     return (*assumed, *alone, ("tried", tried), ("not tried", untried), *without)

@@ -50,6 +50,8 @@ def _shuffled_moves(strategy: Strategy) -> list[Plan]:
         for kind in sample(list(kinds), len(kinds))
     ]
     moves = [move for turn in zip_longest(*settings) for move in turn if move is not None]
+    # An attack on resources gains from identities that bring no weight, and a user's may be one.
+    moves += [{**move, "size/split": 1.0} for move in moves if ":" in move["main"]]
     return moves[: strategy.request.trials]
 
 

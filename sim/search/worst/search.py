@@ -63,8 +63,8 @@ def worst(
     full size. The same call continues a search that was stopped or ran out of time.
 
     Args:
-        scenario: A scenario without a sweep. Attacks of your own among its `adversaries` are tried
-            beside the shipped ones.
+        scenario: A scenario without a sweep. The search starts from its `adversaries`, and tries
+            attacks of your own among them beside the shipped ones.
         goal: "halt", "fork", "censor", "slow" or "isolate".
         stake: A share of all stake, such as "10 %". The search then looks for the most damage.
         grant: Powers beyond stake: "partition" to cut the network, "seats" for seats at genesis,
@@ -161,6 +161,7 @@ def _within(budget_s: float, strategy: Strategy, powers: PowerSearch) -> bool:
     began_s, ended = time.time(), 0
     steps: list[tuple[Callable[[], None], float]] = [
         (powers.search, 1.0),
+        (strategy.start, 1.0),
         (partial(screen, strategy), 0.35),
         (strategy.refine, 0.5),
         # An early answer at full size is worth more than further trials.

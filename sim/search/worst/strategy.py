@@ -1,21 +1,24 @@
 """Choose the attacks to try, and find the least stake with which each reaches the goal.
 
-The search begins with the plans of `sim.search.worst.screening`. Then Optuna's TPE sampler proposes
-plans, and every other plan is the best so far with one part drawn anew. Each is run on the small
-network with a little less stake than the best needs. One that succeeds under all seeds is bisected
-down to its own price. After either step, the best plan is refined one choice at a time, and the
-cheapest plans are confirmed at full size. The price there is bisected last.
+The search begins with the scenario's own attacks, and the plans of `sim.search.worst.screening`.
+Then Optuna's TPE sampler proposes plans, and every other plan is the best so far with one part
+drawn anew. Each is run on the small network with a little less stake than the best needs. One that
+succeeds under all seeds is bisected down to its own price. After either step, the best plan is
+refined one choice at a time, and the cheapest plans are confirmed at full size. The price there is
+bisected last.
 """
 
 from __future__ import annotations
 
 import random
+from bisect import bisect_left
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
 from sim.extras import missing_library
 from sim.protocol.units import PPM
+from sim.search.worst.listed import LISTED
 from sim.search.worst.networks import Attacked, CalmNetwork
 from sim.search.worst.plans import Plan, Space, simpler
 from sim.search.worst.request import WorstRequest
@@ -54,6 +57,11 @@ class TestedAttack:
     @property
     def damage(self) -> float:
         return sum(each.damage for each in self.outcomes) / max(1, len(self.outcomes))
+
+
+def _rung(stake_ppm: int) -> int:
+    """Return the first step of `STAKES_PPM` that is not below a stake."""
+    return bisect_left(STAKES_PPM, stake_ppm)
 
 
 def epochs_followed(network: CalmNetwork) -> int:
@@ -98,17 +106,25 @@ class Strategy:
         self.status = status
         self.random = random.Random(request.seed)
         self._study = optimiser(request.seed)
-        self._seen: set[str] = set()
         self._better = _BETTER
         self._priced: set[str] = set()
-        self.tried: list[TestedAttack] = []
-        """Each different plan, as it was first tried."""
+        self._tried: dict[str, TestedAttack] = {}
         self.records: list[TestedAttack] = []
         """The plans that were the best of their time on the small network, the last one best."""
         self.confirmed: TestedAttack | None = None
         self.refuted: list[TestedAttack] = []
         """Attempts at full size that did not reach the goal."""
         self.curve: list[TestedAttack] = []
+
+    @property
+    def tried(self) -> list[TestedAttack]:
+        """Each different plan, with the largest stake with which it was tried."""
+        return list(self._tried.values())
+
+    def _keep(self, tested: TestedAttack) -> None:
+        known = self._tried.get(repr(tested.plan))
+        if tested.outcomes and (known is None or known.stake_ppm < tested.stake_ppm):
+            self._tried[repr(tested.plan)] = tested
 
     def seeds(self, network: CalmNetwork) -> list[int]:
         first = self.full.calm.seed + (0 if network is self.full else _SMALL_SEEDS)
@@ -154,6 +170,24 @@ class Strategy:
 
     # -- the small network ------------------------------------------------------------------------
 
+    def start(self) -> None:
+        """Try the scenario's own attacks with their own stake, or with the one that was asked for.
+
+        They run at full size too, because a flood may need the signatures of a large network, and
+        a victim may not exist in the small one.
+        """
+        if not self.space.listed.attacks:
+            return
+        self.status("trying the scenario's own attacks")
+        stake_ppm = self.request.stake_ppm or self.space.listed.stake_ppm
+        tested = self.test(self.small, LISTED, stake_ppm)
+        self._keep(tested)
+        self._score(tested, stake_ppm)
+        if self.small is not self.full:
+            tested = self.test(self.full, LISTED, stake_ppm)
+            self._keep(tested)
+            self._note(tested)
+
     def explore(self) -> None:
         """Try as many different plans as the request asks for, or all that there are."""
         self._better = _BETTER
@@ -169,7 +203,7 @@ class Strategy:
         The optimiser seldom draws one particular setting, such as the even split that a cheap fork
         needs. This step tries at most half as many plans as the request asks for, or one batch.
         """
-        self._better, asked = 1, set(self._seen)
+        self._better, asked = 1, set(self._tried)
         self.status("refining the best attack")
         for _ in range(max(1, self.request.trials // (2 * BATCH))):
             if not self.records or self._target() is None:
@@ -197,9 +231,7 @@ class Strategy:
         scores = []
         for trial, plan in asked:
             tested = self.test(self.small, plan, stake_ppm)
-            if tested.outcomes and repr(plan) not in self._seen:
-                self._seen.add(repr(plan))
-                self.tried.append(tested)
+            self._keep(tested)
             scores.append(self._score(tested, first_ppm))
             self._study.tell(trial, scores[-1])
         return scores
@@ -210,7 +242,7 @@ class Strategy:
             return None
         if self.request.stake_ppm is not None or not self.records:
             return self.request.stake_ppm or first_ppm
-        rung = STAKES_PPM.index(self.records[-1].stake_ppm) - self._better
+        rung = _rung(self.records[-1].stake_ppm) - self._better
         return STAKES_PPM[rung] if rung >= 0 else None
 
     def _variation(self) -> Plan | None:
@@ -267,7 +299,7 @@ class Strategy:
 
         `lowest` is a rung of `STAKES_PPM` at which the plan is known to fail.
         """
-        high, has_failed = STAKES_PPM.index(reached.stake_ppm), lowest >= 0
+        high, has_failed = _rung(reached.stake_ppm), lowest >= 0
         while high - lowest > precision:
             rung = (lowest + high) // 2 if has_failed else max(0, high - step)
             tested = self.test(reached.network, reached.plan, STAKES_PPM[rung])
@@ -312,7 +344,7 @@ class Strategy:
         """Raise the stake of a plan in growing steps, until it succeeds at full size."""
         if repr(record.plan) in self._priced:
             return
-        first = STAKES_PPM.index(record.stake_ppm)
+        first = _rung(record.stake_ppm)
         for rung in sorted({min(_TOP, first + more) for more in (0, 3, 6, 12, _HIGHER)}):
             if self.confirmed is not None and self.confirmed.stake_ppm <= STAKES_PPM[rung]:
                 break
@@ -326,7 +358,7 @@ class Strategy:
             return
         self.status(f"lowering the stake on {self.full.count} validators")
         failed = [each.stake_ppm for each in self.refuted if each.plan == best.plan]
-        rungs = [STAKES_PPM.index(each) for each in failed if each < best.stake_ppm]
+        rungs = [_rung(each) for each in failed if each < best.stake_ppm]
         self._cheapest(best, _BETTER, _BETTER, max(rungs, default=-1))
 
     def _simplified(self, record: TestedAttack) -> TestedAttack:

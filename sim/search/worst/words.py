@@ -47,7 +47,7 @@ def identities_text(count: int, kind: str = "") -> str:
 def how_it_works(adversaries: Sequence[Mapping[str, Any]], validators: int) -> str:
     """Return how an attacker gets its seats among some validators, and what it does with them."""
     own = [each["nodes"] for each in adversaries if "identities" in each["nodes"]]
-    groups = {nodes.get("name"): nodes["identities"] for nodes in own}
+    groups = {repr(nodes): nodes["identities"] for nodes in own}
     count, first = sum(groups.values()), adversaries[0]["nodes"]
     entry = f"registers {identities_text(count)} in addition to the {validators} validators"
     if first.get("seated"):
@@ -67,7 +67,8 @@ def how_it_works(adversaries: Sequence[Mapping[str, Any]], validators: int) -> s
 
 
 def _deed(attack: Mapping[str, Any]) -> str:
-    if attack["kind"] not in _DEEDS:
+    # An attack that states its start is the scenario's own, and may have any settings.
+    if attack["kind"] not in _DEEDS or "start" in attack:
         return f"carries out `{attack['kind']}`"
     deed = _DEEDS[attack["kind"]].format(**{**attack, "what": " and ".join(attack.get("what", ()))})
     if "victims" in attack:

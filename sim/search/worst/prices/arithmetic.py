@@ -3,6 +3,8 @@
 All members are taken to have the same reputation and uptime. An attacker with the share s of the
 members' stake, and k of the m members, then has the weight c s + (1 - c) k / m, where c is the part
 of the weight that follows stake. On raw scores c falls as m grows; with one vote each it is 0.
+Where the cap holds honest members down, their excess goes to all others, and the price is bisected
+with the protocol's own rule for the cap.
 """
 
 from __future__ import annotations
@@ -13,12 +15,14 @@ from itertools import accumulate
 
 from sim.engine import genesis
 from sim.protocol.units import PPM
+from sim.protocol.weighted_voting import capped_table
 from sim.scenario.model import Scenario
 from sim.search.worst.networks import IDENTITIES_PER_VALIDATOR
 from sim.world.chance import Chance
 
 _PLAIN_SPLIT = 4
 """Where splitting gains nothing, the attacker takes this many identities to divide its roles."""
+_HALVINGS = 24
 
 
 @dataclass(frozen=True)
@@ -68,6 +72,37 @@ class Market:
                 found.append((count, count * each, sum(members[ousted:]), free, by_stake))
         return found
 
+    def _weight(self, own: list[float], honest: list[int]) -> float:
+        """Return the weight of identities with the stakes `own` among honest members."""
+        stakes, by_stake = [*own, *honest], self._by_stake(len(own) + len(honest))
+        total, even = sum(stakes), (1 - by_stake) / len(stakes)
+        raw = [round(PPM**2 * (by_stake * each / total + even)) for each in stakes]
+        table = capped_table(raw, self.scenario.weights.cap_ppm)
+        return sum(table.weights[: len(own)]) / table.total
+
+    def _price_under_cap(self, weight: float) -> float:
+        total, members, best = sum(self._stakes), self._members, 1.0
+        if not self.is_open:
+            count = next(
+                k
+                for k in range(1, len(members) + 1)
+                if self._weight([*members[:k]], members[k:]) >= weight
+            )
+            return sum(members[:count]) / total
+        seats = self.scenario.ledger.max_seats or 10**9
+        for count, least, *_ in self._entries():
+            honest, low = members[max(0, len(members) + count - seats) :], least / (least + total)
+            for halving in range(_HALVINGS if low < best else 0):
+                # Begin just below the best price, which most numbers of identities cannot beat.
+                share = (low + best) / 2 if halving else max(low, best - 1 / PPM)
+                if self._weight([total * share / (1 - share) / count] * count, honest) >= weight:
+                    best = share
+                elif not halving:
+                    break
+                else:
+                    low = share
+        return best
+
     def largest(self) -> int:
         """Return the validator with the most stake."""
         stakes = self._stakes
@@ -93,6 +128,8 @@ class Market:
 
     def price(self, weight: float) -> float:
         """Return the least share of all stake that gets a share of the weight."""
+        if genesis.held_by_cap(self.scenario, self._stakes):
+            return self._price_under_cap(weight)
         total, members = sum(self._stakes), self._members
         if not self.is_open:
             by_stake = self._by_stake(len(members))

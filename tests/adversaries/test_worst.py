@@ -151,7 +151,8 @@ def test_the_search_starts_from_the_attack_that_the_scenario_lists(tmp_path: Pat
         "duration": "2 min",
     }
     found = search(scenario, tmp_path, "slow", trials=1, seeds=1)
-    assert (found.stake, found.best.identities) == (0.008, 3)
+    # The price is the last step at which each of the three identities has the minimum stake.
+    assert (found.stake, found.best.identities) == (0.00797, 3)
     assert (
         "The first was the scenario's own, with 0.8 % of the stake." in dict(found.scope)["tried"]
     )

@@ -1,4 +1,7 @@
-"""Assembly of a leader's block from the mempool, and validation of a received block's content."""
+"""Assembly of a leader's block from the mempool, and validation of a received block's content.
+
+It also decides which stake operation a full mempool gives up.
+"""
 
 from __future__ import annotations
 
@@ -6,6 +9,7 @@ from itertools import islice
 from typing import Any
 
 from sim.protocol.chain import Chain
+from sim.protocol.effects import Dropped, Effect
 from sim.protocol.mempool import Mempool
 from sim.protocol.pacemaker import ConsensusParameters
 from sim.protocol.types import TC, Block, Evidence, Operation, ValidatorId, Vote
@@ -91,11 +95,42 @@ def _too_large(block: Block, chain: Chain, parameters: ConsensusParameters) -> b
     )
 
 
+def make_room(chain: Chain, pool: Mempool, operation: Operation, out: list[Effect]) -> None:
+    """Free a place in a full pool of operations, if it holds one of less use than `operation`.
+
+    Operations that never take effect would otherwise keep their places for ever.
+    """
+    if _drop_committed(chain, pool):
+        return
+    usefulness, key = min([(_usefulness(chain, each), k) for k, each in pool.operations.items()])
+    if usefulness < _usefulness(chain, operation):
+        del pool.operations[key]
+        out.append(Dropped("operations", 1, "full"))
+
+
+def _usefulness(chain: Chain, operation: Operation) -> tuple[int, int, int]:
+    """Rank an operation: first those that can take effect now, and then by stake per place."""
+    final = chain.tree.final.id
+    books = chain.ledger.state(final).books
+    bonded = books.stake.bonded[operation.validator]
+    if chain.ledger.check_operation(final, operation) is None:
+        return 2 if bonded else 1, 0, 0
+    place = operation.nonce - books.nonces[operation.validator] + 1
+    return 0, bonded // place, -place
+
+
+def _drop_committed(chain: Chain, pool: Mempool) -> bool:
+    """Drop the operations whose nonce the final chain has used. Return whether there were any."""
+    final = chain.ledger.state(chain.tree.final.id).books.nonces
+    used = [key for key in pool.operations if key[1] < final[key[0]]]
+    for key in used:
+        del pool.operations[key]
+    return bool(used)
+
+
 def _operations(chain: Chain, pool: Mempool, parent: Block, limit: int) -> tuple[Operation, ...]:
     """Choose a block's stake operations: at most one per validator, each valid on `parent`."""
-    final = chain.ledger.state(chain.tree.final.id).books.nonces
-    for key in [k for k in pool.operations if k[1] < final[k[0]]]:
-        del pool.operations[key]
+    _drop_committed(chain, pool)
     chosen: dict[ValidatorId, Operation] = {}
     for key in sorted(pool.operations):
         if len(chosen) >= limit:

@@ -91,7 +91,7 @@ from sim.protocol.pacemaker import (
     members,
     views_of,
 )
-from sim.protocol.proposing import assemble, refusal
+from sim.protocol.proposing import assemble, make_room, refusal
 from sim.protocol.safety import SafetyRules
 from sim.protocol.state_sync.download import TIMER as DOWNLOAD_TIMER
 from sim.protocol.state_sync.messages import (
@@ -1119,6 +1119,9 @@ class Validator:
         nonces = self._final_state().books.nonces
         reason: str | None = "unknown_validator"
         if 0 <= operation.validator < len(nonces):
+            reason = self.pool.add_operation(operation, nonces[operation.validator])
+        if reason == "full":
+            make_room(self.chain, self.pool, operation, out)
             reason = self.pool.add_operation(operation, nonces[operation.validator])
         if reason is not None and reason != "known":
             out.append(Rejected(sender, "operation", reason))

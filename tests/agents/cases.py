@@ -434,6 +434,9 @@ def fixed_cases() -> list[Case]:
     lent = replace(slow, metered=True, uplink=p.Link(bits_per_s=400_000, queue=50))
     attacked = [besieged(plane) for plane in directories(busy)]
     planes = (basic(), slow, busy, narrow, *directories(busy), lent, *attacked, relayed())
+    quota = s.AgentQuota(rate_nhz=2 * 10**9, burst=4, token_size_bytes=2_048, transaction_factor=2)
+    limited = replace(busy.admission, per_agent=replace(quota, spare=2))
+    planes += (replace(busy, admission=limited), replace(attacked[0], admission=limited))
     for seed, parameters in enumerate(planes):
         asks = [(t, t // 130 % 5) for t in range(90, 1_900, 130)]
         away = [(1_300, changes.NodeDown(0)), (1_610, changes.NodeUp(0))]

@@ -26,6 +26,7 @@ MUST_OCCUR = (
     "gateway_down",
     "not_registered",
     "rate_limited",
+    "over_quota",
     "ingress_full",
     "lookup_failed",
     "unknown_target",

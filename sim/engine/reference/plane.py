@@ -62,7 +62,7 @@ from sim.world.agents.draws import below, jittered, scaled
 from sim.world.agents.kinds import GRID_NS, MESSAGE
 from sim.world.agents.parameters import PlaneParameters, Traffic, Workers, work_ns
 from sim.world.agents.population import affine, draw_population
-from sim.world.agents.settings import ClosedLoop
+from sim.world.agents.settings import QUOTA_BUCKETS, AgentQuota, ClosedLoop
 from sim.world.agents.tables import RETRIED, STORED, Counters, Drained
 from sim.world.agents.workload import WorkloadDraws
 from sim.world.chance import Chance, mix
@@ -96,6 +96,8 @@ class Reference:
         for one in self.stations.ingress:
             one.admit = self._admit
         self.credit_ns = [0 for _ in nodes]
+        self.full_ns: dict[tuple[int, int | None], int] = {}
+        """When each gateway's bucket of an agent is full again. None is the spare bucket."""
         self.caches = [Cache(self.env, CACHE, self._resolve_instant) for _ in nodes]
         self.storing: list[tuple[Message, int, simpy.Event]] = []
         self.stored: dict[int, list[tuple[Message, int, int, simpy.Event]]] = {}
@@ -378,17 +380,32 @@ class Reference:
         return self.env.now < int(self.people.lease_until_ns[agent])
 
     def _admit(self, job: QueuedJob, node: int) -> int | None:
-        """Check a message's registration on arrival, and then the gateway's rate limit (GCRA)."""
+        """Check a message's registration on arrival, its quota, and the gateway's limit (GCRA)."""
         m = job.owner
         self.ledgers.machine(self.env.now, node, tables.FROM_USERS_BYTES, m.size)
         if m.kind != kinds.REGISTRATION and self.env.now >= m.lease_ns:
             return kinds.NOT_REGISTERED
+        if self.p.admission.per_agent and not self._pay(self.p.admission.per_agent, m, node):
+            return kinds.RATE_LIMITED
         step = max(1, 10**18 // self.p.admission.rate_nhz)
         credit = max(self.credit_ns[node], self.env.now)
         if credit - self.env.now > step * (self.p.admission.burst - 1):
             return kinds.RATE_LIMITED
         self.credit_ns[node] = credit + step
         return None
+
+    def _pay(self, quota: AgentQuota, m: Message, node: int) -> bool:
+        """Charge a request to the first of its sender's bucket and the spare that can pay."""
+        tokens = max(1, -(-m.size // quota.token_size_bytes))
+        tokens *= quota.transaction_factor if m.kind == kinds.TRANSACTION else 1
+        for bucket, size in ((m.source % QUOTA_BUCKETS, 1), (None, quota.spare)):
+            owed_ns = max(0, self.full_ns.get((node, bucket), 0) - self.env.now)
+            owed_ns += tokens * quota.step_ns // size
+            if owed_ns <= quota.burst * quota.step_ns:
+                self.full_ns[node, bucket] = self.env.now + owed_ns
+                return True
+        self.ledgers.note("over_quota")
+        return False
 
     # -- resolve ------------------------------------------------------------------------------
 

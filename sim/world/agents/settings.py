@@ -282,6 +282,32 @@ class AccessClass:
 
 
 @settings
+class AgentQuota:
+    """Each agent's token bucket at a gateway. A request costs tokens by its size and its kind."""
+
+    rate_nhz: Annotated[int, rate("0.1 /s", "1000000 /s")] = 5_000_000_000
+    """Tokens that each agent gets at each gateway."""
+    burst: Annotated[int, Count(1, 1_000_000)] = 30
+    """Number of tokens that an agent can save."""
+    token_size_bytes: Annotated[int, size("256 B", "1 MiB")] = 8_192
+    """A request costs one token for this many bytes, rounded up."""
+    transaction_factor: Annotated[int, Count(1, 1_000)] = 10
+    """A transaction costs this many times as much, since every validator gets and verifies it."""
+    spare: Annotated[int, Count(1, 1_000_000)] = 20
+    """Size of the gateway's spare bucket, as a multiple of an agent's `rate` and `burst`. It pays
+    for requests that their senders cannot afford. One that costs more than it holds is refused."""
+
+    @property
+    def step_ns(self) -> int:
+        """The time in which an agent gets one token."""
+        return 10**18 // self.rate_nhz
+
+
+QUOTA_BUCKETS = 65_521
+"""The most buckets of a gateway. Agents whose numbers are equal modulo this prime share one."""
+
+
+@settings
 class Admission:
     """The token bucket with which each gateway limits incoming requests."""
 
@@ -290,6 +316,9 @@ class Admission:
     `rate_limited`."""
     burst: Annotated[int, Count(1, 10_000_000)] = 20_000
     """Number of requests that one gateway admits at once after an idle period."""
+    per_agent: AgentQuota | None = None
+    """A quota for each agent by bytes and work, which is applied first. Default: none, so a few
+    agents can use all of a gateway."""
 
 
 @settings

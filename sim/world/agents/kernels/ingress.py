@@ -236,11 +236,12 @@ def admit(plane: Any, node: int, jobs: Any, t0: int) -> int:
     remain."""
     constants, credit_ns, down = plane.constants[0], plane.credit_ns[node], plane.down[node]
     step_ns, slack_ns, count = constants.admission_step_ns, constants.admission_slack_ns, 0
-    notes = 0
+    notes, has_quotas = 0, plane.quota_ns.shape[1] > 0
     for i in range(len(jobs)):
         notes |= jobs[i]
     tokens = (slack_ns - max(credit_ns - t0, GRID_NS)) // max(1, step_ns)
-    if not down and (notes >> NOTE_SHIFT) & NOT_ENTITLED == 0 and len(jobs) <= tokens:
+    is_open = not (down or has_quotas) and (notes >> NOTE_SHIFT) & NOT_ENTITLED == 0
+    if is_open and len(jobs) <= tokens:
         # No request can be refused, so the token bucket reduces to a maximum, which vectorises.
         credit_ns += len(jobs) * step_ns
         for i in range(len(jobs)):
@@ -249,7 +250,10 @@ def admit(plane: Any, node: int, jobs: Any, t0: int) -> int:
         return len(jobs)
     for key in jobs:
         t, barred = t0 + (key >> TIME_SHIFT), (key >> NOTE_SHIFT) & NOT_ENTITLED
-        if down or barred or credit_ns - t > slack_ns:
+        is_refused = bool(down or barred)
+        if has_quotas and not is_refused:
+            is_refused = not pay(plane, node, plane.messages.row[key & SLOT], t)
+        if is_refused or credit_ns - t > slack_ns:
             reason = kinds.NOT_REGISTERED if barred else kinds.RATE_LIMITED
             lose(plane, key & SLOT, t, kinds.GATEWAY_DOWN if down else reason)
         else:
@@ -259,6 +263,25 @@ def admit(plane: Any, node: int, jobs: Any, t0: int) -> int:
     plane.credit_ns[node] = credit_ns
     plane.ingress.state[node].dropped += len(jobs) - count
     return count
+
+
+@noinline
+def pay(plane: Any, node: int, message: Any, t: int) -> bool:
+    """Take a request's tokens from its sender's bucket or the spare; False if both lack them."""
+    constants, full_ns = plane.constants[0], plane.quota_ns[node]
+    tokens = (np.int64(message.size_bytes) + constants.token_bytes - 1) // constants.token_bytes
+    cost_ns = max(1, tokens) * constants.token_ns
+    if message.kind == kinds.TRANSACTION:
+        cost_ns *= constants.transaction_factor
+    spare = len(full_ns) - 1
+    bucket = int(np.int64(message.source) % spare)
+    until_ns = max(full_ns[bucket], t) + cost_ns
+    if until_ns - t > constants.quota_burst_ns:
+        bucket, until_ns = spare, max(full_ns[spare], t) + cost_ns // constants.quota_spare
+    if until_ns - t > constants.quota_burst_ns:
+        return False
+    full_ns[bucket] = until_ns
+    return True
 
 
 @noinline

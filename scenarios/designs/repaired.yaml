@@ -11,7 +11,13 @@ weights: {stake: 100 %, reputation: 0 %, uptime: 0 %}
 # An attacker can raise an adaptive quorum, and then halt the chain with 18 % of the weight.
 quorum: {adaptive: false}
 # A dead leader would otherwise cost two views each time that it is drawn.
-consensus: {leader_reputation: {}}
+consensus:
+  leader_reputation: {}
+  # A few identities with the minimum stake could otherwise use up the CPU of the next leaders.
+  fair_queueing: {}
+  shut_out: 10 s
+# A few hundred agents could otherwise fill the gateways' uplinks with large transactions.
+agents: {admission: {per_agent: {}}}
 
 expect:
   - safety: held

@@ -1,20 +1,29 @@
-"""Flooding attacks: forged votes, premature timeouts, and thousands of proposals in one view."""
+"""Flooding attacks: costly messages, premature timeouts, and thousands of proposals in one view."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
-from typing import Annotated, Any, Literal
+from typing import Annotated, Any, Literal, cast
 
 from sim.attacks.base import Alarm, Edited, ValidatorAttack, own_vote
 from sim.protocol.effects import Broadcast, Send
-from sim.protocol.messages import LateVotes, Message, Proposal, TimeoutMessage, VoteMessage
+from sim.protocol.messages import (
+    BlocksRequest,
+    LateVotes,
+    Message,
+    Proposal,
+    TimeoutMessage,
+    VoteMessage,
+)
+from sim.protocol.sync import answer
 from sim.protocol.types import Operation, Timeout, Vote, digest
 from sim.settings.fields import Count, duration
 from sim.settings.selection import End
 from sim.world.crypto.signer import FORGED
 
 _MESSAGE = "message"
+_LEADERS = 3
 _IDLE_NONCE = 1 << 33
 """A nonce that no validator reaches. An operation with it changes only the block's id."""
 
@@ -68,6 +77,50 @@ class InvalidSignatureFlood(ValidatorAttack):
             return [VoteMessage(votes[0])]
         most = self.coalition.identities
         return [LateVotes(votes[at : at + most]) for at in range(0, len(votes), most)]
+
+
+@dataclass(kw_only=True)
+class PeerFlood(ValidatorAttack):
+    """Attackers flood the coming leaders, or chosen victims, with costly messages.
+
+    The leader schedule is public, so a few identities can keep every leader busy in its turn. They
+    need the minimum stake and bandwidth, and sign nothing that could convict them. Without
+    `consensus.fair_queueing`, views time out until the flood ends. `consensus.shut_out` stops only
+    the forged votes. The attackers' own votes wait behind the flood in their uplinks.
+    """
+
+    kind: Literal["peer_flood"]
+    what: Literal["forged_votes", "valid_votes", "requests", "blocks"]
+    """The message. One vote per validator, forged or all the attacker's own, takes the victim's CPU
+    time. A request for the blocks of the epoch takes its uplink. These blocks, sent unasked, take
+    its downlink."""
+    every_ns: Annotated[int, duration("10 us", "1 h")]
+    """Time between two volleys of each attacker. A volley has one message for each victim."""
+    victims: End | None = None
+    """The validators that are flooded. Default: the leaders of this view and the next two."""
+
+    def begin(self, me: int, now_ns: int) -> list[Edited]:
+        return [Alarm(_MESSAGE, self.every_ns)]
+
+    def on_alarm(self, me: int, token: Any, now_ns: int) -> list[Edited]:
+        core, message = self.coalition.cores[me], self._message(me)
+        leaders = {core.leader(core.view + ahead) for ahead in range(_LEADERS)}
+        victims = sorted(leaders) if self.victims is None else self.coalition.select(self.victims)
+        sends = [Send(to, message) for to in victims if not self.coalition.owns(to)]
+        return [*sends, Alarm(_MESSAGE, self.every_ns)]
+
+    def _message(self, me: int) -> Message:
+        if self.what in ("requests", "blocks"):
+            core = self.coalition.cores[me]
+            request = BlocksRequest(b"", core.chain.epoch.root_height, core.epoch)
+            if self.what == "requests":
+                return request
+            return answer(core.chain, request, core.parameters.sync_blocks)
+        vote = Vote(0, 0, digest("flood"), me, FORGED)
+        if self.what == "valid_votes":
+            signed = self.coalition.sign(me, VoteMessage(vote._replace(signature=b"")))
+            vote = cast("VoteMessage", signed).vote
+        return LateVotes((vote,) * self.coalition.identities)
 
 
 @dataclass(kw_only=True)

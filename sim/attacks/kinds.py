@@ -48,6 +48,7 @@ Attack: TypeAlias = Annotated[
     | invented_history.ForgeCertificate
     | false_snapshot.FalseSnapshot
     | flooding.FloodBlocks
+    | flooding.PeerFlood
     | any_message.AnyMessage
     | on_agents.AgentSpam
     | on_agents.RegistrationFlood

@@ -167,6 +167,7 @@ class AlertFeed:
         self._weigh()
         self._validators(nodes, chains)
         self._struck(nodes)
+        self.state((*key, count) for key, count in self._chain_rows.suspects.items())
         self.gauge("silent_region_pairs", self._silent_pairs())
         for monitor in monitors.active:
             broken = monitor.violation

@@ -26,6 +26,7 @@ from sim.protocol.effects import (
     Rejected,
     ViewChanged,
 )
+from sim.protocol.peer_defences import PEER_METRICS
 from sim.protocol.words import Certificate
 from sim.settings.alerting import METRIC
 
@@ -38,6 +39,8 @@ SERVED = {
     "reconciliations": "reconciliations after a finality fork",
     "offences_proved": "offences of which this validator has found or received proof",
     "invalid_messages": "messages refused for a signature that does not verify",
+    "peers_shut_out": "times that this validator shut a peer out",
+    "operations_evicted": "stake operations that a full pool evicted, by their signer",
     "proposals_refused": "proposals refused for breaking a rule",
     "old_epoch_timeouts": "timeouts received for an epoch that has ended",
     "votes_withheld": "times that this validator declined to vote for a block",
@@ -94,6 +97,8 @@ class ValidatorMetrics:
                 counts["queue_overflows", seen.queue] += seen.dropped
             case Rejected(reason="invalid_signature"):
                 counts["invalid_messages", ""] += 1
+            case Rejected() if seen.reason in PEER_METRICS:
+                counts[PEER_METRICS[seen.reason], str(seen.sender)] += 1
             case Rejected(what="timeout", reason="wrong_epoch"):
                 counts["old_epoch_timeouts", ""] += 1
             case Rejected(what="proposal") if seen.reason not in _NOT_THE_LEADERS:

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import time
+from bisect import insort
 from collections import Counter, deque
 from collections.abc import Callable
 from typing import Any
@@ -25,6 +26,7 @@ from sim.protocol.effects import (
     Effect,
     EpochChanged,
     Persist,
+    Rejected,
     RequestBlocks,
     RequestPayload,
     Send,
@@ -42,6 +44,7 @@ from sim.protocol.events import (
 )
 from sim.protocol.limits import Limits
 from sim.protocol.messages import BlocksRequest, BlocksResponse, Message, wire_size_bytes
+from sim.protocol.peer_defences import SHUT_OUT, ShutOuts, StakeShares
 from sim.protocol.types import Operation
 from sim.protocol.words import Again, Word
 from sim.record.tables.recorder import NullRecorder
@@ -55,6 +58,8 @@ HOST = "127.0.0.1"
 _ENCODING_FACTOR = 2
 """A frame may be this much longer than the limit of its kind, because the codec adds lengths and
 repeats fields. The exact limit is applied to the decoded message."""
+_BLAMELESS = ("truncated", "clock_ahead", "other_start")
+"""Reasons for closing a connection that a crash or a wrong clock of an honest peer can cause."""
 
 
 def seconds(duration_ns: int) -> float:
@@ -143,6 +148,10 @@ class LiveNode:
         self._cluster = cluster
         self._limits = limits
         self._shares = limits.shares()
+        self._fair = StakeShares(limits.stakeless_ppm, limits.burst_ns)
+        self._turns: list[tuple[int, int]] = []
+        """Under fair queueing, the clock and the sender of each message that waits, in order."""
+        self._shut_outs = ShutOuts(limits.shut_out_ns)
         self.handled_ns = 0
         """When the validator last finished handling an event."""
         self._sequence = 0
@@ -255,6 +264,9 @@ class LiveNode:
                     identities=cluster.size,
                     signer=self._signer,
                 )
+            if self._shut_outs.holds(sender, cluster.now_ns()):
+                cluster.refused[self.id, sender, SHUT_OUT] += 1
+                return
             # Keep only a peer's newest connection, since an older one may be dead.
             if sender in self._callers:
                 self._callers[sender].cancel()
@@ -262,6 +274,8 @@ class LiveNode:
             await self._listen(sender, reader)
         except Malformed as refusal:
             cluster.refused[self.id, sender, refusal.reason] += 1
+            if sender is not None and refusal.reason not in _BLAMELESS:
+                self._blame(sender)
         except (OSError, TimeoutError):
             cluster.refused[self.id, sender, "lost"] += 1
         except Exception as error:
@@ -277,11 +291,33 @@ class LiveNode:
             content = await read_frame(reader, longest, self._longest_frame)
             if content is None:
                 return
-            self._arrived(sender, content)
+            if limits.stakeless_ppm:
+                await self._in_turn(sender, content)
+            else:
+                self._arrived(sender, content)
+            if self._shut_outs.holds(sender, self._cluster.now_ns()):
+                return
             # A peer that always has more to read must not keep timers and other peers waiting.
             # One that has used up its share of the CPU is not read until it is within it again.
             wait_ns = self._shares.ready_ns[sender] - self._cluster.now_ns()
             await asyncio.sleep(seconds(max(0, wait_ns)))
+
+    async def _in_turn(self, sender: int, content: bytes) -> None:
+        """Handle a message once no peer with an earlier clock has one waiting."""
+        turn = self._fair.charge(self.validator.chain, sender, self._cluster.now_ns(), 0), sender
+        insort(self._turns, turn)
+        try:
+            while self._turns[0] != turn:
+                await asyncio.sleep(0)
+            self._arrived(sender, content)
+            # Let the loop read its sockets before the next turn is decided.
+            await asyncio.sleep(0)
+        finally:
+            self._turns.remove(turn)
+
+    def _blame(self, peer: int) -> None:
+        if self._shut_outs.blame(peer, self._cluster.now_ns()):
+            self._observed(Rejected(peer, "peer", SHUT_OUT))
 
     def _longest_frame(self, start: bytes) -> int:
         return _ENCODING_FACTOR * self._limits.of(self._kind_in(start))
@@ -304,7 +340,10 @@ class LiveNode:
 
     def _charge(self, peer: int, since_ns: int) -> None:
         """Count the CPU time since `since_ns` towards a peer's share."""
-        self._shares.charge(peer, self._cluster.now_ns(), time.thread_time_ns() - since_ns)
+        now_ns, work_ns = self._cluster.now_ns(), time.thread_time_ns() - since_ns
+        self._shares.charge(peer, now_ns, work_ns)
+        if self._limits.stakeless_ppm and peer != self.id:
+            self._fair.charge(self.validator.chain, peer, now_ns, work_ns)
 
     def _holds(self, sender: int, message: Message) -> bool:
         return not self.edge.needs_verification(sender) or self.edge.verify(sender, message)
@@ -313,6 +352,8 @@ class LiveNode:
         """Verify the signatures of a message that has arrived, and pass it to the validator."""
         since_ns = time.thread_time_ns()
         verified = sender == self.id or self._holds(sender, message)
+        if not verified:
+            self._blame(sender)
         if type(message) is BlocksResponse:
             self.handle(BlocksReceived(sender, message, verified))
         else:

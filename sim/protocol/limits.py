@@ -69,6 +69,8 @@ WAITING_MESSAGES: Final = 16
 
 TOO_LARGE: Final = "too_large"
 """The reason for a message that exceeds the limit of its kind. Its length alone shows that."""
+OVER_SHARE: Final = "over_share"
+"""The reason for dropping a message because too many already wait for their peer's share."""
 
 _CERTIFICATES_PER_WORD = 4
 _WORDS_PER_VALIDATOR = 2
@@ -87,7 +89,8 @@ class Limits:
 
     `transaction_bytes` counts only if blocks contain their transactions. `phases` are the message
     classes of a protocol written as `Rules`, and `chained` says that its blocks have one parent.
-    `share_ppm` and `burst_ns` are the terms of `PeerShares`.
+    `share_ppm` and `burst_ns` are the terms of `PeerShares`. `stakeless_ppm` and `shut_out_ns` are
+    those of `StakeShares` and `ShutOuts`, or 0 if that defence is off.
     """
 
     def __init__(
@@ -100,7 +103,11 @@ class Limits:
         phases: tuple[Phase, ...] = (),
         chained: bool = True,
         share_ppm: int = PEER_SHARE_PPM,
+        stakeless_ppm: int = 0,
+        shut_out_ns: int = 0,
     ) -> None:
+        self.stakeless_ppm = stakeless_ppm
+        self.shut_out_ns = shut_out_ns
         self.sizes = sizes
         self.share_ppm = share_ppm
         self.burst_ns = parameters.timer_base_ns

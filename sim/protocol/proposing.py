@@ -9,7 +9,7 @@ from itertools import islice
 from typing import Any
 
 from sim.protocol.chain import Chain
-from sim.protocol.effects import Dropped, Effect
+from sim.protocol.effects import Dropped, Effect, Rejected
 from sim.protocol.mempool import Mempool
 from sim.protocol.pacemaker import ConsensusParameters
 from sim.protocol.types import TC, Block, Evidence, Operation, ValidatorId, Vote
@@ -106,6 +106,7 @@ def make_room(chain: Chain, pool: Mempool, operation: Operation, out: list[Effec
     if usefulness < _usefulness(chain, operation):
         del pool.operations[key]
         out.append(Dropped("operations", 1, "full"))
+        out.append(Rejected(key[0], "operation", "evicted"))
 
 
 def _usefulness(chain: Chain, operation: Operation) -> tuple[int, int, int]:

@@ -302,6 +302,12 @@ CASES["flood_blocks"] = Case(
     lambda a, c: a[0] > 1000 > c[0] == 0 and a[1] == [3] and c[1] == [],
     world={"consensus": {"epoch_blocks": 30}},
 )
+CASES["peer_flood"] = Case(
+    [owned("peer_flood", 5, 6, what="valid_votes", every="1 ms", start="1 s")],
+    lambda ran: (blocks(ran), refused_signatures(ran), convicted(ran)),
+    lambda a, c: 3 * a[0] < 2 * c[0] and a[1:] == (0, []),
+    world={"validators": {"count": 7, "workers": {"consensus": 1}}},
+)
 CASES["any_message"] = Case(
     [owned("any_message", 0, 1, every="10 ms")],
     lambda ran: (len(ran.reasons("rejected")), convicted(ran), conflicts(ran)),
@@ -360,6 +366,7 @@ def one_of_each() -> Settings:
             owned("forge_certificate", 29, start="500 ms"),
             owned("flood_blocks", 30, blocks=2),
             owned("false_snapshot", 30),
+            owned("peer_flood", 9, what="requests", every="300 ms", victims=some),
             owned("any_message", 31, every="50 ms"),
             {"kind": "silent", "nodes": {"heaviest": "4 %"}, "start": "990 ms", "end": "991 ms"},
             {"kind": "silent", "nodes": {"lightest": "4 %"}, "start": "992 ms", "end": "993 ms"},

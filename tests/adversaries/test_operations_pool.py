@@ -43,7 +43,9 @@ def test_honest_operations_displace_idle_ones(ids: list[int], count: int, tmp_pa
         adversaries=[{"kind": kind, "nodes": {"ids": ids}, "settings": {"count": count}}],
     )
     assert run.metric("operations_committed") == 2
-    assert "operations" in [row["series"] for row in run.rows("alerts")]
+    named = {int(row["series"]) for row in run.rows("alerts", rule="operations_evicted")}
+    assert named
+    assert named <= set(ids)
 
 
 def test_committed_operations_leave_the_pool_of_a_validator_that_does_not_lead(

@@ -103,8 +103,9 @@ class Cluster(Surroundings):
         *,
         sent: Callable[[int, Message, int], None] | None = None,
         observe: Callable[[int, int, Observation], None] | None = None,
+        defences: dict[str, Any] | None = None,
     ) -> None:
-        self.plan = plan
+        self.plan, self._defences = plan, defences or {}
         network = plan.new_ledger().genesis_block.id
         order_key = Chance(plan.seed, 0).key("live/broadcast-order")
         super().__init__(network, len(plan.genesis), order_key, payload or NoPayload())
@@ -122,7 +123,7 @@ class Cluster(Surroundings):
     def _node(self, index: int) -> LiveNode:
         plan = self.plan
         core = Validator(index, plan.consensus, plan.new_ledger())
-        limits = Limits(plan.consensus, len(plan.genesis), Sizes(SIGNATURE_BYTES))
+        limits = Limits(plan.consensus, len(plan.genesis), Sizes(SIGNATURE_BYTES), **self._defences)
         if plan.suite is None:
             return LiveNode(core, Signatures(None, 0), ModelledSigner(), self, limits)
         # One signer each: nobody's verification stands in for another's.

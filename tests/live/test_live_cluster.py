@@ -390,3 +390,28 @@ def test_a_frame_longer_than_allowed_is_not_read() -> None:
 def test_a_plan_without_bounds_is_refused(changes: dict[str, Any]) -> None:
     with pytest.raises(ValueError):
         plan(**changes)
+
+
+@pytest.mark.parametrize("content", [b"\xff", encode(VoteMessage(Vote(1, 3, bytes(32), 2, b"?")))])
+def test_a_peer_that_sends_a_malformed_or_forged_message_is_shut_out(content: bytes) -> None:
+    seen: list[tuple[int, Rejected]] = []
+
+    def observe(node: int, now_ns: int, observation: Observation) -> None:
+        if isinstance(observation, Rejected) and observation.what == "peer":
+            seen.append((node, observation))
+
+    async def scene() -> None:
+        defences = {"stakeless_ppm": 10_000, "shut_out_ns": 60 * S}
+        real = plan(suite="pycryptodome", limit_ns=60 * S)
+        async with Cluster(real, observe=observe, defences=defences) as cluster:
+            assert await cluster.committed(2)
+            signer = RealSigner(suite("pycryptodome"), 4, SEED)
+            for written in (frame(content), b""):
+                reader, writer = await greeted(cluster, 1, 0, signer)
+                writer.write(written)
+                assert await closed(reader)
+                writer.close()
+            assert cluster.refused[0, 1, "shut_out"] >= 1
+            assert seen == [(0, Rejected(1, "peer", "shut_out"))]
+
+    asyncio.run(scene())

@@ -32,7 +32,7 @@ _SPOIL_VIEWS = (
     *("withhold", "selective_send", "equivocate", "sleeper", "hide_certificate", "forking"),
     *("forge_certificate", "flood_blocks", "twins", "failing_disk", ANY),
 )
-_FLOODS = ("invalid_signature_flood", "flood_blocks", "timeout_spam", ANY)
+_FLOODS = ("invalid_signature_flood", "peer_flood", "flood_blocks", "timeout_spam", ANY)
 _MORE_LOAD = ("agent_spam", "overload_burst")
 _SLOWED = {"throttle": ("uplink", "downlink"), "slow_node": ("cpu", "execution", "shared core")}
 """The stations that a fault slows down."""

@@ -8,6 +8,7 @@ monitors check invariants.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Sequence
 from typing import Any
 
@@ -34,6 +35,7 @@ from sim.protocol.effects import (
 from sim.protocol.ledger import Ledger, LedgerState
 from sim.protocol.messages import Sizes, TimeoutMessage
 from sim.protocol.multi_signature import members
+from sim.protocol.peer_defences import PEER_METRICS
 from sim.protocol.types import QC, TC, Block, BlockId, EpochParameters, Evidence, Operation, digest
 from sim.protocol.units import PPM, SECOND_NS
 from sim.protocol.weighted_voting import effective_cap_ppm
@@ -131,6 +133,8 @@ class ChainRows:
         self._epochs: dict[int, EpochParameters] = {}
         self._once = Recent(_ONCE_KEPT)
         self._rounds: dict[ViewChanged, _Entered] = {}
+        self.suspects = Counter[tuple[str, str]]()
+        """The totals of the alert metrics that name a peer, by metric and peer."""
         self._counts: dict[tuple[int, str, str, str], int] = {}
         self.rejoins = Rejoins(rows, self.block_of, self._front)
         self._absent = self.rejoins.absent
@@ -607,6 +611,8 @@ class ChainRows:
 
     def _rejected(self, node: int, now_ns: int, seen: Rejected) -> None:
         self._count(node, "rejected", seen.what, seen.reason)
+        if seen.reason in PEER_METRICS:
+            self.suspects[PEER_METRICS[seen.reason], str(seen.sender)] += 1
 
     def _dropped(self, node: int, now_ns: int, seen: Dropped) -> None:
         self._count(node, "dropped", seen.queue, seen.reason, seen.dropped)

@@ -27,6 +27,7 @@ from sim.protocol.effects import (
     Effect,
     Observation,
     Persist,
+    Rejected,
     RequestBlocks,
     RequestPayload,
     Send,
@@ -157,6 +158,8 @@ class Driver(MessageReceiver):
             verified = sent.proven = sent.proven or self.signatures.verify(sender, message)
             if verified:
                 self._monitors.received(node.id, self.queue.now_ns, message)
+            else:
+                self.transport.blame(node, sent)
         event: Event
         if type(message) is BlocksResponse:
             event = BlocksReceived(sender, message, verified)
@@ -291,6 +294,11 @@ class Driver(MessageReceiver):
     def is_trusted(self, sender: int, message: Message) -> bool:
         """Return whether the signatures of a message count as valid without a check."""
         return not self.signatures.needs_verification(sender, message)
+
+    def suspect(self, node: Node, peer: int, reason: str) -> None:
+        """Record that a defence of validator `node` has acted against a peer."""
+        if node.attacked is None:
+            self._observed(node, Rejected(peer, "peer", reason))
 
     def _built(self, message: Message) -> None:
         """Record a proposal that a validator sends to itself, and perhaps to nobody else."""

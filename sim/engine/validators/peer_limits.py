@@ -14,7 +14,7 @@ def limits_of(resolved: ResolvedScenario) -> Limits:
     """Return the limits that all validators of a run apply."""
     scenario = resolved.scenario
     sizes, _, _ = schemes.applied(scenario.signatures, resolved.costs)
-    clients = scenario.clients
+    clients, fair = scenario.clients, scenario.consensus.fair_queueing
     return Limits(
         consensus_parameters(scenario),
         len(resolved.nodes),
@@ -23,4 +23,6 @@ def limits_of(resolved: ResolvedScenario) -> Limits:
         phases=() if resolved.ledger else phases_of(rules_of(scenario.protocol)[0]),
         chained=resolved.chained,
         share_ppm=scenario.consensus.peer_share_ppm or PEER_SHARE_PPM,
+        stakeless_ppm=0 if fair is None else fair.stakeless_ppm,
+        shut_out_ns=scenario.consensus.shut_out_ns or 0,
     )

@@ -145,7 +145,7 @@ class ProcessTransport(Transport):
             elif not thread.inbox:
                 core.ready.popleft().asleep = True
             elif (event := thread.inbox.popleft()).life != event.receiver.life:
-                self._lose(event, "receiver_down")
+                self.lose(event, "receiver_down")
             else:
                 done_ns = self._work(event.receiver, self._cost_ns(thread, event.transmission))
                 self.queue.at(done_ns, self._done, event)

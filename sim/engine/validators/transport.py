@@ -29,6 +29,7 @@ from sim.engine.loop import Loop
 from sim.engine.row_stream import RowStream
 from sim.engine.validators.ballots import Pile, Subjects, pile_for
 from sim.engine.validators.draws import FEW, LOSS_BITS, LOSS_MASK, SenderDraws
+from sim.engine.validators.fair_queues import FairQueues
 from sim.engine.validators.node import Node
 from sim.engine.validators.pacing import Pacing
 from sim.engine.validators.traffic import ConsensusTraffic, Flow
@@ -36,7 +37,7 @@ from sim.engine.validators.transmission import BroadcastRelay, Transmission
 from sim.engine.validators.verification_cost import NO_LOAD, Load, load_of
 from sim.monitor.base import kind_of
 from sim.monitor.peers import PeerBounds
-from sim.protocol.limits import TOO_LARGE, Limits
+from sim.protocol.limits import OVER_SHARE, TOO_LARGE, Limits
 from sim.protocol.messages import (
     FRAME_BYTES,
     Message,
@@ -45,6 +46,7 @@ from sim.protocol.messages import (
     is_statement,
     wire_size_bytes,
 )
+from sim.protocol.peer_defences import SHUT_OUT, ShutOuts
 from sim.protocol.units import PPM
 from sim.protocol.words import Again, BlockWord, Word
 from sim.scenario.sections.chain import Dissemination, Mesh, Star, Tree
@@ -60,8 +62,6 @@ from sim.world.recent import RecentOfEach
 _PACKET_BYTES: Final = 1460
 _VERIFIED_KEPT: Final = 256
 """Certificates that a node remembers as verified; an older one is verified again."""
-OVER_SHARE: Final = "over_share"
-"""The reason for dropping a message because too many already wait for their peer's share."""
 
 
 ARRIVING: Final = 0
@@ -289,6 +289,10 @@ class MessageReceiver:
         """Return whether the signatures of a message count as valid without a check."""
         raise NotImplementedError
 
+    def suspect(self, node: Node, peer: int, reason: str) -> None:
+        """Record that a defence of validator `node` has acted against a peer."""
+        raise NotImplementedError
+
 
 class Transport:
     """The links and CPUs of all validators. Messages that arrive are passed to `receiver`.
@@ -332,6 +336,8 @@ class Transport:
         self.traffic = traffic
         self.multiplied_bytes = 0
         """Bytes of copies that pass no uplink: duplicates, and those that a mesh of peers makes."""
+        self.sliced_bytes = 0
+        """Bytes that uplinks have sent of copies whose last slice has not left."""
         self._own = Flow("own", 1)
         """Counts a node's messages to itself. These counts are never recorded."""
         self._statements: dict[type, tuple[int, Flow, int]] = {}
@@ -364,6 +370,8 @@ class Transport:
         cpus = [node.cpu.workers for node in nodes]
         self._received = Pacing(self.queue, limits, cpus, self._resume_received)
         self._replies = Pacing(self.queue, limits, [1] * len(nodes), self._resume_reply)
+        self._fair = [FairQueues(self, node, limits) for node in nodes if limits.stakeless_ppm]
+        self._shut_outs = [ShutOuts(limits.shut_out_ns) for _ in nodes if limits.shut_out_ns]
 
     # -- leaving ------------------------------------------------------------------------------
 
@@ -420,15 +428,24 @@ class Transport:
         if self._replies.ready_ns(source.id, to) <= self.queue.now_ns:
             self._resume_reply(reply)
         elif not self._replies.hold(source.id, to, sent.size_bytes, reply):
-            pair = source.region * self._region_count + self.nodes[to].region
-            sent.flow.offer(pair, 0)
-            self.traffic.lost(OVER_SHARE, message, pair, 0)
+            self.withhold(source, to, sent, OVER_SHARE)
+
+    def withhold(self, source: Node, to: int, sent: Transmission, reason: str) -> None:
+        """Count a reply or a forwarded copy that is never sent."""
+        pair = source.region * self._region_count + self.nodes[to].region
+        sent.flow.offer(pair, 0)
+        self.traffic.lost(reason, sent.message, pair, 0)
+        if reason == OVER_SHARE and self._fair:
+            self._receiver.suspect(source, to if sent.relay is None else sent.sender, reason)
 
     def _resume_reply(self, reply: tuple[Node, int, int, Transmission, int]) -> None:
         source, life, to, sent, ready_ns = reply
         if life == source.life and source.up:
             self._charge_uplink(source, to, sent.size_bytes)
-            self._send_copy(source, to, sent, max(ready_ns, self.queue.now_ns))
+            if self._fair:
+                self._fair[source.id].uplink.submit(to, sent, sent.size_bytes, (to, ready_ns))
+            else:
+                self._send_copy(source, to, sent, max(ready_ns, self.queue.now_ns))
 
     def _charge_uplink(self, node: Node, peer: int, size_bytes: int) -> None:
         now, work = self.queue.now_ns, serialisation_ns(size_bytes, node.uplink.bits_per_s)
@@ -437,7 +454,10 @@ class Transport:
             self._bounds.works(node.id, peer, now, "uplink", 1, work)
 
     def _send_copy(self, source: Node, to: int, sent: Transmission, ready_ns: int) -> None:
-        departed = source.uplink.send(ready_ns, sent.size_bytes, to)
+        self.depart(source, to, sent, source.uplink.send(ready_ns, sent.size_bytes, to))
+
+    def depart(self, source: Node, to: int, sent: Transmission, departed: int) -> None:
+        """Put a copy on the network, whose last bit leaves the uplink at `departed`."""
         source.sequence += 1
         self._draw_and_launch(source, sent, to, departed)
 
@@ -518,7 +538,7 @@ class Transport:
                 target = self.nodes[to]
                 pair = source.region * self._region_count + target.region
                 sent.flow.offer(pair, size)
-                self._lose(self._new_copy(source, target, pair, sent, ready_ns), "link_rule")
+                self.lose(self._new_copy(source, target, pair, sent, ready_ns), "link_rule")
 
     def fan_out(self, source: Node, sent: Transmission, targets: list[int], ready_ns: int) -> None:
         """Send one copy to each of `targets`, one after the other on the uplink."""
@@ -572,7 +592,7 @@ class Transport:
         arrives = departed + delay + target.downlink.service_ns(size)
         if verdict is not None:
             if verdict.dropped:
-                self._lose(self._new_copy(source, target, pair, sent, departed), "link_rule")
+                self.lose(self._new_copy(source, target, pair, sent, departed), "link_rule")
                 return
             arrives += verdict.extra_ns
             if verdict.corrupted:
@@ -616,10 +636,10 @@ class Transport:
         for departed_ns, event in source.leaving:
             if isinstance(event, Volley):
                 for copy in event.revoke(now):
-                    self._lose(copy, "sender_down")
+                    self.lose(copy, "sender_down")
             elif departed_ns > now:
                 event.stage = REVOKED
-                self._lose(event, "sender_down")
+                self.lose(event, "sender_down")
         source.leaving.clear()
 
     def relocate(self, node: Node, region: int) -> None:
@@ -630,13 +650,16 @@ class Transport:
         for draws in self._draws:
             draws.moved()
 
-    def _lose(self, event: QueuedCopy, reason: str) -> None:
+    def lose(self, event: QueuedCopy, reason: str) -> None:
+        """Count a copy that will not reach its receiver's state machine."""
         sent = event.transmission
         if sent.flow is self._own:
             return
         if self.trace is not None:
             self.trace.ended(event, self.queue.now_ns, "dropped", reason)
         self.traffic.lost(reason, sent.message, event.pair, sent.size_bytes)
+        if reason == OVER_SHARE and self._fair:
+            self._receiver.suspect(event.receiver, sent.sender, reason)
 
     def retransmission(self, source: int, target: int, size: int, delay: int, bits: int) -> int:
         """Return the delay of repairing packets lost between two regions."""
@@ -659,26 +682,52 @@ class Transport:
         """Start to receive a message. Its last bit is here now, unless the downlink is busy."""
         node = event.receiver
         if event.life != node.life or not node.up:
-            self._lose(event, "receiver_down")
+            self.lose(event, "receiver_down")
             return
-        now = self.queue.now_ns
-        finish = node.downlink.receive(now, event.transmission.size_bytes)
-        if finish > now:
+        sent = event.transmission
+        if self.is_shut_out(node, sent):
+            self.lose(event, SHUT_OUT)
+        elif self._fair:
+            self._fair[node.id].downlink.submit(sent.sender, sent, sent.size_bytes, event)
+        else:
+            self.received(event, node.downlink.receive(self.queue.now_ns, sent.size_bytes))
+
+    def received(self, event: QueuedCopy, finish_ns: int) -> None:
+        """Admit a message when its last bit has passed the downlink."""
+        if finish_ns > self.queue.now_ns:
             event.stage = RECEIVED
-            self.queue.schedule(finish, event)
+            self.queue.schedule(finish_ns, event)
         else:
             self.admit(event)
+
+    def is_shut_out(self, node: Node, sent: Transmission) -> bool:
+        """Return whether a message comes over a connection that `node` has closed."""
+        if not self._shut_outs or sent.relay is not None:
+            return False
+        return self._shut_outs[node.id].holds(sent.sender, self.queue.now_ns)
+
+    def blame(self, node: Node, sent: Transmission) -> None:
+        """Shut out the sender of a forged or malformed message, if validators do that.
+
+        Relays forward a broadcast unverified, so its receiver cannot tell whom to blame.
+        """
+        is_direct = bool(self._shut_outs) and sent.relay is None
+        if is_direct and self._shut_outs[node.id].blame(sent.sender, self.queue.now_ns):
+            self._receiver.suspect(node, sent.sender, SHUT_OUT)
 
     def admit(self, event: QueuedCopy) -> None:
         """Receive a message that has arrived, once its origin is within its share of the CPU."""
         node, sent = event.receiver, event.transmission
         shares, sender, now = self._received, sent.sender, self.queue.now_ns
         if sent.relay is not None and node.relayed.has(sent.relay.message):
-            self._lose(event, "duplicate")
+            self.lose(event, "duplicate")
+            return
+        if self.is_shut_out(node, sent):
+            self.lose(event, SHUT_OUT)
             return
         if shares.ready_ns(node.id, sender) > now:
             if not shares.hold(node.id, sender, sent.size_bytes, event):
-                self._lose(event, OVER_SHARE)
+                self.lose(event, OVER_SHARE)
             return
         fresh = self._fresh_ns(node, sent) if sent.certificates else 0
         work, slowdown = sent.work_ns + fresh, node.cpu.slowdown_ppm
@@ -689,19 +738,28 @@ class Transport:
             self._bounds.works(node.id, sender, now, "cpu", node.cpu.workers, work)
             if sent.refusal is None:
                 self._bounds.handles(node.id, now, "verifies", sent.message, sent.size_bytes)
-        if sent.refusal is not None:
-            node.cpu.serve(now, sent.work_ns)
-            self._lose(event, sent.refusal)
-            return
-        if sent.relay is not None:
+        if sent.relay is not None and sent.refusal is None:
             self._relay(node, sent, sent.relay)
-        self.receive(event, fresh)
+        if self._fair:
+            self._fair[node.id].cpu.submit(sender, sent, sent.work_ns + fresh, event)
+        else:
+            self.check(event, fresh)
+
+    def check(self, event: QueuedCopy, more_ns: int) -> None:
+        """Refuse or verify a message, in `more_ns` more CPU time than its `work_ns`."""
+        node, sent = event.receiver, event.transmission
+        if sent.refusal is None:
+            self.receive(event, more_ns)
+        else:
+            node.cpu.serve(self.queue.now_ns, sent.work_ns + more_ns)
+            self.lose(event, sent.refusal)
+            self.blame(node, sent)
 
     def _resume_received(self, event: QueuedCopy) -> None:
         if event.life == event.receiver.life and event.receiver.up:
             self.admit(event)
         else:
-            self._lose(event, "receiver_down")
+            self.lose(event, "receiver_down")
 
     def _fresh_ns(self, node: Node, sent: Transmission) -> int:
         """Return the CPU time to verify the certificates of a message that are new to `node`."""
@@ -774,13 +832,17 @@ class Transport:
         now = self.queue.now_ns
         if targets and self._replies.ready_ns(node.id, relay.origin) <= now:
             self._charge_uplink(node, relay.origin, len(targets) * sent.size_bytes)
-            self.fan_out(node, sent, targets, now)
+            if not self._fair:
+                self.fan_out(node, sent, targets, now)
+                return
+            for to in targets:
+                self._fair[node.id].uplink.submit(relay.origin, sent, sent.size_bytes, (to, now))
 
     def hand_over(self, event: QueuedCopy) -> None:
         """Hand a message to its receiver's state machine, now that it is verified."""
         node, sent = event.receiver, event.transmission
         if event.life != node.life or not node.up:
-            self._lose(event, "receiver_down")
+            self.lose(event, "receiver_down")
             return
         if sent.certificates and sent.verified:
             self.remember(node, sent.certificates)

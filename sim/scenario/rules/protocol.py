@@ -32,6 +32,8 @@ OF_DISKS = (AmnesiaCrash, SlowDisk, FailingDisk, FullDisk)
 _CONSENSUS: Mapping[str, str] = {
     "epoch_blocks": "no epochs",
     "leader_reputation": "no leader reputation",
+    "fair_queueing": "no fair queueing by stake",
+    "shut_out_ns": "no rule for shutting peers out",
     "late_vote_leaders": "no attendance",
     "max_block_operations": "no validator operations",
     "max_block_evidence": "no evidence",

@@ -141,6 +141,10 @@ def _consensus_fits(consensus: Consensus, validators: Validators) -> Iterator[Fi
         )
     if consensus.fork_margin_ppm is not None and consensus.on_safety_violation != "reconcile":
         yield ("consensus", "fork_margin"), "has no effect without `on_safety_violation: reconcile`"
+    if consensus.fair_queueing is not None and validators.process is not None:
+        yield ("consensus", "fair_queueing"), "is not modelled for `validators.process`"
+    if consensus.shut_out_ns is not None and consensus.dissemination.kind == "mesh":
+        yield ("consensus", "shut_out"), "is not modelled for a `mesh`: use `gossip`"
     if consensus.longest_timer_ns < consensus.timer_base_ns:
         yield ("consensus", "timer_max"), "is below `timer_base`"
     if consensus.min_block_interval_ns >= consensus.timer_base_ns:

@@ -232,6 +232,31 @@
   reason: links repair bit errors, so a message that does not verify was forged or altered
   runbook: drop the sender's connections, and check the CPU load
 
+- name: peer_shut_out
+  severity: critical
+  metric: peers_shut_out
+  over: increase
+  window: 5 s
+  threshold: 0
+  reason: honest peers send no forged or malformed messages
+  runbook: contact the operator of the peer that the alert names, and block its address
+
+- name: peer_flooding
+  metric: peer_overflows
+  over: increase
+  window: 5 s
+  threshold: 0
+  reason: honest peers do not fill their queues unless the validator is overloaded
+  runbook: block the address of the peer that the alert names; if it names most peers, add workers or bandwidth
+
+- name: operations_evicted
+  metric: operations_evicted
+  over: increase
+  window: 5 s
+  threshold: 0
+  reason: honest operations commit long before their pool is full
+  runbook: check whether the account that the alert names sends operations that cannot take effect
+
 - name: proposals_refused
   severity: critical
   metric: proposals_refused

@@ -146,6 +146,14 @@ class LeaderReputation:
     fewer blocks, dead leaders are skipped sooner, but so are slow ones."""
 
 
+@settings
+class FairQueueing:
+    """A busy validator serves its peers in proportion to their stake."""
+
+    stakeless_ppm: Annotated[int, share("0.01 %", "50 %")] = 10_000
+    """The share of all peers together that are not members of the epoch."""
+
+
 _CORE = ConsensusParameters()
 """The protocol's own defaults, which the section `consensus` takes over."""
 
@@ -203,6 +211,12 @@ class Consensus:
     peer_share_ppm: Annotated[int, share("1 %", "100 %")] | None = None
     """The share of a validator's CPU time for consensus, and of its uplink, that one peer may use
     beyond a burst. Further messages wait or are dropped. Default: 50 %."""
+    fair_queueing: FairQueueing | None = None
+    """Shares a validator's CPU time and links among its peers by stake. Default: they are served in
+    the order of arrival."""
+    shut_out_ns: Annotated[int, duration("1 ms", "1 d")] | None = None
+    """How long a validator ignores a peer that has sent it a forged or malformed message. Each
+    further offence doubles this, up to a day. Default: nobody is shut out."""
     dissemination: Dissemination = Star()
     """How broadcasts reach all validators."""
     on_safety_violation: Literal["halt", "reconcile"] = "halt"

@@ -1,0 +1,120 @@
+"""Fair queueing by stake and shutting peers out, against floods and in honest networks."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from sim.protocol.peer_defences import LONGEST_SHUT_OUT_NS, ShutOuts, StakeShares
+from sim.settings.errors import ScenarioErrors
+from tests.engine.worlds import MS, SECOND, WEST, Ran, ran, scenario, world
+
+FAIR: dict[str, Any] = {"fair_queueing": {}}
+BOTH: dict[str, Any] = {**FAIR, "shut_out": "300 ms"}
+ATTACKERS = [7, 8, 9, 10]
+NETWORK: dict[str, Any] = {
+    "duration": "2 s",
+    "network": {"bandwidth": "200 Mbit/s"},
+    "validators": {
+        "count": 11,
+        "workers": {"consensus": 1},
+        "stake": {"kind": "listed", "amounts": [10**7] * 7 + [10**5] * 4},
+    },
+    "weights": {"stake": "100 %", "reputation": "0 %", "uptime": "0 %"},
+    "quorum": {"adaptive": False, "liveness_guard": None},
+}
+
+
+def flooded(folder: Path, what: str | None, **consensus: Any) -> Ran:
+    """Run a network in which four validators with 0.6 % of the stake flood the coming leaders."""
+    attack = {"kind": "peer_flood", "nodes": {"ids": ATTACKERS}, "what": what, "every": "10 ms"}
+    consensus |= {"leader": None, "epoch_blocks": 30}
+    return ran(folder, **NETWORK, consensus=consensus, adversaries=[attack] if what else [])
+
+
+def named(run: Ran, rule: str) -> list[int]:
+    return sorted({int(row["series"]) for row in run.rows("alerts", rule=rule)})
+
+
+@pytest.fixture(scope="module")
+def calm(tmp_path_factory: pytest.TempPathFactory) -> Ran:
+    return flooded(tmp_path_factory.mktemp("calm"), None)
+
+
+@pytest.mark.parametrize("what", ["forged_votes", "valid_votes", "requests", "blocks"])
+def test_fair_queueing_keeps_the_block_rate(what: str, calm: Ran, tmp_path: Path) -> None:
+    blocks = calm.metric("blocks_committed")
+    assert flooded(tmp_path, what).metric("blocks_committed") < 0.6 * blocks
+    defended = flooded(tmp_path, what, **FAIR)
+    assert defended.metric("blocks_committed") > 0.8 * blocks
+    assert defended.verdict == "met"
+    assert set(named(defended, "peer_flooding")) <= set(ATTACKERS)
+
+
+def test_forgers_are_shut_out_for_a_growing_time_and_named(tmp_path: Path) -> None:
+    attack = {"kind": "peer_flood", "nodes": {"ids": [3]}, "what": "forged_votes"}
+    attack |= {"every": "10 ms", "victims": {"ids": [0]}}
+    run = ran(tmp_path, duration="2 s", consensus={"shut_out": "300 ms"}, adversaries=[attack])
+    # The terms begin at about 0, 0.3 and 0.9 s, and the third lasts until 2.1 s.
+    assert run.reasons("rejected")["shut_out"] == 3
+    assert run.reasons("rejected")["invalid_signature"] == 3
+    assert named(run, "peer_shut_out") == [3]
+
+
+def test_senders_of_valid_floods_are_named_and_not_shut_out(tmp_path: Path) -> None:
+    attack = {"kind": "peer_flood", "nodes": {"ids": [2, 3]}, "what": "valid_votes"}
+    attack |= {"every": "300 us", "victims": {"ids": [0]}}
+    slow = {"workers": {"consensus": 1}}
+    run = ran(tmp_path, duration="1 s", validators=slow, consensus=BOTH, adversaries=[attack])
+    assert (named(run, "peer_flooding"), named(run, "peer_shut_out")) == ([2, 3], [])
+
+
+@pytest.mark.parametrize("how", [{"kind": "star"}, {"kind": "gossip", "fanout": 3}])
+def test_only_attackers_are_blamed_for_any_message(how: dict[str, Any], tmp_path: Path) -> None:
+    corrupt = {
+        "kind": "link_corruption",
+        "between": [{"ids": [1]}, {"ids": [2]}],
+        "probability": "30 %",
+    }
+    run = ran(
+        tmp_path,
+        duration="2 s",
+        validators={"count": 7},
+        consensus={**BOTH, "dissemination": how},
+        faults=[{**corrupt, "at": "0 s"}],
+        adversaries=[{"kind": "any_message", "nodes": {"ids": [6]}, "every": "10 ms"}],
+    )
+    assert named(run, "peer_shut_out") == [6]
+    assert run.verdict == "met"
+
+
+def test_an_honest_network_does_not_notice_the_defences(calm: Ran, tmp_path: Path) -> None:
+    defended = flooded(tmp_path, None, **BOTH)
+    assert defended.metric("blocks_committed") >= calm.metric("blocks_committed")
+    assert defended.metric("block_latency_p50_ns") < 1.03 * calm.metric("block_latency_p50_ns")
+    assert not defended.dropped()
+
+
+def test_clocks_follow_stake_and_the_stakeless_have_one(tmp_path: Path) -> None:
+    stake = {"kind": "listed", "amounts": [n * 10**6 for n in (1, 1, 2, 4)]}
+    validators = {"stake": stake, "candidates": {"placement": {WEST: 2}}}
+    core: Any = world(tmp_path, validators=validators).nodes[0].validator
+    shares = StakeShares(stakeless_ppm=200_000, burst_ns=SECOND)
+    # The members have 10, 10, 20 and 40 %, and all clocks start one second behind.
+    clocks_ms = [shares.charge(core.chain, peer, SECOND, MS) / MS for peer in range(6)]
+    assert clocks_ms == [10, 10, 5, 2.5, 5, 10]
+    assert shares.charge(core.chain, 0, SECOND, 100 * SECOND) == 2 * SECOND
+
+
+def test_a_term_doubles_once_it_has_ended_up_to_a_day() -> None:
+    terms = ShutOuts(LONGEST_SHUT_OUT_NS // 3)
+    third = LONGEST_SHUT_OUT_NS // 3
+    assert [terms.blame(1, n * third) for n in range(7)] == [1, 1, 0, 1, 0, 0, 1]
+    assert not terms.holds(2, 0)
+
+
+def test_a_mesh_cannot_shut_out(tmp_path: Path) -> None:
+    with pytest.raises(ScenarioErrors, match="not modelled for a `mesh`"):
+        scenario(tmp_path, consensus={**BOTH, "dissemination": {"kind": "mesh", "fanout": 2}})
